@@ -38,7 +38,9 @@ pub struct Options {
     admin: Option<String>,
     listen: Option<String>,
     admin_token: Option<String>,
-    network: Option<String>,
+    binary: Option<PathBuf>,
+    /// A program that runs the host, with its arguments.
+    under: Vec<String>,
     log: Option<PathBuf>,
 }
 
@@ -78,8 +80,19 @@ impl Options {
     }
 
     /// Runs the host in this network namespace.
-    pub fn network(mut self, namespace: &str) -> Self {
-        self.network = Some(namespace.into());
+    pub fn network(self, namespace: &str) -> Self {
+        self.under(&["ip", "netns", "exec", namespace])
+    }
+
+    /// Has a program run the host. It must do so in its own process, so that the pid is the host's.
+    pub fn under(mut self, command: &[&str]) -> Self {
+        self.under = command.iter().map(ToString::to_string).collect();
+        self
+    }
+
+    /// Runs another build of the host.
+    pub fn binary(mut self, path: &Path) -> Self {
+        self.binary = Some(path.into());
         self
     }
 
@@ -152,14 +165,13 @@ impl Options {
         }
     }
 
-    /// The command that starts the host in its network. `ip netns exec` replaces itself with the
-    /// host, so the pid is the same.
     fn command(&self) -> Command {
-        let mut command = match &self.network {
-            None => Command::new(files::binary()),
-            Some(network) => {
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", network]).arg(files::binary());
+        let binary = self.binary.clone().unwrap_or_else(files::binary);
+        let mut command = match self.under.split_first() {
+            None => Command::new(binary),
+            Some((program, arguments)) => {
+                let mut command = Command::new(program);
+                command.args(arguments).arg(binary);
                 command
             }
         };

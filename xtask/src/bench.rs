@@ -18,7 +18,7 @@ pub struct BenchArgs {
     /// Measure only clusters; write no report
     #[arg(long, group = "part")]
     cluster: bool,
-    /// Measure only deployments; write no report
+    /// Measure only deployments
     #[arg(long, group = "part")]
     deploys: bool,
     /// Compare Rust, TypeScript and Python instead
@@ -27,6 +27,12 @@ pub struct BenchArgs {
     /// Simulate the membership and placement of large clusters instead
     #[arg(long, group = "part")]
     simulate: bool,
+    /// Count the instructions of each kind of call instead; needs valgrind
+    #[arg(long, group = "part")]
+    instructions: bool,
+    /// Compare the hot path with that of other builds of `stead` instead; write no report
+    #[arg(long, group = "part", value_name = "BINARY")]
+    against: Vec<PathBuf>,
     /// File to write the report to
     #[arg(long, default_value = "docs/benchmarks.md")]
     out: PathBuf,
@@ -38,6 +44,9 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     }
     steps::title("Benchmarks of Stead");
     tools::ensure_toolchain()?;
+    if args.instructions {
+        tools::ensure_valgrind()?;
+    }
     steps::long(
         "build",
         "building the host and the benchmark (release)",
@@ -51,6 +60,8 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
                 "--package",
                 "stead-tests",
                 "--bins",
+                // Callgrind and perf need the names of functions.
+                "--config=profile.release.package.stead-host.strip=false",
             ]))
         },
     )?;
@@ -70,11 +81,15 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--functions", args.functions),
             ("--cluster", args.cluster),
             ("--deploys", args.deploys),
+            ("--instructions", args.instructions),
             ("--languages", args.languages),
         ] {
             bench.args(is_given.then_some(flag));
         }
-        if !(args.quick || args.functions || args.cluster || args.deploys) {
+        for binary in &args.against {
+            bench.arg("--against").arg(binary);
+        }
+        if !args.quick {
             bench.arg("--out").arg(tools::root().join(&args.out));
         }
         tools::run(&mut bench)

@@ -13,10 +13,16 @@ use crate::{cargo, clients, dist, guests, steps, tools};
 /// compiles only to WebAssembly.
 pub const EXCLUDED: [&str; 4] = ["--exclude", "xtask", "--exclude", "misbehaving-guest"];
 
+/// Other processors have other instructions.
+const HAS_BUDGETS: bool = cfg!(target_arch = "x86_64");
+
 pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
     steps::title("Tests of Stead");
     tools::ensure_toolchain()?;
     tools::ensure_postgres()?;
+    if HAS_BUDGETS {
+        tools::ensure_valgrind()?;
+    }
     clients::install()?;
     steps::long("build", "building the host and all tests", "host and tests are built", || {
         cargo::announce_first_build();
@@ -32,6 +38,9 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
         let mut test = cargo::cargo(&["test", "--workspace", "--no-fail-fast"]);
         tools::run(with_parts(test.args(EXCLUDED).args(filter), &stead))
     })?;
+    if filter.is_none_or(|filter| filter == "budgets") {
+        check_budgets(&stead)?;
+    }
     // A test program takes no two filters that must both match.
     if filter.is_some_and(|filter| !filter.starts_with("models")) {
         return Ok(());
@@ -44,6 +53,17 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+fn check_budgets(stead: &Path) -> anyhow::Result<()> {
+    if !HAS_BUDGETS {
+        steps::detail("instructions are not counted: their budgets are for x86-64");
+        return Ok(());
+    }
+    steps::long("budgets", "counting instructions", "all calls are within their budgets", || {
+        let mut bench = Command::new(stead.with_file_name("bench"));
+        tools::run(with_parts(bench.arg("--budgets"), stead))
+    })
 }
 
 /// Selects the same packages as the test run: another selection would compile some twice.

@@ -110,6 +110,20 @@ pub fn ensure_postgres() -> anyhow::Result<()> {
     )
 }
 
+/// Checks for valgrind, and installs it if apt and root are there.
+pub fn ensure_valgrind() -> anyhow::Result<()> {
+    if !runs("valgrind", "--version") {
+        apt_install(&["valgrind"], "to count the instructions of the host")?;
+    }
+    if !runs("valgrind", "--version") {
+        bail!(
+            "`valgrind` was not found; it counts the instructions of the host. Install it with \
+             `apt-get install valgrind` or `dnf install valgrind`"
+        );
+    }
+    Ok(())
+}
+
 /// Installs Chromium if apt and root are there. Without it, the tests of the console are skipped.
 pub fn find_chromium() {
     let installed = || apt_install(&["chromium"], "for the tests of the console");
@@ -169,8 +183,11 @@ fn apt_install(packages: &[&str], what_for: &str) -> anyhow::Result<()> {
     let mut apt = Command::new("apt-get");
     apt.args(["install", "-y", "--no-install-recommends"]).args(packages);
     steps::detail(&format!("{}, {what_for}", show(&apt)));
-    output(apt.env("DEBIAN_FRONTEND", "noninteractive"))
-        .context("the package lists may be missing: try `apt-get update` first")?;
+    if output(apt.env("DEBIAN_FRONTEND", "noninteractive")).is_err() {
+        // A new machine has no package lists, or old ones.
+        output(Command::new("apt-get").arg("update"))?;
+        output(&mut apt)?;
+    }
     Ok(())
 }
 

@@ -73,6 +73,12 @@ pub(crate) fn configuration() -> Config {
     config.guard_before_linear_memory(false);
     config.memory_may_move(true);
     config.memory_init_cow(false);
+    // They speed up a few vector instructions, and valgrind cannot run them.
+    #[cfg(target_arch = "x86_64")]
+    for extension in ["512f", "512vl", "512dq", "512bitalg", "512vbmi", "512vnni", "_vnni"] {
+        // SAFETY: code that uses fewer extensions runs wherever code with them does.
+        unsafe { config.cranelift_flag_set(&format!("has_avx{extension}"), "false") };
+    }
     config
 }
 

@@ -1,5 +1,6 @@
 //! Measures what a deployment costs while it verifies, compares and switches.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
@@ -11,7 +12,7 @@ use tempfile::NamedTempFile;
 use crate::Settings;
 use crate::load::{self, Until};
 use crate::measures::{add, big, call, get};
-use crate::report::{Goal, Result, Unit};
+use crate::report::{Goal, Report, Result, Unit};
 
 const MODEL: &str = "/stead.tck.v1.EventSourcedModel/Process";
 const JOURNALS: usize = 1_000;
@@ -25,6 +26,24 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     results.push(switch(settings).await?);
     results.extend(shadow(settings, results.len()).await?);
     Ok(results)
+}
+
+pub fn markdown(settings: &Settings, report: &Report) -> String {
+    format!(
+        "## Deployments
+
+`cargo xtask bench --deploys` wrote this section.
+
+{table}
+The rows are medians of {rounds} rounds, which measure with and without the deployment in turn.
+
+- A *verification* folds {JOURNALS} journals of {events} events with `stead verify --verify all`.
+- *New code* is `stead deploy` under load. A call that fails ends the measurement.
+",
+        table = report.markdown_table(),
+        rounds = settings.rounds,
+        events = EVENTS_PER_COMMAND * COMMANDS_PER_JOURNAL,
+    )
 }
 
 fn another(guest: &str, version: u8) -> anyhow::Result<NamedTempFile> {
@@ -82,8 +101,16 @@ async fn verification(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         rows[0].value(verify(&host, &file).await?);
         let (services, until) = (host.services.address(), Until::Elapsed(settings.time));
         rows[1].measured(call(services, &durable, 64, until).await?);
+        // The commands go on for as long as the verification does, and no longer.
+        static IS_VERIFIED: AtomicBool = AtomicBool::new(false);
+        IS_VERIFIED.store(false, Ordering::Relaxed);
+        let verified = async {
+            let events = verify(&host, &file).await;
+            IS_VERIFIED.store(true, Ordering::Relaxed);
+            events
+        };
         let (events, commands) =
-            tokio::join!(verify(&host, &file), call(services, &durable, 64, until));
+            tokio::join!(verified, call(services, &durable, 64, Until::Set(&IS_VERIFIED)));
         rows[2].measured(commands?);
         rows[3].value(events?);
     }

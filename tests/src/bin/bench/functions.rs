@@ -12,8 +12,8 @@ use crate::load::{self, Until};
 use crate::measures::{big, call};
 use crate::report::{Goal, Result, Unit};
 
-const MODEL: &str = "/stead.tck.v1.EventSourcedModel/Process";
-const ACTION: &str = "/stead.tck.v1.ActionModel/ProcessUnary";
+pub const MODEL: &str = "/stead.tck.v1.EventSourcedModel/Process";
+pub const ACTION: &str = "/stead.tck.v1.ActionModel/ProcessUnary";
 const TIMERS: usize = 10_000;
 const TIMERS_PER_ENTITY: usize = 10;
 const TIMERS_APART: Duration = Duration::from_millis(100);
@@ -177,7 +177,7 @@ async fn workflows(settings: &Settings) -> anyhow::Result<Result> {
     Ok(row)
 }
 
-fn post(path: &str, body: &Value) -> Bytes {
+pub fn post(path: &str, body: &Value) -> Bytes {
     load::request("POST", path, "application/json", body.to_string().as_bytes())
 }
 

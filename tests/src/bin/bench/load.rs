@@ -5,6 +5,7 @@
 //! library, no allocation for a request. An answer that is not a 200 ends the measurement.
 
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -41,6 +42,9 @@ pub enum Until {
     Elapsed(Duration),
     /// When every request has been sent once.
     Sent,
+    Set(&'static AtomicBool),
+    /// As `Elapsed`, but with only so many requests a second.
+    Paced(Duration, f64),
 }
 
 /// Builds the bytes of a request.
@@ -111,7 +115,7 @@ async fn connection(
     let mine: Box<dyn Iterator<Item = &Bytes>> = match until {
         Until::Sent => Box::new(requests.iter().skip(number).step_by(connections)),
         // Each connection starts at another place of the same list.
-        Until::Elapsed(_) => {
+        Until::Elapsed(_) | Until::Set(_) | Until::Paced(..) => {
             let (before, first) = requests.split_at(number * requests.len() / connections);
             Box::new(first.iter().chain(before).cycle())
         }
@@ -119,8 +123,17 @@ async fn connection(
     let mut latencies_us = Vec::with_capacity(1 << 14);
     let mut buffer = vec![0; RESPONSE_BYTES_MAX];
     for request in mine {
-        if matches!(until, Until::Elapsed(time) if start.elapsed() >= time) {
-            break;
+        match until {
+            Until::Elapsed(time) | Until::Paced(time, _) if start.elapsed() >= time => break,
+            Until::Set(flag) if flag.load(Ordering::Relaxed) => break,
+            Until::Paced(_, per_second) => {
+                let place = latencies_us.len() * connections + number;
+                let due = start + Duration::from_secs_f64(place as f64 / per_second);
+                if due > Instant::now() {
+                    tokio::time::sleep_until(due.into()).await;
+                }
+            }
+            Until::Elapsed(_) | Until::Set(_) | Until::Sent => {}
         }
         let sent = Instant::now();
         stream.write_all(request).await?;

@@ -1,9 +1,11 @@
 //! The program behind `cargo xtask bench`.
 
 mod cluster;
+mod compare;
 mod deploys;
 mod functions;
 mod hello;
+mod instructions;
 mod languages;
 mod load;
 mod measures;
@@ -18,7 +20,7 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use crate::page::Part;
+use crate::report::Report;
 
 #[derive(Parser)]
 struct Arguments {
@@ -40,6 +42,15 @@ struct Arguments {
     /// Simulate the membership and placement of large clusters instead
     #[arg(long)]
     simulate: bool,
+    /// Count instructions instead
+    #[arg(long)]
+    instructions: bool,
+    /// Count the instructions of the development build, and fail if they are over their budgets
+    #[arg(long)]
+    budgets: bool,
+    /// Compare the hot path with that of these binaries instead
+    #[arg(long)]
+    against: Vec<PathBuf>,
     /// Write the report to this file, and a plot of the simulation beside it
     #[arg(long)]
     out: Option<PathBuf>,
@@ -89,27 +100,45 @@ fn main() -> anyhow::Result<()> {
     // This runtime starts and queries the host. The load generator has its own thread.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    let results = match &arguments {
-        Arguments { languages: true, .. } => runtime.block_on(languages::all(&settings))?,
-        Arguments { deploys: true, .. } => runtime.block_on(deploys::all(&settings))?,
-        Arguments { cluster: true, .. } => runtime.block_on(cluster::all(&settings))?,
-        Arguments { functions: true, .. } => runtime.block_on(functions::all(&settings))?,
-        _ => runtime.block_on(measures::all(&settings))?,
-    };
-    let report = report::Report::new(&settings, results);
-    print!("{}", report.table());
-    let Some(out) = arguments.out else { return Ok(()) };
-    match arguments.languages {
-        true => page::write(&out, Part::Languages, &languages::markdown(&settings, &report)),
-        false => page::write(&out, Part::Nodes, &report.markdown()),
+    match (runtime.block_on(measure(&arguments, &settings))?, &arguments.out) {
+        (Some(section), Some(out)) => page::write(out, &section),
+        _ => Ok(()),
     }
+}
+
+/// Prints the results, and returns their section of the page if they have one.
+async fn measure(arguments: &Arguments, settings: &Settings) -> anyhow::Result<Option<String>> {
+    if arguments.budgets {
+        return instructions::check_budgets(&instructions::count().await?).map(|()| None);
+    }
+    if arguments.instructions {
+        let rows = instructions::count().await?;
+        print!("\n{}", instructions::table(&rows));
+        return Ok(Some(instructions::markdown(&rows)));
+    }
+    type Section = fn(&Settings, &Report) -> String;
+    let (results, section): (_, Option<Section>) = match arguments {
+        Arguments { languages: true, .. } => {
+            (languages::all(settings).await?, Some(languages::markdown))
+        }
+        Arguments { deploys: true, .. } => (deploys::all(settings).await?, Some(deploys::markdown)),
+        Arguments { cluster: true, .. } => (cluster::all(settings).await?, None),
+        Arguments { functions: true, .. } => (functions::all(settings).await?, None),
+        Arguments { against, .. } if !against.is_empty() => {
+            (compare::all(settings, against).await?, None)
+        }
+        _ => (measures::all(settings).await?, Some(|_, report| report.markdown())),
+    };
+    let report = Report::new(settings, results);
+    print!("{}", report.table());
+    Ok(section.map(|section| section(settings, &report)))
 }
 
 fn simulated(quick: bool, out: Option<&Path>) -> anyhow::Result<()> {
     let simulated = simulate::run(if quick { 3 } else { 20 })?;
     if let Some(out) = out {
         std::fs::write(out.with_file_name("membership.svg"), simulate::plot(&simulated))?;
-        page::write(out, Part::Simulation, &simulate::markdown(&simulated))?;
+        page::write(out, &simulate::markdown(&simulated))?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use crate::{Settings, cluster, functions, hello, process, sqlite};
 const PROTO: &str = "application/proto";
 const JSON: &str = "application/json";
 /// Less than the cart's snapshot interval, so that every event is replayed.
-const EVENTS_PER_REPLAYED_CART: usize = 99;
+pub const EVENTS_PER_REPLAYED_CART: usize = 99;
 const LOADERS: usize = 64;
 /// Idle carts are passivated after 30 s, so the measurement must take less.
 const POPULATION_SECONDS_MAX: f64 = 28.0;
@@ -42,10 +42,11 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let users: Vec<_> = (0..settings.carts).map(|n| format!("cart-{n}")).collect();
     let add: Vec<_> = users.iter().map(|user| add(user, 1)).collect();
     let get: Vec<_> = users.iter().map(|user| get(user)).collect();
-    let get_json: Vec<_> = users
-        .iter()
-        .map(|user| load::request("GET", &format!("/carts/{user}"), JSON, b""))
-        .collect();
+    let get_json: Vec<_> = users.iter().map(|user| get_json(user)).collect();
+    let large: Vec<_> = (0..settings.carts).map(|n| format!("large-{n}")).collect();
+    let get_large: Vec<_> = large.iter().map(|user| self::get_json(user)).collect();
+    let fill = |n| large.iter().map(move |user| add_product(user, &format!("product-{n}"), 1));
+    let fill: Vec<_> = (0..11).flat_map(fill).collect();
     let add_json: Vec<_> = users
         .iter()
         .map(|user| {
@@ -59,8 +60,8 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
 
     let mut rows = [
         Result::new("bare hyper, fixed body, 64 connections", Unit::PerSecond, Goal::None),
-        Result::new("read, Connect protobuf, 64", Unit::PerSecond, Goal::Share(0, 0.5)),
-        Result::new("read, HTTP/JSON GET, 64", Unit::PerSecond, Goal::None),
+        Result::new("read, Connect protobuf, 64", Unit::PerSecond, Goal::Share(0, 0.7)),
+        Result::new("read, HTTP/JSON GET, 64", Unit::PerSecond, Goal::Share(0, 0.5)),
         Result::new("SQLite alone, single-row commits", Unit::PerSecond, Goal::None),
         Result::new("durable, Connect protobuf, 64", Unit::PerSecond, Goal::Both(15_000.0, 3, 2.0)),
         Result::new(
@@ -72,7 +73,16 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         Result::new("durable, one hot cart, 64", Unit::PerSecond, Goal::AtLeast(8_000.0)),
         Result::new("bytes written for a durable command, 64", Unit::Bytes, Goal::AtMost(1024.0)),
         Result::new("bytes written for a durable command, 512", Unit::Bytes, Goal::AtMost(1024.0)),
+        Result::new("read of carts with 11 items, HTTP/JSON GET, 64", Unit::PerSecond, Goal::None),
+        Result::new("read of one cart, Connect protobuf, 64", Unit::PerSecond, Goal::None),
+        Result::new(
+            "the same of all carts",
+            Unit::PerSecond,
+            Goal::ShareOf(11, 0.85, "one cart's"),
+        ),
+        Result::new("the same at half that rate", Unit::PerSecond, Goal::P99(2.0)),
     ];
+    call(host.services.address(), &fill, LOADERS, Until::Sent).await?;
     call(host.services.address(), &add, LOADERS, Until::Sent).await?;
     call(host.services.address(), &get, LOADERS, Until::Elapsed(settings.time)).await?;
     for round in 0..settings.rounds {
@@ -80,7 +90,13 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         let services = host.services.address();
         let until = Until::Elapsed(settings.time);
         rows[0].measured(call(&hello, &hello_request, 64, until).await?);
-        rows[1].measured(call(services, &get, 64, until).await?);
+        let reads = call(services, &get, 64, until).await?;
+        let half = Until::Paced(settings.time, reads.per_second() / 2.0);
+        rows[1].measured(reads.clone());
+        rows[12].measured(reads);
+        rows[11].measured(call(services, &get[..1], 64, until).await?);
+        rows[13].measured(call(services, &get, 64, half).await?);
+        rows[10].measured(call(services, &get_large, 64, until).await?);
         rows[2].measured(call(services, &get_json, 64, until).await?);
         rows[3].value(sqlite::single_row_commits(host.dir(), settings.time).await?);
         let (measured, bytes) = durable(&host, &add, 64, until).await?;
@@ -115,7 +131,7 @@ async fn replay(settings: &Settings) -> anyhow::Result<Result> {
     let mut row = Result::new(
         "replay of carts that are not in memory",
         Unit::EventsPerSecond,
-        Goal::AtLeast(300_000.0),
+        Goal::AtLeast(500_000.0),
     );
     let mut host = big().start().await;
     host.deploy(cart::GUEST).await;
@@ -135,18 +151,18 @@ async fn replay(settings: &Settings) -> anyhow::Result<Result> {
     Ok(row)
 }
 
-/// Measures reads of carts that do not exist yet.
+/// Measures commands for carts that do not exist yet.
 async fn cold_activations(settings: &Settings) -> anyhow::Result<Result> {
     eprintln!("  cold activations");
     let mut row =
-        Result::new("activation of new carts, 64", Unit::PerSecond, Goal::AtLeast(5_000.0));
+        Result::new("first commands of new carts, 64", Unit::PerSecond, Goal::AtLeast(10_000.0));
     let host = big().start().await;
     host.deploy(cart::GUEST).await;
     let per_round = 10_000;
     for round in 0..settings.rounds {
-        let get: Vec<_> = (0..per_round).map(|n| get(&format!("new-{round}-{n}"))).collect();
+        let add: Vec<_> = (0..per_round).map(|n| add(&format!("new-{round}-{n}"), 1)).collect();
         let before = host.metric("stead_activations_total").await;
-        row.measured(call(host.services.address(), &get, LOADERS, Until::Sent).await?);
+        row.measured(call(host.services.address(), &add, LOADERS, Until::Sent).await?);
         let activations = host.metric("stead_activations_total").await - before;
         ensure!(activations == per_round as f64, "{activations} activations in {per_round} calls");
     }
@@ -218,13 +234,21 @@ pub async fn call(
 }
 
 pub fn add(user: &str, quantity: i32) -> Bytes {
+    add_product(user, "kettle", quantity)
+}
+
+fn add_product(user: &str, product: &str, quantity: i32) -> Bytes {
     let item = proto::AddLineItem {
         user_id: user.into(),
-        product_id: "kettle".into(),
+        product_id: product.into(),
         name: "Kettle".into(),
         quantity,
     };
     load::request("POST", &format!("/{SERVICE}/AddItem"), PROTO, &item.encode_to_vec())
+}
+
+pub fn get_json(user: &str) -> Bytes {
+    load::request("GET", &format!("/carts/{user}"), JSON, b"")
 }
 
 pub fn get(user: &str) -> Bytes {

@@ -1,35 +1,28 @@
-//! The page with all results. Each run replaces its own part and keeps the others.
+//! The page with all results. Each run replaces its own section and keeps the others.
 
 use std::path::Path;
 
-use crate::{languages, simulate};
-
-#[derive(Clone, Copy)]
-pub enum Part {
-    /// The beginning, without a heading of its own.
-    Nodes,
-    Languages,
-    Simulation,
-}
-
-pub fn write(file: &Path, part: Part, text: &str) -> anyhow::Result<()> {
+/// Replaces the section that has the same first line as `text`, or adds one.
+pub fn write(file: &Path, text: &str) -> anyhow::Result<()> {
     let page = std::fs::read_to_string(file).unwrap_or_default();
-    std::fs::write(file, replace(&page, part, text))?;
+    std::fs::write(file, replace(&page, text))?;
     println!("written to {}", file.display());
     Ok(())
 }
 
-fn replace(page: &str, part: Part, text: &str) -> String {
-    let (rest, simulation) = cut(page, simulate::HEADING);
-    let (nodes, languages) = cut(rest, languages::HEADING);
-    let mut parts = [nodes, languages, simulation];
-    parts[part as usize] = text;
-    let parts: Vec<_> = parts.iter().map(|part| part.trim()).filter(|p| !p.is_empty()).collect();
-    parts.join("\n\n") + "\n"
-}
-
-fn cut<'a>(text: &'a str, heading: &str) -> (&'a str, &'a str) {
-    text.split_at(text.find(heading).unwrap_or(text.len()))
+fn replace(page: &str, text: &str) -> String {
+    let mut sections = Vec::new();
+    let mut rest = page;
+    while !rest.is_empty() {
+        let (section, later) = rest.split_at(rest.find("\n## ").map_or(rest.len(), |at| at + 1));
+        sections.push(section.trim());
+        rest = later;
+    }
+    match sections.iter_mut().find(|section| section.lines().next() == text.lines().next()) {
+        Some(section) => *section = text.trim(),
+        None => sections.push(text.trim()),
+    }
+    sections.join("\n\n") + "\n"
 }
 
 #[cfg(test)]
@@ -37,15 +30,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_replaces_its_own_part() {
-        let simulation = format!("{}\nold", simulate::HEADING);
-        let languages = format!("{}\nnew", languages::HEADING);
-        let page = replace("", Part::Simulation, &simulation);
-        let page = replace(&page, Part::Nodes, "# Benchmarks\n");
-        assert_eq!(page, format!("# Benchmarks\n\n{simulation}\n"));
-        let page = replace(&page, Part::Languages, &languages);
-        assert_eq!(page, format!("# Benchmarks\n\n{languages}\n\n{simulation}\n"));
-        let page = replace(&page, Part::Nodes, "# Others");
-        assert_eq!(page, format!("# Others\n\n{languages}\n\n{simulation}\n"));
+    fn a_run_replaces_its_own_section() {
+        let page = replace("# Benchmarks\n", "## One\nold\n### Method\nold");
+        let page = replace(&page, "## Two\nkept\n");
+        let page = replace(&page, "## One\nnew");
+        assert_eq!(page, "# Benchmarks\n\n## One\nnew\n\n## Two\nkept\n");
     }
 }

@@ -22,6 +22,7 @@ pub enum Unit {
     EventsPerSecond,
     Bytes,
     Kib,
+    Micros,
     Ms,
     Seconds,
 }
@@ -108,7 +109,7 @@ impl Unit {
         match self {
             Unit::PerSecond if value < 100.0 => format!("{value:.1}"),
             Unit::PerSecond | Unit::EventsPerSecond | Unit::Bytes => thousands(value),
-            Unit::Kib | Unit::Ms | Unit::Seconds => format!("{value:.1}"),
+            Unit::Kib | Unit::Micros | Unit::Ms | Unit::Seconds => format!("{value:.1}"),
         }
     }
 
@@ -118,6 +119,7 @@ impl Unit {
             Unit::EventsPerSecond => "events/s",
             Unit::Bytes => "bytes",
             Unit::Kib => "KiB",
+            Unit::Micros => "µs",
             Unit::Ms => "ms",
             Unit::Seconds => "s",
         }
@@ -166,7 +168,7 @@ impl Report {
                 (format!("at least {share} of {whose}; is {reached:.2}"), reached >= share)
             }
             Goal::P99(most) => {
-                let p99 = result.latencies_ms.first().map_or(0.0, |(_, p99)| *p99);
+                let p99 = median(result.latencies_ms.iter().map(|(_, p99)| *p99));
                 (format!("p99 at most {}", text(most)), p99 <= most)
             }
             Goal::HalfAndAll(half, all) => {
@@ -208,18 +210,8 @@ impl Report {
 
     /// The rows for a page, below where and when they were measured.
     pub fn markdown_table(&self) -> String {
-        let mut text = format!(
-            "- machine: {machine}
-- date: {date}, commit {commit}
-
-| {header} |
-|---|---:|---:|---:|---|---|
-",
-            machine = process::machine(),
-            date = output("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
-            commit = output("git", &["rev-parse", "--short", "HEAD"]),
-            header = HEADER.join(" | "),
-        );
+        let header = HEADER.join(" | ");
+        let mut text = format!("{}\n| {header} |\n|---|---:|---:|---:|---|---|\n", origin());
         for row in self.rows() {
             let _ = writeln!(text, "| {} |", row.join(" | "));
         }
@@ -231,10 +223,10 @@ impl Report {
         format!(
             "# Benchmarks
 
-`cargo xtask bench` wrote this page; it measures everything in one run.
+`cargo xtask bench` measured this table in one run. Each section below names its own command.
 
 {table}
-## Method
+### Method
 
 The release build of the host and the load generator share the machine. There is no network between them, and
 each takes processor time from the other. The load generator is one thread. It writes prepared requests to
@@ -245,12 +237,13 @@ generator: no server on hyper can be faster here.
 | row | measures |
 |---|---|
 | throughput | The median of {rounds} rounds of {seconds} s. Each round measures all rows in turn, so that a slow minute affects all of them. There are {carts} carts in memory. |
-| read | `GetCart` |
+| read | `GetCart`, of a cart with one item unless the row says otherwise |
+| at half that rate | Each connection sends by a schedule. The latency runs from the sending of a request to its answer. |
 | durable | `AddItem`: one event, answered when it is on disk (WAL, synchronous=FULL) |
 | SQLite alone | Commits of one row of 100 bytes, in another file on the same disk with the same settings |
 | bytes written | `write_bytes` of `/proc/<pid>/io`, including checkpoints |
 | replay | A restart, then one read of each of {replay_carts} carts that have 99 events and no snapshot. The rate is events by total time, including the calls. |
-| activation | Reads of carts that do not exist yet |
+| first commands | `AddItem` for carts that do not exist yet |
 | resident memory | What the carts, with one item each and an own Wasm instance each, add to VmRSS |
 | first answer | {starts} starts after kill -9, with the module compiled already: reading the journal, listening, one call with a replay |
 | read of an entity, action, durable command, effect | Calls with JSON to the model of the compatibility tests. A command with an effect counts when the other entity has stored the result. |
@@ -266,6 +259,13 @@ generator: no server on hyper can be faster here.
             seconds = time.as_secs_f64(),
         )
     }
+}
+
+/// Where and when something was measured.
+pub fn origin() -> String {
+    let date = output("date", &["-u", "+%Y-%m-%d %H:%M UTC"]);
+    let commit = output("git", &["rev-parse", "--short", "HEAD"]);
+    format!("- machine: {}\n- date: {date}, commit {commit}\n", process::machine())
 }
 
 fn output(program: &str, arguments: &[&str]) -> String {
@@ -286,7 +286,7 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
 }
 
 /// `12,345`
-fn thousands(value: f64) -> String {
+pub fn thousands(value: f64) -> String {
     let digits = format!("{value:.0}");
     let mut text = String::new();
     for (at, digit) in digits.chars().enumerate() {

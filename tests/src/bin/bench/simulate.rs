@@ -12,7 +12,7 @@ use stead_common::NodeId;
 
 use crate::simulate::network::{Fact, Network};
 pub use crate::simulate::plot::plot;
-pub use crate::simulate::report::{HEADING, markdown};
+pub use crate::simulate::report::markdown;
 
 pub const SIZES: [usize; 4] = [10, 50, 100, 200];
 pub const LOSSES: [u64; 2] = [0, 10];

@@ -1,0 +1,174 @@
+//! Counts the instructions that the host runs for each kind of call. Unlike times, these numbers do not depend on
+//! what else the machine does.
+
+mod callgrind;
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use bytes::Bytes;
+use serde_json::json;
+use stead_tests::host::Options;
+use stead_tests::{Host, cart};
+
+use crate::functions::{ACTION, MODEL, post};
+use crate::instructions::callgrind::{LAYERS, Profile};
+use crate::load::Until;
+use crate::measures::{EVENTS_PER_REPLAYED_CART, add, call, get, get_json};
+use crate::report::{self, thousands};
+
+/// The instructions of the development build on x86-64, in the order of [`count`].
+const BUDGETS: [f64; 6] = [197_000.0, 203_000.0, 773_000.0, 288_000.0, 2_515_000.0, 27_300.0];
+/// The share by which a count may be above its budget.
+const SPARE: f64 = 0.05;
+
+/// The lowest count of the rounds is taken: periodic work of the host only adds to it.
+const ROUNDS: usize = 4;
+const CALLS: usize = 40;
+const REPLAYED_CARTS: usize = 8;
+
+pub struct Counted {
+    name: &'static str,
+    profile: Profile,
+    /// The calls or events in the profile.
+    units: f64,
+}
+
+impl Counted {
+    fn total(&self) -> f64 {
+        self.profile.total() / self.units
+    }
+}
+
+pub async fn count() -> anyhow::Result<Vec<Counted>> {
+    let host = start().await?;
+    let emit = json!({"emit": {"value": "x"}});
+    let effect = |n| {
+        let effect = json!({"id": format!("t{n}"), "actions": [emit], "synchronous": true});
+        post(MODEL, &json!({"id": format!("e{n}"), "actions": [emit, {"effect": effect}]}))
+    };
+    let action = post(ACTION, &json!({"groups": [{"steps": [{"reply": {"message": "x"}}]}]}));
+    let each = |request: &dyn Fn(usize) -> Bytes| (0..CALLS).map(|n| request(n % 4)).collect();
+    let loads: [(_, Vec<_>); 5] = [
+        ("read", each(&|n| get(&format!("cart-{n}")))),
+        ("read, JSON", each(&|n| get_json(&format!("cart-{n}")))),
+        ("durable command", each(&|n| add(&format!("cart-{n}"), 1))),
+        ("action, JSON", each(&|_| action.clone())),
+        ("command with effect, JSON", each(&effect)),
+    ];
+    for (_, requests) in &loads {
+        call(host.services.address(), &requests[..4], 1, Until::Sent).await?;
+    }
+    callgrind::tell(&host, "instrumentation on")?;
+    let mut rows = Vec::new();
+    for (name, requests) in &loads {
+        rows.push(lowest(&host, name, [&requests[..]; ROUNDS], CALLS).await?);
+    }
+    let cold: Vec<_> = cold_carts().map(|user| get(&user)).collect();
+    let events = REPLAYED_CARTS * EVENTS_PER_REPLAYED_CART;
+    rows.push(lowest(&host, "replayed event", cold.chunks(REPLAYED_CARTS), events).await?);
+    Ok(rows)
+}
+
+fn cold_carts() -> impl Iterator<Item = String> {
+    (0..ROUNDS * REPLAYED_CARTS).map(|n| format!("cold-{n}"))
+}
+
+/// Compiles the guests and fills journals at full speed, and starts the host again under callgrind.
+async fn start() -> anyhow::Result<Host> {
+    // Valgrind has little address space, and runs one thread at a time.
+    let options = Options::default().env("STEAD_HOT_ENTITIES", "100");
+    let host = options.env("TOKIO_WORKER_THREADS", "1").start().await;
+    host.deploy(cart::GUEST).await;
+    host.deploy("tck-every-kind").await;
+    let events = cold_carts().flat_map(|user| vec![add(&user, 1); EVENTS_PER_REPLAYED_CART]);
+    call(host.services.address(), &events.collect::<Vec<_>>(), 64, Until::Sent).await?;
+    let mut stopped = host.terminate(Duration::from_secs(30)).await;
+    stopped.options = stopped.options.under(&callgrind::COMMAND);
+    Ok(stopped.start().await)
+}
+
+/// Each round has so many `units`.
+async fn lowest<'a>(
+    host: &Host,
+    name: &'static str,
+    rounds: impl IntoIterator<Item = &'a [Bytes]>,
+    units: usize,
+) -> anyhow::Result<Counted> {
+    eprintln!("  {name}");
+    let mut profiles = Vec::new();
+    for requests in rounds {
+        callgrind::tell(host, "zero")?;
+        call(host.services.address(), requests, 1, Until::Sent).await?;
+        profiles.push(callgrind::take(host)?);
+    }
+    let lowest = profiles.into_iter().min_by(|one, other| one.total().total_cmp(&other.total()));
+    let profile = lowest.filter(|it| it.total() > 0.0).context("callgrind has counted nothing")?;
+    Ok(Counted { name, profile, units: units as f64 })
+}
+
+pub fn check_budgets(rows: &[Counted]) -> anyhow::Result<()> {
+    let mut over = Vec::new();
+    println!("{:<26} {:>12} {:>12}", "instructions for each", "counted", "budget");
+    for (row, budget) in rows.iter().zip(BUDGETS) {
+        let (name, more) = (row.name, row.total() / budget - 1.0);
+        let (counted, budget) = (thousands(row.total()), thousands(budget));
+        println!("{name:<26} {counted:>12} {budget:>12} {:>+6.1} %", 100.0 * more);
+        over.extend((more > SPARE).then_some(name));
+    }
+    ensure!(
+        over.is_empty(),
+        "more than {} % over the budget: {}. Make the path cheaper, or raise BUDGETS in {} and say \
+         why in the commit.\n\n{}",
+        100.0 * SPARE,
+        over.join("; "),
+        file!(),
+        table(rows)
+    );
+    Ok(())
+}
+
+/// In Markdown, and aligned for a terminal.
+pub fn table(rows: &[Counted]) -> String {
+    let mut text = String::new();
+    let counts: Vec<_> = rows.iter().map(|row| row.profile.by_layer()).collect();
+    let mut line = |first: &str, cell: &dyn Fn(usize) -> String| {
+        let _ = write!(text, "| {first:<31} |");
+        for (at, row) in rows.iter().enumerate() {
+            let _ = write!(text, " {:>1$} |", cell(at), row.name.len().max(7));
+        }
+        text.push('\n');
+    };
+    line("layer", &|at| rows[at].name.into());
+    line("---", &|_| "---:".into());
+    for (layer, (name, _)) in LAYERS.iter().enumerate() {
+        line(name, &|at| thousands(counts[at][layer] / rows[at].units));
+    }
+    line("all", &|at| thousands(rows[at].total()));
+    text
+}
+
+pub fn markdown(rows: &[Counted]) -> String {
+    format!(
+        "## Instructions
+
+`cargo xtask bench --instructions` wrote this section.
+
+{origin}
+{table}
+Callgrind counts the instructions of the release build of the host, without the kernel, the client and the epoch clock.
+One client sends {CALLS} calls, one after the other, to a host with one worker thread. The table has the lowest of {ROUNDS} rounds.
+
+- Each durable command pays for a whole commit here. Under load, dozens share one.
+- The effect is a durable command of another entity, for which the first command waits.
+- A replayed event includes its part of the activation and of the read of a cart with {EVENTS_PER_REPLAYED_CART} events.
+- A function of the standard library or of a small crate counts for the layer that calls it. So does inlined code.
+
+`cargo xtask test` counts the same calls in the development build, and fails if one is more than {spare} % over its budget.
+",
+        origin = report::origin(),
+        table = table(rows),
+        spare = 100.0 * SPARE,
+    )
+}
