@@ -516,6 +516,10 @@ pub const BODY_BYTES_MAX: usize = 4 * MIB;
 pub const REQUEST_BODIES_BYTES_MAX: usize = 256 * MIB;
 /// Answers that clients have not read yet. Those of one piece do not count.
 pub const ANSWERS_BYTES_MAX: usize = 256 * MIB;
+/// Large replies that wait to be converted into answers.
+pub const WAITING_REPLIES_BYTES_MAX: usize = 256 * MIB;
+/// Fields of a reply's message types that get a table, by which JSON is written without decoding.
+pub const JSON_DIRECT_FIELDS_MAX: usize = 256;
 /// Bodies up to here are always read: the limits of connections and streams suffice for them.
 pub const SMALL_BODY_BYTES: usize = 16 * KIB;
 /// Of such messages only a few are converted between protobuf and JSON, or compressed, at the same time.

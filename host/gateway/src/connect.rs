@@ -12,6 +12,7 @@ use crate::body::Body;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
 use crate::incoming::RequestContent;
+use crate::json_write::EnumFormat;
 use crate::protocol::Codec;
 use crate::route::Endpoint;
 use crate::{compression, error, query, stream, transcode};
@@ -112,7 +113,7 @@ fn payload(endpoint: &Endpoint, codec: Codec, body: Bytes) -> Result<Bytes, Stat
 fn encode(endpoint: &Endpoint, codec: Codec, reply: Bytes) -> Result<Bytes, Status> {
     match codec {
         Codec::Proto => Ok(reply),
-        Codec::Json => Ok(transcode::to_json(&endpoint.output, reply)?.into()),
+        Codec::Json => Ok(endpoint.reply_to_json(reply, EnumFormat::Names)?.into()),
     }
 }
 

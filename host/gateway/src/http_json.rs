@@ -275,7 +275,7 @@ fn to_response(
         }
         Some(field) => transcode::field_to_json(&endpoint.output, field, reply, enums)?,
         None if is_http_body(&endpoint.output) => return raw_response(reply),
-        None => transcode::to_json_with(&endpoint.output, reply, enums)?,
+        None => endpoint.reply_to_json(reply, enums)?,
     };
     Ok(connect::ok(json.into(), error::JSON, accept_encoding))
 }

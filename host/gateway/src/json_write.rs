@@ -84,6 +84,13 @@ pub struct JsonStyle {
     depth: usize,
 }
 
+impl JsonStyle {
+    /// For the fields of a message. None if it is in too many others.
+    pub fn deeper(self) -> Option<Self> {
+        (self.depth < limits::JSON_NESTING_MAX).then_some(Self { depth: self.depth + 1, ..self })
+    }
+}
+
 impl From<EnumFormat> for JsonStyle {
     fn from(enums: EnumFormat) -> Self {
         Self { enums, depth: 0 }
@@ -326,7 +333,7 @@ fn camel_case(path: &str) -> String {
     camel
 }
 
-fn name(out: &mut Vec<u8>, name: &str, is_first: &mut bool) {
+pub fn name(out: &mut Vec<u8>, name: &str, is_first: &mut bool) {
     if !std::mem::take(is_first) {
         out.push(b',');
     }

@@ -14,6 +14,7 @@ mod answer_metadata;
 pub mod backend;
 pub mod body;
 mod call_log;
+mod conversions;
 mod cors;
 mod dispatch;
 mod edge_span;
@@ -32,6 +33,7 @@ mod stream;
 
 mod compression;
 mod frame;
+mod json_direct;
 mod json_fault;
 mod json_read;
 mod json_write;

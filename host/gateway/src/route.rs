@@ -1,14 +1,17 @@
 //! Finds the method for a path: by full name (`/pkg.Service/Method`) or by `google.api.http` template.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use prost::Message as _;
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
 use stead_proto::google::api::http_rule::Pattern;
 
 use crate::access::Access;
+use crate::json_direct::JsonWriter;
+use crate::json_write::EnumFormat;
 use crate::template::{Template, Tree, Variable};
 use crate::{error, transcode};
 use stead_common::{Status, limits, names};
@@ -35,6 +38,7 @@ pub struct Endpoint {
     /// `stead.consistency`: the default for callers without the header.
     pub consistency: Option<Consistency>,
     pub access: Access,
+    json_writer: OnceLock<JsonWriter>,
 }
 
 /// Who answers.
@@ -72,6 +76,10 @@ impl Endpoint {
         }
     }
 
+    pub(crate) fn reply_to_json(&self, reply: Bytes, enums: EnumFormat) -> Result<Vec<u8>, Status> {
+        self.json_writer.get_or_init(|| JsonWriter::new(self.output.clone())).write(reply, enums)
+    }
+
     pub fn new(descriptor: MethodDescriptor, callee: Callee) -> Self {
         let service: Arc<str> = descriptor.parent_service().full_name().into();
         let method: Arc<str> = descriptor.name().into();
@@ -85,6 +93,7 @@ impl Endpoint {
             no_side_effects: options.idempotency_level == Some(1),
             consistency: options.strictness(),
             access: Access::of(&descriptor),
+            json_writer: OnceLock::new(),
             descriptor,
             service,
             method,

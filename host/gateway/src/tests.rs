@@ -2,6 +2,7 @@
 
 mod connect;
 mod cors;
+mod direct_json;
 mod grpc;
 mod grpc_web;
 mod host_services;
