@@ -1,5 +1,8 @@
 //! Time. The only module that asks the operating system what time it is.
 
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Monotonic time, for deadlines and ages.
@@ -7,6 +10,24 @@ pub use tokio::time::Instant;
 
 pub fn now() -> Instant {
     Instant::now()
+}
+
+/// The result of `work`, or none at the deadline. Unlike tokio's `timeout_at` it does not move the future, and makes no
+/// timer for work that never waits.
+pub fn until<F: Future>(
+    deadline: Instant,
+    mut work: Pin<&mut F>,
+) -> impl Future<Output = Option<F::Output>> {
+    let mut timer = None;
+    poll_fn(move |cx| {
+        if let Poll::Ready(result) = work.as_mut().poll(cx) {
+            return Poll::Ready(Some(result));
+        }
+        // The timer must ring even if the work uses up the task's share of the scheduler each time.
+        let sleep =
+            || Box::pin(tokio::task::coop::unconstrained(tokio::time::sleep_until(deadline)));
+        timer.get_or_insert_with(sleep).as_mut().poll(cx).map(|()| None)
+    })
 }
 
 /// Milliseconds since 1970-01-01T00:00:00Z.

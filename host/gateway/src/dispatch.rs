@@ -1,5 +1,7 @@
 //! Finds the protocol of a request and has it answered.
 
+use std::pin::pin;
+
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ORIGIN, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
@@ -22,42 +24,51 @@ use stead_common::{Status, clock};
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 /// Answers any request. The future is dropped when the client disconnects.
+///
+/// Each `async fn` on the way of a call copies its arguments and its result. So there are few of them, and
+/// everything that a plain unary call does not need is boxed.
 pub async fn handle<B: Backend>(
     edge: &Edge<B>,
     connection: ConnectionNumber,
-    request: Request<RequestContent>,
+    mut request: Request<RequestContent>,
 ) -> Response<Body> {
     let preflight = |cors: &Cors| cors.preflight(request.method(), request.headers());
     if let Some(response) = edge.cors.as_ref().and_then(preflight) {
         return response;
     }
-    let may_call = head::check_host(&request)
-        .and_then(|()| pages::check(&edge.options.hosts, edge.cors.as_ref(), &request));
-    if let Err(status) = may_call {
-        return refused(request.headers().get(CONTENT_TYPE), &status);
+    let content_type = request.headers().get(CONTENT_TYPE).cloned();
+    if let Err(status) = head::check_host(&request)
+        .and_then(|()| pages::check(&edge.options.hosts, edge.cors.as_ref(), &request))
+    {
+        return refused(content_type.as_ref(), &status);
     }
-    let Some(cors) = &edge.cors else { return identified(edge, connection, request).await };
-    let origin = request.headers().get(ORIGIN).cloned();
-    let mut response = identified(edge, connection, request).await;
-    cors.decorate(origin.as_ref(), response.headers_mut());
-    response
-}
-
-async fn identified<B: Backend>(
-    edge: &Edge<B>,
-    connection: ConnectionNumber,
-    request: Request<RequestContent>,
-) -> Response<Body> {
+    let origin = edge.cors.as_ref().and_then(|_| request.headers().get(ORIGIN).cloned());
     let request_id = head::request_id(request.headers());
+    let id_header = HeaderValue::from_str(&request_id);
     let span = tracing::debug_span!("request", id = %request_id, path = request.uri().path());
-    let value = HeaderValue::from_str(&request_id);
     let is_head = *request.method() == Method::HEAD;
-    let mut response = match span.is_disabled() {
-        true => answered(edge, connection, request, request_id).await,
-        false => Box::pin(answered(edge, connection, request, request_id).instrument(span)).await,
+    let mut response = 'answer: {
+        if edge.backend.wants(request.uri().path()) {
+            match Box::pin(edge.backend.intercept(request).instrument(span.clone())).await {
+                Ok(response) => break 'answer response,
+                Err(returned) => request = returned,
+            }
+        }
+        let (parts, body) = request.into_parts();
+        pin!(unary(edge, &parts, body, request_id)).instrument(span).await
     };
-    if let Ok(value) = value {
-        response.headers_mut().insert(X_REQUEST_ID, value);
+    if response.status() == StatusCode::UNAUTHORIZED {
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
+    match std::mem::replace(response.body_mut(), Body::empty()).bounded(&edge.answers, connection) {
+        Ok(body) => *response.body_mut() = body,
+        Err(status) => response = refused(content_type.as_ref(), &status),
+    }
+    if let Ok(id) = id_header {
+        response.headers_mut().insert(X_REQUEST_ID, id);
+    }
+    if let Some(cors) = &edge.cors {
+        cors.decorate(origin.as_ref(), response.headers_mut());
     }
     if is_head { without_content(response) } else { response }
 }
@@ -68,35 +79,6 @@ fn without_content(mut response: Response<Body>) -> Response<Body> {
         response.headers_mut().entry(CONTENT_LENGTH).or_insert_with(|| bytes.into());
     }
     response.map(|_| Body::empty())
-}
-
-/// The future of a request is moved as a whole. To keep it small, everything that a plain unary call does not
-/// need is boxed, here and in the functions below.
-async fn answered<B: Backend>(
-    edge: &Edge<B>,
-    connection: ConnectionNumber,
-    mut request: Request<RequestContent>,
-    request_id: std::sync::Arc<str>,
-) -> Response<Body> {
-    let content_type = request.headers().get(CONTENT_TYPE).cloned();
-    let response = 'answer: {
-        if edge.backend.wants(request.uri().path()) {
-            match Box::pin(edge.backend.intercept(request)).await {
-                Ok(response) => break 'answer response,
-                Err(returned) => request = returned,
-            }
-        }
-        let (parts, body) = request.into_parts();
-        unary(edge, &parts, body, request_id).await
-    };
-    let (mut head, body) = response.into_parts();
-    if head.status == StatusCode::UNAUTHORIZED {
-        head.headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-    }
-    match body.bounded(&edge.answers, connection) {
-        Ok(body) => Response::from_parts(head, body),
-        Err(status) => refused(content_type.as_ref(), &status),
-    }
 }
 
 /// Renders an error in the protocol of the request, for requests that the protocol has not handled itself.

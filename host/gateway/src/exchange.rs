@@ -1,5 +1,6 @@
 //! A request that is being answered, and the steps that all protocols share.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,9 +9,10 @@ use http::Method;
 use http::request::Parts;
 use http_body::Body as _;
 use http_body_util::BodyExt;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::SemaphorePermit;
 
 use crate::backend::{Backend, CallContext};
+use crate::conversions::Conversions;
 use crate::edge_span::EdgeSpan;
 use crate::head::Head;
 use crate::incoming::RequestContent;
@@ -32,8 +34,9 @@ pub struct Exchange<'a, B> {
     /// The port's budget for request bodies, and the part that this request holds.
     pub bodies: &'a Arc<Budget>,
     pub held: Reservation<&'a Budget>,
-    /// The port's permits to convert large messages, and the one that this request has.
-    pub conversions: &'a Semaphore,
+    /// The port's permits to convert large messages, and the one that this request has. It is returned before the
+    /// call, or with the answer.
+    pub conversions: &'a Conversions,
     pub converting: Option<SemaphorePermit<'a>>,
     /// The headers and trailers that the function adds to its answer, once it is called.
     pub answer_metadata: answer_metadata::Slot,
@@ -106,8 +109,8 @@ impl<B: Backend> Exchange<'_, B> {
     ) -> Result<Bytes, Status> {
         let context = self.context(endpoint, deadline);
         let answer =
-            tokio::time::timeout_at(deadline, self.backend.call(endpoint, payload, context)).await;
-        let answer = answer.unwrap_or_else(|_| {
+            clock::until(deadline, pin!(self.backend.call(endpoint, payload, context))).await;
+        let answer = answer.unwrap_or_else(|| {
             Err(Status::deadline_exceeded("the call took longer than its deadline allows"))
         });
         if let Err(status) = &answer
@@ -120,17 +123,12 @@ impl<B: Backend> Exchange<'_, B> {
             tracing::warn!(request_id, path, code, reason, "a call failed");
         }
         self.span.answered(&answer);
-        if let Ok(reply) = &answer {
-            self.before_converting(reply).await;
+        if let Ok(reply) = &answer
+            && reply.len() >= limits::LARGE_MESSAGE_BYTES
+        {
+            self.converting = self.conversions.for_reply(reply.len()).await?;
         }
         answer
-    }
-
-    /// Waits for a permit if the message is large. It is returned before the call, or with the answer.
-    async fn before_converting(&mut self, message: &Bytes) {
-        if message.len() >= limits::LARGE_MESSAGE_BYTES && self.converting.is_none() {
-            self.converting = self.conversions.acquire().await.ok();
-        }
     }
 
     pub fn context(&mut self, endpoint: &Endpoint, deadline: Instant) -> CallContext {
@@ -167,11 +165,11 @@ impl<B: Backend> Exchange<'_, B> {
 
     /// The whole body. A framed one (gRPC) is refused as soon as its frame announces too many bytes.
     pub async fn read(&mut self, mut body: RequestContent, framed: bool) -> Result<Bytes, Status> {
-        let until = clock::now() + self.body_read_timeout;
-        let read = tokio::time::timeout_at(until, collect(&mut body, framed, &mut self.held)).await;
+        let deadline = self.arrived + self.body_read_timeout;
+        let read = clock::until(deadline, pin!(collect(&mut body, framed, &mut self.held))).await;
         let result = match read {
-            Ok(result) => result,
-            Err(_) => {
+            Some(result) => result,
+            None => {
                 let sentence = "the request's body did not arrive in time";
                 Err(Status::deadline_exceeded(sentence).with_http(408))
             }
@@ -179,8 +177,11 @@ impl<B: Backend> Exchange<'_, B> {
         if result.is_err() {
             self.held.release();
         }
-        if let Ok(body) = &result {
-            self.before_converting(body).await;
+        if let Ok(body) = &result
+            && body.len() >= limits::LARGE_MESSAGE_BYTES
+            && self.converting.is_none()
+        {
+            self.converting = self.conversions.for_request().await;
         }
         result
     }

@@ -17,7 +17,6 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -25,6 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::activity::{Activity, WatchedIo};
 use crate::backend::Backend;
 use crate::connections::{ConnectionNumber, Connections};
+use crate::conversions::Conversions;
 use crate::cors::Cors;
 use crate::incoming::UnreadBody;
 use crate::pages::AllowedHosts;
@@ -97,8 +97,7 @@ pub struct Edge<B> {
     pub cors: Option<Cors>,
     pub bodies: Arc<Budget>,
     pub answers: Arc<UnreadAnswers>,
-    /// Permits to convert large messages. The other half of the processors serves small requests meanwhile.
-    pub conversions: Semaphore,
+    pub conversions: Conversions,
     http: auto::Builder<TokioExecutor>,
     shutdown: CancellationToken,
 }
@@ -117,7 +116,7 @@ pub async fn serve<B: Backend>(
         cors: Cors::new(&options.cors),
         bodies: Arc::new(Budget::new(options.request_bodies_bytes_max).admitting_small()),
         answers: Arc::new(UnreadAnswers::new(limits::ANSWERS_BYTES_MAX)),
-        conversions: Semaphore::new(processors.div_ceil(2)),
+        conversions: Conversions::new(processors, limits::WAITING_REPLIES_BYTES_MAX),
         http: protocols(),
         shutdown: shutdown.clone(),
         options,
@@ -180,9 +179,9 @@ fn protocols() -> auto::Builder<TokioExecutor> {
 }
 
 /// Counts a connection for as long as it is open.
-struct OpenConnection(Metrics);
+struct OpenConnection<'a>(&'a Metrics);
 
-impl Drop for OpenConnection {
+impl Drop for OpenConnection<'_> {
     fn drop(&mut self) {
         self.0.connections.dec();
     }
@@ -190,17 +189,28 @@ impl Drop for OpenConnection {
 
 async fn connection<B: Backend>(
     edge: Arc<Edge<B>>,
-    mut stream: TcpStream,
+    stream: TcpStream,
     activity: Arc<Activity>,
     number: ConnectionNumber,
 ) {
     edge.options.metrics.connections.inc();
-    let _open = OpenConnection(edge.options.metrics.clone());
+    let _open = OpenConnection(&edge.options.metrics);
     // A failure only costs speed.
     let _ = stream.set_nodelay(true);
-    let Some(tls) = &edge.options.tls else {
-        return watch(&edge, stream, activity, number).await;
-    };
+    match &edge.options.tls {
+        None => watch(&edge, stream, activity, number).await,
+        // The state of TLS would make the task of every connection several times as large.
+        Some(tls) => Box::pin(with_tls(&edge, tls, stream, activity, number)).await,
+    }
+}
+
+async fn with_tls<B: Backend>(
+    edge: &Arc<Edge<B>>,
+    tls: &Arc<rustls::ServerConfig>,
+    mut stream: TcpStream,
+    activity: Arc<Activity>,
+    number: ConnectionNumber,
+) {
     let accepted = async {
         if tls::is_plain_http(&stream).await {
             return tls::refuse_plain_http(&mut stream).await.map(|()| None);
@@ -212,7 +222,7 @@ async fn connection<B: Backend>(
         () = edge.shutdown.cancelled() => return,
     };
     match accepted {
-        Ok(Ok(Some(stream))) => watch(&edge, stream, activity, number).await,
+        Ok(Ok(Some(stream))) => watch(edge, stream, activity, number).await,
         Ok(Ok(None)) => {}
         Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
         Err(_) => tracing::debug!("TLS handshake took too long"),
@@ -242,11 +252,12 @@ async fn watch<B, S>(
             }
             let busy = activity.begin(request.body().size_hint().exact());
             let (edge, unread) = (edge.clone(), unread.clone());
-            async move {
+            // Hyper moves the future several times, and keeps room for one in each idle connection.
+            Box::pin(async move {
                 let mut response = dispatch::handle(&edge, number, unread.begin(request)).await;
                 unread.settle(&mut response, edge.options.body_read_timeout).await;
                 Ok::<_, Infallible>(response.map(|body| body.keeping(busy)))
-            }
+            })
         }
     });
     let mut http = pin!(edge.http.serve_connection_with_upgrades(io, service));

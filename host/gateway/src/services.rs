@@ -131,14 +131,13 @@ fn request(
 
 impl Backend for Services {
     fn routes(&self) -> Arc<Routes> {
-        let live = self.registry.live();
         let known = self.routes.load();
-        if known.generation == live.generation {
+        if known.generation == self.registry.generation() {
             return known.routes.clone();
         }
         // After a deployment several requests may build the routes at the same time. If an older value is stored
         // last, the next request replaces it.
-        let known = Arc::new(LiveRoutes::of(&live));
+        let known = Arc::new(LiveRoutes::of(&self.registry.live()));
         self.routes.store(known.clone());
         known.routes.clone()
     }

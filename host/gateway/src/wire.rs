@@ -137,22 +137,18 @@ impl Http1 {
             self.head_end = None;
             self.end = RequestEnd::Unknown;
         }
-        let before = self.read;
-        self.read += bytes.len() as u64;
-        let mut rest = bytes.iter();
+        // The last four bytes of the connection up to a place in these.
+        let last_at = |end: usize| {
+            let newest = bytes[end.saturating_sub(4)..end].iter();
+            newest.fold(self.last, |last, byte| last << 8 | u32::from(*byte))
+        };
         if self.head_end.is_none() {
-            let last = &mut self.last;
-            let ends_head = |byte: &u8| {
-                *last = *last << 8 | u32::from(*byte);
-                *last == BLANK_LINE
-            };
-            if rest.any(ends_head) {
-                self.head_end = Some(before + (bytes.len() - rest.len()) as u64);
-            }
+            let mut line_ends = memchr::memchr_iter(b'\n', bytes).map(|at| at + 1);
+            let end = line_ends.find(|end| last_at(*end) == BLANK_LINE);
+            self.head_end = end.map(|end| self.read + end as u64);
         }
-        for byte in &rest.as_slice()[rest.len().saturating_sub(4)..] {
-            self.last = self.last << 8 | u32::from(*byte);
-        }
+        self.last = last_at(bytes.len());
+        self.read += bytes.len() as u64;
     }
 
     fn is_complete(&self) -> bool {

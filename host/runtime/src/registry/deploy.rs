@@ -71,6 +71,11 @@ impl Registry {
         self.live.load_full()
     }
 
+    /// The generation of what is live. Unlike [`live`](Self::live) it writes to no memory that threads share.
+    pub fn generation(&self) -> u64 {
+        self.live.load().generation
+    }
+
     /// What the functions of this node print.
     pub fn output(&self) -> &OutputLog {
         &self.modules.output
