@@ -347,6 +347,8 @@ impl Inner {
         let retire = std::mem::take(&mut self.retire);
         let live = if retire { None } else { live.take() };
         self.phase = live.map_or(COLD, Phase::Ready);
+        // The room of an empty mailbox would be a third of a small entity.
+        self.queue.shrink_to_fit();
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use crate::registry::{InHand, Service};
 use crate::request::{CallError, SentBy};
 use stead_common::telemetry::Metrics;
-use stead_common::{Epoch, InFlight, InFlightPermit, Shard, Status, has_share, limits};
+use stead_common::{Fence, InFlight, InFlightPermit, Shard, Status, has_share, limits};
 use stead_journal::OwnedShards;
 
 pub(super) struct Admission {
@@ -94,11 +94,11 @@ impl Admission {
 
 impl AdmissionPermit {
     /// Enters the shard until the permit is dropped.
-    pub(super) fn enter(&mut self, shard: Shard) -> Result<Epoch, CallError> {
+    pub(super) fn enter(&mut self, shard: Shard) -> Result<Fence, CallError> {
         let entered = self.admission.owned_shards.enter(shard);
         let epoch = entered.map_err(|_| CallError::NotHere)?;
         self.shard = Some(shard);
-        Ok(epoch)
+        Ok(Fence { shard, epoch })
     }
 }
 

@@ -18,7 +18,7 @@ use crate::request::{CallError, Caller, Consistency, ReplyFuture, Request, SentB
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
 use stead_common::trace::{Span, SpanKind};
-use stead_common::{Address, Code, Epoch, Fence, Status};
+use stead_common::{Address, Code, Fence, Status};
 use stead_journal::{AppendError, Commit, DueTimer};
 use stead_wasm::{Answer, Call};
 
@@ -63,22 +63,24 @@ impl Commands {
     ) -> Result<Bytes, CallError> {
         let started = clock::now();
         let result = match RememberedAnswers::concerns(request) {
-            true => Box::pin(self.remembered(request, address)).await,
+            true => {
+                let revision = self.runner.registry.generation();
+                match self.remembered.find(request, revision) {
+                    Some(reply) => Ok(reply),
+                    None => Box::pin(self.run_and_remember(request, address, revision)).await,
+                }
+            }
             false => self.run(request, address).await,
         };
         self.counted(request, started, result)
     }
 
-    /// The answer of a cacheable method, from memory if it still holds.
-    async fn remembered(
+    async fn run_and_remember(
         self: &Arc<Self>,
         request: &Request,
         address: &Address,
+        revision: u64,
     ) -> Result<Bytes, CallError> {
-        let revision = self.runner.registry.live().generation;
-        if let Some(reply) = self.remembered.find(request, revision) {
-            return Ok(reply);
-        }
         let seen = self.remembered.look(address, revision);
         // The answer must not depend on who asks first.
         let request = Request { metadata: Vec::new(), has_timeout: false, ..request.clone() };
@@ -117,13 +119,16 @@ impl Commands {
         let bytes = request.payload.len();
         let mut permit = self.admission.admit(Some(&request.service), bytes, &request.sent_by)?;
         let owned_shards = &self.runner.owned_shards;
-        let epoch = permit.enter(owned_shards.shard_of(address))?;
+        let fence = permit.enter(owned_shards.shard_of(address))?;
         if request.consistency.is_leased() && !owned_shards.lease_holds() {
             return Err(lease_ended().into());
         }
         let permit = Arc::new(permit);
         let task = Task::Command(request);
-        let result = self.have_turn(task, address, &permit, epoch, request.deadline).await?;
+        let result = match self.offer(task, address, &permit, fence)? {
+            Offered::Done(result) => result,
+            Offered::Waits(result) => self.wait_for(result, request.deadline).await?,
+        };
         let TurnResult { answer, after_commit, leased_fence, sync_effects } = result;
         if let Some(commit) = after_commit {
             let mut span = self.commit_span(&commit, request);
@@ -164,27 +169,16 @@ impl Commands {
     /// Fires a timer of an entity whose shard is held here. Returns when its command is durable.
     pub(super) async fn fire(&self, due: &DueTimer, deadline: Instant) -> Result<(), CallError> {
         let mut permit = self.admission.admit(None, 0, &SentBy::Function)?;
-        let epoch = permit.enter(due.shard)?;
+        let fence = permit.enter(due.shard)?;
         let (permit, task) = (Arc::new(permit), Task::Timer(due));
-        let result = self.have_turn(task, &due.address, &permit, epoch, deadline).await?;
+        let result = match self.offer(task, &due.address, &permit, fence)? {
+            Offered::Done(result) => result,
+            Offered::Waits(result) => self.wait_for(result, deadline).await?,
+        };
         if let Some(commit) = result.after_commit {
             durable(&commit, deadline).await?;
         }
         result.answer.map(drop)
-    }
-
-    async fn have_turn(
-        &self,
-        task: Task<'_>,
-        address: &Address,
-        permit: &Arc<AdmissionPermit>,
-        epoch: Epoch,
-        deadline: Instant,
-    ) -> Result<TurnResult, Status> {
-        match self.offer(task, address, permit, epoch)? {
-            Offered::Done(result) => Ok(result),
-            Offered::Waits(result) => self.wait_for(result, deadline).await,
-        }
     }
 
     fn offer(
@@ -192,10 +186,10 @@ impl Commands {
         task: Task<'_>,
         address: &Address,
         permit: &Arc<AdmissionPermit>,
-        epoch: Epoch,
+        fence: Fence,
     ) -> Result<Offered, Status> {
         let runner = &self.runner;
-        let generation = runner.registry.live().generation;
+        let generation = runner.registry.generation();
         // A turn that has to read from the store cannot run on the task of its call.
         let request = match task {
             Task::Command(request) => {
@@ -204,10 +198,10 @@ impl Commands {
             Task::Timer(_) => None,
         };
         loop {
-            let offer = self.residents.actor(address).offer(task, permit, |live| {
+            let offer = self.residents.actor_in(fence.shard, address).offer(task, permit, |live| {
                 request.is_some()
                     && live.generation == generation
-                    && live.fence.epoch == epoch
+                    && live.fence == fence
                     && live.try_claim()
             });
             match (offer, request) {

@@ -26,7 +26,10 @@ impl Ids {
 
     /// Of a command without an idempotency key.
     pub(super) fn command_id(&self) -> String {
-        format!("{:016x}", self.random())
+        let mut digits = vec![0; 16];
+        // 8 bytes are exactly 16 digits of ASCII.
+        let _ = hex::encode_to_slice(self.random().to_be_bytes(), &mut digits);
+        String::from_utf8(digits).unwrap_or_default()
     }
 
     /// Tells a timer from a later one of the same name that is set in the same millisecond.

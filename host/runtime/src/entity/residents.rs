@@ -76,7 +76,11 @@ impl Residents {
 
     /// The entity's actor; a new one if it is not in memory.
     pub(super) fn actor(&self, address: &Address) -> Arc<Actor> {
-        let shard = self.owned_shards.shard_of(address);
+        self.actor_in(self.owned_shards.shard_of(address), address)
+    }
+
+    /// The same for a caller that knows the entity's shard.
+    pub(super) fn actor_in(&self, shard: Shard, address: &Address) -> Arc<Actor> {
         let mut actors = self.actors[shard.0 as usize].lock();
         if let Some(actor) = actors.get(address) {
             return actor.clone();

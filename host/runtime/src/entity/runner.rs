@@ -269,6 +269,8 @@ impl Runner {
             .into();
         }
         let Some(mut live) = guard.live.take() else { return no_instance() };
+        // No answer has to wait for a durable write, or to look at it again.
+        live.last_write.take_if(|write| matches!(write.outcome(), Some(Ok(()))));
         let shadow = self.shadow.get();
         let mut span = request.span(SpanKind::Internal, "turn ");
         let turn = Turn {
