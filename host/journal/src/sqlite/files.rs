@@ -6,6 +6,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
+
 pub struct DatabaseFiles {
     database: WatchedFile,
     log: WatchedFile,
@@ -83,6 +85,10 @@ impl WatchedFile {
 }
 
 fn inode(path: &Path) -> io::Result<(u64, u64)> {
-    let metadata = fs::metadata(path)?;
-    Ok((metadata.dev(), metadata.ino()))
+    // Once the times of a file were asked for, Linux records the time of its next write, at a cost.
+    match statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
+        Ok(found) => Ok((makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino)),
+        // Some sandboxes have no statx.
+        Err(_) => fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino())),
+    }
 }
