@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::languages::python;
+use crate::languages::{python, typescript};
 use crate::{cargo, clients, steps, tools};
 
 pub fn run() -> anyhow::Result<()> {
@@ -29,6 +29,7 @@ pub fn run() -> anyhow::Result<()> {
     })?;
     deploy()?;
     python::check()?;
+    typescript::check()?;
     if !tools::runs("cargo-deny", "--version") {
         steps::detail(
             "licences are not checked: run `cargo install cargo-deny` to have them checked",

@@ -118,6 +118,22 @@ pub fn find_chromium() {
     }
 }
 
+/// Checks for the compiler of QuickJS, and installs it if apt and root are there.
+pub fn ensure_clang() -> anyhow::Result<()> {
+    const NOTHING: [&str; 6] = ["--target=wasm32", "-c", "-xc", "/dev/null", "-o", "/dev/null"];
+    let compiles = || output(Command::new("clang").args(NOTHING)).is_ok();
+    if !compiles() {
+        apt_install(&["clang"], "for the engine of the TypeScript SDK")?;
+    }
+    if !compiles() {
+        bail!(
+            "the TypeScript SDK needs a clang that compiles to WebAssembly; install one with \
+             `apt-get install clang`, `dnf install clang` or `brew install llvm`"
+        );
+    }
+    ensure_target("wasm32-unknown-unknown")
+}
+
 /// Checks for what compiles C to WebAssembly, and installs it if apt and root are there.
 pub fn ensure_clang_for_wasm() -> anyhow::Result<()> {
     const PACKAGES: [&str; 7] = [

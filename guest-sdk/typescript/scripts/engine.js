@@ -1,28 +1,18 @@
-// Compiles engine/engine.js and QuickJS to dist/engine.wasm, with the contract of this repository.
+// Compiles the crate in engine/ to dist/engine.wasm.
 
-import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { componentize } from "componentize-qjs";
+import { spawnSync } from "node:child_process";
+import { copyFileSync } from "node:fs";
 
-const at = (path) => fileURLToPath(new URL(path, import.meta.url));
-
-const OUTPUT = at("../dist/engine.wasm");
-const INPUTS = ["engine.js", "../engine/engine.js", "../engine/wit/engine.wit", "../package.json", "../../../wit/function.wit"].map(at);
-
-// QuickJS takes seconds to compile, and seldom changes.
-const time = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-if (time(OUTPUT) > Math.max(...INPUTS.map(time))) process.exit();
-
-const wit = mkdtempSync(join(tmpdir(), "stead-wit-"));
-try {
-  cpSync(at("../engine/wit"), wit, { recursive: true });
-  cpSync(at("../../../wit/function.wit"), join(wit, "deps/function/function.wit"));
-  const jsSource = readFileSync(at("../engine/engine.js"), "utf8");
-  // Each call of the contract ends before it returns, so the engine without asynchronous calls is enough.
-  const { component } = await componentize({ witPath: wit, world: "engine", jsSource, sync: true });
-  writeFileSync(OUTPUT, component);
-} finally {
-  rmSync(wit, { recursive: true });
+const { status, stdout } = spawnSync("cargo", ["build", "--release", "--locked", "--message-format=json-render-diagnostics"], {
+  cwd: new URL("../engine", import.meta.url),
+  // These would replace the flags in engine/.cargo/config.toml.
+  env: { ...process.env, RUSTFLAGS: undefined, CARGO_ENCODED_RUSTFLAGS: undefined },
+  stdio: ["ignore", "pipe", "inherit"],
+  encoding: "utf8",
+});
+if (status !== 0) {
+  console.error("the engine was not built; it needs cargo with the target wasm32-unknown-unknown, and clang");
+  process.exit(1);
 }
+const files = stdout.trim().split("\n").flatMap((line) => JSON.parse(line).filenames ?? []);
+copyFileSync(files.find((file) => file.endsWith("stead_engine.wasm")), new URL("../dist/engine.wasm", import.meta.url));

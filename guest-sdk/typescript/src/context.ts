@@ -1,9 +1,9 @@
 // What a handler learns about its command, and asks for.
 
-import { CLAIM, type Call, Metadata, TIMEOUT_MS, TIMER, targetOf } from "./call.js";
-import type { Command, Effect, Message, StateChange, TimerChange } from "./contract.js";
-import { NONE } from "./contract.js";
-import { host } from "./host.js";
+import { CLAIM, type Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf } from "./call.js";
+import type { Answer, Command, Effect, Message, Outcome, StateChange, TimerChange } from "./contract.js";
+import { NO_BYTES, NONE } from "./contract.js";
+import { host, orRejected, payloadOf } from "./host.js";
 import { type FetchOptions, FetchResponse, toRequest } from "./http.js";
 import type { EventTypes } from "./older.js";
 import type { Init, MessageType, Typed } from "./protobuf/types.js";
@@ -13,7 +13,11 @@ import { Forward, NOTHING, type Nothing } from "./reply.js";
 
 const NO_EFFECTS: readonly Effect[] = [];
 const NO_TIMERS: readonly TimerChange[] = [];
-export const NO_EVENTS: readonly Message[] = [];
+const NO_EVENTS: readonly Message[] = [];
+/** The engine reads an outcome before the next command, so one object serves all. */
+const OUTCOME: Outcome = { answer: NONE, effects: NO_EFFECTS, events: NO_EVENTS, stateChange: NONE, timers: NO_TIMERS };
+/** The change by which a streamed command keeps its stream open. */
+const OPEN_STREAM: StateChange = { tag: "update", val: { typeName: "stead.replicated.v1.OpenStream", data: NO_BYTES } };
 
 /** What every handler can ask for. */
 export abstract class CommandContext {
@@ -67,12 +71,12 @@ export abstract class CommandContext {
    * name ends in `-bin`. The headers of a streamed answer leave with its first message.
    */
   header(name: string, value: string): void {
-    orInternal(() => host().addHeader(name, value));
+    orRejected(Code.Internal, () => host().addHeader(name, value));
   }
 
   /** Adds a trailer to the answer. In Connect's unary calls and in HTTP/JSON it is a header with the prefix `trailer-`. */
   trailer(name: string, value: string): void {
-    orInternal(() => host().addTrailer(name, value));
+    orRejected(Code.Internal, () => host().addTrailer(name, value));
   }
 
   /**
@@ -157,14 +161,19 @@ export class Context<E extends Typed<object> = Typed<object>> extends EntityCont
   private events_: Message[] | undefined;
   private readonly types_!: EventTypes;
 
-  /** Of the SDK. */
-  static of(command: Command, entityId: string, service: string, types: EventTypes): Context<any> {
-    const context = Object.create(Context.prototype);
-    context.command_ = command;
-    context.entityId = entityId;
-    context.service_ = service;
-    context.types_ = types;
-    return context;
+  /** Of the SDK: a function that makes the contexts of an entity type. Their prototype has all that they have in common. */
+  static maker(service: string, types: EventTypes): (command: Command, entityId: string) => Context<any> {
+    const { create } = Object;
+    const common = Object.assign(create(Context.prototype), { service_: service, types_: types });
+    // QuickJS builds an object faster if others have each of the shapes that it goes through.
+    const steps = [{}, { command_: 0 }, { command_: 0, entityId: 0 }, { command_: 0, entityId: 0, events_: 0 }];
+    common.shapes_ = steps.map((fields) => Object.assign(create(common), fields));
+    return (command, entityId) => {
+      const context = create(common);
+      context.command_ = command;
+      context.entityId = entityId;
+      return context;
+    };
   }
 
   /**
@@ -177,12 +186,23 @@ export class Context<E extends Typed<object> = Typed<object>> extends EntityCont
       const isOlder = this.types_.older.has(event.$type);
       throw new TypeError(isOlder ? `${event.$type} is an older event: emit what it has become` : unknownEvent(event.$type));
     }
-    (this.events_ ??= []).push({ typeName: event.$type, data: type.encode(event) });
+    const message = { typeName: event.$type, data: type.encode(event) };
+    if (this.events_) this.events_.push(message);
+    else this.events_ = [message];
   }
 
   /** Of the SDK. */
-  static events(context: Context<any>): readonly Message[] {
-    return context.events_ ?? NO_EVENTS;
+  static events(context: Context<any>): readonly Message[] | undefined {
+    return context.events_;
+  }
+
+  /** Of the SDK. */
+  static outcome(context: Context<any>, answer: Answer, events = NO_EVENTS): Outcome {
+    OUTCOME.answer = answer;
+    OUTCOME.events = events;
+    OUTCOME.effects = context.effects_ || NO_EFFECTS;
+    OUTCOME.timers = context.timers_ || NO_TIMERS;
+    return OUTCOME;
   }
 }
 
@@ -235,6 +255,47 @@ export class ValueContext<S extends object = object> extends EntityContext {
   }
 }
 
+/** The context of a command for a replicated entity. Its effects are called once, and not again if they fail. */
+export class ReplicatedContext extends CommandContext {
+  /** The id of this entity. */
+  readonly entityId!: string;
+  private change_: StateChange | undefined;
+
+  /** Of the SDK. */
+  static of(command: Command, entityId: string): ReplicatedContext {
+    const context = Object.create(ReplicatedContext.prototype);
+    context.command_ = command;
+    context.entityId = entityId;
+    return context;
+  }
+
+  /** Deletes the entity. Later commands are rejected, and concurrent changes of other nodes are lost. */
+  deleteForever(): void {
+    this.change_ = { tag: "delete" };
+  }
+
+  /** Why the handler of a method with the option `(stead.streamed_command)` runs. A `changed` turn must not change data. */
+  get streamTurn(): "opened" | "changed" | "cancelled" {
+    const turn = this.metadata.get(STREAM_TURN);
+    return turn === "changed" || turn === "cancelled" ? turn : "opened";
+  }
+
+  /** Ends the stream of a streamed command after the reply of this turn. No further turn follows. */
+  endStream(): void {
+    this.change_ ??= NONE;
+  }
+
+  /** Return it to end a turn of a streamed command without a message. */
+  nothing(): Nothing {
+    return NOTHING;
+  }
+
+  /** Of the SDK. */
+  static change(context: ReplicatedContext): StateChange {
+    return context.change_ ?? (context.metadata.get(STREAM_TURN) ? OPEN_STREAM : NONE);
+  }
+}
+
 /** The context of a call of an action. */
 export class ActionContext extends CommandContext {
   /** Of the SDK. */
@@ -283,7 +344,7 @@ export class ActionContext extends CommandContext {
    * NAME`. Ask for it in each call, because it may change.
    */
   secret(name: string): string {
-    return orInternal(() => host().readSecret(name));
+    return orRejected(Code.Internal, () => host().readSecret(name));
   }
 
   /** Waits. Throws a rejection if the caller goes away or its deadline passes. */
@@ -321,23 +382,8 @@ export function untilGone<T>(wait: () => T): T {
   }
 }
 
-/** Runs a function of the host whose errors are sentences. */
-function orInternal<T>(run: () => T): T {
-  try {
-    return run();
-  } catch (error) {
-    const fault = payloadOf(error);
-    throw typeof fault === "string" ? new Rejection(Code.Internal, fault) : error;
-  }
-}
-
 /** An error of the contract's `call` and `fetch`. */
 function rejected(error: unknown): unknown {
   const record = payloadOf(error);
   return typeof record === "object" && record !== null ? fromRecord(record as never) : error;
-}
-
-/** The runtime throws the errors of the contract as an Error with a payload. */
-function payloadOf(error: unknown): unknown {
-  return error instanceof Error && "payload" in error ? error.payload : undefined;
 }

@@ -97,5 +97,18 @@ export interface Conclusion {
   effects: readonly Effect[];
 }
 
+/** The name of a field of a replicated entity, and the keys that lead to a value in it. */
+export type Place = readonly Uint8Array[];
+
+export type RegisterClock = { tag: "time" | "reverse-time" } | { tag: "custom" | "custom-or-next"; val: bigint };
+
+export interface Tally {
+  votesFor: number;
+  /** All nodes, voted or not. */
+  voters: number;
+  /** The vote of this node. */
+  mine: boolean;
+}
+
 export const NONE = { tag: "none" } as const;
 export const NO_BYTES = new Uint8Array();

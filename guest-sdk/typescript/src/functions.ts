@@ -1,16 +1,17 @@
 // The functions of a module: what `export default` of its entry lists.
 
+import { prepare } from "#codec";
 import type { ActionType } from "./action.js";
 import type { EntityType, Entry } from "./contract.js";
-import type { ActionContext, Context, ValueContext } from "./context.js";
+import { type ActionContext, Context, type ReplicatedContext, type ValueContext } from "./context.js";
 import type { Entity } from "./instance/entity.js";
-import { type EventSourced, EventSourcedEntity } from "./instance/event-sourced.js";
+import { type EventSourced, EventSourcedEntity, type Route } from "./instance/event-sourced.js";
+import { ReplicatedType } from "./instance/replicated.js";
 import { ValueEntity } from "./instance/value.js";
 import { eventTypes, type Known, messagesOf, type Older } from "./older.js";
-import { codecOf } from "./protobuf/message.js";
 import { methodsOf } from "./protobuf/service.js";
 import type { Events, Init, MessageOf, MessageType, Method, Service } from "./protobuf/types.js";
-import type { ActionReply, Reply } from "./reply.js";
+import type { ActionReply, Nothing, Reply } from "./reply.js";
 import type { ViewType } from "./view.js";
 import type { Workflow, WorkflowHandlers } from "./workflow/ctx.js";
 import { WorkflowEntity, workflowMethods } from "./workflow/instance.js";
@@ -21,7 +22,7 @@ import { WorkflowEntity, workflowMethods } from "./workflow/instance.js";
  */
 export type Handlers<S extends Service, C> = {
   [K in keyof S as S[K] extends Method ? (S[K] extends { readonly streamsResponse: true } ? never : K) : never]: S[K] extends Method<infer I, infer O>
-    ? (context: C, command: I) => Reply<O>
+    ? (context: C, command: I) => Reply<O> | (C extends ReplicatedContext ? Nothing : never)
     : never;
 };
 
@@ -71,6 +72,7 @@ export interface Registered {
   readonly types: readonly MessageType[];
   readonly create?: (id: string) => Entity;
   readonly action?: ActionType;
+  readonly replicated?: ReplicatedType;
   readonly view?: ViewType;
 }
 
@@ -113,13 +115,13 @@ export function eventSourced<
   },
 ): Registered {
   const { service, events, older, snapshot } = options;
-  const methods = byName(service, entity);
+  const types = eventTypes(events, older);
   const type = {
     service: service.$type,
     make: entity,
-    methods,
-    withoutCommand: withoutCommand(entity, methods),
-    ...eventTypes(events, older),
+    methods: routes(entity, byName(service, entity)),
+    context: Context.maker(service.$type, types),
+    ...types,
     snapshot: snapshot as MessageType | undefined,
   };
   const create = (id: string) => new EventSourcedEntity(type, id);
@@ -146,6 +148,25 @@ export function value<S extends Service, P extends MessageType<any>>(
   const create = (id: string) => new ValueEntity(type, id);
   const description = described("value", service, options, { history });
   return register({ description, service, code: entity, types: [type.state], create });
+}
+
+/**
+ * A replicated entity: every node has a copy, and changes it without asking the others. The fields of its class have the types
+ * of `@stead/sdk/replicated`.
+ *
+ *     replicated(Article, { service: Articles, journal: "article" })
+ */
+export function replicated<S extends Service>(
+  entity: new () => Handlers<S, ReplicatedContext>,
+  options: Settings & Pick<EntitySettings, "journal"> & {
+    service: S;
+    /** With `memory`, nothing is stored: the entities are gone when the last node stops. The default is `durable`. */
+    durability?: "durable" | "memory";
+  },
+): Registered {
+  const { service, durability } = options;
+  const type = new ReplicatedType(service.$type, byName(service, entity), entity);
+  return register({ description: described("replicated", service, options, { durability }), service, code: entity, types: [], replicated: type });
 }
 
 /**
@@ -232,7 +253,7 @@ function described(
     throw new TypeError(`${service.$type}: the journal's name is "${journal}", and has to be 1 to 128 characters of A-Za-z0-9._-`);
   }
   const settings: Record<string, string | number | undefined> = {
-    ...(options.journal !== undefined && { share: options.share ?? SHARE_DEFAULT }),
+    ...(options.journal !== undefined && kind !== "replicated" && { share: options.share ?? SHARE_DEFAULT }),
     "memory-max-mib": options.memoryMaxMib,
     "deadline-ms": options.deadlineMs,
     ...more,
@@ -261,20 +282,19 @@ function byName(service: Service, code: new () => object, isAction = false): Map
 /** A list of at most one name, which is the context. */
 const ONE_PARAMETER = /^[\w$]+\s*\(\s*[\w$]*\s*\)/;
 
-/** The handlers of a class that have no use for their command. In an interpreter, to decode it takes as long as a small handler. */
-export function withoutCommand(code: new () => object, methods: ReadonlyMap<string, Method>): ReadonlySet<string> {
-  const isWithout = ({ handler }: Method) => {
+function routes(code: new () => object, methods: ReadonlyMap<string, Method>): Map<string, Route> {
+  const route = ({ handler, request, response }: Method): Route => {
     const source = Function.prototype.toString.call(code.prototype[handler]);
-    return ONE_PARAMETER.test(source) && !source.includes("arguments");
+    return { handler, request, response, takesCommand: !ONE_PARAMETER.test(source) || source.includes("arguments") };
   };
-  return new Set([...methods.values()].filter(isWithout).map((method) => method.method));
+  return new Map(Array.from(methods, ([name, method]) => [name, route(method)]));
 }
 
-/** Generates the code of all messages that a function reads or writes, before the first call needs it. */
-export function prepare({ service, types }: Registered): void {
+/** Prepares all messages that a function reads or writes, before the first call needs them. */
+export function prepareMessages({ service, types }: Registered): void {
   for (const { request, response } of methodsOf(service)) {
-    codecOf(request);
-    codecOf(response);
+    prepare(request);
+    prepare(response);
   }
-  for (const type of types) codecOf(type);
+  for (const type of types) prepare(type);
 }

@@ -1,8 +1,8 @@
 // HTTP requests of actions, and their answers. The names are those of `fetch` in browsers.
 
+import { textOf, utf8 } from "#codec";
 import { Metadata } from "./call.js";
 import type { Entry, HttpRequest } from "./contract.js";
-import { finishedCarefully, toBinary } from "./protobuf/wire.js";
 import { Code, Rejection } from "./rejection.js";
 
 export interface FetchOptions {
@@ -41,11 +41,9 @@ export class FetchResponse {
   }
 
   async text(): Promise<string> {
-    try {
-      return decodeURIComponent(escape(toBinary(this.body)));
-    } catch {
-      throw new Rejection(Code.Internal, "another service answered with bytes that are no text");
-    }
+    const text = textOf(this.body);
+    if (text === null) throw new Rejection(Code.Internal, "another service answered with bytes that are no text");
+    return text;
   }
 
   async json(): Promise<any> {
@@ -66,8 +64,4 @@ export function toRequest(url: string | URL, { method, headers = {}, body, timeo
     body: typeof body === "string" ? utf8(body) : (body ?? new Uint8Array()),
     timeoutMs: timeout === undefined ? null : Math.max(0, Math.trunc(timeout)),
   };
-}
-
-export function utf8(text: string): Uint8Array {
-  return finishedCarefully(unescape(encodeURIComponent(text)));
 }

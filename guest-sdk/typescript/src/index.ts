@@ -3,7 +3,7 @@
 import "./console.js";
 
 export { Call, Metadata } from "./call.js";
-export { ActionContext, Context, type Schedule, ValueContext } from "./context.js";
+export { ActionContext, Context, ReplicatedContext, type Schedule, ValueContext } from "./context.js";
 export {
   action,
   type ActionHandlers,
@@ -11,6 +11,7 @@ export {
   eventSourced,
   type Handlers,
   type Registered,
+  replicated,
   type Settings,
   value,
   view,

@@ -15,6 +15,7 @@ export class Nothing {
 }
 
 export const NOTHING = new Nothing();
+const EMPTY: Answer = { tag: "reply", val: NO_BYTES };
 
 /** What a method that answers google.protobuf.Empty may return. */
 type Empty<O> = keyof O extends never ? void : never;
@@ -26,11 +27,11 @@ export type Reply<O extends object> = Init<O> | (() => Init<O>) | Forward<O> | E
 export type ActionReply<O extends object> = Init<O> | Forward<O> | Nothing | Empty<O>;
 
 export function answerOf(method: string, response: MessageType, reply: unknown): Answer {
-  if (reply instanceof Forward) return { tag: "forward", val: targetOf(reply.call) };
-  if (reply === NOTHING) return NONE;
   if (reply === undefined) {
     if (response.$type !== "google.protobuf.Empty") throw new TypeError(`${method} returned nothing, not a ${response.$type}`);
-    return { tag: "reply", val: NO_BYTES };
+    return EMPTY;
   }
+  if (reply instanceof Forward) return { tag: "forward", val: targetOf(reply.call) };
+  if (reply === NOTHING) return NONE;
   return { tag: "reply", val: response.encode(reply as object) };
 }

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 // Compiled, because it starts a thread.
 import { load } from "../dist/build/loading.js";
-import { modules } from "../src/build/component.js";
+import { modules, withMemory } from "../src/build/component.js";
 import { build, entity, HEAD } from "./project.js";
 
 const FINE = entity("  add() { return {}; }", "  read() { return {}; }");
@@ -64,7 +64,7 @@ test.each(WRONG)("%s", (_, files, text) => {
 });
 
 test("code that never ends when it is loaded", async () => {
-  const loaded = load(["for (;;);", { files: [], entries: [] }, false], 500);
+  const loaded = load(["for (;;);", { files: [], entries: [] }, [], "test"], 500);
   await expect(loaded).rejects.toThrow("the code was still being loaded after 0.5 s: does it loop for ever?");
 });
 
@@ -83,8 +83,8 @@ test("ten megabytes of packages", () => {
 test("two projects have the same code and other data", () => {
   const code = (source: string) => {
     const component = build({ "src/index.js": source }).component();
-    // The first module has the memory; the others are all code.
-    return modules(component).slice(1).map(({ begin, end }) => Buffer.from(component.slice(begin, end)).toString("base64"));
+    const module = modules(component)[0]!;
+    return Buffer.from(withMemory(component, module, new Uint8Array())).toString("base64");
   };
   expect(code(FINE)).toEqual(code(entity("  add() { return { text: 'other' }; }", "  read() { return {}; }")));
 });

@@ -4,6 +4,7 @@ import { type Linked, link } from "../src/build/engine.js";
 
 const ENTITY = "stead:function/entity@0.1.0#";
 const ACTION = "stead:function/action@0.1.0#handle";
+export const NOW_MS = 1_798_761_600_123n;
 
 /** A reply, the text of a rejection, or what was printed before a crash. */
 export type Result = { reply: Uint8Array } | { rejected: string } | { crashed: string };
@@ -17,16 +18,19 @@ export class Component {
 
   /** What was printed since the last call of this. */
   printed(): string {
-    const { text } = this.linked.output;
-    this.linked.output.text = "";
-    return text;
+    return this.linked.printed.splice(0).join("");
+  }
+
+  get memoryBytes(): number {
+    return this.linked.memory.buffer.byteLength;
+  }
+
+  drop(entity: number): void {
+    this.linked.exports[`${ENTITY}[dtor]instance`]!(entity);
   }
 
   create(service: string, id: string): number {
-    const name = `${ENTITY}[constructor]instance`;
-    const handle = this.linked.exports[name]!(...this.put(service), ...this.put(id)) as number;
-    this.linked.exports[`cabi_post_${name}`]!(handle);
-    return handle;
+    return this.linked.exports[`${ENTITY}[constructor]instance`]!(...this.put(service), ...this.put(id)) as number;
   }
 
   handle(entity: number, method: string, payload: Uint8Array, seed = 0n): Result {
@@ -42,7 +46,7 @@ export class Component {
   }
 
   private command(method: string, payload: Uint8Array, seed: bigint) {
-    return [...this.put(method), ...this.linked.put(payload), 0, 0, ...this.put("id"), 0n, seed];
+    return [...this.put(method), ...this.linked.put(payload), 0, 0, ...this.put("id"), NOW_MS, seed];
   }
 
   /** Both results begin with a tag, and then an answer with a tag, or a code and a text. */

@@ -1,8 +1,8 @@
 // Functions as a host runs them: QuickJS in WebAssembly, here in Node.
 
 import { expect, test } from "vitest";
-import { message } from "../src/protobuf/message.js";
-import { Component } from "./component.js";
+import { message } from "../src/protobuf/codec.js";
+import { Component, NOW_MS } from "./component.js";
 import { build, entity, HEAD } from "./project.js";
 
 const Note = message<{ text: string }, "test.Note">("test.Note", () => [[1, "text", "string"]]);
@@ -29,12 +29,35 @@ export default action(Actor, { service: Notes });\n`;
 }
 
 test("texts of every kind pass through", () => {
-  for (const text of ["", "kettle", "süß ☕ 🫖", "é".repeat(300)]) expect(added("    return { text: text + '!' };", text)).toBe(`${text}!`);
+  const component = built(entity("  add(ctx, { text }) { return { text: text + text }; }", "  read() { return {}; }"));
+  const ada = component.create(SERVICE, "ada");
+  for (const text of ["", "kettle", "süß ☕ 🫖", "é".repeat(30_000)]) {
+    expect(component.handle(ada, "Add", Note.encode({ text }))).toEqual({ reply: Note.encode({ text: text + text }) });
+  }
 });
 
 test("an error is shown with the lines of the user's source", () => {
   const result = added("    return [1].map(() => text.no.such);") as { crashed: string };
   expect(result.crashed).toMatch(/^TypeError: cannot read property 'such' of undefined\n {4}at \(src\/index.js:5\)\n {4}at add \(src\/index.js:5\)\n/);
+});
+
+test("the clock shows the time of the command", () => {
+  expect(added("    return { text: `${Date.now()} ${+ctx.now}` };")).toBe(`${NOW_MS} ${NOW_MS}`);
+});
+
+test("commands, rejections and dropped entities leave nothing in memory", () => {
+  const add = "  add(ctx, note) { this.cycle = this; ctx.emit(Note(note)); if (!note.text) throw new Rejection(5, ctx.commandId); return note; }";
+  const component = built(entity(add, "  read() { return {}; }"));
+  const [kettle, nothing] = [Note.encode({ text: "kettle" }), Note.encode({})];
+  const after = (rounds: number) => {
+    for (let round = 0; round < rounds; round++) {
+      const ada = component.create(SERVICE, "ada");
+      if (!("reply" in component.handle(ada, "Add", kettle) && "rejected" in component.handle(ada, "Add", nothing))) expect.fail("it crashed");
+      component.drop(ada);
+    }
+    return component.memoryBytes;
+  };
+  expect(after(5_000) + 65_536).toBeGreaterThanOrEqual(after(15_000));
 });
 
 test("a rejection has its text", () => {

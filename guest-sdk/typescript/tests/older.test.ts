@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { type Context, eventSourced, type Events, type Method, older, view } from "../src/index.js";
-import { message } from "../src/protobuf/message.js";
+import { message } from "../src/protobuf/codec.js";
 import { service } from "../src/protobuf/service.js";
 import type { MessageType } from "../src/protobuf/types.js";
 import { fixtures, foldView, scenario } from "../src/testing/index.js";

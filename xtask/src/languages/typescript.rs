@@ -4,7 +4,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{steps, tools};
+use crate::{cargo, steps, tools};
 
 const EXAMPLES: &str = "examples/typescript";
 
@@ -15,6 +15,7 @@ pub fn sdk() -> PathBuf {
 /// Installs the packages of the SDK once for all examples, and compiles the SDK.
 pub fn install() -> anyhow::Result<()> {
     tools::ensure_node()?;
+    tools::ensure_clang()?;
     let modules = sdk().join("node_modules");
     let stamp = modules.join("installed-package.json");
     let wanted = std::fs::read(sdk().join("package.json"))?;
@@ -47,6 +48,17 @@ pub fn install() -> anyhow::Result<()> {
         }
     }
     steps::short("typescript", |_| npm(&["run", "build"]), "compiled the TypeScript SDK")
+}
+
+/// Checks the engine, which is no member of the workspace. With `--release`, the build of the SDK finds QuickJS compiled.
+pub fn check() -> anyhow::Result<()> {
+    tools::ensure_clang()?;
+    steps::long("typescript", "cargo fmt and clippy", "the engine's source is in order", || {
+        let clippy = ["clippy", "--release", "--locked", "--", "--deny", "warnings"];
+        [&["fmt", "--check"][..], &clippy].into_iter().try_for_each(|arguments| {
+            tools::run(cargo::cargo(arguments).current_dir(sdk().join("engine")))
+        })
+    })
 }
 
 pub fn test() -> anyhow::Result<()> {

@@ -10,9 +10,6 @@ import type { Project } from "./project.js";
 
 const SDK = fileURLToPath(new URL("../..", import.meta.url));
 
-/** The line before the bundle in the script that is evaluated: the names that the entry uses. */
-export const HEAD = "function ($imports, $exports, $built) {";
-
 export interface Bundle {
   code: string;
   /** The interfaces of the contract that it does not use. */
@@ -24,7 +21,7 @@ export async function bundle(project: Project): Promise<Bundle> {
   const contents = `import "@stead/sdk/guest/prelude";
 import { serve } from "@stead/sdk/guest";
 import * as entry from ${JSON.stringify(`./${project.entry}`)};
-serve(entry.default, $built, $imports, $exports);`;
+serve(entry.default);`;
   const result = await build({
     stdin: { contents, resolveDir: project.dir, sourcefile: "stead:entry" },
     absWorkingDir: project.dir,
@@ -34,8 +31,8 @@ serve(entry.default, $built, $imports, $exports);`;
     format: "iife",
     platform: "browser",
     target: "es2023",
-    // The SDK runs the queue of promises itself: see guest/jobs.ts.
-    supported: { "async-await": false, "async-generator": false, "for-await": false },
+    // `stead` selects the engine's codec. esbuild adds `module` only if it is given no conditions.
+    conditions: ["stead", "module"],
     minifySyntax: true,
     minifyWhitespace: true,
     charset: "utf8",

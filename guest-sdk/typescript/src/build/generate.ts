@@ -199,9 +199,12 @@ class FileWriter {
     const roles = this.roles(service);
     const name = nameOf(service);
     const [js, types]: [string[], string[]] = [[], []];
+    const streamedCommand = this.registry.getExtension("stead.streamed_command");
     service.methods.forEach((method, index) => {
       const role = roles[index];
-      const streams = { unary: "", client_streaming: "in", server_streaming: "out", bidi_streaming: "both" }[method.methodKind];
+      // Each turn of a streamed command is handled as a unary call is.
+      const kind = streamedCommand && getOption(method, streamedCommand) ? "unary" : method.methodKind;
+      const streams = { unary: "", client_streaming: "in", server_streaming: "out", bidi_streaming: "both" }[kind];
       const [input, output] = [this.refer(method.input), this.refer(method.output)];
       const more = role ? `, "", "${role}"` : streams && `, "${streams}"`;
       js.push(`  ${method.localName}: ["${method.name}", ${input}, ${output}${more}],\n`);

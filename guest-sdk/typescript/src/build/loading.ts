@@ -8,7 +8,7 @@ import { Failure } from "./failure.js";
 const LOAD_MS_MAX = 60_000;
 
 /** What the thread is given, and what it answers. */
-export type Task = [script: string, positions: Positions, unused: readonly string[]];
+export type Task = [script: string, positions: Positions, unused: readonly string[], sdk: string];
 export type Done = { component: Uint8Array } | { failure: string };
 
 export async function load(task: Task, limitMs = LOAD_MS_MAX): Promise<Uint8Array> {

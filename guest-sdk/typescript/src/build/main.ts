@@ -5,8 +5,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { toBinary } from "@bufbuild/protobuf";
 import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
-import { bundle, HEAD } from "./bundle.js";
-import { SDK_NAME } from "./engine.js";
+import { bundle } from "./bundle.js";
 import { Failure } from "./failure.js";
 import { generate, readDescriptors, write } from "./generate.js";
 import { load } from "./loading.js";
@@ -32,14 +31,16 @@ async function main(): Promise<void> {
 
   const [{ code, unused, positions }] = await Promise.all([bundle(project), typecheck(project.dir)]);
   const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
+  const sdk = `stead-sdk-typescript/${version}`;
   const built = `{
 descriptors: Uint8Array.fromBase64("${Buffer.from(withoutComments(set)).toString("base64")}"),
 positions: ${JSON.stringify(positions)},
 unused: ${JSON.stringify(unused)},
-sdk: "${SDK_NAME}/${version}" }`;
-  const script = `((serve, built) => (imports, exports) => serve(imports, exports, built))(${HEAD}
+sdk: "${sdk}" }`;
+  // The bundle begins in the second line, as `positions` says.
+  const script = `((main, built) => (engine) => main(engine, built))(function ($engine, $built) {
 ${code}}, ${built})`;
-  writeFileSync(out!, await load([script, positions, unused]));
+  writeFileSync(out!, await load([script, positions, unused, sdk]));
 }
 
 /** The host needs no comments, and each instance has the descriptors in its memory. */

@@ -1,9 +1,13 @@
 // The thread of `loading.ts`.
 
+import { setFlagsFromString } from "node:v8";
 import { parentPort, workerData } from "node:worker_threads";
 import { evaluate } from "./engine.js";
 import { Failure } from "./failure.js";
 import type { Done, Task } from "./loading.js";
+
+// V8 would optimise QuickJS at once, which takes longer than most scripts run.
+setFlagsFromString("--wasm-tiering-budget=1000000000");
 
 const answer = (done: Done) => parentPort!.postMessage(done);
 

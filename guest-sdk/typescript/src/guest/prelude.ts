@@ -1,5 +1,15 @@
-// Evaluated before all other code.
+// The globals of a function. This is evaluated before all other code.
 
-import { installPromise } from "./jobs.js";
+import { createConsole } from "./console.js";
+import { built, engine } from "./engine.js";
 
-installPromise();
+globalThis.console = createConsole(engine.print, engine.printError, built.positions) as unknown as Console;
+
+// QuickJS would begin with the same seed in every instance.
+Math.random = engine.random;
+
+for (const name of ["setTimeout", "setInterval", "setImmediate"]) {
+  Reflect.set(globalThis, name, () => {
+    throw new Error(`a function has no ${name}: an action can await ctx.sleep, an entity has timers, and a workflow can sleep`);
+  });
+}

@@ -1,5 +1,4 @@
 import type { Command, Message, Outcome } from "../contract.js";
-import { decodeOwn } from "../protobuf/message.js";
 import type { MessageType } from "../protobuf/types.js";
 
 /** An entity in memory, of any kind: the contract's `instance`. */
@@ -15,7 +14,7 @@ export interface Entity {
 
 /** An entity handles one command at a time, and nothing can be awaited meanwhile. */
 export function refusePromise(method: string, reply: unknown): void {
-  if (typeof reply === "object" && reply !== null && "then" in reply) {
+  if (typeof (reply as Partial<Promise<unknown>> | undefined)?.then === "function") {
     throw new TypeError(
       `${method} returned a promise: the methods of an entity are synchronous; await things in an action or a workflow`,
     );
@@ -25,7 +24,7 @@ export function refusePromise(method: string, reply: unknown): void {
 /** Decodes a stored message. Throws a string, as the contract wants it. */
 export function stored(type: MessageType, data: Uint8Array): object {
   try {
-    return decodeOwn(type, data);
+    return type.decode(data);
   } catch (error) {
     throw (error as Error).message;
   }

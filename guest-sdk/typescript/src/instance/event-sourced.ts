@@ -1,6 +1,5 @@
 import type { Command, Message, Outcome } from "../contract.js";
-import { NONE } from "../contract.js";
-import { CommandContext, Context, EntityContext, NO_EVENTS } from "../context.js";
+import { Context } from "../context.js";
 import { type EventTypes, newer } from "../older.js";
 import type { MessageType, Method } from "../protobuf/types.js";
 import { Code, decodeRequest, Rejection } from "../rejection.js";
@@ -25,13 +24,15 @@ export interface EventSourcedType extends EventTypes {
   service: string;
   make: new () => EventSourced<any, any>;
   /** By their names in the .proto. */
-  methods: ReadonlyMap<string, Method>;
-  /** The methods whose command is not decoded, because their handler does not take it. */
-  withoutCommand: ReadonlySet<string>;
+  methods: ReadonlyMap<string, Route>;
+  context(command: Command, entityId: string): Context;
   snapshot: MessageType | undefined;
 }
 
-const OUTCOME: Outcome = { answer: NONE, effects: [], events: NO_EVENTS, stateChange: NONE, timers: [] };
+export interface Route extends Pick<Method, "handler" | "request" | "response"> {
+  /** If the handler does not take its command, that is not decoded. */
+  takesCommand: boolean;
+}
 
 export class EventSourcedEntity implements Entity {
   readonly state: any;
@@ -50,38 +51,31 @@ export class EventSourcedEntity implements Entity {
   }
 
   apply(events: readonly Message[]): void {
-    for (const event of events) this.applyOne(event);
-  }
-
-  private applyOne({ typeName, data }: Message): void {
-    const type = this.type.events.get(typeName);
-    if (!type) {
-      for (const event of newer(this.type, typeName, data)) this.state.apply(event);
-      return;
+    // In QuickJS an iterator costs as much as a small event.
+    for (let at = 0; at < events.length; at++) {
+      const message = events[at]!;
+      const type = this.type.events.get(message.typeName);
+      if (type) {
+        const event = stored(type, message.data) as { $type?: string };
+        event.$type = type.$type;
+        this.state.apply(event);
+      } else {
+        for (const event of newer(this.type, message.typeName, message.data)) this.state.apply(event);
+      }
     }
-    const event = stored(type, data) as { $type?: string };
-    event.$type = typeName;
-    this.state.apply(event);
   }
 
   handle(command: Command): Outcome {
     const method = this.type.methods.get(command.method);
     if (!method) throw new Rejection(Code.Unimplemented, `${this.type.service} has no method ${command.method}`);
-    const { handler, request, response } = method;
-    const context = Context.of(command, this.id, this.type.service, this.type);
-    const message = this.type.withoutCommand.has(command.method) ? undefined : decodeRequest(request, command.payload);
-    let reply = this.state[handler](context, message);
+    const context = this.type.context(command, this.id);
+    let reply = this.state[method.handler](context, method.takesCommand && decodeRequest(method.request, command.payload));
     // From here on the command cannot be rejected: the events count.
     const events = Context.events(context);
-    if (events !== NO_EVENTS) for (const event of events) this.applyOne(event);
+    if (events) this.apply(events);
     if (typeof reply === "function") reply = reply();
-    refusePromise(handler, reply);
-    // The runtime reads it before the next command.
-    OUTCOME.answer = answerOf(handler, response, reply);
-    OUTCOME.effects = CommandContext.effects(context);
-    OUTCOME.events = events;
-    OUTCOME.timers = EntityContext.timers(context);
-    return OUTCOME;
+    if (reply?.then) refusePromise(method.handler, reply);
+    return Context.outcome(context, answerOf(method.handler, method.response, reply), events);
   }
 
   snapshot(): Message | null {

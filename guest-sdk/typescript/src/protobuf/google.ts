@@ -1,6 +1,6 @@
 // The types of google/protobuf/*.proto, which generated code uses too.
 
-import { message } from "./message.js";
+import { message } from "#codec";
 import type { Events, Init, MessageType } from "./types.js";
 
 export interface Empty {}

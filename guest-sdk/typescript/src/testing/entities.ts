@@ -13,11 +13,11 @@ import { type Happened, Outcome } from "./outcome.js";
 
 export type Class = new () => any;
 /** The names of the methods that handle commands. */
-type Handler<C extends Class> = {
+export type Handler<C extends Class> = {
   [K in keyof InstanceType<C>]: InstanceType<C>[K] extends (...values: any[]) => any ? K : never;
 }[keyof InstanceType<C>] &
   string;
-type Request<C extends Class, K extends Handler<C>> = Parameters<InstanceType<C>[K]> extends [any, infer I, ...any[]] ? Init<I> : object;
+export type Request<C extends Class, K extends Handler<C>> = Parameters<InstanceType<C>[K]> extends [any, infer I, ...any[]] ? Init<I> : object;
 
 /** The function that a class was registered for, and which has this method. */
 export function find(code: Class | object, kind: string, handler?: string): [Registered, Method | undefined] {
@@ -32,7 +32,7 @@ export function find(code: Class | object, kind: string, handler?: string): [Reg
   throw new Error(`no service of ${name} has a method ${handler}, or it is of another kind than the scenario`);
 }
 
-abstract class EntityScenario<C extends Class> {
+export abstract class EntityScenario<C extends Class> {
   protected readonly invocation = new Invocation();
   protected readonly host = new FakeHost();
 
@@ -59,7 +59,7 @@ abstract class EntityScenario<C extends Class> {
     return this;
   }
 
-  protected run(entity: Entity, method: Method, request: object): { happened: Happened; handled?: Handled } {
+  protected run(entity: Pick<Entity, "handle">, method: Method, request: object): { happened: Happened; handled?: Handled } {
     const { invocation, host } = this;
     [host.headers, host.trailers] = [[], []];
     const command = invocation.command(method.method, method.request.encode(request));

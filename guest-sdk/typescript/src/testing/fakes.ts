@@ -1,10 +1,11 @@
 // Stand-ins for the host, and for the functions that the code under test calls.
 
+import { utf8 } from "#codec";
 import type { Answer, Effect, HttpAnswer, HttpRequest, Target } from "../contract.js";
 import { type Host, useHost } from "../host.js";
-import { utf8 } from "../http.js";
 import type { Init, Method } from "../protobuf/types.js";
 import { Code, Rejection } from "../rejection.js";
+import { FakeData } from "./data.js";
 
 type Fake = (payload: Uint8Array) => Promise<Uint8Array>;
 
@@ -43,6 +44,7 @@ export type Web = (url: string, request: HttpRequest) => WebAnswer | Promise<Web
 /** The host of a test. */
 export class FakeHost implements Host {
   readonly fakes = new Fakes();
+  readonly data = new FakeData();
   headers: [string, string][] = [];
   trailers: [string, string][] = [];
   requests: Uint8Array[] = [];

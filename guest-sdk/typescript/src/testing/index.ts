@@ -6,4 +6,5 @@ export type { Web, WebAnswer } from "./fakes.js";
 export { type Scenario, scenario, type ValueScenario, valueScenario } from "./entities.js";
 export { fixtures } from "./fixtures.js";
 export { effect, effectSync, noTimer, timer } from "./expected.js";
+export { type ReplicatedScenario, replicatedScenario } from "./replicated.js";
 export { foldView, type WorkflowScenario, workflowScenario } from "./workflows.js";

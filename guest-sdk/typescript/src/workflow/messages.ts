@@ -1,7 +1,7 @@
 // The messages of `stead/workflow/v1/workflow.proto`, which says what they mean: a workflow's events, and its status.
 
 import { Any } from "../protobuf/google.js";
-import { message } from "../protobuf/message.js";
+import { message } from "#codec";
 import type { Events } from "../protobuf/types.js";
 
 export enum State {

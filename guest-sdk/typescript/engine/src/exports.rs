@@ -1,0 +1,136 @@
+//! The exports of the component. Each calls the SDK's `src/guest/main.ts`.
+
+use std::cell::RefCell;
+
+use crate::bindings::exports::stead::function::{action, discovery, entity, replicated, view};
+use crate::bindings::stead::function::output;
+use crate::bindings::stead::function::types::*;
+use crate::convert::{FromJs, ToJs};
+use crate::js::{self, Atom, Js, Value, atom};
+use crate::{command, imports};
+
+thread_local! {
+    static EXPORTS: RefCell<Value> = const { RefCell::new(Value::UNDEFINED) };
+}
+
+/// Evaluates the bundle of a project. Only the build calls it, and then keeps the memory. If the script
+/// throws, the last two texts that were printed are the error and its stack.
+///
+/// # Safety
+///
+/// The script was allocated with `cabi_realloc`.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn load(script: *mut u8, length: usize) -> bool {
+    let script = unsafe { Vec::from_raw_parts(script, length, length) };
+    js::start();
+    let loaded = js::evaluate(script).and_then(|main| {
+        let engine = imports::engine()?;
+        main.call(std::slice::from_ref(&engine))?;
+        js::run_jobs()?;
+        command::object()?;
+        for names in [["tag", "val"], ["typeName", "data"], ["name", "value"], ["case", "value"]] {
+            js::keep_shapes(&names.map(Atom::new))?;
+        }
+        engine.get(atom!("exports"))
+    });
+    js::collect_garbage();
+    let report = |error: Value| {
+        for part in [error.clone(), error.get(atom!("stack")).unwrap_or(Value::UNDEFINED)] {
+            output::print_error(&part.with_text(str::to_owned).unwrap_or_default());
+        }
+    };
+    loaded.map(|exports| EXPORTS.set(exports)).map_err(|thrown| report(thrown.catch())).is_ok()
+}
+
+fn sdk(function: Atom, values: &[Value]) -> Js<Value> {
+    EXPORTS.with_borrow(|exports| exports.invoke(function, values))
+}
+
+/// Runs JavaScript, and returns its result or the value that it has thrown.
+fn run<T: FromJs>(command: Option<Command>, code: impl FnOnce() -> Js<Value>) -> Result<T, Value> {
+    command::during(command, || T::from_js(&code()?)).map_err(js::Thrown::catch)
+}
+
+/// Prints an error and traps. The host shows the text as the reason.
+fn crash<T>(error: Value) -> T {
+    if sdk(atom!("report"), &[error]).is_err() {
+        output::print_error("the function has thrown an error that cannot be shown\n");
+    }
+    std::process::abort()
+}
+
+/// The SDK throws a string if it cannot read something that is stored.
+fn refusal(error: Value) -> String {
+    String::from_js(&error).unwrap_or_else(|_| crash(error))
+}
+
+fn rejection(error: Value) -> Rejection {
+    let record = run(None, || sdk(atom!("rejection"), std::slice::from_ref(&error)));
+    record.unwrap_or_else(crash::<Option<_>>).unwrap_or_else(|| crash(error))
+}
+
+pub struct Engine;
+
+impl discovery::Guest for Engine {
+    fn describe() -> Description {
+        run(None, || sdk(atom!("describe"), &[])).unwrap_or_else(crash)
+    }
+}
+
+impl entity::Guest for Engine {
+    type Instance = Entity;
+}
+
+pub struct Entity(Value);
+
+impl entity::GuestInstance for Entity {
+    fn new(service: String, id: String) -> Self {
+        let create = || sdk(atom!("create"), &[service.to_js()?, id.to_js()?]);
+        Self(run(None, create).unwrap_or_else(crash))
+    }
+
+    fn restore(&self, state: Message) -> Result<(), String> {
+        run(None, || self.0.invoke(atom!("restore"), &[state.to_js()?])).map_err(refusal)
+    }
+
+    fn apply(&self, events: Vec<Message>) -> Result<(), String> {
+        run(None, || self.0.invoke(atom!("apply"), &[events.to_js()?])).map_err(refusal)
+    }
+
+    fn handle(&self, command: Command) -> Result<Outcome, Rejection> {
+        let handle = || self.0.invoke(atom!("handle"), &[command::object()?]);
+        run(Some(command), handle).map_err(rejection)
+    }
+
+    fn snapshot(&self) -> Option<Message> {
+        run(None, || self.0.invoke(atom!("snapshot"), &[])).unwrap_or_else(crash)
+    }
+}
+
+impl replicated::Guest for Engine {
+    fn handle(service: String, id: String, command: Command) -> Result<Outcome, Rejection> {
+        let handle =
+            || sdk(atom!("replicated"), &[service.to_js()?, id.to_js()?, command::object()?]);
+        run(Some(command), handle).map_err(rejection)
+    }
+}
+
+impl action::Guest for Engine {
+    fn handle(service: String, command: Command) -> action::Conclusion {
+        let handle = || sdk(atom!("action"), &[service.to_js()?, command::object()?]);
+        run(Some(command), handle).unwrap_or_else(crash)
+    }
+}
+
+impl view::Guest for Engine {
+    fn update(
+        service: String,
+        id: String,
+        row: Option<Message>,
+        events: Vec<Message>,
+    ) -> Result<StateChange, String> {
+        let update =
+            || sdk(atom!("view"), &[service.to_js()?, id.to_js()?, row.to_js()?, events.to_js()?]);
+        run(None, update).map_err(refusal)
+    }
+}

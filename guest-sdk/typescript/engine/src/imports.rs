@@ -1,0 +1,76 @@
+//! The functions that JavaScript can call: those of the host, and those of the engine.
+
+use crate::bindings::stead::function::{calls, data, http, output, response, secrets};
+use crate::convert::{FromJs, ToJs};
+use crate::js::{self, Atom, Js, Value};
+use crate::{command, protobuf};
+
+type Bytes = Vec<u8>;
+type Place = Vec<Bytes>;
+
+/// An object of functions that convert their arguments and their result.
+macro_rules! functions {
+    ($($name:ident($($value:ident: $type:ty),*) => $result:expr;)*) => {
+        Value::object()$(?.with(
+            Atom::new(stringify!($name)),
+            Value::function(|[$($value),*]| {
+                $(let $value = <$type>::from_js($value)?;)*
+                $result.to_js()
+            })?,
+        ))*
+    };
+}
+
+/// `$engine` in the SDK.
+pub fn engine() -> Js<Value> {
+    let engine = functions! {
+        print(text: String) => output::print(&text);
+        printError(text: String) => output::print_error(&text);
+        runJobs() => js::run_jobs()?;
+        utf8(text: String) => text.into_bytes();
+        textOf(bytes: Bytes) => String::from_utf8(bytes).ok();
+    };
+    engine?
+        .with(Atom::new("random"), Value::function(|[]| Ok(Value::number(command::random())))?)?
+        .with(Atom::new("message"), Value::function(protobuf::declare)?)?
+        .with(Atom::new("prepare"), Value::function(protobuf::prepare)?)?
+        .with(Atom::new("host"), host()?.with(Atom::new("data"), replicated_data()?)?)
+}
+
+fn host() -> Js<Value> {
+    functions! {
+        receive() => calls::receive();
+        send(response: calls::Response) => calls::send(&response);
+        call(target: calls::Target) => calls::call(&target);
+        sleep(milliseconds: u64) => calls::sleep(milliseconds);
+        sendRequest(request: http::Request) => http::fetch(&request);
+        readSecret(name: String) => secrets::get(&name);
+        addHeader(name: String, value: String) => response::header(&name, &value);
+        addTrailer(name: String, value: String) => response::trailer(&name, &value);
+    }
+}
+
+fn replicated_data() -> Js<Value> {
+    functions! {
+        counter(at: Place) => data::counter(&at);
+        counterAdd(at: Place, n: i64) => data::counter_add(&at, n);
+        flag(at: Place) => data::flag(&at);
+        flagEnable(at: Place) => data::flag_enable(&at);
+        register(at: Place) => data::register(&at);
+        registerSet(at: Place, value: Bytes, clock: data::Clock) => data::register_set(&at, &value, clock);
+        setSize(at: Place) => data::set_size(&at);
+        setContains(at: Place, element: Bytes) => data::set_contains(&at, &element);
+        setElements(at: Place, after: Option<Bytes>, max: u32) => data::set_elements(&at, after.as_deref(), max);
+        setInsert(at: Place, element: Bytes) => data::set_insert(&at, &element);
+        setAdd(at: Place, element: Bytes) => data::set_add(&at, &element);
+        setRemove(at: Place, element: Bytes) => data::set_remove(&at, &element);
+        setClear(at: Place) => data::set_clear(&at);
+        mapSize(at: Place) => data::map_size(&at);
+        mapContains(at: Place, key: Bytes) => data::map_contains(&at, &key);
+        mapKeys(at: Place, after: Option<Bytes>, max: u32) => data::map_keys(&at, after.as_deref(), max);
+        mapRemove(at: Place, key: Bytes) => data::map_remove(&at, &key);
+        mapClear(at: Place) => data::map_clear(&at);
+        votes(at: Place) => data::votes(&at);
+        vote(at: Place, vote: bool) => data::vote(&at, vote);
+    }
+}

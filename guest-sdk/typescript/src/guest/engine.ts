@@ -1,0 +1,48 @@
+// The crate in `engine/`, as JavaScript sees it.
+
+import type { Command, Conclusion, Description, Message, Outcome, RejectionRecord, StateChange } from "../contract.js";
+import type { Host } from "../host.js";
+import type { Entity } from "../instance/entity.js";
+import type * as codec from "../protobuf/codec.js";
+import type { Positions } from "./stack.js";
+
+type Codec = typeof codec;
+
+export interface Engine extends Codec {
+  readonly host: Host;
+  print(text: string): void;
+  printError(text: string): void;
+  /** Follows from the seed of the running command. */
+  random(): number;
+  /** Runs the jobs of promises until none is left. */
+  runJobs(): void;
+  exports: Exports;
+}
+
+/** The engine calls these. A `Command` can be read only until the call returns. */
+export interface Exports {
+  describe(): Description;
+  create(service: string, id: string): Entity;
+  action(service: string, command: Command): Conclusion;
+  view(service: string, id: string, row: Message | null, events: Message[]): StateChange;
+  replicated(service: string, id: string, command: Command): Outcome;
+  /** Null if the error is a crash. */
+  rejection(error: unknown): RejectionRecord | null;
+  /** Prints the error of a crash. */
+  report(error: unknown): void;
+}
+
+export interface Built {
+  descriptors: Uint8Array;
+  positions: Positions;
+  /** The interfaces that `build/bundle.ts` has not seen the code use. The host refuses their calls, or comes too late. */
+  unused: readonly string[];
+  sdk: string;
+}
+
+// The parameters of the function that `build/main.ts` puts around the bundle.
+declare const $engine: Engine;
+declare const $built: Built;
+
+export const engine = $engine;
+export const built = $built;

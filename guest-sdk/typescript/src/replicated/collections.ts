@@ -1,0 +1,117 @@
+// Sets and maps. They iterate in the order of the encoded elements and keys, so texts are sorted.
+
+import type { Init } from "../protobuf/types.js";
+import { type ElementOf, type ElementType, type Encoding, encodingOf } from "./encoding.js";
+import { placed, Replicated, type Shape } from "./place.js";
+
+/** So many keys or elements are read at once. */
+const PAGE = 1000;
+const VALUE = "a map's value";
+
+/** A set: `set("string")`. An element that one node adds while another one deletes it stays. */
+export const set = <T extends ElementType>(type: T): ReplicatedSet<ElementOf<T>> => new ReplicatedSet(encodingOf(type));
+
+/** A set from which nothing is deleted. It costs less if the same elements are added again and again. */
+export const growSet = <T extends ElementType>(type: T): GrowSet<ElementOf<T>> => new GrowSet(encodingOf(type));
+
+/**
+ * Any replicated data by keys: `map("string", counter())`, `map("uint64", { likes: counter(), tags: set("string") })`. If one node
+ * deletes a key while another one writes there, the other one's writes stay.
+ */
+export function map<K extends ElementType, S extends Shape>(key: K, value: S): ReplicatedMap<ElementOf<K>, S> {
+  // Placed once, so that the build finds a wrong shape.
+  return new ReplicatedMap(encodingOf(key), placed(value, [], VALUE));
+}
+
+export class GrowSet<T> extends Replicated implements Iterable<T> {
+  constructor(protected readonly encoding: Encoding<T>) {
+    super();
+  }
+
+  get size(): number {
+    return Number(this.data.setSize(this.place));
+  }
+
+  has(element: Init<T>): boolean {
+    return this.data.setContains(this.place, this.encoding.encode(element));
+  }
+
+  /** Returns whether the element is new. */
+  add(element: Init<T>): boolean {
+    return this.change((data, place) => data.setAdd(place, this.encoding.encode(element)));
+  }
+
+  *[Symbol.iterator](): Generator<T, void> {
+    for (const bytes of pages((after) => this.data.setElements(this.place, after, PAGE))) yield this.encoding.decode(bytes);
+  }
+}
+
+export class ReplicatedSet<T> extends GrowSet<T> {
+  override add(element: Init<T>): boolean {
+    return this.change((data, place) => data.setInsert(place, this.encoding.encode(element)));
+  }
+
+  /** Returns whether the element was there. */
+  delete(element: Init<T>): boolean {
+    return this.change((data, place) => data.setRemove(place, this.encoding.encode(element)));
+  }
+
+  clear(): void {
+    this.change((data, place) => data.setClear(place));
+  }
+}
+
+export class ReplicatedMap<K, S extends Shape> extends Replicated implements Iterable<[K, S]> {
+  constructor(
+    private readonly encoding: Encoding<K>,
+    private readonly shape: S,
+  ) {
+    super();
+  }
+
+  get size(): number {
+    return Number(this.data.mapSize(this.place));
+  }
+
+  /** The data at this key, to read and to change. They are empty if the key is not there; the first write adds it. */
+  at(key: Init<K>): S {
+    return this.inside(this.encoding.encode(key));
+  }
+
+  has(key: Init<K>): boolean {
+    return this.data.mapContains(this.place, this.encoding.encode(key));
+  }
+
+  /** Returns whether the key was there. */
+  delete(key: Init<K>): boolean {
+    return this.change((data, place) => data.mapRemove(place, this.encoding.encode(key)));
+  }
+
+  clear(): void {
+    this.change((data, place) => data.mapClear(place));
+  }
+
+  *keys(): Generator<K, void> {
+    for (const key of this.encodedKeys()) yield this.encoding.decode(key);
+  }
+
+  *values(): Generator<S, void> {
+    for (const key of this.encodedKeys()) yield this.inside(key);
+  }
+
+  *[Symbol.iterator](): Generator<[K, S], void> {
+    for (const key of this.encodedKeys()) yield [this.encoding.decode(key), this.inside(key)];
+  }
+
+  private encodedKeys(): Iterable<Uint8Array> {
+    return pages((after) => this.data.mapKeys(this.place, after, PAGE));
+  }
+
+  private inside(key: Uint8Array): S {
+    return placed(this.shape, [...this.place, key], VALUE);
+  }
+}
+
+function* pages(read: (after: Uint8Array | null) => Uint8Array[]): Generator<Uint8Array, void> {
+  for (let page = read(null); page.length > 0; page = read(page.at(-1)!)) yield* page;
+}
