@@ -1,10 +1,13 @@
-//! One journal, served by the shopping cart of one language after the other.
+//! The same entities, served by one language after the other.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use http::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::{Host, files};
+use tokio::sync::Mutex;
 
 /// The endings of the guests: `shopping-cart-ts`. The cart in Rust is before and after each of them.
 const ENDINGS: [&str; 2] = ["ts", "py"];
@@ -12,6 +15,9 @@ const ENDINGS: [&str; 2] = ["ts", "py"];
 const BY_CONTRACT: [&str; 2] = ["c", "go"];
 /// A snapshot is taken after every hundredth event.
 const NAILS: i64 = 120;
+
+/// The tests take turns, so that the second one finds the interpreters compiled.
+static COMPILER: Mutex<()> = Mutex::const_new(());
 
 fn guests() -> Vec<String> {
     let mut guests: Vec<_> = ENDINGS.iter().map(|ending| format!("{GUEST}-{ending}")).collect();
@@ -42,6 +48,7 @@ async fn refuses_nonsense(host: &Host) {
 
 #[tokio::test]
 async fn a_journal_is_handed_from_language_to_language() {
+    let _turn = COMPILER.lock().await;
     let guests = guests();
     let mut host = Host::with_guest(GUEST).await;
     let mut kettles = 0;
@@ -68,4 +75,33 @@ async fn a_journal_is_handed_from_language_to_language() {
     assert_eq!(host.cart("bob").await["cup"], 2 * NAILS * guests.len() as i64);
     let events = host.events(SERVICE, "ada").await.len() as i64;
     assert_eq!(events, NAILS + 2 * kettles);
+}
+
+/// Sends steps to the replicated model. Returns their results, or the code of the rejection.
+async fn data_steps(host: &Host, id: &str, steps: &str) -> Value {
+    let request = json!({"id": id, "steps": steps.split("; ").collect::<Vec<_>>()});
+    let answer = host.services.post("/stead.tck.v1.DataModel/Process", &request).await.json();
+    match answer["results"].as_str() {
+        Some(results) => serde_json::from_str(results).expect("JSON"),
+        None => answer["code"].clone(),
+    }
+}
+
+#[tokio::test]
+async fn replicated_data_are_handed_from_language_to_language() {
+    let _turn = COMPILER.lock().await;
+    let cases = include_str!("../../examples/tck-model/tests/data.json");
+    let cases: BTreeMap<String, Vec<(String, Value)>> = serde_json::from_str(cases).expect("cases");
+    let host = Host::start().await;
+    // Each language begins every case on an entity of its own, and the next language ends it.
+    for (round, ending) in ENDINGS.iter().chain(&ENDINGS[..1]).enumerate() {
+        host.deploy(&format!("tck-model-{ending}")).await;
+        for (name, commands) in &cases {
+            for (index, (steps, expected)) in commands.iter().enumerate() {
+                let Some(begun) = round.checked_sub(index.min(1)) else { continue };
+                let found = data_steps(&host, &format!("{name} {begun}"), steps).await;
+                assert_eq!(&found, expected, "{ending}: {name}: {steps}");
+            }
+        }
+    }
 }

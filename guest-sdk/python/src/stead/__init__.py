@@ -6,11 +6,12 @@ classes. `examples/python/shopping-cart` is a complete one. README.md beside thi
 
 from stead.action import Action
 from stead.call import Call, Metadata
-from stead.context import ActionContext, AnyContext, Context, EntityContext, ValueContext
+from stead.context import ActionContext, AnyContext, Context, EntityContext, ReplicatedContext, ValueContext
 from stead.entity import EventSourced
 from stead.http import HttpRequest, HttpResponse
 from stead.message import DecodeError, Enum, Message, decode, encode
 from stead.rejection import Code, Gone, Rejected
+from stead.replicated import Replicated
 from stead.value import Value
 from stead.view import View
 from stead.workflow import Progress, Workflow, WorkflowContext
@@ -33,6 +34,8 @@ __all__ = [
     "Metadata",
     "Progress",
     "Rejected",
+    "Replicated",
+    "ReplicatedContext",
     "Value",
     "ValueContext",
     "View",

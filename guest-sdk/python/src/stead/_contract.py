@@ -126,9 +126,39 @@ class AtMs(_Case):
     __slots__ = ()
 
 
+class ByTime(_Value):
+    __slots__ = ()
+
+
+class ByReverseTime(_Value):
+    __slots__ = ()
+
+
+class ByCustom(_Case):
+    __slots__ = ()
+
+
+class ByCustomOrNext(_Case):
+    __slots__ = ()
+
+
 Answer = Reply | Forwarded | NoAnswer
 StateChange = Unchanged | Updated | Deleted
 Due = AfterMs | AtMs
+RegisterClock = ByTime | ByReverseTime | ByCustom | ByCustomOrNext
+#: The name of a field of a replicated entity, and the keys that lead to a value in it.
+Place = list[bytes]
+
+
+class Tally(_Value):
+    """The votes of the nodes. `voters` are all nodes, voted or not; `mine` is the vote of this node."""
+
+    __slots__ = ("votes_for", "voters", "mine")
+
+    def __init__(self, votes_for: int, voters: int, mine: bool) -> None:
+        self.votes_for = votes_for
+        self.voters = voters
+        self.mine = mine
 
 
 class Effect(_Value):

@@ -19,6 +19,8 @@ IDEMPOTENCY_KEY = "stead-idempotency-key"
 RESULT_TO = "stead-result-to"
 CLAIM = "stead-claim-"
 TIMER = "stead-timer"
+#: Metadata from the host: which turn of a streamed command this is.
+STREAM_TURN = "stead-stream-turn"
 
 
 def whole_ms(duration: Duration) -> int:

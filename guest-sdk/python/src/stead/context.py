@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, Generic, Literal, TypeVar, cast
 
 from stead import _host
-from stead._contract import AfterMs, AtMs, Command, Effect, Timer, TimerChange
+from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Timer, TimerChange
 from stead._random import split_mix
-from stead.call import CLAIM, TIMEOUT_MS, TIMER, Call, Duration, Metadata, whole_ms
+from stead.call import CLAIM, STREAM_TURN, TIMEOUT_MS, TIMER, Call, Duration, Metadata, whole_ms
 from stead.http import HttpRequest, HttpResponse
 from stead.message import Message
 from stead.rejection import Code, Rejected
@@ -211,6 +211,31 @@ class ValueContext(EntityContext, Generic[S]):
     def delete(self) -> None:
         """Deletes the state when the handler has returned: the entity then is as if it had never existed."""
         self._changed, self._new = True, None
+
+
+class ReplicatedContext(AnyContext):
+    """A command of a replicated entity. Its effects are called once, and not again if they fail."""
+
+    _deleted = False
+    _ended = False
+
+    def delete_forever(self) -> None:
+        """Deletes the entity. Later commands are rejected, and concurrent changes of other nodes are lost."""
+        self._deleted = True
+
+    @property
+    def stream_turn(self) -> Literal["opened", "changed", "cancelled"]:
+        """Why the handler of a method with the option `(stead.streamed_command)` runs. A `changed` turn must not change
+        data."""
+        return cast(Literal["opened", "changed", "cancelled"], self.metadata.get(STREAM_TURN) or "opened")
+
+    def end_stream(self) -> None:
+        """Ends the stream of a streamed command after the reply of this turn. No further turn follows."""
+        self._ended = True
+
+    def nothing(self) -> Any:
+        """Ends a turn of a streamed command without a message: `return ctx.nothing()`."""
+        return NO_ANSWER
 
 
 class ActionContext(AnyContext):

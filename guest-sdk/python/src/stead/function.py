@@ -17,6 +17,8 @@ T = TypeVar("T")
 
 #: How many entities share a WebAssembly instance, and so a Python interpreter of 12 MB.
 SHARE_DEFAULT = 64
+#: `CO_COROUTINE` and `CO_ASYNC_GENERATOR`. To import `inspect` would take memory in every interpreter.
+ASYNC = 0x80 | 0x200
 
 
 class Method:
@@ -53,7 +55,7 @@ class Method:
             return Forwarded(reply.call._target())
         if reply is None and self.reply is None:
             return EMPTY
-        if reply is None and self.may_be_silent:
+        if reply is NO_ANSWER or (reply is None and self.may_be_silent):
             return NO_ANSWER
         wanted = "None" if self.reply is None else f"a {self.reply.__qualname__}"
         raise TypeError(f"{self.handler.__qualname__} returned {reply!r}; it must return {wanted}")
@@ -109,6 +111,8 @@ def declare(
         handler = getattr(function, rpc.attribute)
         if handler is vars(service)[rpc.attribute]:
             raise TypeError(f"{name} has no method {rpc.attribute}, which {service.__service__}/{rpc.name} needs")
+        if getattr(getattr(handler, "__code__", None), "co_flags", 0) & ASYNC:
+            raise TypeError(f"{name}.{rpc.attribute} cannot be async: the methods of its context wait by themselves")
         function._methods[rpc.name] = Method(service.__service__, rpc, handler, function._kind == "action")
     given = [Entry(key, str(value)) for key, value in settings.items() if value is not None]
     function._declared = EntityType(

@@ -18,6 +18,8 @@ class FieldOptions(Message, name="google.protobuf.FieldOptions"):
 class MethodOptions(Message, name="google.protobuf.MethodOptions"):
     #: The extension `stead.workflow_role`.
     workflow_role: int = _field(50804, "int32")
+    #: The extension `stead.streamed_command`.
+    streamed_command: bool = _field(50810, "bool")
 
 
 class FieldDescriptor(Message, name="google.protobuf.FieldDescriptorProto"):

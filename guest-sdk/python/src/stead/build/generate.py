@@ -287,7 +287,8 @@ class Source:
         if method.client_streaming:
             options.append("streamed_in=True")
             request = f"_abc.Iterator[{request}]"
-        if method.server_streaming:
+        # Each turn of a streamed command is handled as a unary call is.
+        if method.server_streaming and not (method.options and method.options.streamed_command):
             options.append("streamed_out=True")
             reply = f"_abc.Iterator[{reply}]"
         if role:

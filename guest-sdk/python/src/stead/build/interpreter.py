@@ -24,7 +24,7 @@ SDK = HERE.parent
 PACKED, PACKED_CONTRACT = HERE / "interpreter", HERE / "wit"
 CONTRACT = "wit/function.wit"
 #: It has everything that a function can import and export. `stead.build` tells the host what the functions do not use.
-WORLD = "functions"
+WORLD = "all-functions"
 #: What the SDK needs only outside of components.
 LEFT_OUT = ("build", "testing", "__pycache__")
 

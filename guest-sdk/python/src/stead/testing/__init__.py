@@ -23,10 +23,12 @@ from typing import Any, TypeVar, overload
 
 from stead.action import Action
 from stead.entity import EventSourced
+from stead.replicated import Replicated
 from stead.testing.actions import ActionScenario
 from stead.testing.entities import EntityScenario
 from stead.testing.expected import effect, no_timer, timer
 from stead.testing.fixtures import fixtures
+from stead.testing.replicated import ReplicatedScenario
 from stead.testing.then import Then
 from stead.testing.values import ValueScenario
 from stead.testing.views import fold_view
@@ -37,6 +39,7 @@ from stead.workflow import Workflow
 __all__ = [
     "ActionScenario",
     "EntityScenario",
+    "ReplicatedScenario",
     "Then",
     "ValueScenario",
     "WorkflowScenario",
@@ -50,6 +53,7 @@ __all__ = [
 
 E = TypeVar("E", bound=EventSourced)
 V = TypeVar("V", bound=Value)
+R = TypeVar("R", bound=Replicated)
 A = TypeVar("A", bound=Action)
 
 
@@ -59,6 +63,10 @@ def scenario(function: type[E], entity_id: str) -> EntityScenario[E]: ...
 
 @overload
 def scenario(function: type[V], entity_id: str) -> ValueScenario[V]: ...
+
+
+@overload
+def scenario(function: type[R], entity_id: str) -> ReplicatedScenario[R]: ...
 
 
 @overload
@@ -75,6 +83,7 @@ def scenario(function: type[Any], entity_id: str = "") -> Any:
     kinds: dict[type, Any] = {
         EventSourced: EntityScenario,
         Value: ValueScenario,
+        Replicated: ReplicatedScenario,
         Workflow: WorkflowScenario,
     }
     for kind, made in kinds.items():

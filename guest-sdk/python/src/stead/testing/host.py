@@ -14,6 +14,7 @@ from stead.function import named_types
 from stead.http import HttpRequest, HttpResponse
 from stead.message import decode, encode
 from stead.rejection import Code, Gone, Rejected
+from stead.testing.data import FakeData
 
 
 class Fakes:
@@ -42,6 +43,7 @@ class Fakes:
 class FakeHost:
     def __init__(self) -> None:
         self.fakes = Fakes()
+        self.data = FakeData()
         self.headers: list[tuple[str, str]] = []
         self.trailers: list[tuple[str, str]] = []
         self.requests: deque[bytes] = deque()

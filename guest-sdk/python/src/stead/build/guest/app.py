@@ -8,9 +8,10 @@ import importer
 import stdlib
 from componentize_py_types import Err, Ok
 from stead import __version__, action, view
-from stead._contract import Command, Encoded, StateChange
+from stead._contract import Command, Encoded, Outcome, StateChange
 from stead.function import FUNCTIONS
 from stead.rejection import Rejected
+from stead.replicated import entity as replicated
 from wit_world.exports.action import Conclusion
 from wit_world.imports.types import Description
 
@@ -34,6 +35,15 @@ class Action:
             found = ACTIONS[service] = action.ActionInstance(FUNCTIONS[service])
         answer, effects = found.handle(command)
         return Conclusion(Err(answer) if isinstance(answer, Rejected) else Ok(answer), effects)
+
+
+class Replicated:
+    def handle(self, service: str, entity_id: str, command: Command) -> Outcome:
+        entity.begin(command)
+        try:
+            return replicated.handle(FUNCTIONS[service], entity_id, command)
+        except Rejected as rejected:
+            raise Err(rejected) from None
 
 
 class View:

@@ -2,6 +2,8 @@
 the host that tests have."""
 
 import weakref
+from collections.abc import Callable
+from typing import Any
 
 from componentize_py_types import Err
 from stead import _contract, _host
@@ -9,7 +11,7 @@ from stead._contract import Answer, Effect, Target
 from stead.call import Metadata
 from stead.http import HttpRequest, HttpResponse
 from stead.rejection import Code, Gone, Rejected
-from wit_world.imports import calls, http, response, secrets, types
+from wit_world.imports import calls, data, http, response, secrets, types
 
 #: The interfaces that the source of the project does not seem to use. The host is told so.
 unused: frozenset[str] = frozenset()
@@ -31,9 +33,32 @@ types.Due_AtMs = _contract.AtMs
 types.Timer = _contract.Timer
 types.TimerChange = _contract.TimerChange
 types.Outcome = _contract.Outcome
+data.Clock_Time = _contract.ByTime
+data.Clock_ReverseTime = _contract.ByReverseTime
+data.Clock_Custom = _contract.ByCustom
+data.Clock_CustomOrNext = _contract.ByCustomOrNext
+data.Tally = _contract.Tally
+
+
+class Data:
+    """The functions of `data`, which raise their errors as rejections."""
+
+    def __getattr__(self, name: str) -> Callable[..., Any]:
+        function = getattr(data, name)
+
+        def call(*arguments: Any) -> Any:
+            try:
+                return function(*arguments)
+            except Err as refused:
+                raise Rejected(Code.RESOURCE_EXHAUSTED, refused.value) from None
+
+        setattr(self, name, call)
+        return call
 
 
 class Imports:
+    data = Data()
+
     def header(self, name: str, value: str) -> None:
         _add("header", name, value)
 

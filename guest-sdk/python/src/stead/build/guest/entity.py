@@ -18,7 +18,8 @@ _begun = False
 def begin(command: Command) -> None:
     """The state of Python's random numbers is part of the component, and so the same in each instance at first."""
     global _begun
-    random.seed(command.seed)
+    if not _begun:
+        random.seed(command.seed)
     _begun = True
 
 

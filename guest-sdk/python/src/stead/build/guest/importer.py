@@ -19,6 +19,7 @@ from stead import _codec, entity, value, view, workflow
 from stead._contract import Target
 from stead.function import FUNCTIONS
 from stead.message import Message
+from stead.replicated.entity import entity_of
 from wit_world.imports import calls
 
 #: The compiled .proto files; None until the functions are loaded.
@@ -146,6 +147,8 @@ def _check() -> None:
                 entity.events_of(function), entity.snapshots_of(function)
             case "value":
                 value.states_of(function)
+            case "replicated":
+                entity_of(function)
             case "view":
                 view.rows_of(function), view.events_of(function)
             case "workflow":

@@ -1,0 +1,75 @@
+"""Replicated entities under test, on one node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, Generic, Self, TypeVar
+
+from stead._contract import Answer, Deleted, Outcome
+from stead.rejection import Code, Rejected
+from stead.replicated.entity import Replicated, entity_of, handle
+from stead.testing.data import FakeData
+from stead.testing.entities import Scenario
+from stead.testing.host import FakeHost
+from stead.testing.then import Then, method_of
+
+C = TypeVar("C")
+R = TypeVar("R")
+E = TypeVar("E", bound=Replicated)
+
+
+class ReplicatedScenario(Scenario, Generic[E]):
+    """A replicated entity and its data."""
+
+    def __init__(self, function: type[E], entity_id: str) -> None:
+        super().__init__()
+        self._function = function
+        self._entity: E = entity_of(function)
+        self._id = entity_id
+        self._data = FakeData()
+        self._deleted = False
+
+    @contextmanager
+    def data(self) -> Iterator[E]:
+        """The entity, to read and to change: `with first.data() as article: assert article.views.value == 3`."""
+        with self._host().standing_in():
+            yield self._entity
+
+    def given(self, change: Callable[[E], object]) -> Self:
+        """Changes the data, as earlier commands or other nodes have done: `given(lambda article: article.views.add(3))`."""
+        with self.data() as entity:
+            change(entity)
+        return self
+
+    def when(self, handler: Callable[[E, Any, C], R], request: C) -> Then[Self, R]:
+        """Runs one command: `when(Article.rate, api.Rate(..))`. If it is rejected, its changes are undone."""
+        method = method_of(self._function, handler)
+        command = self._command(method.rpc.name, request)  # type: ignore[arg-type]
+        host, before = self._host(), dict(self._data.parts)
+        outcome: Outcome | None = None
+        with host.standing_in():
+            try:
+                if self._deleted:
+                    raise Rejected(Code.NOT_FOUND, f"{self._id} was deleted")
+                outcome = handle(self._function, self._id, command)
+                result: Answer | Rejected = outcome.answer
+            except Rejected as rejected:
+                result, self._data.parts = rejected, before
+        if outcome is not None and isinstance(outcome.state_change, Deleted):
+            self._deleted, self._data.parts = True, {}
+        return Then(
+            self,
+            method,
+            self._now_ms,
+            result,
+            effects=[] if outcome is None else outcome.effects,
+            change=None if outcome is None else outcome.state_change,
+            headers=host.headers,
+            trailers=host.trailers,
+        )
+
+    def _host(self) -> FakeHost:
+        host = FakeHost()
+        host.data, self._data.now_ms = self._data, self._now_ms
+        return host
