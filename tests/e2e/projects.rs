@@ -121,3 +121,19 @@ async fn mistakes_with_projects_get_a_sentence() {
     assert!(ended.stderr.contains("run `npm install`"), "{}", ended.stderr);
     assert_eq!(ended.stderr.lines().count(), 1, "{}", ended.stderr);
 }
+
+#[tokio::test]
+async fn a_missing_node_or_python_is_named_with_where_to_get_it() {
+    for (language, source) in [("ts", "nodejs.org"), ("python", "python.org")] {
+        let parent = tempfile::tempdir().expect("a directory");
+        let dir = parent.path().join("cart");
+        stead(&["new", &dir.display().to_string(), "--lang", language]).await.ok();
+        let builder = dir.join("node_modules/@stead/sdk/bin");
+        std::fs::create_dir_all(&builder).expect("a folder");
+        std::fs::write(builder.join("build.js"), "").expect("a file");
+        let mut build = Command::new(files::binary());
+        build.arg("build").arg(&dir).env("PATH", parent.path()).env_remove("VIRTUAL_ENV");
+        let ended = run(&mut build).await;
+        assert!(ended.code == 1 && ended.stderr.contains(source), "{}", ended.stderr);
+    }
+}

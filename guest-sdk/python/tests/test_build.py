@@ -80,6 +80,7 @@ def test_what_a_module_prints_and_reads_is_there(project: Project) -> None:
         (COUNTER.replace("def add", "def subtract"), "Counter has no method add, which shop.Notes/Add needs"),
         (COUNTER.replace("event: note.Note", "event"), "the parameter 'event' of Counter.apply needs a type"),
         (COUNTER.replace("event: note.Note", "event: note.Nothing"), "has no attribute 'Nothing'"),
+        (COUNTER.replace("def add", "async def add"), "Counter.add cannot be async"),
         (COUNTER + COUNTER.replace("Counter", "Other"), "Counter and Other both serve shop.Notes"),
     ],
 )
@@ -98,6 +99,14 @@ def test_a_module_that_never_ends_is_stopped(
     monkeypatch.setattr("sys.argv", ["build", "build", "--descriptors", "descriptors", "--out", "out.wasm"])
     assert build.main() == 1
     assert "the module is not imported after 1 s" in capsys.readouterr().err
+
+
+def test_ten_megabytes_of_packages_are_built(project: Project) -> None:
+    for part in range(10):
+        project.write(f"src/large/part{part}.py", f"TEXT = {str(part) * 1_000_000!r}\n")
+    project.write("src/large/__init__.py", "".join(f"from . import part{part}\n" for part in range(10)))
+    built = project.built("import large\n" + COUNTER)
+    assert all(str(part).encode() * 1_000_000 in built for part in range(10))
 
 
 def test_a_project_without_functions_says_where_they_belong(project: Project) -> None:

@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 use stead_tests::eventually::{becomes, eventually};
+use stead_tests::files;
 use stead_tests::host::Options;
 use stead_tests::model::{BESIDE_EVERY_KIND, Model, crash, crash_unless, emit, fail, values};
 
@@ -143,6 +144,25 @@ async fn a_workflow_that_traps_itself_keeps_what_it_has_and_its_result_waits() {
     assert!(error.contains("its result could not be given back"), "{error}");
     assert_eq!(status(&model, "bad").await["state"], "RUNNING");
     assert_eq!(model.stored_by_two("a").await, values(&["1"]), "the step happened once");
+}
+
+#[tokio::test]
+async fn a_crash_is_shown_with_its_message_and_the_line_of_the_source() {
+    let model = model().await;
+    model.process("e1", &[crash()]).await.refused(500, "internal");
+    let (file, place) = match std::env::var("STEAD_TEST_LANGUAGE").as_deref() {
+        Ok("ts") => ("typescript/tck-model/src/event-sourced.ts", "event-sourced.ts:"),
+        Ok("py") => {
+            ("python/tck-model/src/tck_model/event_sourced.py", "event_sourced.py\", line ")
+        }
+        _ => ("tck-model/src/event_sourced.rs", "event_sourced.rs:"),
+    };
+    let source = std::fs::read_to_string(files::source("examples").join(file)).expect("the source");
+    let line = source.lines().position(|line| line.contains("as told")).expect("a crash") + 1;
+    for command in [&["logs"][..], &["entity", "get", MODEL, "e1"]] {
+        let shown = model.host.stead(command).await.ok().stdout;
+        assert!(shown.contains("as told") && shown.contains(&format!("{place}{line}")), "{shown}");
+    }
 }
 
 /// A timer that is due at once.

@@ -58,7 +58,19 @@ async fn a_typescript_project_begins_with_the_packages_of_npm() {
     run(npm.current_dir(dir.path())).await.ok();
     let bin = prefix.join("bin");
     first_minutes(&bin, dir.path(), "ts", "src/index.ts").await;
-    run(command("npm", &bin, &dir.path().join("cart")).arg("test")).await.ok();
+    let project = dir.path().join("cart");
+    run(command("npm", &bin, &project).arg("test")).await.ok();
+    state_in_a_global_is_found(&bin, &project).await;
+}
+
+async fn state_in_a_global_is_found(bin: &Path, project: &Path) {
+    let source = project.join("src/index.ts");
+    replace(&source, "new Map<string, number>()", "everybodys");
+    replace(&source, "export class", "const everybodys = new Map<string, number>();\nexport class");
+    let mut dev = Dev::start(command(bin.join("stead"), bin, project), project, &[]);
+    dev.says("such as a global variable").await;
+    dev.says("cart/ada").await;
+    dev.interrupt().await;
 }
 
 #[tokio::test]
