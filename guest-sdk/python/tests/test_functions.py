@@ -47,6 +47,9 @@ class Text(EventSourced, Notes, journal="notes", deadline_ms=50):
         match request.text:
             case "cheat":
                 self.text += "cheated"
+            case "late":
+                ctx.emit(request)
+                return ctx.reply_with(reject)
             case "other":
                 ctx.emit(Other())
             case "nothing":
@@ -65,6 +68,10 @@ class Text(EventSourced, Notes, journal="notes", deadline_ms=50):
 
     def apply(self, event: Note) -> None:
         self.text += event.text
+
+
+def reject() -> Note:
+    raise Rejected(Code.NOT_FOUND, "late")
 
 
 def note(text: str) -> Note:
@@ -145,6 +152,9 @@ class Profile(Value, Profiles, journal="profile"):
     def set(self, ctx: ValueContext[Note], request: Note) -> None:
         if request.text == "cheat":
             self.state.text = "cheated"
+        elif request.text == "late":
+            ctx.update(request)
+            return ctx.reply_with(reject)
         elif request.text == "twice" and ctx.exists:
             ctx.timer("end", Call("test.Profiles", "Set", Note(), None), after=timedelta(hours=1))
         else:
@@ -158,6 +168,12 @@ def test_a_value_is_what_was_stored() -> None:
     stored.when(Profile.set, note("twice")).then_unchanged().then_timers(timer("end", 3_600_000, call))
     with pytest.raises(AssertionError, match=r"pass the new state to `ctx\.update`"):
         stored.when(Profile.set, note("cheat"))
+
+
+@pytest.mark.parametrize(("function", "handler"), [(Text, Text.add), (Profile, Profile.set)])
+def test_a_rejection_after_the_change_is_a_crash(function: Any, handler: Any) -> None:
+    with pytest.raises(RuntimeError, match="was rejected after the state had changed"):
+        scenario(function, "one").when(handler, note("late"))
 
 
 class Echo(Service, name="test.Echo"):

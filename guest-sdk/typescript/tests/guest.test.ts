@@ -64,6 +64,11 @@ test("a rejection has its text", () => {
   expect(added("    throw new Rejection(5, 'no ' + text);", "tea")).toEqual({ rejected: "no tea" });
 });
 
+test("a rejection after the events were applied is a crash", () => {
+  const result = added("    ctx.emit(Note()); return () => { throw new Rejection(5, 'late'); };") as { crashed: string };
+  expect(result.crashed).toMatch(/^Error: add was rejected after the state had changed.*caused by Rejection: late/s);
+});
+
 test("an entity that returns a promise is told that it cannot", () => {
   const result = added("    return Promise.resolve({});") as { crashed: string };
   expect(result.crashed).toContain("add returned a promise: the methods of an entity are synchronous");

@@ -10,6 +10,7 @@ from stead.context import Context
 from stead.function import SHARE_DEFAULT, Function, declare, encoded, find, once, parameter_types, read
 from stead.message import Message, decode
 from stead.older import EventTypes, Older
+from stead.rejection import Rejected
 
 
 class EventSourced(Function):
@@ -117,9 +118,14 @@ class EventSourcedInstance:
                     raise TypeError(f"{name} emitted a {kind}, which is an older event: emit what it has become")
                 raise TypeError(f"{name} emitted a {kind}, which is not among the types of the event in {name}.apply")
             events.append(encoded(event))
-        for event in ctx._events:
-            self.state.apply(event)
-        return Outcome(method.answer(reply), ctx._effects, events, UNCHANGED, ctx._timers)
+        try:
+            for event in ctx._events:
+                self.state.apply(event)
+            return Outcome(method.answer(reply), ctx._effects, events, UNCHANGED, ctx._timers)
+        except Rejected as rejected:
+            if events:
+                raise method.rejected_late() from rejected
+            raise
 
     def snapshot(self) -> Encoded | None:
         state = self.state.snapshot()

@@ -44,6 +44,12 @@ class Method:
         except DecodeError as fault:
             raise Rejected(Code.INVALID_ARGUMENT, f"the request is {fault}") from None
 
+    def rejected_late(self) -> RuntimeError:
+        """After a rejection the host would store nothing and keep the changed state. After a crash it loads the entity
+        again."""
+        name = self.handler.__qualname__
+        return RuntimeError(f"{name} was rejected after the state had changed: reject commands in their handlers")
+
     def answer(self, reply: Any) -> Answer:
         """What the handler returned, for the host."""
         kind = type(reply)

@@ -8,6 +8,7 @@ from stead._contract import UNCHANGED, Command, Deleted, Encoded, Outcome, State
 from stead.context import ValueContext
 from stead.function import SHARE_DEFAULT, Function, attribute_types, declare, encoded, find, once, read
 from stead.message import Message
+from stead.rejection import Rejected
 
 S = TypeVar("S", bound=Message)
 
@@ -83,7 +84,12 @@ class ValueInstance:
         change: StateChange = UNCHANGED
         if ctx._changed:
             change = self._changed(ctx._new)
-        return Outcome(method.answer(reply), ctx._effects, [], change, ctx._timers)
+        try:
+            return Outcome(method.answer(reply), ctx._effects, [], change, ctx._timers)
+        except Rejected as rejected:
+            if ctx._changed:
+                raise method.rejected_late() from rejected
+            raise
 
     def _changed(self, new: Message | None) -> StateChange:
         if new is None:

@@ -70,12 +70,17 @@ export class EventSourcedEntity implements Entity {
     if (!method) throw new Rejection(Code.Unimplemented, `${this.type.service} has no method ${command.method}`);
     const context = this.type.context(command, this.id);
     let reply = this.state[method.handler](context, method.takesCommand && decodeRequest(method.request, command.payload));
-    // From here on the command cannot be rejected: the events count.
     const events = Context.events(context);
-    if (events) this.apply(events);
-    if (typeof reply === "function") reply = reply();
-    if (reply?.then) refusePromise(method.handler, reply);
-    return Context.outcome(context, answerOf(method.handler, method.response, reply), events);
+    try {
+      if (events) this.apply(events);
+      if (typeof reply === "function") reply = reply();
+      if (reply?.then) refusePromise(method.handler, reply);
+      return Context.outcome(context, answerOf(method.handler, method.response, reply), events);
+    } catch (cause) {
+      if (!events || !(cause instanceof Rejection)) throw cause;
+      // The host would store no event and keep the changed state. After a crash it loads the entity again.
+      throw new Error(`${method.handler} was rejected after the state had changed: reject commands in their handlers`, { cause });
+    }
   }
 
   snapshot(): Message | null {
