@@ -55,7 +55,7 @@ impl Writer {
         content: impl FnOnce(&mut Self) -> Js<()>,
     ) -> Js<()> {
         let before = self.0.len();
-        self.varint((number << 3 | wire_type).into());
+        self.varint(((number << 3) | wire_type).into());
         let begin = self.0.len();
         if wire_type == DELIMITED {
             self.0.push(0);
@@ -85,7 +85,7 @@ impl Writer {
 
     fn value(&mut self, schema: &Schema, field: &Field, value: &Value, depth: u32) -> Js<()> {
         let refuse = || schema.refuse(field, field.kind.wanted(), value);
-        let zigzag = |n: i64| (n << 1 ^ n >> 63) as u64;
+        let zigzag = |n: i64| ((n << 1) ^ (n >> 63)) as u64;
         let bits = match field.kind {
             Kind::Message(inner) if value.is_object() => return self.message(inner, value, depth),
             Kind::String if value.is_text() => {
