@@ -48,6 +48,11 @@ impl<T: Clone + PartialEq> Dots<T> {
         self.0.iter()
     }
 
+    /// The last write of each replica. An earlier one is still there if a change between the two is late.
+    pub(crate) fn newest(&self) -> impl Iterator<Item = &(Dot, T)> + Clone {
+        self.0.chunk_by(|a, b| a.0.replica == b.0.replica).filter_map(<[_]>::last)
+    }
+
     pub(crate) fn dots(&self) -> impl Iterator<Item = Dot> {
         self.0.iter().map(|(dot, _)| *dot)
     }

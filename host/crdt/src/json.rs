@@ -29,7 +29,7 @@ fn object(entries: &Entries) -> Value {
 fn value(node: &Node) -> Value {
     match node {
         Node::Flag(_) => true.into(),
-        Node::Counter(dots) => saturated(dots.iter().map(|(_, n)| i128::from(*n)).sum()).into(),
+        Node::Counter(dots) => saturated(dots.newest().map(|(_, n)| i128::from(*n)).sum()).into(),
         Node::Votes(dots) => {
             let votes = dots.iter().map(|(dot, vote)| (dot.replica.0.to_string(), json!(vote)));
             Value::Object(votes.collect())

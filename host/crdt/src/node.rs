@@ -192,7 +192,7 @@ impl Node {
     fn fold(&mut self, seen: &Seen) -> bool {
         match self {
             Self::Counter(dots) => {
-                let retired = dots.iter().filter(|(dot, _)| seen.is_retired(dot.replica));
+                let retired = dots.newest().filter(|(dot, _)| seen.is_retired(dot.replica));
                 let sum = retired.clone().map(|(_, n)| i128::from(*n)).sum();
                 let Some(last) = retired.map(|(dot, _)| *dot).last() else { return false };
                 dots.retain(|dot| !seen.is_retired(dot.replica));

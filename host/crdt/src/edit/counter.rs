@@ -36,5 +36,5 @@ impl Edit {
 }
 
 fn sum(dots: &Dots<i64>, of: impl Fn(Dot) -> bool) -> i128 {
-    dots.iter().filter(|(dot, _)| of(*dot)).map(|(_, n)| i128::from(*n)).sum()
+    dots.newest().filter(|(dot, _)| of(*dot)).map(|(_, n)| i128::from(*n)).sum()
 }

@@ -19,7 +19,7 @@ impl Edit {
             Some(Node::Votes(votes)) => votes,
             _ => &Dots::default(),
         };
-        let mut votes_for = votes.iter().filter(|(_, vote)| *vote).map(|(dot, _)| dot.replica);
+        let mut votes_for = votes.newest().filter(|(_, vote)| *vote).map(|(dot, _)| dot.replica);
         VoteTally {
             votes_for: votes_for.clone().filter(|replica| members.contains(replica)).count(),
             voters: members.len(),

@@ -213,3 +213,20 @@ fn large_sets_are_read_in_parts_and_share_what_did_not_change() {
     }
     assert_eq!(edit.finish().unwrap().0.memory_bytes() / 1_000, 0);
 }
+
+#[test]
+fn a_change_that_overtakes_another_counts_nothing_twice() {
+    let (mut data, mut other) = (Data::default(), Data::default());
+    for is_late in [false, true, false] {
+        let mut edit = edit(&data, 1);
+        edit.counter_add(&[b"n"], 10).unwrap();
+        edit.vote(&[b"votes"], !is_late).unwrap();
+        let change;
+        (data, change) = edit.finish().unwrap();
+        if !is_late {
+            other.merge(&change);
+        }
+    }
+    assert_eq!(edit(&other, 2).counter(&[b"n"]), 30);
+    assert_eq!(edit(&other, 2).votes(&[b"votes"]).votes_for, 1);
+}
