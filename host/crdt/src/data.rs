@@ -1,4 +1,5 @@
 use std::borrow::Cow;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use thiserror::Error;
@@ -134,9 +135,9 @@ impl Data {
     /// is still merged. What reaches this one later is ignored. Copies may retire replicas at different times and
     /// merge meanwhile.
     ///
-    /// Pass all departed replicas each time, even those that have not written here: then they take one range
-    /// for each gap between them. Returns whether any of them had written here and was not retired yet.
-    pub fn retire(&mut self, departed: &[Replica]) -> bool {
+    /// The data keep the ranges, so these should include the numbers that no replica ever had. Returns whether a
+    /// replica in them had written here and was not retired yet.
+    pub fn retire(&mut self, departed: &[RangeInclusive<Replica>]) -> bool {
         let is_needed = self.unpacked().seen.names_any(departed);
         if is_needed {
             self.change(|unpacked| unpacked.retire(departed));

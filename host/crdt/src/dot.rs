@@ -4,7 +4,7 @@ use crate::seen::Seen;
 
 /// One writer: a node's process. Never used twice.
 ///
-/// Departed replicas take the least room if the numbers of replicas count up from 1 with few gaps.
+/// Departed replicas take the least room if the numbers of replicas rise with time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub struct Replica(pub u64);
 

@@ -68,6 +68,13 @@ impl Edit {
         Self { data: data.into_unpacked(), delta: None, context, written_bytes: 0 }
     }
 
+    /// If the data take this replica for departed, and so ignore its writes: the greatest of the departed ones.
+    pub fn retired_up_to(&self) -> Option<Replica> {
+        let seen = &self.data.seen;
+        let (_, last) = seen.retired().last()?;
+        seen.is_retired(self.context.replica).then_some(Replica(*last))
+    }
+
     /// None if nothing has changed; else the new data and the change that leads to them.
     pub fn finish(self) -> Option<(Data, Data)> {
         self.delta.map(|delta| (self.data.into(), delta.into()))

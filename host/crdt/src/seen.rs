@@ -1,3 +1,5 @@
+use std::ops::RangeInclusive;
+
 use crate::dot::{Dot, Replica};
 
 /// The writes whose effect the data contain, removed or not: the causal context.
@@ -93,12 +95,13 @@ impl Seen {
     }
 
     /// Whether one of the replicas has written here and was not retired yet.
-    pub(crate) fn names_any(&self, replicas: &[Replica]) -> bool {
-        self.spans.iter().any(|s| replicas.contains(&s.replica))
+    pub(crate) fn names_any(&self, replicas: &[RangeInclusive<Replica>]) -> bool {
+        self.spans.iter().any(|s| replicas.iter().any(|range| range.contains(&s.replica)))
     }
 
-    pub(crate) fn retire(&mut self, replicas: &[Replica]) {
-        self.retired.extend(replicas.iter().map(|r| (r.0, r.0)));
+    pub(crate) fn retire(&mut self, replicas: &[RangeInclusive<Replica>]) {
+        let ranges = replicas.iter().filter(|range| !range.is_empty());
+        self.retired.extend(ranges.map(|range| (range.start().0, range.end().0)));
         self.tidy();
     }
 

@@ -1,3 +1,5 @@
+use std::ops::RangeInclusive;
+
 use crate::dot::Replica;
 use crate::entries::Entries;
 use crate::node::{Counted, Join};
@@ -52,7 +54,7 @@ impl Unpacked {
         self.seen.union(&other.seen) || changed
     }
 
-    pub(crate) fn retire(&mut self, departed: &[Replica]) -> bool {
+    pub(crate) fn retire(&mut self, departed: &[RangeInclusive<Replica>]) -> bool {
         self.seen.retire(departed);
         self.fields.fold(&self.seen);
         true

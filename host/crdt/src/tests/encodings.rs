@@ -12,7 +12,7 @@ proptest! {
         let mut cluster = Cluster::after(steps);
         if retired {
             cluster.settle();
-            cluster.copies[0].retire(&[Replica(2), Replica(3), Replica(9)]);
+            cluster.copies[0].retire(&[Replica(2)..=Replica(3), Replica(9)..=Replica(9)]);
         }
         for data in cluster.copies.iter().chain(&cluster.deltas) {
             prop_assert_eq!(&Data::decode(&data.encode()).unwrap(), data);

@@ -1,11 +1,13 @@
+use std::ops::RangeInclusive;
+
 use proptest::prelude::*;
 
 use super::{Cluster, REPLICAS, Step, config, steps, visible};
 use crate::Replica;
 
 /// The generations of replicas that a rolling restart leaves behind.
-fn replicas(generations: u64) -> Vec<Replica> {
-    (1..=generations * REPLICAS as u64).map(Replica).collect()
+fn replicas(generations: u64) -> [RangeInclusive<Replica>; 1] {
+    [Replica(1)..=Replica(generations * REPLICAS as u64)]
 }
 
 proptest! {

@@ -16,7 +16,7 @@ use stead_common::limits::{
     REPLICATED_READS_MAX, REPLICATED_TURNS,
 };
 use stead_common::{Address, Code, Status, has_share};
-use stead_crdt::{Context, Data, Edit};
+use stead_crdt::{Data, Edit};
 use stead_wasm::{
     Answer, Command, Effect, Failure, Outcome, PoolError, ReplicatedInstance, StateChange,
 };
@@ -192,10 +192,8 @@ impl Replicated {
         let now_ms = clock::unix_ms();
         let is_new = data == Data::default();
         // Nodes may exceed the limit together. Commands can still remove data then.
-        let before = data.clone();
-        let context =
-            Context { replica: replication.writer(), now_ms, members: replication.writers() };
-        let (result, end) = run(Edit::new(data, context), now_ms);
+        let before = data;
+        let (result, end) = run(replication.edit(&before, now_ms), now_ms);
         let knowledge = match end {
             EditEnd::Undo => None,
             EditEnd::Delete => Some(Knowledge::Deleted { at_ms: now_ms }),

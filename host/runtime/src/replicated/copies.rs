@@ -4,6 +4,7 @@
 //! entities if their parts have the same hashes.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::Mutex;
@@ -209,23 +210,23 @@ impl Copies {
         }
     }
 
-    /// Folds together what these have written. Returns in how many entities.
-    pub fn retire(&self, gone: &[Replica]) -> usize {
-        let mut count = 0;
+    /// Folds together what these have written. Returns the entities in which they had.
+    pub fn retire(&self, gone: &[RangeInclusive<Replica>]) -> Vec<Address> {
+        let mut folded = Vec::new();
         for part in &self.parts {
             let mut part = part.lock();
             let part = &mut *part;
-            for copy in part.entities.values_mut() {
+            for (address, copy) in &mut part.entities {
                 // Writes that are only in the journal would be taken for folded.
                 let is_whole = copy.is_whole || !copy.is_durable;
                 if is_whole && copy.knowledge.retire(gone) {
                     self.count(copy, None);
                     part.hash = None;
-                    count += 1;
+                    folded.push(address.clone());
                 }
             }
         }
-        count
+        folded
     }
 
     /// Counts the data after a change, unless their size is known well enough.

@@ -1,6 +1,8 @@
 //! The knowledge of a node about a replicated entity: its data, or that it was deleted. A change to an
 //! entity has the same form.
 
+use std::ops::RangeInclusive;
+
 use prost::Message as _;
 use stead_crdt::{Data, Replica};
 use stead_proto::peer::v1::EntityData;
@@ -107,7 +109,7 @@ impl Knowledge {
     }
 
     /// Folds together what these have written. Returns whether any of them had.
-    pub fn retire(&mut self, gone: &[Replica]) -> bool {
+    pub fn retire(&mut self, gone: &[RangeInclusive<Replica>]) -> bool {
         match self {
             Self::Data(data) => data.retire(gone),
             Self::Deleted { .. } => false,

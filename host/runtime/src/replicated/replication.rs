@@ -1,6 +1,7 @@
 //! Keeps the entities of all nodes equal: sends changes, takes those of others, and compares.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -8,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
-use stead_crdt::Replica;
+use stead_crdt::{Context, Data, Edit, Replica};
 use stead_proto::peer::v1::{EntityHash, Exchange, Exchanged};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -127,6 +128,29 @@ impl Replication {
             (self.store)(change);
         }
         Ok(is_news)
+    }
+
+    /// Folds together what these have written. Returns in how many entities.
+    pub fn retire(&self, gone: &[RangeInclusive<Replica>]) -> usize {
+        let folded = self.copies.retire(gone);
+        // Later changes name only the sums, so the journal needs these.
+        for all in folded.iter().filter_map(|address| self.all_of(address, 0)) {
+            (self.store)(&all);
+        }
+        folded.len()
+    }
+
+    /// Begins to change data in the name of this process.
+    pub fn edit(&self, data: &Data, now_ms: u64) -> Edit {
+        let begin = || {
+            let context = Context { replica: self.writer(), now_ms, members: self.writers() };
+            Edit::new(data.clone(), context)
+        };
+        let edit = begin();
+        let Some(retired) = edit.retired_up_to() else { return edit };
+        // This process began with a clock that was far behind.
+        self.write_as(writer_after(retired));
+        begin()
     }
 
     /// Answers another node. Does not wait for the journal.
@@ -268,6 +292,15 @@ pub fn part_of(address: &Address) -> u32 {
 /// A number for a process that no other one has. It rises with time, so that the numbers of processes
 /// that are gone are neighbours.
 pub fn new_writer() -> Replica {
+    writer_after(first_writer_at(clock::unix_ms()))
+}
+
+pub fn first_writer_at(unix_ms: u64) -> Replica {
+    Replica(unix_ms << 20)
+}
+
+/// A random number, greater by a millisecond at most.
+pub fn writer_after(writer: Replica) -> Replica {
     let random = getrandom::u64().unwrap_or_default();
-    Replica(clock::unix_ms() << 20 | random >> 44)
+    Replica(writer.0.saturating_add(1 + (random >> 44)))
 }

@@ -6,6 +6,8 @@ mod durability;
 
 mod assurances;
 
+mod restarts;
+
 mod faults;
 
 mod size;

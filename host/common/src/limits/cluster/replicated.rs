@@ -63,3 +63,6 @@ pub const REPLICATED_WRITER_GONE_AFTER: Duration = Duration::from_secs(6 * 3_600
 pub const REPLICATED_COMPARED_WITHIN: Duration = Duration::from_secs(600);
 /// A process that had no lease for this long may be taken for gone, so it writes under a new number.
 pub const REPLICATED_WRITER_ALONE_MAX: Duration = Duration::from_secs(600);
+/// The numbers of processes rise with time. Numbers that are older than this are folded as one range,
+/// except those that are in use.
+pub const REPLICATED_WRITER_OLD_AFTER: Duration = Duration::from_secs(7 * 86_400);

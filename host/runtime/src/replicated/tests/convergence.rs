@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::network::{Cluster, GOOD, Weather, counter, is_gone};
-use crate::replicated::upkeep::Departures;
 use stead_common::random::SplitMix64;
 
 const BAD: Weather = Weather { lost: 20, doubled: 20, delay: Duration::from_millis(50) };
@@ -129,33 +128,6 @@ async fn nodes_whose_clocks_are_an_hour_apart_agree_and_the_later_value_counts()
     let value = cluster.nodes[0].read("a").await;
     assert_eq!(cluster.nodes[1].read("a").await, value);
     assert_eq!(cluster.nodes[2].read("a").await, value);
-}
-
-#[tokio::test(start_paused = true)]
-async fn restarts_do_not_make_the_data_grow() {
-    let mut cluster = Cluster::of(3, GOOD).await;
-    let gone_after = Duration::from_secs(60);
-    let mut largest = 0;
-    let mut departures: [Departures; 3] = Default::default();
-    for round in 1..=20 {
-        cluster.nodes[2].add("a", 1).await.unwrap();
-        cluster.equal_within(Duration::from_secs(1)).await;
-        cluster.replace(2);
-        for _ in 0..2 {
-            tokio::time::sleep(gone_after).await;
-            for (node, departures) in cluster.nodes.iter().zip(&mut departures) {
-                node.value("a").await.unwrap();
-                departures.retire(&node.replicated.inner.replication, gone_after);
-            }
-        }
-        cluster.equal_within(Duration::from_secs(20)).await;
-        for node in &cluster.nodes {
-            assert_eq!(node.value("a").await.unwrap(), round);
-        }
-        let copy = cluster.nodes[0].replicated.inner.replication.copies.get(&counter("a")).unwrap();
-        largest = largest.max(copy.knowledge.writers().len());
-    }
-    assert!(largest <= 2, "{largest} writers");
 }
 
 #[tokio::test(start_paused = true)]
