@@ -44,7 +44,9 @@ impl Replication {
                 None => break,
             }
         }
-        if let Some(other) = self.others.write().get_mut(&node) {
+        if which == Comparison::All
+            && let Some(other) = self.others.write().get_mut(&node)
+        {
             other.compared = Some(clock::now());
         }
         Ok(count)

@@ -12,8 +12,9 @@ use crate::replicated::replication::{OtherNode, ReplicaNetwork, Replication};
 use stead_common::backoff::{backoff, jittered};
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
-    REPLICATED_ANSWER_MAX, REPLICATED_COMPARE_EVERY, REPLICATED_FLUSH_EVERY, REPLICATED_JOIN_MAX,
-    REPLICATED_MEMBERS_LOOKED_AT_EVERY, REPLICATED_RETRY_MAX, REPLICATED_RETRY_MIN,
+    REPLICATED_ANSWER_MAX, REPLICATED_COMPARE_ALL_EVERY, REPLICATED_COMPARE_EVERY,
+    REPLICATED_FLUSH_EVERY, REPLICATED_JOIN_MAX, REPLICATED_MEMBERS_LOOKED_AT_EVERY,
+    REPLICATED_RETRY_MAX, REPLICATED_RETRY_MIN,
 };
 use stead_common::random::SplitMix64;
 use stead_common::telemetry::ResultLabels;
@@ -53,6 +54,10 @@ fn keep_feeding(replication: &Arc<Replication>, members: &[NodeId]) {
         members.contains(node) || other.met.elapsed() < REPLICATED_JOIN_MAX
     });
     let has_changed = others.len() != before;
+    if has_changed {
+        // The last changes of a node that is gone may have reached only some of the others.
+        others.values_mut().for_each(|other| other.compared = None);
+    }
     drop(others);
     if has_changed {
         replication.count_writers();
@@ -159,7 +164,12 @@ async fn compare_forever(replication: &Replication) {
         replication.measure();
         let Some(node) = next_node(replication, last) else { continue };
         last = Some(node);
-        let result = match replication.compare(node, Comparison::Settled).await {
+        let compared = replication.others.read().get(&node).and_then(|other| other.compared);
+        let which = match compared.is_some_and(|at| at.elapsed() < REPLICATED_COMPARE_ALL_EVERY) {
+            true => Comparison::Settled,
+            false => Comparison::All,
+        };
+        let result = match replication.compare(node, which).await {
             Ok(0) => "equal",
             Ok(_) => "different",
             Err(_) => "failed",

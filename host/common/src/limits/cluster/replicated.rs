@@ -29,6 +29,8 @@ pub const REPLICATED_RETRY_MAX: Duration = Duration::from_millis(500);
 pub const REPLICATED_COMPARE_EVERY: Duration = Duration::from_secs(3);
 /// An entity that was changed later than this is not compared: the change is still on its way.
 pub const REPLICATED_SETTLED_AFTER: Duration = Duration::from_secs(1);
+/// How often two nodes compare those entities too, since some never rest.
+pub const REPLICATED_COMPARE_ALL_EVERY: Duration = Duration::from_secs(30);
 /// Entities that one answer lists to be compared, and those that one message asks for.
 pub const REPLICATED_LISTED_MAX: usize = 10_000;
 pub const REPLICATED_WANTED_MAX: usize = 1_000;

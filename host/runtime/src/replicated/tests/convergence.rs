@@ -143,3 +143,24 @@ async fn whoever_watches_an_entity_hears_of_changes_here_and_elsewhere() {
         changed.changed().await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_change_of_a_dead_node_reaches_all_while_the_entity_never_rests() {
+    for (is_removed, seconds) in [(true, 10), (false, 50)] {
+        let cluster = Cluster::of(3, GOOD).await;
+        tokio::time::sleep(Duration::from_secs(16)).await;
+        cluster.block(2, 0);
+        cluster.nodes[2].add_in_memory("a", 1_000).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        cluster.kill(2);
+        if is_removed {
+            cluster.remove(2);
+        }
+        let mut sum = 0;
+        for _ in 0..seconds * 4 {
+            sum = cluster.nodes[0].add_in_memory("a", 1).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+        assert_eq!(sum, 1_000 + seconds * 4);
+    }
+}

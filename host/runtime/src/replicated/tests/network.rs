@@ -40,6 +40,8 @@ pub struct Wires {
     nodes: Mutex<HashMap<NodeId, Replicated>>,
     /// Nodes that no message reaches or leaves.
     cut: Mutex<HashSet<NodeId>>,
+    /// Senders and receivers whose messages are lost.
+    blocked: Mutex<HashSet<(NodeId, NodeId)>>,
     weather: Mutex<Weather>,
     random: Mutex<SplitMix64>,
     owners: Mutex<HashMap<Shard, NodeId>>,
@@ -66,6 +68,7 @@ impl Wires {
     async fn carry(&self, from: NodeId, to: NodeId) -> Option<Replicated> {
         tokio::time::sleep(self.delay()).await;
         let is_cut = { self.cut.lock().contains(&from) || self.cut.lock().contains(&to) };
+        let is_cut = is_cut || self.blocked.lock().contains(&(from, to));
         let lost = self.weather.lock().lost;
         match is_cut || self.happens(lost) {
             true => None,
@@ -148,6 +151,7 @@ impl Cluster {
         let wires = Arc::new(Wires {
             nodes: Mutex::default(),
             cut: Mutex::default(),
+            blocked: Mutex::default(),
             weather: Mutex::new(weather),
             random: Mutex::new(SplitMix64::new(7)),
             owners: Mutex::default(),
@@ -205,8 +209,20 @@ impl Cluster {
         self.wires.cut.lock().insert(self.nodes[node].id);
     }
 
+    /// Loses the messages in one direction.
+    pub fn block(&self, from: usize, to: usize) {
+        self.wires.blocked.lock().insert((self.nodes[from].id, self.nodes[to].id));
+    }
+
+    /// The node is no member any more.
+    pub fn remove(&self, node: usize) {
+        self.kill(node);
+        self.wires.nodes.lock().remove(&self.nodes[node].id);
+    }
+
     pub fn heal(&self) {
         self.wires.cut.lock().clear();
+        self.wires.blocked.lock().clear();
     }
 
     /// The node knows no messages about replicated entities.
