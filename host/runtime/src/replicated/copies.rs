@@ -119,16 +119,18 @@ impl Copies {
         (copy.is_whole || !is_durable).then(|| (copy.knowledge.clone(), copy.memory_bytes()))
     }
 
-    /// Whether anything changed. A deletion needs no room.
+    /// Whether anything changed. A change that does not make the data grow needs no room.
     pub fn merge(&self, change: &ReplicaChange, now_ms: u64) -> Result<bool, CopiesFull> {
         let ReplicaChange { address, knowledge, is_durable, is_whole } = change;
-        if !knowledge.is_deleted()
-            && self.memory_bytes() + knowledge.memory_bytes() > self.bytes_max
+        let is_full = self.memory_bytes() + knowledge.memory_bytes() > self.bytes_max;
+        let mut part = self.part(address).lock();
+        let part = &mut *part;
+        if is_full
+            && !knowledge.is_deleted()
+            && part.entities.get(address).is_none_or(|copy| copy.knowledge.grows_by(knowledge))
         {
             return Err(CopiesFull);
         }
-        let mut part = self.part(address).lock();
-        let part = &mut *part;
         let copy = self.copy_of(&mut part.entities, address, now_ms);
         copy.is_durable |= is_durable;
         copy.is_whole |= is_whole;
@@ -138,7 +140,7 @@ impl Copies {
         copy.changed_ms = now_ms;
         // Looking at large data each time would take longer than the change.
         let grown = copy.memory_bytes() + knowledge.memory_bytes();
-        let is_known = grown < copy.counted_bytes as usize / 8 * 9;
+        let is_known = !is_full && grown < copy.counted_bytes as usize / 8 * 9;
         self.count(copy, is_known.then_some(grown));
         part.hash = None;
         if let Some(watched) = part.watched.get(address) {

@@ -75,6 +75,12 @@ impl Knowledge {
         }
     }
 
+    /// Whether a merge would make it larger. Takes as long as encoding it twice.
+    pub fn grows_by(&self, change: &Self) -> bool {
+        let mut merged = self.clone();
+        merged.merge(change) && merged.encode().0.len() > self.encode().0.len()
+    }
+
     /// 0 if there is nothing.
     pub fn hash(&self) -> u64 {
         match self {

@@ -1,6 +1,9 @@
-//! Measures the memory of a small entity.
+//! The memory that entities take.
 
-use super::network::{Cluster, Weather};
+use super::network::{Cluster, Weather, counter};
+use crate::replicated::copies::{Copies, CopiesFull};
+use crate::replicated::knowledge::{Knowledge, ReplicaChange};
+use stead_crdt::{Context, Edit, Replica};
 
 fn resident_bytes() -> usize {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
@@ -24,4 +27,26 @@ async fn a_counter_takes_less_than_400_bytes() {
     let counted = node.replicated.inner.replication.copies.memory_bytes() / COUNTERS;
     println!("{each} bytes each, {counted} counted, {:?} each", took / COUNTERS as u32);
     assert!(each < 400, "{each} bytes");
+}
+
+#[test]
+fn a_full_node_takes_removals_and_has_room_again_after_them() {
+    let copies = Copies::bounded(20_000);
+    let change = |run: &dyn Fn(&mut Edit)| {
+        let address = counter("a");
+        let Knowledge::Data(data) = copies.usable(&address, false).unwrap_or_default().0 else {
+            panic!("nothing deletes it")
+        };
+        let context = Context { replica: Replica(1), now_ms: 0, members: [].into() };
+        let mut edit = Edit::new(data, context);
+        run(&mut edit);
+        let knowledge = Knowledge::Data(edit.finish().unwrap().1);
+        copies.merge(&ReplicaChange { address, knowledge, is_durable: false, is_whole: false }, 0)
+    };
+    let insert = |n: u8| change(&|edit| _ = edit.set_insert(&[b"set"], &[n; 500]));
+    let refused = (0..100).find(|n| insert(*n) == Err(CopiesFull)).expect("it gets full");
+    for n in 0..6 {
+        assert_eq!(change(&|edit| _ = edit.set_remove(&[b"set"], &[n; 500])), Ok(true));
+    }
+    assert_eq!(insert(refused), Ok(true));
 }
