@@ -45,6 +45,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::action::WeakActions;
 use crate::replicated::copies::Copies;
+use crate::replicated::membership::Joined;
 use crate::replicated::replication::{Replication, new_writer};
 use crate::replicated::storage::ReplicaStorage;
 use stead_common::clock::Instant;
@@ -70,7 +71,7 @@ struct Inner {
     storage: Arc<ReplicaStorage>,
     actions: WeakActions,
     /// Whether this node has what the others had when it came.
-    joined: watch::Receiver<bool>,
+    joined: watch::Receiver<Joined>,
     /// By entity: commands of one never run at the same time.
     turns: Box<[Mutex<()>]>,
     in_flight: InFlight,
@@ -96,7 +97,8 @@ impl Replicated {
             Replication::new(new_writer(), Copies::default(), network.clone(), store, metrics);
         let replication = Arc::new(replication);
         storage.serve(&replication);
-        let (sender, joined) = watch::channel(network.is_none());
+        let (sender, joined) =
+            watch::channel(if network.is_none() { Joined::ForAll } else { Joined::Not });
         let mut tasks = vec![
             AbortOnDropHandle::new(tokio::spawn(storage.clone().follow_shards())),
             AbortOnDropHandle::new(tokio::spawn(upkeep::keep_small(

@@ -9,6 +9,7 @@ use crate::registry::{Method, Service};
 use crate::replicated::Replicated;
 use crate::replicated::assurance::Assurance;
 use crate::replicated::knowledge::{Knowledge, ReplicaChange};
+use crate::replicated::membership::Joined;
 use crate::request::Request;
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
@@ -166,10 +167,15 @@ impl Replicated {
                 "the deadline passed before the entity could be used; nothing was changed",
             )
         };
-        if !*inner.joined.borrow() {
+        let needed = if is_durable { Joined::ForDurable } else { Joined::ForAll };
+        if *inner.joined.borrow() < needed {
             let mut joined = inner.joined.clone();
-            let joined = tokio::time::timeout_at(deadline, joined.wait_for(|joined| *joined));
-            joined.await.map_err(|_| late())?.map_err(|_| late())?;
+            let joined = tokio::time::timeout_at(deadline, joined.wait_for(|now| *now >= needed));
+            if !joined.await.is_ok_and(|joined| joined.is_ok()) {
+                return Err(Status::unavailable(
+                    "this node does not have the replicated entities of the others yet; a retry is safe",
+                ));
+            }
         }
         let turn = &inner.turns[address.shard(REPLICATED_TURNS as u32).0 as usize];
         let _turn = tokio::time::timeout_at(deadline, turn.lock()).await.map_err(|_| late())?;

@@ -1,9 +1,12 @@
 //! Follows who is a member of the cluster: feeds each other node with changes, and compares.
 
+use std::pin::pin;
 use std::sync::Arc;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use stead_proto::peer::v1::Exchange;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::replicated::comparison::Comparison;
@@ -18,13 +21,22 @@ use stead_common::limits::{
 };
 use stead_common::random::SplitMix64;
 use stead_common::telemetry::ResultLabels;
-use stead_common::{NodeId, Status};
+use stead_common::{Code, NodeId, Status};
+
+/// The entities for which a node that has begun may answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Joined {
+    Not,
+    /// The other nodes take too long, so the journal has to do.
+    ForDurable,
+    ForAll,
+}
 
 /// Never returns. Tells by `joined` when the node has what the others had when it came.
 pub async fn follow(
     replication: Arc<Replication>,
     network: Arc<dyn ReplicaNetwork>,
-    joined: watch::Sender<bool>,
+    joined: watch::Sender<Joined>,
 ) {
     let follow_members = async {
         loop {
@@ -35,8 +47,15 @@ pub async fn follow(
         }
     };
     let compare = async {
-        join(&replication, &*network).await;
-        joined.send_replace(true);
+        let mut joining = pin!(join(&replication, &*network));
+        if tokio::time::timeout(REPLICATED_JOIN_MAX, &mut joining).await.is_err() {
+            tracing::warn!(
+                "no node has sent all replicated entities yet; commands to those without a journal wait"
+            );
+            joined.send_replace(Joined::ForDurable);
+            joining.await;
+        }
+        joined.send_replace(Joined::ForAll);
         compare_forever(&replication).await;
     };
     tokio::join!(follow_members, compare);
@@ -123,36 +142,45 @@ async fn flush(
     Ok(())
 }
 
-/// Gets what the other nodes have. If some do not answer, one that does is enough, since each has
+/// Gets what the other nodes have. If some do not answer, one that has joined is enough, since it has
 /// everything.
 async fn join(replication: &Arc<Replication>, network: &dyn ReplicaNetwork) {
-    let until = clock::now() + REPLICATED_JOIN_MAX;
     let members = loop {
         match network.others() {
             Some(members) => break members,
-            None if clock::now() >= until => break Vec::new(),
             None => tokio::time::sleep(REPLICATED_RETRY_MIN).await,
         }
     };
-    let mut comparisons = JoinSet::new();
-    for node in members {
-        meet(replication, node);
-        comparisons.spawn(compare_once(replication.clone(), node));
-    }
-    let mut until = until;
-    while let Ok(Some(_)) = tokio::time::timeout_at(until, comparisons.join_next()).await {
-        until = until.min(clock::now() + REPLICATED_ANSWER_MAX);
-    }
-    if !comparisons.is_empty() {
-        let missing = comparisons.len();
+    let mut copying: FuturesUnordered<_> =
+        members.into_iter().map(|node| copy_from(replication, network, node)).collect();
+    while copying.next().await == Some(false) {}
+    let rest = async { while copying.next().await.is_some() {} };
+    if tokio::time::timeout(REPLICATED_ANSWER_MAX, rest).await.is_err() {
+        let missing = copying.len();
         tracing::warn!(missing, "some nodes have not sent their replicated entities yet");
     }
 }
 
-async fn compare_once(replication: Arc<Replication>, node: NodeId) {
-    while replication.compare(node, Comparison::All).await.is_err() {
-        tokio::time::sleep(REPLICATED_RETRY_MIN).await;
+/// Tries for as long as the node is a member. Returns whether the node had everything.
+async fn copy_from(
+    replication: &Arc<Replication>,
+    network: &dyn ReplicaNetwork,
+    node: NodeId,
+) -> bool {
+    meet(replication, node);
+    while network.others().is_none_or(|members| members.contains(&node)) {
+        let copied = async {
+            let before = replication.ask(node, Exchange::default()).await?;
+            replication.compare(node, Comparison::All).await.map(|_| !before.is_joining)
+        };
+        match copied.await {
+            Ok(had_everything) => return had_everything,
+            // Its version has no replicated entities.
+            Err(status) if status.code == Code::Unimplemented => break,
+            Err(_) => tokio::time::sleep(REPLICATED_RETRY_MIN).await,
+        }
     }
+    false
 }
 
 /// Compares with one node after the other.

@@ -5,6 +5,7 @@ use prost::Message as _;
 use stead_crdt::Replica;
 use stead_proto::peer::v1::Exchange;
 
+use crate::replicated::membership::Joined;
 use crate::replicated::{Replicated, membership};
 use stead_common::{Address, NodeId, Status};
 
@@ -26,6 +27,7 @@ impl Replicated {
             false => Vec::new(),
         };
         let mut answer = replication.answer(request);
+        answer.is_joining = *self.inner.joined.borrow() < Joined::ForAll;
         answer.stored = !to_store.is_empty() && answer.refused == 0;
         for address in &to_store {
             answer.stored = answer.stored && self.inner.storage.stored(address).await.is_ok();

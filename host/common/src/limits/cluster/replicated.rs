@@ -38,7 +38,8 @@ pub const REPLICATED_WANTED_MAX: usize = 1_000;
 pub const REPLICATED_COMPARE_ROUNDS_MAX: usize = 10_000;
 /// How often a node looks who is a member.
 pub const REPLICATED_MEMBERS_LOOKED_AT_EVERY: Duration = Duration::from_millis(200);
-/// How long a node that starts tries to get the data of the others before it serves without it.
+/// How long a node that starts tries to get the data of the others before it serves durable entities
+/// without it.
 pub const REPLICATED_JOIN_MAX: Duration = Duration::from_secs(15);
 /// How long a command waits for other nodes, or for the journal, if its caller has set no deadline.
 pub const REPLICATED_CONFIRM_MAX: Duration = Duration::from_secs(5);

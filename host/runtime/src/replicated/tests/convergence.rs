@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use super::network::{Cluster, GOOD, Weather, counter, is_gone};
+use stead_common::Code;
+use stead_common::limits::REPLICATED_JOIN_MAX;
 use stead_common::random::SplitMix64;
 
 const BAD: Weather = Weather { lost: 20, doubled: 20, delay: Duration::from_millis(50) };
@@ -24,6 +26,8 @@ async fn a_change_is_at_every_node_within_a_tenth_of_a_second() {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_lost_or_doubled_by_a_bad_network() {
     let cluster = Cluster::of(3, BAD).await;
+    // Over such a network, joining may take longer than a command waits.
+    tokio::time::sleep(REPLICATED_JOIN_MAX).await;
     let mut random = SplitMix64::new(11);
     let mut sums = [0; 10];
     for _ in 0..2_000 {
@@ -162,5 +166,24 @@ async fn the_last_change_of_a_dead_node_reaches_all_while_the_entity_never_rests
             tokio::time::sleep(Duration::from_millis(250)).await;
         }
         assert_eq!(sum, 1_000 + seconds * 4);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_nodes_that_reach_only_each_other_do_not_answer_for_entities_in_memory() {
+    for comes_back in [true, false] {
+        let mut cluster = Cluster::of(1, GOOD).await;
+        cluster.nodes[0].add_in_memory("a", 7).await.unwrap();
+        cluster.cut(0);
+        let (new, _) = (cluster.add(), cluster.add());
+        let node = &cluster.nodes[new];
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_eq!(node.add_in_memory("a", 0).await.unwrap_err().code, Code::Unavailable);
+        assert_eq!(node.add("durable", 1).await.unwrap(), 1);
+        match comes_back {
+            true => cluster.heal(),
+            false => cluster.remove(0),
+        }
+        assert_eq!(node.add_in_memory("a", 0).await.unwrap(), if comes_back { 7 } else { 0 });
     }
 }
