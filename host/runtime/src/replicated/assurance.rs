@@ -1,5 +1,7 @@
 //! How sure an answer is: which nodes have what a command has changed, and whether the journal does.
 
+use std::slice::from_ref;
+
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use stead_proto::peer::v1::Exchange;
@@ -9,7 +11,7 @@ use crate::replicated::knowledge::ReplicaChange;
 use crate::replicated::replication::hashed;
 use crate::request::Consistency;
 use stead_common::clock::Instant;
-use stead_common::limits::REPLICATED_RETRY_MIN;
+use stead_common::limits::{REPLICATED_ANSWER_MAX, REPLICATED_RETRY_MAX, REPLICATED_RETRY_MIN};
 use stead_common::{Address, NodeId, Status};
 
 /// Each includes the ones before it.
@@ -54,19 +56,31 @@ impl Inner {
         })
     }
 
-    /// Returns once a change is as sure as it has to be. It has been made, and sent to all nodes.
+    /// Returns once a command is as sure as it has to be. Its change has been made, and sent to all nodes.
+    ///
+    /// A command without a change may repeat one whose time ran out. So the data that it has seen must be
+    /// as sure.
     pub(super) async fn assure(
         &self,
-        change: &ReplicaChange,
+        address: &Address,
+        change: Option<&ReplicaChange>,
         assurance: Assurance,
         deadline: Instant,
     ) -> Result<(), Status> {
         if assurance == Assurance::Local {
             return Ok(());
         }
-        let is_sure = async {
-            tokio::try_join!(self.replicated(assurance), self.stored(change, deadline)).map(drop)
+        let copy = self.replication.copies.get(address).filter(|copy| !copy.knowledge.is_empty());
+        let Some(is_durable) = copy.map(|copy| copy.is_durable) else { return Ok(()) };
+        let stored = async {
+            while is_durable && !self.store(address, change).await {
+                // Until the shard has an owner that answers.
+                tokio::time::sleep(REPLICATED_RETRY_MIN).await;
+            }
+            Ok(())
         };
+        let replicated = self.replicated(address, change.is_some(), assurance);
+        let is_sure = async { tokio::try_join!(replicated, stored).map(drop) };
         tokio::time::timeout_at(deadline, is_sure).await.unwrap_or_else(|_| {
             Err(Status::deadline_exceeded(format!(
                 "the deadline passed before the change was {}; this node has made it, and the others will",
@@ -79,49 +93,52 @@ impl Inner {
         })
     }
 
-    /// Returns once enough nodes have all that this one has changed.
-    async fn replicated(&self, assurance: Assurance) -> Result<(), Status> {
+    /// Returns once enough nodes have a change of the entity, or else all its data.
+    async fn replicated(
+        &self,
+        address: &Address,
+        has_changed: bool,
+        assurance: Assurance,
+    ) -> Result<(), Status> {
         let members = self.others()?;
         let needed = assurance.nodes(members.len());
-        let feeds: Vec<_> = {
-            let others = self.replication.others.read();
-            members.iter().filter_map(|node| Some(others.get(node)?.feed.clone())).collect()
-        };
-        let confirmed = feeds.into_iter().map(|feed| async move {
-            feed.confirmed(feed.newest()).await;
+        let confirmed = members.into_iter().map(|node| async move {
+            if has_changed && self.flushed(node).await {
+                return;
+            }
+            while !self.replication.share(node, from_ref(address), false).await {
+                tokio::time::sleep(REPLICATED_RETRY_MAX).await;
+            }
         });
         let mut confirmed: FuturesUnordered<_> = confirmed.collect();
-        if confirmed.len() < needed {
-            return Err(Status::unavailable(
-                "the cluster is changing; this node has made the change, and the others will",
-            ));
-        }
         for _ in 0..needed {
             confirmed.next().await;
         }
         Ok(())
     }
 
-    /// Returns once the journal has a change of a durable entity.
-    async fn stored(&self, change: &ReplicaChange, deadline: Instant) -> Result<(), Status> {
-        if !change.is_durable {
-            return Ok(());
+    /// Whether a node confirms in time all that this one has changed.
+    async fn flushed(&self, node: NodeId) -> bool {
+        let feed = self.replication.others.read().get(&node).map(|other| other.feed.clone());
+        let Some(feed) = feed else { return false };
+        tokio::time::timeout(REPLICATED_ANSWER_MAX, feed.flushed()).await.unwrap_or(false)
+    }
+
+    /// Tries once to bring a change to the journal, or else all data of the entity.
+    async fn store(&self, address: &Address, change: Option<&ReplicaChange>) -> bool {
+        if self.storage.stored(address).await.is_ok() {
+            return true;
         }
-        loop {
-            if self.storage.stored(&change.address).await.is_ok() {
-                return Ok(());
+        let Some(network) = &self.replication.network else { return false };
+        let Some(owner) = network.owner(address).filter(|owner| *owner != network.me()) else {
+            return false;
+        };
+        match change {
+            // The command may rest on earlier changes of this node.
+            Some(change) if self.flushed(owner).await => {
+                self.replication.deliver(owner, from_ref(change), true).await
             }
-            let owner = self.replication.network.as_ref();
-            if let Some(owner) = owner.and_then(|network| network.owner(&change.address)) {
-                let changes = vec![change.to_message()];
-                let request = Exchange { changes, until_stored: true, ..Exchange::default() };
-                let answer = self.replication.ask_until(owner, request, deadline).await;
-                if answer.is_ok_and(|answer| answer.stored) {
-                    return Ok(());
-                }
-            }
-            // Until the shard has an owner that answers.
-            tokio::time::sleep(REPLICATED_RETRY_MIN).await;
+            Some(_) | None => self.replication.share(owner, from_ref(address), true).await,
         }
     }
 

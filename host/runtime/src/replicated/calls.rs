@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
+use crate::registry::descriptor::has_no_side_effects;
 use crate::registry::{Method, Service};
 use crate::replicated::Replicated;
 use crate::replicated::assurance::Assurance;
@@ -89,23 +90,37 @@ impl Replicated {
         address: &Address,
         assurance: Assurance,
     ) -> HandledCommand {
-        let patience = || request.deadline.min(clock::now() + REPLICATED_CONFIRM_MAX);
         let mut reads = 0;
         loop {
             let turn = self.handle(request, address).await?;
-            if let Some(change) = &turn.change {
-                self.inner.assure(change, assurance, patience()).await?;
-                return turn.result;
-            }
             reads += 1;
             // If the others know more, the answer may be another one.
-            if assurance < Assurance::Majority
+            if turn.change.is_some()
+                || assurance < Assurance::Majority
                 || reads == REPLICATED_READS_MAX
-                || !self.inner.refresh(address, patience()).await?
+                || !Box::pin(self.inner.refresh(address, patience(request))).await?
             {
-                return turn.result;
+                let handled = turn.result?;
+                self.make_sure(request, address, turn.change.as_ref(), assurance).await?;
+                return Ok(handled);
             }
         }
+    }
+
+    /// Returns once a command that its handler has accepted may be answered.
+    async fn make_sure(
+        &self,
+        request: &Request,
+        address: &Address,
+        change: Option<&ReplicaChange>,
+        assurance: Assurance,
+    ) -> Result<(), Status> {
+        let only_reads =
+            || request.live.is_some() || has_no_side_effects(&request.method.descriptor);
+        if assurance == Assurance::Local || change.is_none() && only_reads() {
+            return Ok(());
+        }
+        Box::pin(self.inner.assure(address, change, assurance, patience(request))).await
     }
 
     async fn handle(
@@ -233,6 +248,11 @@ impl Replicated {
             None => Status::unavailable("the node is stopping"),
         }
     }
+}
+
+/// Until when a command waits for other nodes and for the journal.
+fn patience(request: &Request) -> Instant {
+    request.deadline.min(clock::now() + REPLICATED_CONFIRM_MAX)
 }
 
 /// The answer of a live method, whose handler must change nothing.

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use stead_proto::peer::v1::{EntityHash, Exchange, Exchanged};
 
 use crate::replicated::copies::HashedEntity;
+use crate::replicated::feed::next_batch;
 use crate::replicated::knowledge::ReplicaChange;
 use crate::replicated::replication::{Replication, address_of, hashed, part_of};
 use stead_common::limits::{
@@ -137,12 +138,47 @@ impl Replication {
         }
     }
 
+    /// Has a node get all that this one has of these entities, and store it if `until_stored`. Returns
+    /// whether it did. Only hashes travel if the node has the data already.
+    pub async fn share(&self, node: NodeId, addresses: &[Address], until_stored: bool) -> bool {
+        let expected = addresses.iter().map(|address| hashed(address, self.copies.hash(address)));
+        let request =
+            Exchange { expected: expected.collect(), until_stored, ..Exchange::default() };
+        let Ok(answer) = self.ask(node, request).await else { return false };
+        let is_done =
+            |at| answer.as_expected.get(at) == Some(&true) && answer.stored == until_stored;
+        let rest = addresses.iter().enumerate().filter(|(at, _)| !is_done(*at));
+        let mut changes: Vec<_> = rest.filter_map(|(_, address)| self.all_of(address, 0)).collect();
+        while !changes.is_empty() {
+            if !self.deliver(node, &next_batch(&mut changes), until_stored).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Returns whether the node has merged all these changes, and stored them if `until_stored`.
+    pub async fn deliver(
+        &self,
+        node: NodeId,
+        changes: &[ReplicaChange],
+        until_stored: bool,
+    ) -> bool {
+        let changes = changes.iter().map(ReplicaChange::to_message).collect();
+        let answer =
+            self.ask(node, Exchange { changes, until_stored, ..Exchange::default() }).await;
+        answer.is_ok_and(|answer| answer.refused == 0 && answer.stored == until_stored)
+    }
+
     /// Sends changes in one message. Returns when the node has merged them.
     pub async fn send(&self, node: NodeId, changes: &[ReplicaChange]) -> Result<(), Status> {
         let messages = changes.iter().map(ReplicaChange::to_message).collect();
         let answer = self.ask(node, Exchange { changes: messages, ..Exchange::default() }).await?;
         self.metrics.replicated_changes_sent.inc_by(changes.len() as u64);
         if answer.refused > 0 {
+            if let Some(other) = self.others.read().get(&node) {
+                other.feed.note_refusal();
+            }
             tracing::warn!(node = ?node, refused = answer.refused, "a node refused changes of replicated entities");
         }
         Ok(())

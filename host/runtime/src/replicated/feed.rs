@@ -29,6 +29,8 @@ struct ChangeQueue {
     bytes: usize,
     /// The number of the newest change.
     newest: u64,
+    /// The node may have refused changes up to this number.
+    refused_up_to: u64,
     /// Changes were dropped: only a comparison brings them to the node.
     has_dropped: bool,
 }
@@ -98,6 +100,18 @@ impl ReplicaFeed {
         let _ = confirmed.wait_for(|confirmed| *confirmed >= number).await;
     }
 
+    pub fn note_refusal(&self) {
+        let mut queue = self.queue.lock();
+        queue.refused_up_to = queue.newest;
+    }
+
+    /// Returns once the node has answered all changes so far. False if it may lack the newest all the same.
+    pub async fn flushed(&self) -> bool {
+        let newest = self.newest();
+        self.confirmed(newest).await;
+        self.queue.lock().refused_up_to < newest
+    }
+
     pub async fn filled(&self) {
         loop {
             let filled = self.filled.notified();
@@ -153,15 +167,13 @@ impl ChangeQueue {
     }
 }
 
-impl QueuedChanges {
-    /// Takes the changes of the next message from the end: so many bytes, but at least one.
-    pub fn next_batch(&mut self) -> Vec<ReplicaChange> {
-        let mut bytes = 0;
-        let mut from = self.changes.len();
-        while from > 0 && (bytes == 0 || bytes < REPLICATED_BATCH_BYTES) {
-            from -= 1;
-            bytes += self.changes[from].bytes();
-        }
-        self.changes.split_off(from)
+/// Takes the changes of the next message from the end: so many bytes, but at least one.
+pub fn next_batch(changes: &mut Vec<ReplicaChange>) -> Vec<ReplicaChange> {
+    let mut bytes = 0;
+    let mut from = changes.len();
+    while from > 0 && bytes < REPLICATED_BATCH_BYTES {
+        from -= 1;
+        bytes += changes[from].bytes();
     }
+    changes.split_off(from)
 }

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::replicated::comparison::Comparison;
-use crate::replicated::feed::{QueuedChanges, ReplicaFeed};
+use crate::replicated::feed::{QueuedChanges, ReplicaFeed, next_batch};
 use crate::replicated::replication::{OtherNode, ReplicaNetwork, Replication};
 use stead_common::backoff::{backoff, jittered};
 use stead_common::clock::{self, Instant};
@@ -125,7 +125,7 @@ async fn flush(
     mut queued: QueuedChanges,
 ) -> Result<(), Status> {
     while !queued.changes.is_empty() {
-        let batch = queued.next_batch();
+        let batch = next_batch(&mut queued.changes);
         if let Err(status) = replication.send(node, &batch).await {
             queued.changes.extend(batch);
             feed.put_back(queued);

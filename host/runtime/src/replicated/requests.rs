@@ -6,7 +6,9 @@ use stead_crdt::Replica;
 use stead_proto::peer::v1::Exchange;
 
 use crate::replicated::membership::Joined;
+use crate::replicated::replication::address_of;
 use crate::replicated::{Replicated, membership};
+use stead_common::limits::REPLICATED_WANTED_MAX;
 use stead_common::{Address, NodeId, Status};
 
 impl Replicated {
@@ -22,16 +24,23 @@ impl Replicated {
         let address = |change: &stead_proto::peer::v1::EntityData| {
             Address::new(change.journal.as_str(), change.id.as_str())
         };
-        let to_store: Vec<Address> = match request.until_stored {
-            true => request.changes.iter().map(address).collect(),
-            false => Vec::new(),
-        };
-        let mut answer = replication.answer(request);
-        answer.is_joining = *self.inner.joined.borrow() < Joined::ForAll;
-        answer.stored = !to_store.is_empty() && answer.refused == 0;
-        for address in &to_store {
-            answer.stored = answer.stored && self.inner.storage.stored(address).await.is_ok();
+        let mut to_store = Vec::new();
+        let mut as_expected = Vec::new();
+        for expected in request.expected.iter().take(REPLICATED_WANTED_MAX) {
+            let address = address_of(expected);
+            let is_equal = replication.copies.hash(&address) == expected.hash;
+            as_expected.push(is_equal);
+            to_store.extend(is_equal.then_some(address));
         }
+        let until_stored = request.until_stored;
+        if until_stored {
+            to_store.extend(request.changes.iter().map(address));
+        }
+        let mut answer = replication.answer(request);
+        answer.as_expected = as_expected;
+        answer.is_joining = *self.inner.joined.borrow() < Joined::ForAll;
+        answer.stored =
+            until_stored && answer.refused == 0 && self.inner.storage.all_stored(&to_store).await;
         Ok(answer.encode_to_vec().into())
     }
 }

@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock, Weak};
 
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 
@@ -145,6 +146,14 @@ impl ReplicaStorage {
             }
         };
         stored.wait_for(|stored| *stored >= number).await.map(drop).map_err(|_| NotStoredHere)
+    }
+
+    /// The same for several entities at once. False if this node does not own the shard of one.
+    pub async fn all_stored(self: &Arc<Self>, addresses: &[Address]) -> bool {
+        join_all(addresses.iter().map(|address| self.stored(address)))
+            .await
+            .iter()
+            .all(Result::is_ok)
     }
 
     /// Works through the changes of one entity.
@@ -371,9 +380,7 @@ impl ReplicaStorage {
     /// Returns when the journal has the changes that are on their way to it now.
     pub async fn drained(self: &Arc<Self>) {
         let storing: Vec<Address> = self.storing.lock().keys().cloned().collect();
-        for address in storing {
-            // After an error, the next owner of the shard stores the changes.
-            let _ = self.stored(&address).await;
-        }
+        // If a shard has moved, its next owner stores the changes.
+        self.all_stored(&storing).await;
     }
 }

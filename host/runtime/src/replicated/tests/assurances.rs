@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::network::{Cluster, GOOD, counter};
+use super::network::{Cluster, GOOD, SHARDS, counter};
 use crate::replicated::assurance::Assurance;
-use stead_common::{Code, clock};
+use stead_common::{Code, Epoch, clock};
 
 #[tokio::test(start_paused = true)]
 async fn a_majority_suffices_without_one_node_and_all_do_not() {
@@ -51,4 +51,49 @@ async fn a_read_of_a_majority_sees_what_this_node_has_missed() {
     assert!(inner.refresh(&counter("a"), deadline).await.unwrap());
     assert_eq!(cluster.nodes[0].value("a").await.unwrap(), 2);
     assert!(!inner.refresh(&counter("a"), deadline).await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_command_that_changes_nothing_waits_for_the_nodes() {
+    let cluster = Cluster::of(3, GOOD).await;
+    cluster.own(0, counter("a").shard(SHARDS), Epoch(2));
+    let node = &cluster.nodes[0];
+    node.value("a").await.unwrap();
+    cluster.cut(2);
+    for n in [1, 0] {
+        let late = node.add_surely("a", n, Assurance::All).await.unwrap_err();
+        assert_eq!(late.code, Code::DeadlineExceeded);
+    }
+    // Also at a node that has the change from another one.
+    assert!(cluster.nodes[1].add_surely("a", 0, Assurance::All).await.is_err());
+    cluster.heal();
+    node.add_surely("a", 0, Assurance::All).await.unwrap();
+    assert!(cluster.is_equal());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_command_that_changes_nothing_waits_for_the_journal() {
+    for owner in [0, 1] {
+        let cluster = Cluster::of(2, GOOD).await;
+        cluster.own(owner, counter("a").shard(SHARDS), Epoch(2));
+        let node = &cluster.nodes[0];
+        let hold = cluster.store.hold().await;
+        for n in [1, 0] {
+            let late = node.add_surely("a", n, Assurance::Stored).await.unwrap_err();
+            assert_eq!(late.code, Code::DeadlineExceeded);
+        }
+        drop(hold);
+        node.add_surely("a", 0, Assurance::Stored).await.unwrap();
+        let again = Cluster::over(cluster.store.clone(), 1, GOOD).await;
+        assert_eq!(again.nodes[0].value("a").await.unwrap(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_refuses_a_change_does_not_count_as_having_it() {
+    let cluster = Cluster::of(2, GOOD).await;
+    // Other nodes refuse an entity without an id.
+    cluster.own(0, counter("").shard(SHARDS), Epoch(2));
+    let late = cluster.nodes[0].add_surely("", 1, Assurance::All).await.unwrap_err();
+    assert_eq!(late.code, Code::DeadlineExceeded);
 }

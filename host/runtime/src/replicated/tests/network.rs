@@ -285,9 +285,7 @@ impl Node {
             (edit.counter(&[b"n"]), EditEnd::Keep(edit))
         });
         let turn = turn.await?;
-        if let Some(change) = &turn.change {
-            self.replicated.inner.assure(change, how, deadline).await?;
-        }
+        self.replicated.inner.assure(address, turn.change.as_ref(), how, deadline).await?;
         Ok(turn.result)
     }
 
