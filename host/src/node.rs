@@ -119,7 +119,7 @@ async fn drain(node: RunningNode, config: &Config) {
 /// A member of a cluster hands its shards over first.
 fn shutdown_max(config: &Config) -> Duration {
     match config.cluster {
-        Some(_) => limits::SHUTDOWN_MAX + limits::CLUSTER_DRAIN_MAX,
+        Some(_) => limits::SHUTDOWN_MAX + limits::REPLICATED_STOP_MAX + limits::CLUSTER_DRAIN_MAX,
         None => limits::SHUTDOWN_MAX,
     }
 }

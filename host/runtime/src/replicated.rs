@@ -33,12 +33,15 @@ mod calls;
 
 mod live_read;
 
+mod stop;
+
 mod views;
 
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use tokio::sync::{Mutex, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -48,7 +51,6 @@ use crate::replicated::copies::Copies;
 use crate::replicated::membership::Joined;
 use crate::replicated::replication::{Replication, new_writer};
 use crate::replicated::storage::ReplicaStorage;
-use stead_common::clock::Instant;
 use stead_common::limits::REPLICATED_TURNS;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, InFlight};
@@ -75,7 +77,9 @@ struct Inner {
     /// By entity: commands of one never run at the same time.
     turns: Box<[Mutex<()>]>,
     in_flight: InFlight,
-    draining: std::sync::atomic::AtomicBool,
+    /// The node is about to stop, but still answers.
+    stopping: AtomicBool,
+    draining: AtomicBool,
     _tasks: Vec<AbortOnDropHandle<()>>,
 }
 
@@ -118,6 +122,7 @@ impl Replicated {
             joined,
             turns,
             in_flight: InFlight::default(),
+            stopping: Default::default(),
             draining: Default::default(),
             _tasks: tasks,
         };
@@ -127,20 +132,6 @@ impl Replicated {
     /// Changes whenever the data of an entity do, by a command here or at another node.
     pub fn changed(&self, address: &Address) -> watch::Receiver<u64> {
         self.inner.replication.copies.watch(address)
-    }
-
-    /// Refuses new commands with UNAVAILABLE. Returns when the others have ended, and what they have
-    /// changed is at the other nodes and in the journal, as far as that is possible in time.
-    pub async fn drain(&self, until: Instant) {
-        self.inner.draining.store(true, std::sync::atomic::Ordering::SeqCst);
-        let ended = async {
-            self.inner.in_flight.emptied().await;
-            self.inner.replication.flush_all(until).await;
-            self.inner.storage.drained().await;
-        };
-        if tokio::time::timeout_at(until, ended).await.is_err() {
-            tracing::warn!("the newest changes of replicated entities may not be in the journal");
-        }
     }
 }
 

@@ -261,6 +261,7 @@ impl RunningNode {
         } = self;
         admin.readiness.drain();
         live_queries.stop();
+        admin.replicated.prepare_stop().await;
         if let Some(member) = &member {
             member.drain().await;
         }

@@ -115,6 +115,11 @@ impl Replicated {
         change: Option<&ReplicaChange>,
         assurance: Assurance,
     ) -> Result<(), Status> {
+        // Read after the change: either the stop finds the change, or this finds the stop.
+        let assurance = match change.is_some() && self.inner.stopping.load(Ordering::SeqCst) {
+            true => assurance.max(Assurance::Stored),
+            false => assurance,
+        };
         let only_reads =
             || request.live.is_some() || has_no_side_effects(&request.method.descriptor);
         if assurance == Assurance::Local || change.is_none() && only_reads() {

@@ -43,6 +43,9 @@ pub const REPLICATED_MEMBERS_LOOKED_AT_EVERY: Duration = Duration::from_millis(2
 pub const REPLICATED_JOIN_MAX: Duration = Duration::from_secs(15);
 /// How long a command waits for other nodes, or for the journal, if its caller has set no deadline.
 pub const REPLICATED_CONFIRM_MAX: Duration = Duration::from_secs(5);
+/// How long a member of a cluster that stops waits until the journal has its entities. That includes the
+/// time in which the shards of a dead node get a new owner.
+pub const REPLICATED_STOP_MAX: Duration = Duration::from_secs(15);
 /// How often a read is repeated because other nodes had newer data.
 pub const REPLICATED_READS_MAX: usize = 4;
 /// How long a node remembers that an entity of the type `memory` was deleted, and how many such

@@ -98,3 +98,25 @@ async fn a_write_that_fails_is_made_again() {
     let again = Cluster::over(cluster.store.clone(), 1, GOOD).await;
     assert_eq!(again.nodes[0].value("a").await.unwrap(), 3);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_stops_after_the_owner_waits_until_the_next_owner_has_stored_its_changes() {
+    for next in [0, 1] {
+        let cluster = Cluster::of(3, GOOD).await;
+        let shard = counter("a").shard(SHARDS);
+        cluster.own(2, shard, Epoch(2));
+        cluster.remove(2);
+        cluster.nodes[0].add("a", 5).await.unwrap();
+        let replicated = cluster.nodes[0].replicated.clone();
+        let prepared = tokio::spawn(async move { replicated.prepare_stop().await });
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let hold = cluster.store.hold().await;
+        cluster.own(next, shard, Epoch(3));
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        assert!(!prepared.is_finished());
+        drop(hold);
+        tokio::time::timeout(Duration::from_secs(3), prepared).await.unwrap().unwrap();
+        let again = Cluster::over(cluster.store.clone(), 1, GOOD).await;
+        assert_eq!(again.nodes[0].value("a").await.unwrap(), 5);
+    }
+}

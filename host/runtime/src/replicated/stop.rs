@@ -1,0 +1,92 @@
+//! An orderly stop, after which the journal has every change that this node has acknowledged.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::sync::atomic::Ordering;
+
+use futures_util::future::join_all;
+
+use crate::replicated::Replicated;
+use crate::replicated::replication::ReplicaNetwork;
+use stead_common::clock::Instant;
+use stead_common::limits::{REPLICATED_RETRY_MIN, REPLICATED_STOP_MAX, REPLICATED_WANTED_MAX};
+use stead_common::{Address, NodeId};
+
+impl Replicated {
+    /// Has the owners of the shards store all that this node has. From now on, changes are acknowledged only
+    /// when they are stored.
+    ///
+    /// A member of a cluster MUST wait for this before it hands its shards over: if all nodes stop at once, it
+    /// has to take the shards of those that are faster.
+    pub async fn prepare_stop(&self) {
+        self.inner.stopping.store(true, Ordering::SeqCst);
+        let Some(network) = &self.inner.replication.network else { return };
+        if tokio::time::timeout(REPLICATED_STOP_MAX, self.store_all(&**network)).await.is_err() {
+            warn_of_loss();
+        }
+    }
+
+    /// Refuses new commands with UNAVAILABLE. Returns when the others have ended, and what they have
+    /// changed is at the other nodes and in the journal, as far as that is possible in time.
+    pub async fn drain(&self, until: Instant) {
+        self.inner.draining.store(true, Ordering::SeqCst);
+        let stored = async {
+            self.inner.in_flight.emptied().await;
+            self.inner.storage.drained().await;
+        };
+        if tokio::time::timeout_at(until, stored).await.is_err() {
+            warn_of_loss();
+        }
+        self.inner.replication.flush_all(until).await;
+    }
+
+    async fn store_all(&self, network: &dyn ReplicaNetwork) {
+        let mut found = Vec::new();
+        self.inner.replication.copies.each(|address, copy| {
+            if copy.is_durable && !copy.knowledge.is_empty() {
+                found.push((copy.changed_ms, address.clone()));
+            }
+        });
+        // The journal is most likely to lack the newest changes.
+        found.sort_unstable_by_key(|(changed_ms, _)| Reverse(*changed_ms));
+        let mut left: Vec<Address> = found.into_iter().map(|(_, address)| address).collect();
+        loop {
+            let mut by_owner: HashMap<NodeId, Vec<Address>> = HashMap::new();
+            for address in left {
+                let owner = network.owner(&address).unwrap_or(network.me());
+                by_owner.entry(owner).or_default().push(address);
+            }
+            let tries = by_owner.into_iter().map(|(owner, all)| self.store_at(network, owner, all));
+            left = join_all(tries).await.concat();
+            if left.is_empty() {
+                return;
+            }
+            tokio::time::sleep(REPLICATED_RETRY_MIN).await;
+        }
+    }
+
+    /// Returns the entities that the owner has not confirmed.
+    async fn store_at(
+        &self,
+        network: &dyn ReplicaNetwork,
+        owner: NodeId,
+        mut addresses: Vec<Address>,
+    ) -> Vec<Address> {
+        let mut done = 0;
+        for some in addresses.chunks(REPLICATED_WANTED_MAX) {
+            let is_stored = match owner == network.me() {
+                true => self.inner.storage.all_stored(some).await,
+                false => self.inner.replication.share(owner, some, true).await,
+            };
+            if !is_stored {
+                break;
+            }
+            done += some.len();
+        }
+        addresses.split_off(done)
+    }
+}
+
+fn warn_of_loss() {
+    tracing::warn!("the newest changes of replicated entities may not be in the journal");
+}
