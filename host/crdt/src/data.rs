@@ -1,6 +1,6 @@
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
@@ -40,9 +40,11 @@ pub enum Malformed {
     Order,
 }
 
+static EMPTY: LazyLock<Data> = LazyLock::new(|| Unpacked::default().into());
+
 impl Default for Data {
     fn default() -> Self {
-        Unpacked::default().into()
+        EMPTY.clone()
     }
 }
 
@@ -67,6 +69,16 @@ impl PartialEq for Data {
 }
 
 impl Data {
+    /// Whether nothing was ever written.
+    pub fn is_empty(&self) -> bool {
+        *self == *EMPTY
+    }
+
+    /// Whether the data have some hundred bytes at most.
+    pub fn is_small(&self) -> bool {
+        matches!(self.0, Packing::Packed(_))
+    }
+
     /// Equal data have equal bytes.
     pub fn encode(&self) -> Vec<u8> {
         match &self.0 {

@@ -16,7 +16,9 @@ const VERSION: u8 = 1;
 const IS_DELTA: u8 = 1;
 
 pub(crate) fn encode(data: &Unpacked) -> Vec<u8> {
-    let mut out = vec![VERSION, if data.is_delta { IS_DELTA } else { 0 }];
+    // Room for most changes and small data.
+    let mut out = Vec::with_capacity(128);
+    out.extend([VERSION, if data.is_delta { IS_DELTA } else { 0 }]);
     put(&mut out, data.seen.retired().len() as u64);
     for (first, last) in data.seen.retired() {
         put(&mut out, *first);

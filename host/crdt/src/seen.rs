@@ -84,8 +84,13 @@ impl Seen {
     }
 
     pub(crate) fn union(&mut self, other: &Self) -> bool {
-        if other.retired == self.retired && other.spans.iter().all(|s| self.contains_span(*s)) {
-            return false;
+        if other.retired.is_empty() || other.retired == self.retired {
+            let is_news = !other.spans.iter().all(|s| self.contains_span(*s));
+            if is_news {
+                self.spans.extend_from_slice(&other.spans);
+                self.tidy();
+            }
+            return is_news;
         }
         let before = self.clone();
         self.spans.extend_from_slice(&other.spans);

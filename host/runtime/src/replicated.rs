@@ -52,6 +52,7 @@ use crate::replicated::membership::Joined;
 use crate::replicated::replication::{Replication, new_writer};
 use crate::replicated::storage::ReplicaStorage;
 use stead_common::limits::REPLICATED_TURNS;
+use stead_common::random::Seeds;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, InFlight};
 use stead_journal::Journal;
@@ -76,6 +77,7 @@ struct Inner {
     joined: watch::Receiver<Joined>,
     /// By entity: commands of one never run at the same time.
     turns: Box<[Mutex<()>]>,
+    seeds: Seeds,
     in_flight: InFlight,
     /// The node is about to stop, but still answers.
     stopping: AtomicBool,
@@ -95,7 +97,7 @@ impl Replicated {
         let storage = ReplicaStorage::new(journal);
         let store = {
             let storage = storage.clone();
-            Box::new(move |change: &_| storage.note(change))
+            Box::new(move |change: &_, all: Option<&_>| storage.note(change, all))
         };
         let replication =
             Replication::new(new_writer(), Copies::default(), network.clone(), store, metrics);
@@ -121,6 +123,7 @@ impl Replicated {
             actions,
             joined,
             turns,
+            seeds: Seeds::new(getrandom::u64().unwrap_or_default()),
             in_flight: InFlight::default(),
             stopping: Default::default(),
             draining: Default::default(),

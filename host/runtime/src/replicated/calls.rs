@@ -9,6 +9,7 @@ use crate::registry::descriptor::has_no_side_effects;
 use crate::registry::{Method, Service};
 use crate::replicated::Replicated;
 use crate::replicated::assurance::Assurance;
+use crate::replicated::copies::EditedData;
 use crate::replicated::knowledge::{Knowledge, ReplicaChange};
 use crate::replicated::membership::Joined;
 use crate::request::Request;
@@ -18,7 +19,7 @@ use stead_common::limits::{
     REPLICATED_READS_MAX, REPLICATED_TURNS,
 };
 use stead_common::{Address, Code, Status, has_share};
-use stead_crdt::{Data, Edit};
+use stead_crdt::Edit;
 use stead_wasm::{
     Answer, Command, Effect, Failure, Outcome, PoolError, ReplicatedInstance, StateChange,
 };
@@ -78,7 +79,7 @@ impl Replicated {
             answer => {
                 let stopping = || Status::unavailable("the node is stopping");
                 let actions = self.inner.actions.upgrade().ok_or_else(stopping)?;
-                actions.finish(request, answer, effects).await
+                Box::pin(actions.finish(request, answer, effects)).await
             }
         }
     }
@@ -146,7 +147,8 @@ impl Replicated {
         };
         let is_durable = request.service.is_durable;
         let turn = self.edit(address, is_durable, request.deadline, |edit, now_ms| {
-            let handled = call(&mut instance, request, address, edit, now_ms);
+            let seed = self.inner.seeds.next_u64();
+            let handled = call(&mut instance, request, address, edit, now_ms, seed);
             request.add_answer_metadata(instance.take_answer_metadata());
             request.add_output(address.id.as_str(), instance.take_output());
             match handled {
@@ -198,13 +200,16 @@ impl Replicated {
             }
         }
         let turn = &inner.turns[address.shard(REPLICATED_TURNS as u32).0 as usize];
-        let _turn = tokio::time::timeout_at(deadline, turn.lock()).await.map_err(|_| late())?;
+        let _turn = match turn.try_lock() {
+            Ok(turn) => turn,
+            Err(_) => tokio::time::timeout_at(deadline, turn.lock()).await.map_err(|_| late())?,
+        };
         let replication = &inner.replication;
         let usable = || replication.copies.usable(address, is_durable);
         let (knowledge, bytes) = match usable() {
             Some(usable) => usable,
             None if is_durable => {
-                let whole = inner.storage.ensure_whole(address);
+                let whole = Box::pin(inner.storage.ensure_whole(address));
                 tokio::time::timeout_at(deadline, whole).await.map_err(|_| late())??;
                 usable().unwrap_or_default()
             }
@@ -216,10 +221,11 @@ impl Replicated {
             );
         };
         let now_ms = clock::unix_ms();
-        let is_new = data == Data::default();
+        let is_new = data.is_empty();
         // Nodes may exceed the limit together. Commands can still remove data then.
         let before = data;
         let (result, end) = run(replication.edit(&before, now_ms), now_ms);
+        let mut edited = None;
         let knowledge = match end {
             EditEnd::Undo => None,
             EditEnd::Delete => Some(Knowledge::Deleted { at_ms: now_ms }),
@@ -234,7 +240,10 @@ impl Replicated {
                         data.memory_bytes()
                     )));
                 }
-                changed => changed.map(|(_, change)| Knowledge::Data(change)),
+                changed => changed.map(|(after, change)| {
+                    edited = Some(EditedData { before, after });
+                    Knowledge::Data(change)
+                }),
             },
         };
         let Some(knowledge) = knowledge else { return Ok(ReplicaTurn { result, change: None }) };
@@ -242,7 +251,7 @@ impl Replicated {
         let is_whole = is_new || knowledge.is_deleted();
         let change = ReplicaChange { address, knowledge, is_durable, is_whole };
         let is_news = replication
-            .change(&change)
+            .change(&change, edited)
             .map_err(|full| Status::resource_exhausted(format!("{full}; nothing was changed")))?;
         Ok(ReplicaTurn { result, change: Some(change).filter(|_| is_news) })
     }
@@ -285,8 +294,8 @@ fn call(
     address: &Address,
     edit: Edit,
     now_ms: u64,
+    seed: u64,
 ) -> Result<(Result<Outcome, stead_wasm::Rejection>, Edit), Failure> {
-    let seed = getrandom::u64().unwrap_or_default();
     let command = Command {
         method: request.method.name.clone(),
         payload: request.payload.clone(),

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::Mutex;
-use stead_crdt::Replica;
+use stead_crdt::{Data, Replica};
 use tokio::sync::watch;
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -69,6 +69,12 @@ pub struct StoredAt {
 #[error("the node's room for replicated entities is full")]
 pub struct CopiesFull;
 
+/// The data before and after a command.
+pub struct EditedData {
+    pub before: Data,
+    pub after: Data,
+}
+
 /// An address and the hash of its data, 0 if there is nothing.
 pub type HashedEntity = (Address, u64);
 
@@ -121,6 +127,17 @@ impl Copies {
 
     /// Whether anything changed. A change that does not make the data grow needs no room.
     pub fn merge(&self, change: &ReplicaChange, now_ms: u64) -> Result<bool, CopiesFull> {
+        self.merge_then(change, None, now_ms, |_| {})
+    }
+
+    /// The same. If anything changed, `then` gets the result before anybody else can see it.
+    pub fn merge_then(
+        &self,
+        change: &ReplicaChange,
+        edited: Option<EditedData>,
+        now_ms: u64,
+        then: impl FnOnce(&Knowledge),
+    ) -> Result<bool, CopiesFull> {
         let ReplicaChange { address, knowledge, is_durable, is_whole } = change;
         let is_full = self.memory_bytes() + knowledge.memory_bytes() > self.bytes_max;
         let mut part = self.part(address).lock();
@@ -131,12 +148,24 @@ impl Copies {
         {
             return Err(CopiesFull);
         }
-        let copy = self.copy_of(&mut part.entities, address, now_ms);
+        let copy = match part.entities.get_mut(address) {
+            Some(copy) => copy,
+            None => self.copy_of(&mut part.entities, address, now_ms),
+        };
         copy.is_durable |= is_durable;
         copy.is_whole |= is_whole;
-        if !copy.knowledge.merge(knowledge) {
+        let is_news = match (&mut copy.knowledge, edited.filter(|it| it.before.is_small())) {
+            // A merge would decode and encode small data once more.
+            (Knowledge::Data(data), Some(EditedData { before, after })) if *data == before => {
+                *data = after;
+                *data != before
+            }
+            (mine, _) => mine.merge(knowledge),
+        };
+        if !is_news {
             return Ok(false);
         }
+        then(&copy.knowledge);
         copy.changed_ms = now_ms;
         // Looking at large data each time would take longer than the change.
         let grown = copy.memory_bytes() + knowledge.memory_bytes();
@@ -241,8 +270,10 @@ impl Copies {
         });
         let before = copy.memory_bytes();
         copy.bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        self.bytes.fetch_add(copy.memory_bytes(), Relaxed);
-        self.bytes.fetch_sub(before, Relaxed);
+        if copy.memory_bytes() != before {
+            self.bytes.fetch_add(copy.memory_bytes(), Relaxed);
+            self.bytes.fetch_sub(before, Relaxed);
+        }
     }
 
     fn forgotten(&self, copy: &ReplicaCopy) {

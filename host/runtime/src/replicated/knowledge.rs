@@ -91,7 +91,11 @@ impl Knowledge {
     }
 
     pub fn is_empty(&self) -> bool {
-        matches!(self, Self::Data(data) if *data == Data::default())
+        matches!(self, Self::Data(data) if data.is_empty())
+    }
+
+    pub fn is_small(&self) -> bool {
+        matches!(self, Self::Data(data) if data.is_small())
     }
 
     pub fn is_deleted(&self) -> bool {

@@ -13,9 +13,9 @@ use stead_crdt::{Context, Data, Edit, Replica};
 use stead_proto::peer::v1::{EntityHash, Exchange, Exchanged};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::replicated::copies::{Copies, CopiesFull};
+use crate::replicated::copies::{Copies, CopiesFull, EditedData};
 use crate::replicated::feed::ReplicaFeed;
-use crate::replicated::knowledge::ReplicaChange;
+use crate::replicated::knowledge::{Knowledge, ReplicaChange};
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
     REPLICATED_ANSWER_MAX, REPLICATED_BATCH_BYTES, REPLICATED_LISTED_MAX, REPLICATED_WANTED_MAX,
@@ -42,8 +42,8 @@ pub trait ReplicaNetwork: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Bytes, Status>>;
 }
 
-/// Hears of all changes, to store them.
-pub type ChangeSink = Box<dyn Fn(&ReplicaChange) + Send + Sync>;
+/// Hears of all changes, to store them. The second argument is the entity with all changes so far.
+pub type ChangeSink = Box<dyn Fn(&ReplicaChange, Option<&Knowledge>) + Send + Sync>;
 
 pub struct Replication {
     /// This process, as the data name it.
@@ -111,8 +111,12 @@ impl Replication {
     }
 
     /// Merges a change of this node, and sends it to the others. Returns whether it was news.
-    pub fn change(&self, change: &ReplicaChange) -> Result<bool, CopiesFull> {
-        let is_news = self.take(change)?;
+    pub fn change(
+        &self,
+        change: &ReplicaChange,
+        edited: Option<EditedData>,
+    ) -> Result<bool, CopiesFull> {
+        let is_news = self.merge(change, edited)?;
         if is_news {
             for other in self.others.read().values() {
                 other.feed.add(change);
@@ -123,11 +127,15 @@ impl Replication {
 
     /// Merges a change that another node or the journal had.
     pub fn take(&self, change: &ReplicaChange) -> Result<bool, CopiesFull> {
-        let is_news = self.copies.merge(change, self.now_ms())?;
-        if is_news {
-            (self.store)(change);
-        }
-        Ok(is_news)
+        self.merge(change, None)
+    }
+
+    fn merge(
+        &self,
+        change: &ReplicaChange,
+        edited: Option<EditedData>,
+    ) -> Result<bool, CopiesFull> {
+        self.copies.merge_then(change, edited, self.now_ms(), |all| (self.store)(change, Some(all)))
     }
 
     /// Folds together what these have written. Returns in how many entities.
@@ -135,7 +143,7 @@ impl Replication {
         let folded = self.copies.retire(gone);
         // Later changes name only the sums, so the journal needs these.
         for all in folded.iter().filter_map(|address| self.all_of(address, 0)) {
-            (self.store)(&all);
+            (self.store)(&all, None);
         }
         folded.len()
     }

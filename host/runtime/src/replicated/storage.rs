@@ -1,7 +1,6 @@
 //! Brings durable entities to the journal, and back. The owner of an entity's shard stores the changes
 //! that reach it, those of one commit as one event. Any node reads them.
 
-use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -14,8 +13,8 @@ use crate::replicated::knowledge::{Knowledge, ReplicaChange};
 use crate::replicated::replication::Replication;
 use stead_common::backoff::backoff;
 use stead_common::limits::{
-    REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS, REPLICATED_EVENTS_MAX, REPLICATED_FLUSH_EVERY,
-    REPLICATED_LOADED_AT_ONCE_MAX, REPLICATED_STORE_RETRY_MAX, REPLICATED_STORE_RETRY_MIN,
+    REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS, REPLICATED_EVENTS_MAX, REPLICATED_LOADED_AT_ONCE_MAX,
+    REPLICATED_STORE_EVERY, REPLICATED_STORE_RETRY_MAX, REPLICATED_STORE_RETRY_MIN,
 };
 use stead_common::{Address, Fence, Seq, Shard, Status, clock};
 use stead_journal::{AppendError, EntityWrite, Journal, ShardEvent, StoreError};
@@ -87,41 +86,35 @@ impl ReplicaStorage {
     }
 
     /// Stores a change, if this node is the one to do so.
-    pub fn note(self: &Arc<Self>, change: &ReplicaChange) {
+    pub fn note(self: &Arc<Self>, change: &ReplicaChange, all: Option<&Knowledge>) {
         if change.is_durable && self.fence(&change.address).is_some() {
-            self.store(&change.address, Some(&change.knowledge));
+            self.store(&change.address, |entity| match all {
+                // That is cheaper than merging changes, and hardly larger.
+                Some(all) if all.is_small() => entity.changes = Some(all.clone()),
+                Some(_) | None => entity.add(&change.knowledge),
+            });
         }
     }
 
-    /// Has the journal get a change, or compares it with what is in memory. Returns the number of the write.
-    fn store(
-        self: &Arc<Self>,
-        address: &Address,
-        change: Option<&Knowledge>,
-    ) -> (u64, watch::Receiver<u64>) {
+    /// Has the journal get the changes that `with` adds, and whatever else it lacks of the entity.
+    fn store<R>(self: &Arc<Self>, address: &Address, with: impl FnOnce(&mut Storing) -> R) -> R {
         let mut storing = self.storing.lock();
-        let (entity, is_new) = match storing.entry(address.clone()) {
-            Entry::Occupied(entity) => (entity.into_mut(), false),
-            Entry::Vacant(entity) => {
-                let new = Storing {
-                    changes: None,
-                    next: 1,
-                    is_writing: false,
-                    stored: watch::Sender::new(0),
-                    hurry: Arc::default(),
-                };
-                (entity.insert(new), true)
-            }
+        if let Some(entity) = storing.get_mut(address) {
+            return with(entity);
+        }
+        let mut entity = Storing {
+            changes: None,
+            next: 1,
+            is_writing: false,
+            stored: watch::Sender::new(0),
+            hurry: Arc::default(),
         };
-        if let Some(change) = change {
-            entity.add(change);
-        }
-        let number = (entity.next, entity.stored.subscribe());
-        if is_new {
-            let (storage, address, hurry) = (self.clone(), address.clone(), entity.hurry.clone());
-            tokio::spawn(async move { storage.store_all(&address, &hurry).await });
-        }
-        number
+        let (result, hurry) = (with(&mut entity), entity.hurry.clone());
+        storing.insert(address.clone(), entity);
+        drop(storing);
+        let (storage, address) = (self.clone(), address.clone());
+        tokio::spawn(async move { storage.store_all(&address, &hurry).await });
+        result
     }
 
     /// Returns when everything that this node has of the entity is in the journal.
@@ -142,7 +135,7 @@ impl ReplicaStorage {
                 }) {
                     return Ok(());
                 }
-                self.store(address, None)
+                self.store(address, |entity| (entity.next, entity.stored.subscribe()))
             }
         };
         stored.wait_for(|stored| *stored >= number).await.map(drop).map_err(|_| NotStoredHere)
@@ -164,7 +157,7 @@ impl ReplicaStorage {
                 Ok(true) => {
                     failures = 0;
                     // Further changes gather meanwhile. An error is the time that has passed.
-                    let _ = tokio::time::timeout(REPLICATED_FLUSH_EVERY, hurry.notified()).await;
+                    let _ = tokio::time::timeout(REPLICATED_STORE_EVERY, hurry.notified()).await;
                 }
                 Ok(false) => return,
                 Err(reason) => {
@@ -372,7 +365,7 @@ impl ReplicaStorage {
             // What was changed last is most likely to be missing.
             found.sort_unstable_by(|a, b| b.cmp(a));
             for (_, address) in found {
-                self.store(&address, None);
+                self.store(&address, |_| {});
             }
         }
     }

@@ -15,8 +15,10 @@ pub const REPLICATED_ENTRY_BYTES: usize = 200;
 pub const REPLICATED_CHANGE_BYTES_MAX: usize = 2 * REPLICATED_ENTITY_BYTES_MAX;
 /// Parts of all entities, each compared by one hash.
 pub const REPLICATED_PARTS: u32 = 256;
-/// How long a change waits for others that go to the same node, or of the same entity to the journal.
+/// How long a change waits for others that go to the same node.
 pub const REPLICATED_FLUSH_EVERY: Duration = Duration::from_millis(20);
+/// The pause between two writes of an entity to the journal, unless a command waits for the second.
+pub const REPLICATED_STORE_EVERY: Duration = Duration::from_millis(200);
 /// So many bytes of changes go at once, in one message.
 pub const REPLICATED_BATCH_BYTES: usize = 512 * KIB;
 /// Changes that wait for a node. If there are more, they are dropped, and the node is compared.
