@@ -4274,6 +4274,12 @@ pub mod exports {
                     /// Handles one command of an entity, with the functions of `data`. The outcome has no events and no timers. Its
                     /// change of the state is `none`, or `delete`: the entity is then gone for ever, whatever other nodes do at the
                     /// same time.
+                    ///
+                    /// A method with the option `(stead.streamed_command)` has several turns for one call, all with the same request
+                    /// and command id. The metadata `stead-stream-turn` is `opened` in the first, `changed` after the data have
+                    /// changed, and `cancelled` if the stream ends although the handler has kept it open. The answer is the next
+                    /// message, unless it is `none`. To keep the stream open, a turn returns an `update` with the empty message
+                    /// `stead.replicated.v1.OpenStream`. A `changed` turn must not change data.
                     #[allow(async_fn_in_trait)]
                     fn handle(
                         service: _rt::String,

@@ -16,6 +16,8 @@ pub(crate) const IDEMPOTENCY_KEY: &str = "stead-idempotency-key";
 pub(crate) const RESULT_TO: &str = "stead-result-to";
 /// Metadata from the host: a claim of the caller's token.
 pub(crate) const CLAIM: &str = "stead-claim-";
+/// Metadata from the host: which turn of a streamed command this is.
+pub(crate) const STREAM_TURN: &str = "stead-stream-turn";
 /// Metadata from the host: the name of the timer whose command this is.
 pub(crate) const TIMER: &str = "stead-timer";
 

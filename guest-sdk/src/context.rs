@@ -6,14 +6,14 @@ use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::action::Action;
-use crate::call::{CLAIM, Call, Metadata, TIMEOUT_MS, TIMER, UntypedCall};
+use crate::call::{CLAIM, Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, UntypedCall};
 use crate::entity::EventSourced;
 use crate::host;
 use crate::http::{HttpRequest, HttpResponse};
 use crate::outcome::{Answer, Effect, Effects, TimerChange};
 use crate::random::split_mix;
 use crate::rejection::{Code, Gone, Rejection};
-use crate::replicated::{Deleted, Replicated};
+use crate::replicated::{Deleted, Replicated, StreamEnded, StreamTurn};
 use crate::timer::TimerSetting;
 use crate::value::Value;
 
@@ -268,6 +268,26 @@ impl<R: Replicated> Context<R> {
     /// nodes change at the same time is lost.
     pub fn delete_forever(&mut self) {
         self.changes = Some(Box::new(Deleted));
+    }
+
+    /// Why the handler of a streamed command runs. All turns of a call have the same
+    /// [`command_id`](Self::command_id).
+    pub fn stream_turn(&self) -> StreamTurn {
+        match self.metadata().get(STREAM_TURN) {
+            Some("changed") => StreamTurn::Changed,
+            Some("cancelled") => StreamTurn::Cancelled,
+            _ => StreamTurn::Opened,
+        }
+    }
+
+    /// Ends the stream of a streamed command after the reply of this turn. No further turn follows.
+    pub fn end_stream(&mut self) {
+        self.changes.get_or_insert_with(|| Box::new(StreamEnded));
+    }
+
+    /// Ends a turn of a streamed command without a message.
+    pub fn send_nothing<T>(&self) -> Outcome<R, T> {
+        Ok(Reply(ReplyKind::Nothing))
     }
 }
 

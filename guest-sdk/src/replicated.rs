@@ -49,6 +49,20 @@ pub trait Replicated: Sized + 'static {
 /// Takes the place of a command's changes after [`Context::delete_forever`](crate::Context::delete_forever).
 pub(crate) struct Deleted;
 
+/// Takes that place after [`Context::end_stream`](crate::Context::end_stream).
+pub(crate) struct StreamEnded;
+
+/// Why the handler of a method with the option `(stead.streamed_command)` runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StreamTurn {
+    /// The call begins.
+    Opened,
+    /// The data may have changed, on any node. The handler must not change them.
+    Changed,
+    /// The stream has ended, and not by the handler: usually the caller has gone away. The reply is dropped.
+    Cancelled,
+}
+
 /// Where data are within their entity.
 #[derive(Clone, Debug, Default)]
 pub struct Place(Vec<Vec<u8>>);

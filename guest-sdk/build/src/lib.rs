@@ -153,6 +153,7 @@ impl Config {
                     comment_file: Some(comment_file).filter(|_| !comments.is_empty()),
                     workflows,
                     names,
+                    streamed_commands: service::streamed_commands(&pool),
                 }));
         }
         self.prost

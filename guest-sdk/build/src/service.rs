@@ -6,6 +6,7 @@ use std::collections::HashSet;
 use std::fmt::Write;
 
 use prost_build::{Comments, Method, Service, ServiceGenerator};
+use protox::prost_reflect::DescriptorPool;
 
 use crate::workflow::{self, Workflows};
 
@@ -17,6 +18,8 @@ pub struct Generator {
     pub workflows: Workflows,
     /// The full names of all messages, enums and services.
     pub names: HashSet<String>,
+    /// The full names of the methods with the option `(stead.streamed_command)`.
+    pub streamed_commands: HashSet<String>,
 }
 
 impl ServiceGenerator for Generator {
@@ -59,6 +62,12 @@ impl Generator {
         let mut methods = String::new();
         let mut arms = String::new();
         for method in &service.methods {
+            let mut method = method.clone();
+            // Each turn of a streamed command is handled as a unary call is.
+            if self.streamed_commands.contains(&format!("{full_name}.{}", method.proto_name)) {
+                method.server_streaming = false;
+            }
+            let method = &method;
             methods.push_str(&self::docs(&method.comments, "    "));
             methods.push_str(&signature(method, is_live(method, &service.methods)));
             arms.push_str(&arm(method));
@@ -116,6 +125,19 @@ pub fn {name}() -> ::stead_sdk::service::Rows {{
 "#
         )
     }
+}
+
+pub fn streamed_commands(pool: &DescriptorPool) -> HashSet<String> {
+    let mut names = HashSet::new();
+    let Some(option) = pool.get_extension_by_name("stead.streamed_command") else { return names };
+    for service in pool.services() {
+        for method in service.methods() {
+            if method.options().get_extension(&option).as_bool() == Some(true) {
+                names.insert(method.full_name().to_owned());
+            }
+        }
+    }
+    names
 }
 
 /// Whether another method of an entity could answer the streamed one.

@@ -1,11 +1,16 @@
 //! Runs the commands of replicated entities. Their data are in the host.
 
+use crate::call::STREAM_TURN;
 use crate::context::Context;
 use crate::instance::Command;
+use crate::message::EncodedMessage;
 use crate::outcome::{Handled, StateChange};
 use crate::rejection::{Code, Rejection};
 use crate::replicated::{Deleted, Replicated, take_refusal};
 use crate::service::Dispatch;
+
+/// The state by which a streamed command keeps its stream open.
+const OPEN_STREAM: &str = "stead.replicated.v1.OpenStream";
 
 pub(crate) fn handle<R: Replicated>(
     entity: &R,
@@ -19,9 +24,13 @@ pub(crate) fn handle<R: Replicated>(
     let reply = dispatch(entity, &mut ctx, &command.method, &command.payload)?;
     let answer = reply.answer(entity);
     within_limits()?;
+    let streams = ctx.metadata().get(STREAM_TURN).is_some();
     let consequences = ctx.consequences();
     let state = match consequences.changes {
         Some(changes) if changes.is::<Deleted>() => StateChange::Delete,
+        None if streams => {
+            StateChange::Update(EncodedMessage { type_name: OPEN_STREAM.into(), data: Vec::new() })
+        }
         _ => StateChange::None,
     };
     Ok(Handled {

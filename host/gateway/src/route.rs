@@ -67,7 +67,9 @@ impl Endpoint {
     /// Whether the host answers the method now, and again after each change.
     pub fn is_live(&self) -> bool {
         match &self.callee {
-            Callee::Function { service, .. } => self.server_streams && service.kind != Kind::Action,
+            Callee::Function { service, method } => {
+                self.server_streams && service.kind != Kind::Action && !method.is_streamed_command
+            }
             Callee::Admin | Callee::Host => false,
         }
     }

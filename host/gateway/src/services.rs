@@ -205,9 +205,12 @@ impl Backend for Services {
         let output = replies.map(Replies::open);
         let logged = LoggedCall::begin(endpoint, method, &payload);
         let request = request(endpoint, service, method, payload, context);
-        let actions = self.actions.clone();
+        let (actions, router) = (self.actions.clone(), self.router.clone());
         Box::pin(async move {
             let answer = match output {
+                Some(output) if request.method.is_streamed_command => {
+                    router.stream(request, output).await.map(|()| Bytes::new())
+                }
                 Some(output) => actions.stream(request, input, output).await.map(|()| Bytes::new()),
                 None => actions.call(request, input).await,
             };

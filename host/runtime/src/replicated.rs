@@ -15,6 +15,8 @@ mod copies;
 
 mod feed;
 
+mod open_streams;
+
 mod replication;
 
 mod comparison;
@@ -33,6 +35,8 @@ mod calls;
 
 mod live_read;
 
+mod streams;
+
 mod stop;
 
 mod views;
@@ -49,6 +53,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::action::WeakActions;
 use crate::replicated::copies::Copies;
 use crate::replicated::membership::Joined;
+use crate::replicated::open_streams::OpenStreams;
 use crate::replicated::replication::{Replication, new_writer};
 use crate::replicated::storage::ReplicaStorage;
 use stead_common::limits::REPLICATED_TURNS;
@@ -77,6 +82,7 @@ struct Inner {
     joined: watch::Receiver<Joined>,
     /// By entity: commands of one never run at the same time.
     turns: Box<[Mutex<()>]>,
+    streams: OpenStreams,
     seeds: Seeds,
     in_flight: InFlight,
     /// The node is about to stop, but still answers.
@@ -123,6 +129,7 @@ impl Replicated {
             actions,
             joined,
             turns,
+            streams: OpenStreams::default(),
             seeds: Seeds::new(getrandom::u64().unwrap_or_default()),
             in_flight: InFlight::default(),
             stopping: Default::default(),

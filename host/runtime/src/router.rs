@@ -34,6 +34,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use stead_proto::peer::v1::Call;
 
+use crate::action::Output;
 use crate::cluster::routes::{Route, RouteTable};
 use crate::entity::Entities;
 use crate::registry::{Kind, Registry};
@@ -143,6 +144,14 @@ impl Router {
         match result {
             Err(status) if may_have_run => Err(after_a_break(status)),
             result => result,
+        }
+    }
+
+    /// Runs a streamed command of a replicated entity, as [`Replicated::stream`] does.
+    pub async fn stream(&self, request: Request, output: Output) -> Result<(), Status> {
+        match self.replicated.get() {
+            Some(replicated) => replicated.stream(request, output).await,
+            None => Err(Status::unavailable("the node is starting; a retry is safe")),
         }
     }
 

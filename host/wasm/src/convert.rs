@@ -106,10 +106,13 @@ pub fn outcome(answer: entity::Outcome) -> Result<Outcome, Failure> {
     })
 }
 
+/// The state by which a streamed command keeps its stream open.
+const OPEN_STREAM: &str = "stead.replicated.v1.OpenStream";
+
 /// The outcome of a replicated entity, whose data are in the host.
 pub fn replicated_outcome(answer: entity::Outcome) -> Result<Outcome, Failure> {
     let outcome = outcome(answer)?;
-    let updates = matches!(outcome.state_change, StateChange::Update(_));
+    let updates = matches!(&outcome.state_change, StateChange::Update(state) if &*state.type_name != OPEN_STREAM);
     if !outcome.events.is_empty() || !outcome.timers.is_empty() || updates {
         return Err(malformed(
             "a replicated entity has no events, no timers and no state beside its data".into(),

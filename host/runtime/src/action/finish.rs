@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::action::Actions;
+use crate::registry::Registry;
 use crate::request::Request;
 use stead_common::Status;
 use stead_wasm::{Answer, Effect, Failure};
@@ -22,6 +23,10 @@ impl Actions {
             Answer::None => Ok(Bytes::new()),
             Answer::Forward(call) => self.inner.forward(request, call).await,
         }
+    }
+
+    pub fn registry(&self) -> &Registry {
+        &self.inner.registry
     }
 
     /// Reports a crash, and returns what the caller gets.

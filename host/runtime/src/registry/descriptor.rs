@@ -18,6 +18,8 @@ const WORKFLOW_ROLE_OPTION: u32 = 50804;
 const START: u64 = 1;
 /// `(stead.cacheable)`
 const CACHEABLE_OPTION: u32 = 50807;
+/// `(stead.streamed_command)`
+const STREAMED_COMMAND_OPTION: u32 = 50810;
 /// `idempotency_level`, and one of its values.
 const IDEMPOTENCY_LEVEL: u32 = 34;
 const NO_SIDE_EFFECTS: u64 = 1;
@@ -79,6 +81,10 @@ pub fn has_no_side_effects(method: &MethodDescriptor) -> bool {
 /// Whether the method has the option `(stead.cacheable)`.
 pub fn is_cacheable(method: &MethodDescriptor) -> bool {
     has_option(method, CACHEABLE_OPTION, 1)
+}
+
+pub fn is_streamed_command(method: &MethodDescriptor) -> bool {
+    has_option(method, STREAMED_COMMAND_OPTION, 1)
 }
 
 fn has_option(method: &MethodDescriptor, number: u32, wanted: u64) -> bool {

@@ -341,10 +341,17 @@ fn check_method(
     let has_entities = kind.is_none_or(Kind::has_entities);
     let full_name = descriptor.full_name().to_owned();
     let mut add = |fault: String| faults.add(format!("{full_name}: {fault}"));
+    let is_streamed_command = descriptor::is_streamed_command(&descriptor);
+    if is_streamed_command && !(kind == Some(Kind::Replicated) && descriptor.is_server_streaming())
+    {
+        add("only a method of a replicated entity whose answer streams can be a \
+             (stead.streamed_command)"
+            .to_owned());
+    }
     let mut answered_by = None;
     if has_entities && descriptor.is_client_streaming() {
         add("its request streams, which an entity cannot take; make it unary".to_owned());
-    } else if has_entities && descriptor.is_server_streaming() {
+    } else if has_entities && descriptor.is_server_streaming() && !is_streamed_command {
         answered_by = live_method::answered_by(&descriptor).map_err(&mut add).ok();
     }
     match descriptor::try_http_rule(&descriptor) {
@@ -387,6 +394,7 @@ fn check_method(
         key,
         answered_by,
         is_cacheable,
+        is_streamed_command,
         consume,
         request: schemas.schema(&descriptor.input())?,
         response: schemas.schema(&descriptor.output())?,

@@ -32,7 +32,12 @@ pub struct ReplicaTurn<R> {
 }
 
 /// The answer and the effects that a handler asks for. They follow the change.
-type HandledCommand = Result<(Answer, Vec<Effect>), Status>;
+pub struct HandledCommand {
+    pub answer: Answer,
+    pub effects: Vec<Effect>,
+    /// The stream of a streamed command goes on.
+    pub keeps_open: bool,
+}
 
 impl Replicated {
     /// Runs a command on this node's data, and returns the reply once the change is as sure as the
@@ -54,9 +59,7 @@ impl Replicated {
         let (_permit, in_hand) =
             (self.inner.in_flight.enter(), request.service.take_in_hand(request.payload.len()));
         if self.inner.draining.load(Ordering::SeqCst) {
-            return Err(Status::unavailable(
-                "the node is stopping; a retry on another node is safe",
-            ));
+            return Err(stopping());
         }
         let all = self.inner.in_flight.count() - 1;
         if !has_share(all, in_hand.others().0, COMMANDS_IN_FLIGHT_MAX) {
@@ -65,14 +68,16 @@ impl Replicated {
             ));
         }
         let address = request.address()?;
-        let assurance = Assurance::of(request.consistency);
-        if assurance == Assurance::Stored && !request.service.is_durable {
-            return Err(Status::failed_precondition(format!(
-                "{} lives in memory alone, so nothing of it can be stored; ask for `majority`",
-                request.service.name
-            )));
-        }
-        let (answer, effects) = self.handled(request, &address, assurance).await?;
+        let handled = self.handled(request, &address, assurance_of(request)?).await?;
+        self.finish(request, handled.answer, handled.effects).await
+    }
+
+    pub(super) async fn finish(
+        &self,
+        request: &Request,
+        answer: Answer,
+        effects: Vec<Effect>,
+    ) -> Result<Bytes, Status> {
         match answer {
             Answer::Reply(reply) if effects.is_empty() => Ok(reply),
             Answer::None if effects.is_empty() => Ok(Bytes::new()),
@@ -90,10 +95,10 @@ impl Replicated {
         request: &Request,
         address: &Address,
         assurance: Assurance,
-    ) -> HandledCommand {
+    ) -> Result<HandledCommand, Status> {
         let mut reads = 0;
         loop {
-            let turn = self.handle(request, address).await?;
+            let turn = self.handle(request, address, request.live.is_none()).await?;
             reads += 1;
             // If the others know more, the answer may be another one.
             if turn.change.is_some()
@@ -109,7 +114,7 @@ impl Replicated {
     }
 
     /// Returns once a command that its handler has accepted may be answered.
-    async fn make_sure(
+    pub(super) async fn make_sure(
         &self,
         request: &Request,
         address: &Address,
@@ -129,11 +134,12 @@ impl Replicated {
         Box::pin(self.inner.assure(address, change, assurance, patience(request))).await
     }
 
-    async fn handle(
+    pub(super) async fn handle(
         &self,
         request: &Request,
         address: &Address,
-    ) -> Result<ReplicaTurn<HandledCommand>, Status> {
+        may_change: bool,
+    ) -> Result<ReplicaTurn<Result<HandledCommand, Status>>, Status> {
         let Some(pool) = &request.service.replicated_pool else {
             let name = &request.service.name;
             return Err(Status::internal(format!("{name} has no replicated entities")));
@@ -153,16 +159,13 @@ impl Replicated {
             request.add_output(address.id.as_str(), instance.take_output());
             match handled {
                 Ok((Ok(outcome), edit)) => match checked(request, &outcome) {
-                    Ok(()) if request.live.is_some() => {
-                        (only_read(request, outcome, edit), EditEnd::Undo)
-                    }
+                    Ok(()) if !may_change => (only_read(request, outcome, edit), EditEnd::Undo),
                     Ok(()) => {
-                        let Outcome { answer, effects, state_change, .. } = outcome;
-                        let end = match state_change {
+                        let end = match outcome.state_change {
                             StateChange::Delete => EditEnd::Delete,
                             StateChange::None | StateChange::Update(_) => EditEnd::Keep(edit),
                         };
-                        (Ok((answer, effects)), end)
+                        (Ok(outcome.into()), end)
                     }
                     Err(failure) => (Err(self.crashed(request, address, &failure)), EditEnd::Undo),
                 },
@@ -265,20 +268,47 @@ impl Replicated {
 }
 
 /// Until when a command waits for other nodes and for the journal.
-fn patience(request: &Request) -> Instant {
+pub fn patience(request: &Request) -> Instant {
     request.deadline.min(clock::now() + REPLICATED_CONFIRM_MAX)
 }
 
-/// The answer of a live method, whose handler must change nothing.
-fn only_read(request: &Request, outcome: Outcome, edit: Edit) -> HandledCommand {
-    let Outcome { answer, effects, state_change, .. } = outcome;
-    let has_changed = edit.finish().is_some() || matches!(state_change, StateChange::Delete);
-    match answer {
-        Answer::Reply(_) | Answer::None if !has_changed && effects.is_empty() => {
-            Ok((answer, effects))
-        }
-        _ => Err(request.must_only_read()),
+pub fn stopping() -> Status {
+    Status::unavailable("the node is stopping; a retry on another node is safe")
+}
+
+pub fn assurance_of(request: &Request) -> Result<Assurance, Status> {
+    let assurance = Assurance::of(request.consistency);
+    if assurance == Assurance::Stored && !request.service.is_durable {
+        return Err(Status::failed_precondition(format!(
+            "{} lives in memory alone, so nothing of it can be stored; ask for `majority`",
+            request.service.name
+        )));
     }
+    Ok(assurance)
+}
+
+impl From<Outcome> for HandledCommand {
+    fn from(outcome: Outcome) -> Self {
+        let keeps_open = matches!(outcome.state_change, StateChange::Update(_));
+        Self { answer: outcome.answer, effects: outcome.effects, keeps_open }
+    }
+}
+
+/// The answer of a handler that runs after each change, and so must not make one.
+fn only_read(request: &Request, outcome: Outcome, edit: Edit) -> Result<HandledCommand, Status> {
+    let has_changed =
+        edit.finish().is_some() || matches!(outcome.state_change, StateChange::Delete);
+    let calls = !outcome.effects.is_empty() || matches!(outcome.answer, Answer::Forward(_));
+    if request.live.is_some() && (has_changed || calls) {
+        return Err(request.must_only_read());
+    }
+    if has_changed {
+        return Err(Status::failed_precondition(format!(
+            "{} may change the entity only when its stream is opened or cancelled",
+            request.method.path
+        )));
+    }
+    Ok(outcome.into())
 }
 
 /// Whether the host keeps the changes of a command, undoes them or deletes the entity.
@@ -311,7 +341,9 @@ fn call(
 /// Checks what a handler asks for before anything is changed.
 fn checked(request: &Request, outcome: &Outcome) -> Result<(), Failure> {
     let malformed = |reason: &str| Err(Failure::Malformed { reason: reason.into() });
-    if !outcome.events.is_empty() || matches!(outcome.state_change, StateChange::Update(_)) {
+    let streams = request.method.is_streamed_command;
+    let has_state = !streams && matches!(outcome.state_change, StateChange::Update(_));
+    if !outcome.events.is_empty() || has_state {
         return malformed(
             "a replicated entity changes its data in place, without events or a state",
         );
@@ -322,6 +354,7 @@ fn checked(request: &Request, outcome: &Outcome) -> Result<(), Failure> {
     let response = &request.method.response;
     let reply = match &outcome.answer {
         Answer::Reply(reply) => response.check(reply),
+        Answer::None if streams => Ok(()),
         Answer::None => response.check(&Bytes::new()),
         Answer::Forward(_) => Ok(()),
     };

@@ -223,6 +223,15 @@ impl Copies {
         watched.or_insert_with(|| watch::Sender::new(0)).subscribe()
     }
 
+    /// Tells all watchers of a change.
+    pub fn wake_watchers(&self) {
+        for part in &self.parts {
+            for watched in part.lock().watched.values() {
+                watched.send_modify(|changes| *changes += 1);
+            }
+        }
+    }
+
     /// Removes all entities that are not to be kept.
     pub fn retain(&self, mut keep: impl FnMut(&Address, &ReplicaCopy) -> bool) {
         for part in &self.parts {

@@ -282,6 +282,9 @@ impl Replication {
         writers.push(self.writer());
         writers.sort_unstable();
         *self.writers.lock() = writers.into();
+        drop(others);
+        // Only the votes of members count.
+        self.copies.wake_watchers();
     }
 }
 

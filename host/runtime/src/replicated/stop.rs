@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 
 use crate::replicated::Replicated;
 use crate::replicated::replication::ReplicaNetwork;
@@ -20,8 +20,11 @@ impl Replicated {
     /// has to take the shards of those that are faster.
     pub async fn prepare_stop(&self) {
         self.inner.stopping.store(true, Ordering::SeqCst);
+        self.inner.streams.stop.cancel();
         let Some(network) = &self.inner.replication.network else { return };
-        if tokio::time::timeout(REPLICATED_STOP_MAX, self.store_all(&**network)).await.is_err() {
+        // The last turns of streams need the owners too.
+        let stored = join(self.store_all(&**network), self.inner.streams.open.emptied());
+        if tokio::time::timeout(REPLICATED_STOP_MAX, stored).await.is_err() {
             warn_of_loss();
         }
     }
@@ -31,6 +34,7 @@ impl Replicated {
     pub async fn drain(&self, until: Instant) {
         self.inner.draining.store(true, Ordering::SeqCst);
         let stored = async {
+            self.inner.streams.open.emptied().await;
             self.inner.in_flight.emptied().await;
             self.inner.storage.drained().await;
         };

@@ -74,3 +74,9 @@ pub const REPLICATED_WRITER_ALONE_MAX: Duration = Duration::from_secs(600);
 /// The numbers of processes rise with time. Numbers that are older than this are folded as one range,
 /// except those that are in use.
 pub const REPLICATED_WRITER_OLD_AFTER: Duration = Duration::from_secs(7 * 86_400);
+/// The memory of all open streamed commands: their requests, the messages that may wait for their callers,
+/// and so much for each.
+pub const REPLICATED_STREAMS_BYTES_MAX: usize = 512 * MIB;
+pub const REPLICATED_STREAM_BYTES: usize = 8 * KIB;
+/// Turns of streamed commands that run or wait for their entity. At most one is of the same entity.
+pub const REPLICATED_STREAM_TURNS: u32 = 64;

@@ -265,6 +265,19 @@ fn methods_without_a_usable_key_are_refused() {
 }
 
 #[test]
+fn only_a_replicated_entity_has_streamed_commands() {
+    let source = r#"
+        syntax = "proto3";
+        package t;
+        import "stead/options.proto";
+        message M { string id = 1 [(stead.entity_key) = true]; }
+        service S { rpc Join(M) returns (stream M) { option (stead.streamed_command) = true; } }
+    "#;
+    let faults = faults(&describe(source, &[("t.S", "s")]));
+    assert!(faults[0].starts_with("t.S.Join: only a method of a replicated entity"), "{faults:?}");
+}
+
+#[test]
 fn a_method_that_streams_needs_one_that_answers_it() {
     let description = describe(
         r#"

@@ -137,6 +137,8 @@ async fn nodes_whose_clocks_are_an_hour_apart_agree_and_the_later_value_counts()
 #[tokio::test(start_paused = true)]
 async fn whoever_watches_an_entity_hears_of_changes_here_and_elsewhere() {
     let cluster = Cluster::of(2, GOOD).await;
+    // Watchers also hear of new members, so the nodes meet first.
+    cluster.nodes[1].value("b").await.unwrap();
     let mut changed = cluster.nodes[1].replicated.changed(&counter("a"));
     changed.mark_unchanged();
     cluster.nodes[0].add("b", 1).await.unwrap();
