@@ -1,5 +1,11 @@
 //! Replicated entities on one node.
 
+mod acceptance;
+mod commands;
+mod kinds;
+mod model;
+mod streams;
+
 use std::time::Duration;
 
 use http::{Method, StatusCode};

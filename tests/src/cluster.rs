@@ -286,6 +286,15 @@ impl Cluster {
         };
     }
 
+    /// Checks that a node that has had its signal exits with code 0.
+    pub async fn stopped(&mut self, node: usize, within: Duration) {
+        let state = std::mem::replace(&mut self.nodes[node].state, State::Moving);
+        self.nodes[node].state = match state {
+            State::Up(host) => State::Down(Box::new(host.stopped(within).await)),
+            other => other,
+        };
+    }
+
     /// Waits until the node ends by itself with an error, and returns its log.
     pub async fn ended(&mut self, node: usize, within: Duration) -> String {
         let State::Up(host) = &mut self.nodes[node].state else { panic!("node {node} is down") };

@@ -305,6 +305,12 @@ impl Host {
         self.stop_by(libc::SIGTERM, within).await
     }
 
+    /// Checks that a host that has had its signal exits with code 0.
+    pub async fn stopped(self, within: Duration) -> Stopped {
+        // The signal 0 does nothing.
+        self.stop_by(0, within).await
+    }
+
     /// Sends a signal, and checks that the host exits with code 0.
     pub async fn stop_by(mut self, signal: i32, within: Duration) -> Stopped {
         self.signal(signal);

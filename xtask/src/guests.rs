@@ -15,6 +15,7 @@ const EXAMPLES: &str = "examples";
 const MISBEHAVING: &str = "tests/guests/misbehaving";
 const INTEROP: &str = "tests/guests/interop";
 const CHATTY: &str = "tests/guests/chatty";
+const REPLICATED_MODEL: &str = "tests/guests/replicated-model";
 /// Also built with functions of every kind, and with another version of its view.
 const TCK: &str = "examples/tck-model";
 /// Also built for WASI, as guests in other languages are.
@@ -54,6 +55,7 @@ pub fn build_all(stead: &Path) -> anyhow::Result<()> {
     build_wasip2(CART, &format!("{CART}-wasip2"))?;
     build(stead, &tools::root().join(INTEROP), "interop", None)?;
     build(stead, &tools::root().join(CHATTY), "chatty", None)?;
+    build(stead, &tools::root().join(REPLICATED_MODEL), "replicated-model", None)?;
     let source = tools::root().join(MISBEHAVING);
     build(stead, &source, "misbehaving", None)?;
     for feature in misbehaviours()? {
@@ -81,6 +83,7 @@ pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
         (TCK, "tck-every-kind", Some("every-kind")),
         ("examples/checkout", "checkout", None),
         ("examples/votes", "votes", None),
+        (REPLICATED_MODEL, "replicated-model", None),
     ] {
         build(stead, &tools::root().join(example), name, feature)?;
     }
