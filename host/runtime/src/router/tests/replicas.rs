@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message as _;
+use stead_proto::peer::v1::{EntityData, Exchange, Exchanged};
 
 use crate::action::{Actions, WeakActions};
 use crate::entity::{Entities, EntitiesConfig};
@@ -13,6 +15,7 @@ use crate::replicated::{EditEnd, Replicated};
 use crate::request::{Consistency, Request};
 use crate::router::tests::node::{Cluster, Node, SHARDS, acquaint, eventually};
 use crate::router::{PeerReplicas, Router};
+use stead_common::limits::REPLICATED_CHANGE_BYTES_MAX;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Code, Status, clock};
 use stead_journal::memory::MemoryStore;
@@ -75,6 +78,25 @@ async fn a_node_that_does_not_know_the_message_stays_connected() {
     a.call("Read").await.unwrap();
     let connections = "stead_peer_connections{direction=\"out\"} 1";
     eventually("one connection", || a.metrics.render().contains(connections)).await;
+}
+
+#[tokio::test]
+async fn a_node_that_sends_malformed_and_oversized_changes_is_kept() {
+    let cluster = Cluster::new();
+    let (a, b) = (cluster.node(1).await, cluster.node(2).await);
+    acquaint(&[&a, &b]);
+    let _replicated = replicate(&b, &[&b]);
+    for (bytes, reason) in [(REPLICATED_CHANGE_BYTES_MAX + 1, "oversized"), (9, "malformed")] {
+        let (journal, id, data) = ("counters".into(), "a".into(), vec![0xff; bytes].into());
+        let changes = vec![EntityData { journal, id, data, ..EntityData::default() }];
+        let request = Exchange { changes, ..Exchange::default() }.encode_to_vec();
+        let deadline = clock::now() + Duration::from_secs(60);
+        let answer = a.peers.exchange(b.id, b.address, request.into(), deadline).await.unwrap();
+        assert_eq!(Exchanged::decode(answer).unwrap().refused, 1);
+        let counted = format!("stead_replicated_refused_total{{reason=\"{reason}\"}} 1");
+        assert!(b.metrics.render().contains(&counted));
+        assert!(a.metrics.render().contains("stead_peer_connections{direction=\"out\"} 1"));
+    }
 }
 
 const SERVICE: &str = r#"
