@@ -9,6 +9,7 @@ mod load;
 mod measures;
 mod page;
 mod process;
+mod replicated;
 mod report;
 mod simulate;
 mod sqlite;
@@ -37,6 +38,9 @@ struct Arguments {
     /// Compare Rust, TypeScript and Python instead
     #[arg(long)]
     languages: bool,
+    /// Measure replicated entities instead
+    #[arg(long)]
+    replicated: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long)]
     simulate: bool,
@@ -91,6 +95,7 @@ fn main() -> anyhow::Result<()> {
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let results = match &arguments {
         Arguments { languages: true, .. } => runtime.block_on(languages::all(&settings))?,
+        Arguments { replicated: true, .. } => runtime.block_on(replicated::all(&settings))?,
         Arguments { deploys: true, .. } => runtime.block_on(deploys::all(&settings))?,
         Arguments { cluster: true, .. } => runtime.block_on(cluster::all(&settings))?,
         Arguments { functions: true, .. } => runtime.block_on(functions::all(&settings))?,
@@ -99,6 +104,9 @@ fn main() -> anyhow::Result<()> {
     let report = report::Report::new(&settings, results);
     print!("{}", report.table());
     let Some(out) = arguments.out else { return Ok(()) };
+    if arguments.replicated {
+        return page::write(&out, Part::Replicated, &replicated::markdown(&settings, &report));
+    }
     match arguments.languages {
         true => page::write(&out, Part::Languages, &languages::markdown(&settings, &report)),
         false => page::write(&out, Part::Nodes, &report.markdown()),
