@@ -1,5 +1,6 @@
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::ops::RangeInclusive;
+use std::sync::{Arc, LazyLock};
 
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
@@ -39,9 +40,11 @@ pub enum Malformed {
     Order,
 }
 
+static EMPTY: LazyLock<Data> = LazyLock::new(|| Unpacked::default().into());
+
 impl Default for Data {
     fn default() -> Self {
-        Unpacked::default().into()
+        EMPTY.clone()
     }
 }
 
@@ -66,6 +69,16 @@ impl PartialEq for Data {
 }
 
 impl Data {
+    /// Whether nothing was ever written.
+    pub fn is_empty(&self) -> bool {
+        *self == *EMPTY
+    }
+
+    /// Whether the data have some hundred bytes at most.
+    pub fn is_small(&self) -> bool {
+        matches!(self.0, Packing::Packed(_))
+    }
+
     /// Equal data have equal bytes.
     pub fn encode(&self) -> Vec<u8> {
         match &self.0 {
@@ -134,9 +147,9 @@ impl Data {
     /// is still merged. What reaches this one later is ignored. Copies may retire replicas at different times and
     /// merge meanwhile.
     ///
-    /// Pass all departed replicas each time, even those that have not written here: then they take one range
-    /// for each gap between them. Returns whether any of them had written here and was not retired yet.
-    pub fn retire(&mut self, departed: &[Replica]) -> bool {
+    /// The data keep the ranges, so these should include the numbers that no replica ever had. Returns whether a
+    /// replica in them had written here and was not retired yet.
+    pub fn retire(&mut self, departed: &[RangeInclusive<Replica>]) -> bool {
         let is_needed = self.unpacked().seen.names_any(departed);
         if is_needed {
             self.change(|unpacked| unpacked.retire(departed));

@@ -4,7 +4,7 @@ use crate::seen::Seen;
 
 /// One writer: a node's process. Never used twice.
 ///
-/// Departed replicas take the least room if the numbers of replicas count up from 1 with few gaps.
+/// Departed replicas take the least room if the numbers of replicas rise with time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub struct Replica(pub u64);
 
@@ -46,6 +46,11 @@ impl<T: Clone + PartialEq> Dots<T> {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &(Dot, T)> + Clone {
         self.0.iter()
+    }
+
+    /// The last write of each replica. An earlier one is still there if a change between the two is late.
+    pub(crate) fn newest(&self) -> impl Iterator<Item = &(Dot, T)> + Clone {
+        self.0.chunk_by(|a, b| a.0.replica == b.0.replica).filter_map(<[_]>::last)
     }
 
     pub(crate) fn dots(&self) -> impl Iterator<Item = Dot> {

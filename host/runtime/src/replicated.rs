@@ -15,6 +15,8 @@ mod copies;
 
 mod feed;
 
+mod open_streams;
+
 mod replication;
 
 mod comparison;
@@ -33,22 +35,29 @@ mod calls;
 
 mod live_read;
 
+mod streams;
+
+mod stop;
+
 mod views;
 
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use tokio::sync::{Mutex, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::action::WeakActions;
 use crate::replicated::copies::Copies;
+use crate::replicated::membership::Joined;
+use crate::replicated::open_streams::OpenStreams;
 use crate::replicated::replication::{Replication, new_writer};
 use crate::replicated::storage::ReplicaStorage;
-use stead_common::clock::Instant;
 use stead_common::limits::REPLICATED_TURNS;
+use stead_common::random::Seeds;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, InFlight};
 use stead_journal::Journal;
@@ -70,11 +79,15 @@ struct Inner {
     storage: Arc<ReplicaStorage>,
     actions: WeakActions,
     /// Whether this node has what the others had when it came.
-    joined: watch::Receiver<bool>,
+    joined: watch::Receiver<Joined>,
     /// By entity: commands of one never run at the same time.
     turns: Box<[Mutex<()>]>,
+    streams: OpenStreams,
+    seeds: Seeds,
     in_flight: InFlight,
-    draining: std::sync::atomic::AtomicBool,
+    /// The node is about to stop, but still answers.
+    stopping: AtomicBool,
+    draining: AtomicBool,
     _tasks: Vec<AbortOnDropHandle<()>>,
 }
 
@@ -90,13 +103,14 @@ impl Replicated {
         let storage = ReplicaStorage::new(journal);
         let store = {
             let storage = storage.clone();
-            Box::new(move |change: &_| storage.note(change))
+            Box::new(move |change: &_, all: Option<&_>| storage.note(change, all))
         };
         let replication =
             Replication::new(new_writer(), Copies::default(), network.clone(), store, metrics);
         let replication = Arc::new(replication);
         storage.serve(&replication);
-        let (sender, joined) = watch::channel(network.is_none());
+        let (sender, joined) =
+            watch::channel(if network.is_none() { Joined::ForAll } else { Joined::Not });
         let mut tasks = vec![
             AbortOnDropHandle::new(tokio::spawn(storage.clone().follow_shards())),
             AbortOnDropHandle::new(tokio::spawn(upkeep::keep_small(
@@ -115,7 +129,10 @@ impl Replicated {
             actions,
             joined,
             turns,
+            streams: OpenStreams::default(),
+            seeds: Seeds::new(getrandom::u64().unwrap_or_default()),
             in_flight: InFlight::default(),
+            stopping: Default::default(),
             draining: Default::default(),
             _tasks: tasks,
         };
@@ -125,20 +142,6 @@ impl Replicated {
     /// Changes whenever the data of an entity do, by a command here or at another node.
     pub fn changed(&self, address: &Address) -> watch::Receiver<u64> {
         self.inner.replication.copies.watch(address)
-    }
-
-    /// Refuses new commands with UNAVAILABLE. Returns when the others have ended, and what they have
-    /// changed is at the other nodes and in the journal, as far as that is possible in time.
-    pub async fn drain(&self, until: Instant) {
-        self.inner.draining.store(true, std::sync::atomic::Ordering::SeqCst);
-        let ended = async {
-            self.inner.in_flight.emptied().await;
-            self.inner.replication.flush_all(until).await;
-            self.inner.storage.drained().await;
-        };
-        if tokio::time::timeout_at(until, ended).await.is_err() {
-            tracing::warn!("the newest changes of replicated entities may not be in the journal");
-        }
     }
 }
 

@@ -5,10 +5,13 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
+use crate::registry::descriptor::has_no_side_effects;
 use crate::registry::{Method, Service};
 use crate::replicated::Replicated;
 use crate::replicated::assurance::Assurance;
+use crate::replicated::copies::EditedData;
 use crate::replicated::knowledge::{Knowledge, ReplicaChange};
+use crate::replicated::membership::Joined;
 use crate::request::Request;
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
@@ -16,7 +19,7 @@ use stead_common::limits::{
     REPLICATED_READS_MAX, REPLICATED_TURNS,
 };
 use stead_common::{Address, Code, Status, has_share};
-use stead_crdt::{Context, Data, Edit};
+use stead_crdt::Edit;
 use stead_wasm::{
     Answer, Command, Effect, Failure, Outcome, PoolError, ReplicatedInstance, StateChange,
 };
@@ -29,7 +32,12 @@ pub struct ReplicaTurn<R> {
 }
 
 /// The answer and the effects that a handler asks for. They follow the change.
-type HandledCommand = Result<(Answer, Vec<Effect>), Status>;
+pub struct HandledCommand {
+    pub answer: Answer,
+    pub effects: Vec<Effect>,
+    /// The stream of a streamed command goes on.
+    pub keeps_open: bool,
+}
 
 impl Replicated {
     /// Runs a command on this node's data, and returns the reply once the change is as sure as the
@@ -51,9 +59,7 @@ impl Replicated {
         let (_permit, in_hand) =
             (self.inner.in_flight.enter(), request.service.take_in_hand(request.payload.len()));
         if self.inner.draining.load(Ordering::SeqCst) {
-            return Err(Status::unavailable(
-                "the node is stopping; a retry on another node is safe",
-            ));
+            return Err(stopping());
         }
         let all = self.inner.in_flight.count() - 1;
         if !has_share(all, in_hand.others().0, COMMANDS_IN_FLIGHT_MAX) {
@@ -62,21 +68,23 @@ impl Replicated {
             ));
         }
         let address = request.address()?;
-        let assurance = Assurance::of(request.consistency);
-        if assurance == Assurance::Stored && !request.service.is_durable {
-            return Err(Status::failed_precondition(format!(
-                "{} lives in memory alone, so nothing of it can be stored; ask for `majority`",
-                request.service.name
-            )));
-        }
-        let (answer, effects) = self.handled(request, &address, assurance).await?;
+        let handled = self.handled(request, &address, assurance_of(request)?).await?;
+        self.finish(request, handled.answer, handled.effects).await
+    }
+
+    pub(super) async fn finish(
+        &self,
+        request: &Request,
+        answer: Answer,
+        effects: Vec<Effect>,
+    ) -> Result<Bytes, Status> {
         match answer {
             Answer::Reply(reply) if effects.is_empty() => Ok(reply),
             Answer::None if effects.is_empty() => Ok(Bytes::new()),
             answer => {
                 let stopping = || Status::unavailable("the node is stopping");
                 let actions = self.inner.actions.upgrade().ok_or_else(stopping)?;
-                actions.finish(request, answer, effects).await
+                Box::pin(actions.finish(request, answer, effects)).await
             }
         }
     }
@@ -87,31 +95,51 @@ impl Replicated {
         request: &Request,
         address: &Address,
         assurance: Assurance,
-    ) -> HandledCommand {
-        let patience = || request.deadline.min(clock::now() + REPLICATED_CONFIRM_MAX);
+    ) -> Result<HandledCommand, Status> {
         let mut reads = 0;
         loop {
-            let turn = self.handle(request, address).await?;
-            if let Some(change) = &turn.change {
-                self.inner.assure(change, assurance, patience()).await?;
-                return turn.result;
-            }
+            let turn = self.handle(request, address, request.live.is_none()).await?;
             reads += 1;
             // If the others know more, the answer may be another one.
-            if assurance < Assurance::Majority
+            if turn.change.is_some()
+                || assurance < Assurance::Majority
                 || reads == REPLICATED_READS_MAX
-                || !self.inner.refresh(address, patience()).await?
+                || !Box::pin(self.inner.refresh(address, patience(request))).await?
             {
-                return turn.result;
+                let handled = turn.result?;
+                self.make_sure(request, address, turn.change.as_ref(), assurance).await?;
+                return Ok(handled);
             }
         }
     }
 
-    async fn handle(
+    /// Returns once a command that its handler has accepted may be answered.
+    pub(super) async fn make_sure(
         &self,
         request: &Request,
         address: &Address,
-    ) -> Result<ReplicaTurn<HandledCommand>, Status> {
+        change: Option<&ReplicaChange>,
+        assurance: Assurance,
+    ) -> Result<(), Status> {
+        // Read after the change: either the stop finds the change, or this finds the stop.
+        let assurance = match change.is_some() && self.inner.stopping.load(Ordering::SeqCst) {
+            true => assurance.max(Assurance::Stored),
+            false => assurance,
+        };
+        let only_reads =
+            || request.live.is_some() || has_no_side_effects(&request.method.descriptor);
+        if assurance == Assurance::Local || change.is_none() && only_reads() {
+            return Ok(());
+        }
+        Box::pin(self.inner.assure(address, change, assurance, patience(request))).await
+    }
+
+    pub(super) async fn handle(
+        &self,
+        request: &Request,
+        address: &Address,
+        may_change: bool,
+    ) -> Result<ReplicaTurn<Result<HandledCommand, Status>>, Status> {
         let Some(pool) = &request.service.replicated_pool else {
             let name = &request.service.name;
             return Err(Status::internal(format!("{name} has no replicated entities")));
@@ -125,21 +153,19 @@ impl Replicated {
         };
         let is_durable = request.service.is_durable;
         let turn = self.edit(address, is_durable, request.deadline, |edit, now_ms| {
-            let handled = call(&mut instance, request, address, edit, now_ms);
+            let seed = self.inner.seeds.next_u64();
+            let handled = call(&mut instance, request, address, edit, now_ms, seed);
             request.add_answer_metadata(instance.take_answer_metadata());
             request.add_output(address.id.as_str(), instance.take_output());
             match handled {
                 Ok((Ok(outcome), edit)) => match checked(request, &outcome) {
-                    Ok(()) if request.live.is_some() => {
-                        (only_read(request, outcome, edit), EditEnd::Undo)
-                    }
+                    Ok(()) if !may_change => (only_read(request, outcome, edit), EditEnd::Undo),
                     Ok(()) => {
-                        let Outcome { answer, effects, state_change, .. } = outcome;
-                        let end = match state_change {
+                        let end = match outcome.state_change {
                             StateChange::Delete => EditEnd::Delete,
                             StateChange::None | StateChange::Update(_) => EditEnd::Keep(edit),
                         };
-                        (Ok((answer, effects)), end)
+                        (Ok(outcome.into()), end)
                     }
                     Err(failure) => (Err(self.crashed(request, address, &failure)), EditEnd::Undo),
                 },
@@ -166,19 +192,27 @@ impl Replicated {
                 "the deadline passed before the entity could be used; nothing was changed",
             )
         };
-        if !*inner.joined.borrow() {
+        let needed = if is_durable { Joined::ForDurable } else { Joined::ForAll };
+        if *inner.joined.borrow() < needed {
             let mut joined = inner.joined.clone();
-            let joined = tokio::time::timeout_at(deadline, joined.wait_for(|joined| *joined));
-            joined.await.map_err(|_| late())?.map_err(|_| late())?;
+            let joined = tokio::time::timeout_at(deadline, joined.wait_for(|now| *now >= needed));
+            if !joined.await.is_ok_and(|joined| joined.is_ok()) {
+                return Err(Status::unavailable(
+                    "this node does not have the replicated entities of the others yet; a retry is safe",
+                ));
+            }
         }
         let turn = &inner.turns[address.shard(REPLICATED_TURNS as u32).0 as usize];
-        let _turn = tokio::time::timeout_at(deadline, turn.lock()).await.map_err(|_| late())?;
+        let _turn = match turn.try_lock() {
+            Ok(turn) => turn,
+            Err(_) => tokio::time::timeout_at(deadline, turn.lock()).await.map_err(|_| late())?,
+        };
         let replication = &inner.replication;
         let usable = || replication.copies.usable(address, is_durable);
         let (knowledge, bytes) = match usable() {
             Some(usable) => usable,
             None if is_durable => {
-                let whole = inner.storage.ensure_whole(address);
+                let whole = Box::pin(inner.storage.ensure_whole(address));
                 tokio::time::timeout_at(deadline, whole).await.map_err(|_| late())??;
                 usable().unwrap_or_default()
             }
@@ -190,12 +224,11 @@ impl Replicated {
             );
         };
         let now_ms = clock::unix_ms();
-        let is_new = data == Data::default();
+        let is_new = data.is_empty();
         // Nodes may exceed the limit together. Commands can still remove data then.
-        let before = data.clone();
-        let context =
-            Context { replica: replication.writer(), now_ms, members: replication.writers() };
-        let (result, end) = run(Edit::new(data, context), now_ms);
+        let before = data;
+        let (result, end) = run(replication.edit(&before, now_ms), now_ms);
+        let mut edited = None;
         let knowledge = match end {
             EditEnd::Undo => None,
             EditEnd::Delete => Some(Knowledge::Deleted { at_ms: now_ms }),
@@ -210,7 +243,10 @@ impl Replicated {
                         data.memory_bytes()
                     )));
                 }
-                changed => changed.map(|(_, change)| Knowledge::Data(change)),
+                changed => changed.map(|(after, change)| {
+                    edited = Some(EditedData { before, after });
+                    Knowledge::Data(change)
+                }),
             },
         };
         let Some(knowledge) = knowledge else { return Ok(ReplicaTurn { result, change: None }) };
@@ -218,7 +254,7 @@ impl Replicated {
         let is_whole = is_new || knowledge.is_deleted();
         let change = ReplicaChange { address, knowledge, is_durable, is_whole };
         let is_news = replication
-            .change(&change)
+            .change(&change, edited)
             .map_err(|full| Status::resource_exhausted(format!("{full}; nothing was changed")))?;
         Ok(ReplicaTurn { result, change: Some(change).filter(|_| is_news) })
     }
@@ -231,16 +267,48 @@ impl Replicated {
     }
 }
 
-/// The answer of a live method, whose handler must change nothing.
-fn only_read(request: &Request, outcome: Outcome, edit: Edit) -> HandledCommand {
-    let Outcome { answer, effects, state_change, .. } = outcome;
-    let has_changed = edit.finish().is_some() || matches!(state_change, StateChange::Delete);
-    match answer {
-        Answer::Reply(_) | Answer::None if !has_changed && effects.is_empty() => {
-            Ok((answer, effects))
-        }
-        _ => Err(request.must_only_read()),
+/// Until when a command waits for other nodes and for the journal.
+pub fn patience(request: &Request) -> Instant {
+    request.deadline.min(clock::now() + REPLICATED_CONFIRM_MAX)
+}
+
+pub fn stopping() -> Status {
+    Status::unavailable("the node is stopping; a retry on another node is safe")
+}
+
+pub fn assurance_of(request: &Request) -> Result<Assurance, Status> {
+    let assurance = Assurance::of(request.consistency);
+    if assurance == Assurance::Stored && !request.service.is_durable {
+        return Err(Status::failed_precondition(format!(
+            "{} lives in memory alone, so nothing of it can be stored; ask for `majority`",
+            request.service.name
+        )));
     }
+    Ok(assurance)
+}
+
+impl From<Outcome> for HandledCommand {
+    fn from(outcome: Outcome) -> Self {
+        let keeps_open = matches!(outcome.state_change, StateChange::Update(_));
+        Self { answer: outcome.answer, effects: outcome.effects, keeps_open }
+    }
+}
+
+/// The answer of a handler that runs after each change, and so must not make one.
+fn only_read(request: &Request, outcome: Outcome, edit: Edit) -> Result<HandledCommand, Status> {
+    let has_changed =
+        edit.finish().is_some() || matches!(outcome.state_change, StateChange::Delete);
+    let calls = !outcome.effects.is_empty() || matches!(outcome.answer, Answer::Forward(_));
+    if request.live.is_some() && (has_changed || calls) {
+        return Err(request.must_only_read());
+    }
+    if has_changed {
+        return Err(Status::failed_precondition(format!(
+            "{} may change the entity only when its stream is opened or cancelled",
+            request.method.path
+        )));
+    }
+    Ok(outcome.into())
 }
 
 /// Whether the host keeps the changes of a command, undoes them or deletes the entity.
@@ -256,8 +324,8 @@ fn call(
     address: &Address,
     edit: Edit,
     now_ms: u64,
+    seed: u64,
 ) -> Result<(Result<Outcome, stead_wasm::Rejection>, Edit), Failure> {
-    let seed = getrandom::u64().unwrap_or_default();
     let command = Command {
         method: request.method.name.clone(),
         payload: request.payload.clone(),
@@ -273,7 +341,9 @@ fn call(
 /// Checks what a handler asks for before anything is changed.
 fn checked(request: &Request, outcome: &Outcome) -> Result<(), Failure> {
     let malformed = |reason: &str| Err(Failure::Malformed { reason: reason.into() });
-    if !outcome.events.is_empty() || matches!(outcome.state_change, StateChange::Update(_)) {
+    let streams = request.method.is_streamed_command;
+    let has_state = !streams && matches!(outcome.state_change, StateChange::Update(_));
+    if !outcome.events.is_empty() || has_state {
         return malformed(
             "a replicated entity changes its data in place, without events or a state",
         );
@@ -284,6 +354,7 @@ fn checked(request: &Request, outcome: &Outcome) -> Result<(), Failure> {
     let response = &request.method.response;
     let reply = match &outcome.answer {
         Answer::Reply(reply) => response.check(reply),
+        Answer::None if streams => Ok(()),
         Answer::None => response.check(&Bytes::new()),
         Answer::Forward(_) => Ok(()),
     };

@@ -4,10 +4,11 @@
 //! entities if their parts have the same hashes.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::Mutex;
-use stead_crdt::Replica;
+use stead_crdt::{Data, Replica};
 use tokio::sync::watch;
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -68,6 +69,12 @@ pub struct StoredAt {
 #[error("the node's room for replicated entities is full")]
 pub struct CopiesFull;
 
+/// The data before and after a command.
+pub struct EditedData {
+    pub before: Data,
+    pub after: Data,
+}
+
 /// An address and the hash of its data, 0 if there is nothing.
 pub type HashedEntity = (Address, u64);
 
@@ -118,26 +125,51 @@ impl Copies {
         (copy.is_whole || !is_durable).then(|| (copy.knowledge.clone(), copy.memory_bytes()))
     }
 
-    /// Whether anything changed. A deletion needs no room.
+    /// Whether anything changed. A change that does not make the data grow needs no room.
     pub fn merge(&self, change: &ReplicaChange, now_ms: u64) -> Result<bool, CopiesFull> {
+        self.merge_then(change, None, now_ms, |_| {})
+    }
+
+    /// The same. If anything changed, `then` gets the result before anybody else can see it.
+    pub fn merge_then(
+        &self,
+        change: &ReplicaChange,
+        edited: Option<EditedData>,
+        now_ms: u64,
+        then: impl FnOnce(&Knowledge),
+    ) -> Result<bool, CopiesFull> {
         let ReplicaChange { address, knowledge, is_durable, is_whole } = change;
-        if !knowledge.is_deleted()
-            && self.memory_bytes() + knowledge.memory_bytes() > self.bytes_max
+        let is_full = self.memory_bytes() + knowledge.memory_bytes() > self.bytes_max;
+        let mut part = self.part(address).lock();
+        let part = &mut *part;
+        if is_full
+            && !knowledge.is_deleted()
+            && part.entities.get(address).is_none_or(|copy| copy.knowledge.grows_by(knowledge))
         {
             return Err(CopiesFull);
         }
-        let mut part = self.part(address).lock();
-        let part = &mut *part;
-        let copy = self.copy_of(&mut part.entities, address, now_ms);
+        let copy = match part.entities.get_mut(address) {
+            Some(copy) => copy,
+            None => self.copy_of(&mut part.entities, address, now_ms),
+        };
         copy.is_durable |= is_durable;
         copy.is_whole |= is_whole;
-        if !copy.knowledge.merge(knowledge) {
+        let is_news = match (&mut copy.knowledge, edited.filter(|it| it.before.is_small())) {
+            // A merge would decode and encode small data once more.
+            (Knowledge::Data(data), Some(EditedData { before, after })) if *data == before => {
+                *data = after;
+                *data != before
+            }
+            (mine, _) => mine.merge(knowledge),
+        };
+        if !is_news {
             return Ok(false);
         }
+        then(&copy.knowledge);
         copy.changed_ms = now_ms;
         // Looking at large data each time would take longer than the change.
         let grown = copy.memory_bytes() + knowledge.memory_bytes();
-        let is_known = grown < copy.counted_bytes as usize / 8 * 9;
+        let is_known = !is_full && grown < copy.counted_bytes as usize / 8 * 9;
         self.count(copy, is_known.then_some(grown));
         part.hash = None;
         if let Some(watched) = part.watched.get(address) {
@@ -191,6 +223,15 @@ impl Copies {
         watched.or_insert_with(|| watch::Sender::new(0)).subscribe()
     }
 
+    /// Tells all watchers of a change.
+    pub fn wake_watchers(&self) {
+        for part in &self.parts {
+            for watched in part.lock().watched.values() {
+                watched.send_modify(|changes| *changes += 1);
+            }
+        }
+    }
+
     /// Removes all entities that are not to be kept.
     pub fn retain(&self, mut keep: impl FnMut(&Address, &ReplicaCopy) -> bool) {
         for part in &self.parts {
@@ -209,23 +250,23 @@ impl Copies {
         }
     }
 
-    /// Folds together what these have written. Returns in how many entities.
-    pub fn retire(&self, gone: &[Replica]) -> usize {
-        let mut count = 0;
+    /// Folds together what these have written. Returns the entities in which they had.
+    pub fn retire(&self, gone: &[RangeInclusive<Replica>]) -> Vec<Address> {
+        let mut folded = Vec::new();
         for part in &self.parts {
             let mut part = part.lock();
             let part = &mut *part;
-            for copy in part.entities.values_mut() {
+            for (address, copy) in &mut part.entities {
                 // Writes that are only in the journal would be taken for folded.
                 let is_whole = copy.is_whole || !copy.is_durable;
                 if is_whole && copy.knowledge.retire(gone) {
                     self.count(copy, None);
                     part.hash = None;
-                    count += 1;
+                    folded.push(address.clone());
                 }
             }
         }
-        count
+        folded
     }
 
     /// Counts the data after a change, unless their size is known well enough.
@@ -238,8 +279,10 @@ impl Copies {
         });
         let before = copy.memory_bytes();
         copy.bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        self.bytes.fetch_add(copy.memory_bytes(), Relaxed);
-        self.bytes.fetch_sub(before, Relaxed);
+        if copy.memory_bytes() != before {
+            self.bytes.fetch_add(copy.memory_bytes(), Relaxed);
+            self.bytes.fetch_sub(before, Relaxed);
+        }
     }
 
     fn forgotten(&self, copy: &ReplicaCopy) {

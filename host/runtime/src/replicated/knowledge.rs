@@ -1,6 +1,8 @@
 //! The knowledge of a node about a replicated entity: its data, or that it was deleted. A change to an
 //! entity has the same form.
 
+use std::ops::RangeInclusive;
+
 use prost::Message as _;
 use stead_crdt::{Data, Replica};
 use stead_proto::peer::v1::EntityData;
@@ -73,6 +75,12 @@ impl Knowledge {
         }
     }
 
+    /// Whether a merge would make it larger. Takes as long as encoding it twice.
+    pub fn grows_by(&self, change: &Self) -> bool {
+        let mut merged = self.clone();
+        merged.merge(change) && merged.encode().0.len() > self.encode().0.len()
+    }
+
     /// 0 if there is nothing.
     pub fn hash(&self) -> u64 {
         match self {
@@ -83,7 +91,11 @@ impl Knowledge {
     }
 
     pub fn is_empty(&self) -> bool {
-        matches!(self, Self::Data(data) if *data == Data::default())
+        matches!(self, Self::Data(data) if data.is_empty())
+    }
+
+    pub fn is_small(&self) -> bool {
+        matches!(self, Self::Data(data) if data.is_small())
     }
 
     pub fn is_deleted(&self) -> bool {
@@ -107,7 +119,7 @@ impl Knowledge {
     }
 
     /// Folds together what these have written. Returns whether any of them had.
-    pub fn retire(&mut self, gone: &[Replica]) -> bool {
+    pub fn retire(&mut self, gone: &[RangeInclusive<Replica>]) -> bool {
         match self {
             Self::Data(data) => data.retire(gone),
             Self::Deleted { .. } => false,

@@ -1,6 +1,7 @@
 //! Keeps the entities of all nodes equal: sends changes, takes those of others, and compares.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -8,13 +9,13 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
-use stead_crdt::Replica;
+use stead_crdt::{Context, Data, Edit, Replica};
 use stead_proto::peer::v1::{EntityHash, Exchange, Exchanged};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::replicated::copies::{Copies, CopiesFull};
+use crate::replicated::copies::{Copies, CopiesFull, EditedData};
 use crate::replicated::feed::ReplicaFeed;
-use crate::replicated::knowledge::ReplicaChange;
+use crate::replicated::knowledge::{Knowledge, ReplicaChange};
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
     REPLICATED_ANSWER_MAX, REPLICATED_BATCH_BYTES, REPLICATED_LISTED_MAX, REPLICATED_WANTED_MAX,
@@ -41,8 +42,8 @@ pub trait ReplicaNetwork: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Bytes, Status>>;
 }
 
-/// Hears of all changes, to store them.
-pub type ChangeSink = Box<dyn Fn(&ReplicaChange) + Send + Sync>;
+/// Hears of all changes, to store them. The second argument is the entity with all changes so far.
+pub type ChangeSink = Box<dyn Fn(&ReplicaChange, Option<&Knowledge>) + Send + Sync>;
 
 pub struct Replication {
     /// This process, as the data name it.
@@ -110,8 +111,12 @@ impl Replication {
     }
 
     /// Merges a change of this node, and sends it to the others. Returns whether it was news.
-    pub fn change(&self, change: &ReplicaChange) -> Result<bool, CopiesFull> {
-        let is_news = self.take(change)?;
+    pub fn change(
+        &self,
+        change: &ReplicaChange,
+        edited: Option<EditedData>,
+    ) -> Result<bool, CopiesFull> {
+        let is_news = self.merge(change, edited)?;
         if is_news {
             for other in self.others.read().values() {
                 other.feed.add(change);
@@ -122,11 +127,38 @@ impl Replication {
 
     /// Merges a change that another node or the journal had.
     pub fn take(&self, change: &ReplicaChange) -> Result<bool, CopiesFull> {
-        let is_news = self.copies.merge(change, self.now_ms())?;
-        if is_news {
-            (self.store)(change);
+        self.merge(change, None)
+    }
+
+    fn merge(
+        &self,
+        change: &ReplicaChange,
+        edited: Option<EditedData>,
+    ) -> Result<bool, CopiesFull> {
+        self.copies.merge_then(change, edited, self.now_ms(), |all| (self.store)(change, Some(all)))
+    }
+
+    /// Folds together what these have written. Returns in how many entities.
+    pub fn retire(&self, gone: &[RangeInclusive<Replica>]) -> usize {
+        let folded = self.copies.retire(gone);
+        // Later changes name only the sums, so the journal needs these.
+        for all in folded.iter().filter_map(|address| self.all_of(address, 0)) {
+            (self.store)(&all, None);
         }
-        Ok(is_news)
+        folded.len()
+    }
+
+    /// Begins to change data in the name of this process.
+    pub fn edit(&self, data: &Data, now_ms: u64) -> Edit {
+        let begin = || {
+            let context = Context { replica: self.writer(), now_ms, members: self.writers() };
+            Edit::new(data.clone(), context)
+        };
+        let edit = begin();
+        let Some(retired) = edit.retired_up_to() else { return edit };
+        // This process began with a clock that was far behind.
+        self.write_as(writer_after(retired));
+        begin()
     }
 
     /// Answers another node. Does not wait for the journal.
@@ -250,6 +282,9 @@ impl Replication {
         writers.push(self.writer());
         writers.sort_unstable();
         *self.writers.lock() = writers.into();
+        drop(others);
+        // Only the votes of members count.
+        self.copies.wake_watchers();
     }
 }
 
@@ -268,6 +303,15 @@ pub fn part_of(address: &Address) -> u32 {
 /// A number for a process that no other one has. It rises with time, so that the numbers of processes
 /// that are gone are neighbours.
 pub fn new_writer() -> Replica {
+    writer_after(first_writer_at(clock::unix_ms()))
+}
+
+pub fn first_writer_at(unix_ms: u64) -> Replica {
+    Replica(unix_ms << 20)
+}
+
+/// A random number, greater by a millisecond at most.
+pub fn writer_after(writer: Replica) -> Replica {
     let random = getrandom::u64().unwrap_or_default();
-    Replica(clock::unix_ms() << 20 | random >> 44)
+    Replica(writer.0.saturating_add(1 + (random >> 44)))
 }

@@ -11,6 +11,7 @@ mod load;
 mod measures;
 mod page;
 mod process;
+mod replicated;
 mod report;
 mod simulate;
 mod sqlite;
@@ -39,6 +40,9 @@ struct Arguments {
     /// Compare Rust, TypeScript and Python instead
     #[arg(long)]
     languages: bool,
+    /// Measure replicated entities instead
+    #[arg(long)]
+    replicated: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long)]
     simulate: bool,
@@ -121,6 +125,7 @@ async fn measure(arguments: &Arguments, settings: &Settings) -> anyhow::Result<O
         Arguments { languages: true, .. } => {
             (languages::all(settings).await?, Some(languages::markdown))
         }
+        Arguments { replicated: true, .. } => (replicated::all(settings).await?, Some(replicated::markdown)),
         Arguments { deploys: true, .. } => (deploys::all(settings).await?, Some(deploys::markdown)),
         Arguments { cluster: true, .. } => (cluster::all(settings).await?, None),
         Arguments { functions: true, .. } => (functions::all(settings).await?, None),

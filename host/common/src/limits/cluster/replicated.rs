@@ -15,8 +15,10 @@ pub const REPLICATED_ENTRY_BYTES: usize = 200;
 pub const REPLICATED_CHANGE_BYTES_MAX: usize = 2 * REPLICATED_ENTITY_BYTES_MAX;
 /// Parts of all entities, each compared by one hash.
 pub const REPLICATED_PARTS: u32 = 256;
-/// How long a change waits for others that go to the same node, or of the same entity to the journal.
+/// How long a change waits for others that go to the same node.
 pub const REPLICATED_FLUSH_EVERY: Duration = Duration::from_millis(20);
+/// The pause between two writes of an entity to the journal, unless a command waits for the second.
+pub const REPLICATED_STORE_EVERY: Duration = Duration::from_millis(200);
 /// So many bytes of changes go at once, in one message.
 pub const REPLICATED_BATCH_BYTES: usize = 512 * KIB;
 /// Changes that wait for a node. If there are more, they are dropped, and the node is compared.
@@ -29,6 +31,8 @@ pub const REPLICATED_RETRY_MAX: Duration = Duration::from_millis(500);
 pub const REPLICATED_COMPARE_EVERY: Duration = Duration::from_secs(3);
 /// An entity that was changed later than this is not compared: the change is still on its way.
 pub const REPLICATED_SETTLED_AFTER: Duration = Duration::from_secs(1);
+/// How often two nodes compare those entities too, since some never rest.
+pub const REPLICATED_COMPARE_ALL_EVERY: Duration = Duration::from_secs(30);
 /// Entities that one answer lists to be compared, and those that one message asks for.
 pub const REPLICATED_LISTED_MAX: usize = 10_000;
 pub const REPLICATED_WANTED_MAX: usize = 1_000;
@@ -36,10 +40,14 @@ pub const REPLICATED_WANTED_MAX: usize = 1_000;
 pub const REPLICATED_COMPARE_ROUNDS_MAX: usize = 10_000;
 /// How often a node looks who is a member.
 pub const REPLICATED_MEMBERS_LOOKED_AT_EVERY: Duration = Duration::from_millis(200);
-/// How long a node that starts tries to get the data of the others before it serves without it.
+/// How long a node that starts tries to get the data of the others before it serves durable entities
+/// without it.
 pub const REPLICATED_JOIN_MAX: Duration = Duration::from_secs(15);
 /// How long a command waits for other nodes, or for the journal, if its caller has set no deadline.
 pub const REPLICATED_CONFIRM_MAX: Duration = Duration::from_secs(5);
+/// How long a member of a cluster that stops waits until the journal has its entities. That includes the
+/// time in which the shards of a dead node get a new owner.
+pub const REPLICATED_STOP_MAX: Duration = Duration::from_secs(15);
 /// How often a read is repeated because other nodes had newer data.
 pub const REPLICATED_READS_MAX: usize = 4;
 /// How long a node remembers that an entity of the type `memory` was deleted, and how many such
@@ -63,3 +71,12 @@ pub const REPLICATED_WRITER_GONE_AFTER: Duration = Duration::from_secs(6 * 3_600
 pub const REPLICATED_COMPARED_WITHIN: Duration = Duration::from_secs(600);
 /// A process that had no lease for this long may be taken for gone, so it writes under a new number.
 pub const REPLICATED_WRITER_ALONE_MAX: Duration = Duration::from_secs(600);
+/// The numbers of processes rise with time. Numbers that are older than this are folded as one range,
+/// except those that are in use.
+pub const REPLICATED_WRITER_OLD_AFTER: Duration = Duration::from_secs(7 * 86_400);
+/// The memory of all open streamed commands: their requests, the messages that may wait for their callers,
+/// and so much for each.
+pub const REPLICATED_STREAMS_BYTES_MAX: usize = 512 * MIB;
+pub const REPLICATED_STREAM_BYTES: usize = 8 * KIB;
+/// Turns of streamed commands that run or wait for their entity. At most one is of the same entity.
+pub const REPLICATED_STREAM_TURNS: u32 = 64;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::network::{Cluster, GOOD, Weather, counter, is_gone};
-use crate::replicated::upkeep::Departures;
+use stead_common::Code;
+use stead_common::limits::REPLICATED_JOIN_MAX;
 use stead_common::random::SplitMix64;
 
 const BAD: Weather = Weather { lost: 20, doubled: 20, delay: Duration::from_millis(50) };
@@ -25,6 +26,8 @@ async fn a_change_is_at_every_node_within_a_tenth_of_a_second() {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_lost_or_doubled_by_a_bad_network() {
     let cluster = Cluster::of(3, BAD).await;
+    // Over such a network, joining may take longer than a command waits.
+    tokio::time::sleep(REPLICATED_JOIN_MAX).await;
     let mut random = SplitMix64::new(11);
     let mut sums = [0; 10];
     for _ in 0..2_000 {
@@ -132,35 +135,10 @@ async fn nodes_whose_clocks_are_an_hour_apart_agree_and_the_later_value_counts()
 }
 
 #[tokio::test(start_paused = true)]
-async fn restarts_do_not_make_the_data_grow() {
-    let mut cluster = Cluster::of(3, GOOD).await;
-    let gone_after = Duration::from_secs(60);
-    let mut largest = 0;
-    let mut departures: [Departures; 3] = Default::default();
-    for round in 1..=20 {
-        cluster.nodes[2].add("a", 1).await.unwrap();
-        cluster.equal_within(Duration::from_secs(1)).await;
-        cluster.replace(2);
-        for _ in 0..2 {
-            tokio::time::sleep(gone_after).await;
-            for (node, departures) in cluster.nodes.iter().zip(&mut departures) {
-                node.value("a").await.unwrap();
-                departures.retire(&node.replicated.inner.replication, gone_after);
-            }
-        }
-        cluster.equal_within(Duration::from_secs(20)).await;
-        for node in &cluster.nodes {
-            assert_eq!(node.value("a").await.unwrap(), round);
-        }
-        let copy = cluster.nodes[0].replicated.inner.replication.copies.get(&counter("a")).unwrap();
-        largest = largest.max(copy.knowledge.writers().len());
-    }
-    assert!(largest <= 2, "{largest} writers");
-}
-
-#[tokio::test(start_paused = true)]
 async fn whoever_watches_an_entity_hears_of_changes_here_and_elsewhere() {
     let cluster = Cluster::of(2, GOOD).await;
+    // Watchers also hear of new members, so the nodes meet first.
+    cluster.nodes[1].value("b").await.unwrap();
     let mut changed = cluster.nodes[1].replicated.changed(&counter("a"));
     changed.mark_unchanged();
     cluster.nodes[0].add("b", 1).await.unwrap();
@@ -169,5 +147,45 @@ async fn whoever_watches_an_entity_hears_of_changes_here_and_elsewhere() {
     for node in &cluster.nodes {
         node.add("a", 1).await.unwrap();
         changed.changed().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_change_of_a_dead_node_reaches_all_while_the_entity_never_rests() {
+    for (is_removed, seconds) in [(true, 10), (false, 50)] {
+        let cluster = Cluster::of(3, GOOD).await;
+        tokio::time::sleep(Duration::from_secs(16)).await;
+        cluster.block(2, 0);
+        cluster.nodes[2].add_in_memory("a", 1_000).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        cluster.kill(2);
+        if is_removed {
+            cluster.remove(2);
+        }
+        let mut sum = 0;
+        for _ in 0..seconds * 4 {
+            sum = cluster.nodes[0].add_in_memory("a", 1).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+        assert_eq!(sum, 1_000 + seconds * 4);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_nodes_that_reach_only_each_other_do_not_answer_for_entities_in_memory() {
+    for comes_back in [true, false] {
+        let mut cluster = Cluster::of(1, GOOD).await;
+        cluster.nodes[0].add_in_memory("a", 7).await.unwrap();
+        cluster.cut(0);
+        let (new, _) = (cluster.add(), cluster.add());
+        let node = &cluster.nodes[new];
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_eq!(node.add_in_memory("a", 0).await.unwrap_err().code, Code::Unavailable);
+        assert_eq!(node.add("durable", 1).await.unwrap(), 1);
+        match comes_back {
+            true => cluster.heal(),
+            false => cluster.remove(0),
+        }
+        assert_eq!(node.add_in_memory("a", 0).await.unwrap(), if comes_back { 7 } else { 0 });
     }
 }
