@@ -1,7 +1,8 @@
 //! Compiles a cargo package to a component.
 //!
 //! The target is wasm32-unknown-unknown, so the module imports nothing from an operating system. The component is encoded
-//! here, so cargo and the target are all that a user needs.
+//! here, so cargo and the target are all that a user needs. A package whose dependencies need clocks or random numbers
+//! chooses wasm32-wasip2 in its manifest.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -16,6 +17,8 @@ use crate::build::{BuildOptions, create_parent};
 use crate::project::Project;
 
 const TARGET: &str = "wasm32-unknown-unknown";
+/// Its linker produces a component.
+const WASI_TARGET: &str = "wasm32-wasip2";
 
 /// The interfaces that a module has to export. A host knows whether it can run their version.
 const EXPORTS: [&str; 2] = ["stead:function/discovery@", "stead:function/entity@"];
@@ -40,14 +43,17 @@ pub async fn build(
     progress: &dyn Fn(&str),
 ) -> anyhow::Result<PathBuf> {
     let package = Package::read(&project.dir).await?;
-    require_target(&project.dir).await?;
+    require_target(&project.dir, package.target).await?;
 
-    progress(&format!("compiling {} for {TARGET}", package.name));
+    progress(&format!("compiling {} for {}", package.name, package.target));
     let module = compile(&package, options).await?;
     progress("encoding the component");
     let bytes =
         fs::read(&module).with_context(|| format!("{} cannot be read", module.display()))?;
-    let component = encode(&bytes)?;
+    let component = match package.target {
+        WASI_TARGET => require_world(&bytes).map(|()| bytes)?,
+        _ => encode(&bytes)?,
+    };
 
     let out = options.out.clone().unwrap_or_else(|| package.default_out());
     create_parent(&out)?;
@@ -59,6 +65,7 @@ pub async fn build(
 struct Package {
     name: String,
     manifest: PathBuf,
+    target: &'static str,
     target_dir: PathBuf,
 }
 
@@ -82,7 +89,14 @@ impl Package {
             bail!("the package {name} has no library; the functions of a guest are in src/lib.rs");
         }
         let target_dir = text(&metadata, "target_directory")?.into();
-        Ok(Self { name, manifest, target_dir })
+        let target = match &package["metadata"]["stead"]["target"] {
+            chosen if chosen.is_null() || chosen == TARGET => TARGET,
+            chosen if chosen == WASI_TARGET => WASI_TARGET,
+            other => bail!(
+                "package.metadata.stead.target of {name} is {other}; choose {TARGET} or {WASI_TARGET}"
+            ),
+        };
+        Ok(Self { name, manifest, target, target_dir })
     }
 
     fn dir(&self) -> &Path {
@@ -109,21 +123,22 @@ fn text(value: &Value, field: &str) -> anyhow::Result<String> {
 }
 
 /// Without the target, cargo would only report that it cannot find `core`.
-async fn require_target(dir: &Path) -> anyhow::Result<()> {
+async fn require_target(dir: &Path, target: &str) -> anyhow::Result<()> {
     let mut rustc = tool(dir, "rustc");
-    let libraries = output(rustc.args(["--print", "target-libdir", "--target", TARGET])).await?;
+    let libraries = output(rustc.args(["--print", "target-libdir", "--target", target])).await?;
     if !Path::new(libraries.trim()).is_dir() {
-        bail!("Rust cannot compile for {TARGET} yet; run `rustup target add {TARGET}`");
+        bail!("Rust cannot compile for {target} yet; run `rustup target add {target}`");
     }
     Ok(())
 }
 
-/// Returns the file of the core module.
+/// Returns the file of the core module, or for WASI of the component.
 async fn compile(package: &Package, options: &BuildOptions) -> anyhow::Result<PathBuf> {
     let mut cargo = tool(package.dir(), "cargo");
     // `cargo rustc` passes the last arguments to this package only, so dependencies are not compiled again. A
     // cdylib without other crate types can be optimised as a whole.
-    cargo.args(["rustc", "--lib", "--crate-type", "cdylib", "--release", "--target", TARGET]);
+    cargo.args(["rustc", "--lib", "--crate-type", "cdylib", "--release"]);
+    cargo.args(["--target", package.target]);
     cargo.arg("--message-format=json-render-diagnostics");
     if !options.features.is_empty() {
         cargo.args(["--features", &options.features.join(",")]);
