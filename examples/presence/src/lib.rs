@@ -1,13 +1,25 @@
 //! A room that knows which users are present, as a replicated entity. The nodes keep rooms only in memory:
 //! after a restart of all nodes, the next beats fill the rooms again.
 
-mod api {
-    stead_sdk::include_proto!("com.example.presence");
+// The generated code finds `google.api` by the path of its own package.
+mod com {
+    pub mod example {
+        pub mod presence {
+            stead_sdk::include_proto!("com.example.presence");
+        }
+    }
+}
+#[allow(dead_code)]
+mod google {
+    pub mod api {
+        stead_sdk::include_proto!("google.api");
+    }
 }
 
-use api::{Beat, GetPresent, Leave, Present, Rooms, Seen, User};
+use com::example::presence::{Beat, GetPresent, Leave, Page, Present, Rooms, Seen, User};
+use google::api::HttpBody;
 use stead_sdk::replicated::{Map, Register};
-use stead_sdk::{Context, Outcome, Replicated, reject};
+use stead_sdk::{Action, Context, Outcome, Replicated, reject};
 
 const GONE_AFTER_MS: u64 = 30_000;
 
@@ -51,7 +63,23 @@ impl Rooms for Room {
     }
 }
 
-stead_sdk::export!(replicated Room: Rooms, journal = "room", durability = "memory");
+#[derive(Default)]
+pub struct Pages;
+
+impl Action for Pages {}
+
+impl Page for Pages {
+    fn open(&self, ctx: &mut Context<Self>, _: ()) -> Outcome<Self, HttpBody> {
+        let content_type = "text/html; charset=utf-8".to_owned();
+        let data = include_bytes!("page.html").to_vec();
+        ctx.reply(HttpBody { content_type, data, extensions: Vec::new() })
+    }
+}
+
+stead_sdk::export! {
+    replicated Room: Rooms, journal = "room", durability = "memory";
+    action Pages: Page;
+}
 
 #[cfg(test)]
 mod tests;

@@ -1,12 +1,24 @@
 //! A poll as a replicated entity: every node takes votes without asking the others, and all come to the same result.
 
-mod api {
-    stead_sdk::include_proto!("com.example.votes");
+// The generated code finds `google.api` by the path of its own package.
+mod com {
+    pub mod example {
+        pub mod votes {
+            stead_sdk::include_proto!("com.example.votes");
+        }
+    }
+}
+#[allow(dead_code)]
+mod google {
+    pub mod api {
+        stead_sdk::include_proto!("google.api");
+    }
 }
 
-use api::{Cast, Close, GetResults, Polls, Results, Withdraw};
+use com::example::votes::{Cast, Close, GetResults, Page, Polls, Results, Withdraw};
+use google::api::HttpBody;
 use stead_sdk::replicated::{Flag, Map, Register};
-use stead_sdk::{Context, Outcome, Replicated, reject};
+use stead_sdk::{Action, Context, Outcome, Replicated, reject};
 
 #[derive(Replicated)]
 pub struct Poll {
@@ -48,7 +60,23 @@ impl Polls for Poll {
     }
 }
 
-stead_sdk::export!(replicated Poll: Polls, journal = "poll");
+#[derive(Default)]
+pub struct Pages;
+
+impl Action for Pages {}
+
+impl Page for Pages {
+    fn open(&self, ctx: &mut Context<Self>, _: ()) -> Outcome<Self, HttpBody> {
+        let content_type = "text/html; charset=utf-8".to_owned();
+        let data = include_bytes!("page.html").to_vec();
+        ctx.reply(HttpBody { content_type, data, extensions: Vec::new() })
+    }
+}
+
+stead_sdk::export! {
+    replicated Poll: Polls, journal = "poll";
+    action Pages: Page;
+}
 
 #[cfg(test)]
 mod tests;
