@@ -148,6 +148,8 @@ metrics! {
     live_callers: Gauge,
     /// Answers of live methods that differed from the ones before.
     live_answers: Counter,
+    /// Editors that are connected to shared documents.
+    document_editors: Gauge,
     /// Messages of streamed requests that actions received.
     stream_messages_in: Counter,
     /// Messages of streamed answers that actions sent.

@@ -17,7 +17,9 @@ use stead_common::clock::Instant;
 use stead_common::trace::Trace;
 use stead_runtime::action::stream::{Answers, channel};
 use stead_runtime::action::{Input, Output};
+use stead_runtime::document::DocumentSession;
 use stead_runtime::live_query::LiveCaller;
+use stead_runtime::registry::DocumentMethod;
 use stead_runtime::request::{AnswerId, AnswerMetadataSlot, Consistency};
 
 /// Everything of a call but its payload.
@@ -99,6 +101,17 @@ pub trait Backend: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<LiveCaller, Status>> {
         let sentence = format!("{} is not live", endpoint.path);
         Box::pin(ready(Err(Status::internal(sentence))))
+    }
+
+    /// Checks the access of a Yjs editor. The future connects it to its document.
+    fn document(
+        &self,
+        endpoint: &Endpoint,
+        _document: DocumentMethod,
+        _payload: Bytes,
+        _context: CallContext,
+    ) -> Result<BoxFuture<'static, Result<DocumentSession, Status>>, Status> {
+        Err(Status::internal(format!("{} has no document", endpoint.path)))
     }
 
     /// Whether requests to this path go to `intercept` first. Called for every request.

@@ -21,8 +21,9 @@ use crate::route::{Callee, Endpoint, Routes};
 use stead_common::{CallChain, Status};
 use stead_runtime::action::Actions;
 use stead_runtime::consumer::Views;
+use stead_runtime::document::DocumentSession;
 use stead_runtime::live_query::{LiveCaller, LiveQueries};
-use stead_runtime::registry::{Kind, Live, Method, Registry, Service};
+use stead_runtime::registry::{DocumentMethod, Kind, Live, Method, Registry, Service};
 use stead_runtime::request::{AnswerId, Request, SentBy};
 use stead_runtime::router::Router;
 
@@ -32,6 +33,7 @@ pub struct Services {
     actions: Actions,
     views: Views,
     live_queries: LiveQueries,
+    draining: watch::Receiver<bool>,
     host: HostServices,
     routes: ArcSwap<LiveRoutes>,
     checks_tokens: bool,
@@ -56,7 +58,7 @@ impl Services {
     ) -> Self {
         let routes = ArcSwap::from_pointee(LiveRoutes::of(&registry.live()));
         let host = HostServices {
-            health: Health::new(registry.clone(), draining),
+            health: Health::new(registry.clone(), draining.clone()),
             reflection: Reflection::live(registry.clone()),
         };
         Self {
@@ -65,6 +67,7 @@ impl Services {
             actions,
             views,
             live_queries,
+            draining,
             host,
             routes,
             checks_tokens: false,
@@ -186,6 +189,23 @@ impl Backend for Services {
         let request = request(endpoint, service, method, payload, context);
         let live_queries = self.live_queries.clone();
         Box::pin(async move { live_queries.call(&request, seen).await })
+    }
+
+    fn document(
+        &self,
+        endpoint: &Endpoint,
+        document: DocumentMethod,
+        payload: Bytes,
+        context: CallContext,
+    ) -> Result<BoxFuture<'static, Result<DocumentSession, Status>>, Status> {
+        let Callee::Function { service, method } = &endpoint.callee else {
+            return Err(Status::internal("a method of the host has no document"));
+        };
+        endpoint.access.check(&endpoint.path, &context.metadata, self.checks_tokens)?;
+        let request = request(endpoint, service, method, payload, context);
+        let (router, registry) = (self.router.clone(), self.registry.clone());
+        let draining = self.draining.clone();
+        Ok(Box::pin(DocumentSession::open(router, registry, draining, request, document)))
     }
 
     fn stream(

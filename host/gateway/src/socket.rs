@@ -5,17 +5,21 @@
 //! otherwise with 4000 plus the number of the status code and the message as the reason.
 //!
 //! The call is named by its path, as in Connect, or by a `google.api.http` template of a GET, which then has the request.
+//!
+//! A socket at the POST template of a method with `(stead.document)` speaks the protocol of Yjs instead.
 
 mod conversation;
+mod editor;
 mod handshake;
 mod metered;
+mod transport;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_PROTOCOL, UPGRADE};
 use http::request::Parts;
-use http::{HeaderValue, Method, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode};
 use hyper::upgrade::OnUpgrade;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
@@ -25,10 +29,11 @@ use crate::body::Body;
 use crate::error;
 use crate::exchange::Exchange;
 use crate::http_json;
-use crate::route::Endpoint;
+use crate::route::{Callee, Endpoint};
 use crate::socket::conversation::Conversation;
 use crate::socket::handshake::Handshake;
 use stead_common::Status;
+use stead_runtime::registry::DocumentMethod;
 
 pub use handshake::{bearer, is_asked};
 
@@ -57,7 +62,8 @@ fn accept<B: Backend>(
     let parts = exchange.parts;
     let handshake = Handshake::read(&parts.headers)?;
     let (endpoint, request) = call(exchange)?;
-    if !endpoint.streams() {
+    let document = document_method(&endpoint).zip(request.clone());
+    if !endpoint.streams() && document.is_none() {
         let sentence = format!("{} does not stream; call it over HTTP", endpoint.path);
         return Err(Status::invalid_argument(sentence));
     }
@@ -67,15 +73,19 @@ fn accept<B: Backend>(
         return Err(Status::invalid_argument("a WebSocket begins on a connection with HTTP/1.1"));
     };
     let deadline = exchange.stream_deadline()?;
-    let conversation = Conversation {
-        backend,
-        codec: handshake.codec,
-        context: exchange.context(&endpoint, deadline),
-        endpoint,
-        bodies: exchange.bodies.clone(),
+    let (context, bodies) = (exchange.context(&endpoint, deadline), exchange.bodies.clone());
+    let task = match document {
+        Some((method, request)) => {
+            let session = backend.document(&endpoint, method, request, context)?;
+            tokio::spawn(editor::run(session, upgrade.clone(), bodies))
+        }
+        None => {
+            let codec = handshake.codec;
+            let conversation = Conversation { backend, codec, context, endpoint, bodies };
+            tokio::spawn(conversation.run(upgrade.clone(), request))
+        }
     };
-    let conversation = conversation.run(upgrade.clone(), request);
-    *slot.0.lock() = Some(tokio::spawn(conversation));
+    *slot.0.lock() = Some(task);
 
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
@@ -96,11 +106,19 @@ fn call<B: Backend>(exchange: &Exchange<'_, B>) -> Result<(Arc<Endpoint>, Option
         return Ok((endpoint.clone(), None));
     }
     let segments: Vec<&str> = uri.path().trim_start_matches('/').split('/').collect();
-    match exchange.routes.templates.find(Method::GET.as_str(), &segments) {
+    let templates = &exchange.routes.templates;
+    let post = templates.find("POST", &segments);
+    let document = post.filter(|binding| document_method(&binding.endpoint).is_some());
+    match document.or_else(|| templates.find("GET", &segments)) {
         Some(binding) => {
             let message = http_json::from_url(exchange.parts, binding, &segments)?;
             Ok((binding.endpoint.clone(), Some(message)))
         }
         None => Ok((exchange.endpoint()?, None)),
     }
+}
+
+fn document_method(endpoint: &Endpoint) -> Option<DocumentMethod> {
+    let Callee::Function { service, method } = &endpoint.callee else { return None };
+    DocumentMethod::of(&method.descriptor, service.kind).ok().flatten()
 }

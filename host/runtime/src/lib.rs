@@ -30,3 +30,5 @@ pub mod consumer;
 pub mod router;
 
 pub mod live_query;
+
+pub mod document;

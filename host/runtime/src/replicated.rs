@@ -53,7 +53,6 @@ use stead_common::telemetry::Metrics;
 use stead_common::{Address, InFlight};
 use stead_journal::Journal;
 
-#[cfg(test)]
 pub(crate) use calls::EditEnd;
 pub use knowledge::Knowledge;
 pub use replication::ReplicaNetwork;
@@ -125,6 +124,10 @@ impl Replicated {
     /// Changes whenever the data of an entity do, by a command here or at another node.
     pub fn changed(&self, address: &Address) -> watch::Receiver<u64> {
         self.inner.replication.copies.watch(address)
+    }
+
+    pub(crate) fn metrics(&self) -> &Metrics {
+        &self.inner.replication.metrics
     }
 
     /// Refuses new commands with UNAVAILABLE. Returns when the others have ended, and what they have

@@ -115,6 +115,11 @@ impl Router {
         let _ = self.replicated.set(replicated);
     }
 
+    pub(crate) fn replicated(&self) -> Result<&Replicated, Status> {
+        let starting = || Status::unavailable("the node is starting; a retry is safe");
+        self.replicated.get().ok_or_else(starting)
+    }
+
     /// Runs a command at the node of its entity, as [`Entities::call`] does. While the entity's
     /// shard has no owner, the command waits until its deadline. RESOURCE_EXHAUSTED if too many
     /// wait.

@@ -26,6 +26,8 @@ pub const SOCKET_CLOSE_MAX: Duration = Duration::from_secs(5);
 /// A frame that closes a WebSocket has 125 bytes, two of which are the code.
 pub const SOCKET_REASON_BYTES_MAX: usize = 123;
 pub const SOCKET_BUFFER_BYTES: usize = 4 * KIB;
+/// The host sends a larger message in several frames.
+pub const SOCKET_FRAGMENT_BYTES: usize = 16 * KIB;
 /// Answers of cacheable methods that a node remembers, the largest among them, and the memory that one takes
 /// beside its request and its reply.
 pub const REMEMBERED_BYTES_MAX: usize = 64 * MIB;

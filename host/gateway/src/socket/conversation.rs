@@ -4,31 +4,26 @@ use std::future::poll_fn;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use futures_util::stream::{SplitSink, SplitStream};
-use futures_util::{SinkExt, StreamExt};
-use hyper::upgrade::{OnUpgrade, Upgraded};
-use hyper_util::rt::TokioIo;
+use futures_util::stream::SplitStream;
+use hyper::upgrade::OnUpgrade;
 use prost::Message as _;
 use tokio::sync::mpsc;
-use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
-use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
-use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
 
 use crate::backend::{Backend, CallContext, Replies, Streamed};
 use crate::protocol::Codec;
 use crate::route::Endpoint;
-use crate::socket::metered::{ArrivingBytes, MeteredIo};
+use crate::socket::metered::ArrivingBytes;
+use crate::socket::transport::{self, Broken, Socket, SocketSink};
 use crate::stream::format::StreamFormat;
 use crate::stream::source::{AnswerSource, SentMessage};
 use crate::transcode;
 use stead_common::budget::Budget;
 use stead_common::{Status, clock, limits};
 use stead_runtime::action::Messages;
-
-/// Closing codes from 4000 on are the application's.
-const ERROR_CODES: u16 = 4_000;
 
 pub struct Conversation<B> {
     pub backend: Arc<B>,
@@ -38,8 +33,6 @@ pub struct Conversation<B> {
     pub codec: Option<Codec>,
     pub bodies: Arc<Budget>,
 }
-
-type Socket = WebSocketStream<MeteredIo<TokioIo<Upgraded>>>;
 
 /// The client's side: messages that have arrived.
 struct SocketMessages {
@@ -61,52 +54,21 @@ enum Next {
     Ping,
 }
 
-/// Why a call ends before its last message.
-enum Broken {
-    /// The client has closed the socket, or has gone away.
-    Gone,
-    Wrong(Status),
-}
-
-impl From<Error> for Broken {
-    fn from(error: Error) -> Self {
-        match error {
-            Error::Capacity(error) => Self::Wrong(Status::resource_exhausted(error.to_string())),
-            _ => Self::Gone,
-        }
-    }
-}
-
 impl<B: Backend> Conversation<B> {
     /// The request is in the URL, or else in the first message.
     pub async fn run(self, upgrade: OnUpgrade, request: Option<Bytes>) {
-        // An error means that the client has gone away.
-        let Ok(upgraded) = upgrade.await else { return };
-        let bytes = ArrivingBytes::new(&self.bodies);
-        let io = MeteredIo { io: TokioIo::new(upgraded), arriving: bytes.clone() };
-        let config = WebSocketConfig::default()
-            .read_buffer_size(limits::SOCKET_BUFFER_BYTES)
-            .write_buffer_size(0)
-            .max_write_buffer_size(usize::MAX)
-            .max_message_size(Some(limits::BODY_BYTES_MAX))
-            .max_frame_size(Some(limits::BODY_BYTES_MAX));
-        let socket = WebSocketStream::from_raw_socket(io, Role::Server, Some(config)).await;
-        let (mut sink, socket) = socket.split();
+        let Some((mut sink, socket, bytes)) = transport::open(upgrade, &self.bodies).await else {
+            return;
+        };
         let endpoint = self.endpoint.clone();
         let arriving = SocketMessages { socket, bytes, endpoint, heard_at: clock::now() };
-        let closing = match self.converse(&mut sink, arriving, request).await {
-            Ok(()) => CloseFrame { code: CloseCode::Normal, reason: Utf8Bytes::default() },
-            Err(Broken::Gone) => return,
-            Err(Broken::Wrong(status)) => closing_with(&status),
-        };
-        let close = sink.send(Message::Close(Some(closing)));
-        // A client that does not read it learns nothing.
-        let _ = tokio::time::timeout(limits::SOCKET_CLOSE_MAX, close).await;
+        let ended = self.converse(&mut sink, arriving, request).await;
+        transport::close(sink, ended).await;
     }
 
     async fn converse(
         self,
-        sink: &mut SplitSink<Socket, Message>,
+        sink: &mut SocketSink,
         mut arriving: SocketMessages,
         mut request: Option<Bytes>,
     ) -> Result<(), Broken> {
@@ -162,7 +124,8 @@ impl<B: Backend> Conversation<B> {
                     let Some(message) = message.map_err(Broken::Wrong)? else { return Ok(()) };
                     let format = StreamFormat::Socket { codec };
                     let message = message.encode(format, &endpoint.output);
-                    send(sink, frame_of(message.map_err(Broken::Wrong)?, codec)?).await?;
+                    let kind = if codec == Codec::Json { Data::Text } else { Data::Binary };
+                    transport::send_data(sink, kind, &[], message.map_err(Broken::Wrong)?).await?;
                 }
                 Next::Frame(Frame::Message(message, _)) if sender.is_some() => {
                     first = Some(message)
@@ -176,7 +139,7 @@ impl<B: Backend> Conversation<B> {
                     if !is_full && arriving.heard_at.elapsed() > limits::SOCKET_SILENT_MAX {
                         return Err(Broken::Gone);
                     }
-                    send(sink, Message::Ping(Bytes::new())).await?;
+                    transport::send(sink, Message::Ping(Bytes::new())).await?;
                 }
             }
         }
@@ -189,29 +152,6 @@ async fn reserve(sender: &mut Option<mpsc::Sender<Bytes>>) -> Option<mpsc::Permi
         Some(sender) => sender.reserve().await.ok(),
         None => None,
     }
-}
-
-async fn send(sink: &mut SplitSink<Socket, Message>, message: Message) -> Result<(), Broken> {
-    match tokio::time::timeout(limits::STUCK_CONNECTION_TIMEOUT, sink.send(message)).await {
-        Ok(sent) => Ok(sent?),
-        Err(_) => Err(Broken::Gone),
-    }
-}
-
-fn frame_of(message: Bytes, codec: Codec) -> Result<Message, Broken> {
-    match codec {
-        Codec::Proto => Ok(Message::Binary(message)),
-        Codec::Json => match Utf8Bytes::try_from(message) {
-            Ok(text) => Ok(Message::Text(text)),
-            Err(_) => Err(Broken::Wrong(Status::internal("the JSON of an answer is not UTF-8"))),
-        },
-    }
-}
-
-fn closing_with(status: &Status) -> CloseFrame {
-    let code = ERROR_CODES + status.code.number() as u16;
-    let end = status.message.floor_char_boundary(limits::SOCKET_REASON_BYTES_MAX);
-    CloseFrame { code: code.into(), reason: status.message[..end].into() }
 }
 
 impl SocketMessages {

@@ -13,6 +13,7 @@ use prost_reflect::{DescriptorPool, MethodDescriptor, ServiceDescriptor};
 use crate::output::OutputLog;
 use crate::registry::consume::Consume;
 use crate::registry::descriptor;
+use crate::registry::document_method::{AWARENESS_JOURNAL, DocumentMethod};
 use crate::registry::key::KeyReader;
 use crate::registry::live::{Kind, Method, Module, RESULT_METHOD, Service};
 use crate::registry::live_method;
@@ -229,6 +230,9 @@ fn check_type(
     if let Some(package) = RESERVED_PACKAGES.iter().find(|package| service.starts_with(**package)) {
         faults.add(format!("{service}: the package {package}* belongs to the host"));
     }
+    if journal == AWARENESS_JOURNAL {
+        faults.add(format!("{service}: the journal name {journal:?} belongs to the host"));
+    }
     if !is_journal_name(journal) {
         faults.add(format!(
             "{service}: the journal name {journal:?} is not 1 to {JOURNAL_NAME_BYTES_MAX} characters \
@@ -362,6 +366,9 @@ fn check_method(
         add("only a unary method of an entity that is declared NO_SIDE_EFFECTS can be \
              (stead.cacheable)"
             .to_owned());
+    }
+    if let Some(Err(fault)) = kind.map(|kind| DocumentMethod::of(&descriptor, kind)) {
+        add(fault);
     }
     let consume = match kind {
         Some(Kind::Action) => Consume::of(&descriptor).unwrap_or_else(|found| {

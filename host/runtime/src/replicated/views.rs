@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::entity::HotEntity;
+use crate::registry::AWARENESS_JOURNAL;
 use crate::replicated::Replicated;
 use crate::replicated::copies::ReplicaCopy;
 use crate::replicated::knowledge::Knowledge;
@@ -28,6 +29,7 @@ impl Replicated {
         let mut found = Vec::new();
         self.inner.replication.copies.each(|address, copy| {
             if !copy.knowledge.is_empty()
+                && address.journal.as_str() != AWARENESS_JOURNAL
                 && journal.is_none_or(|journal| address.journal == *journal)
                 && address.id.as_str().starts_with(id_prefix)
                 && after.is_none_or(|after| address > after)
