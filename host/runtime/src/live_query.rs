@@ -19,9 +19,10 @@ use parking_lot::Mutex;
 
 use crate::consumer::Views;
 use crate::live_query::query::LiveQuery;
-use crate::registry::Registry;
+use crate::registry::{Kind, Method, Registry};
 use crate::request::{AnswerId, CLAIM, Consistency, LiveRead, Request};
 use crate::router::Router;
+use stead_common::budget::Budget;
 use stead_common::telemetry::Metrics;
 use stead_common::{Status, clock, limits};
 
@@ -37,9 +38,11 @@ struct Inner {
     router: Router,
     views: Views,
     metrics: Metrics,
-    /// A view is asked once in this time at most.
+    /// A query is evaluated once in this time at most.
     every: Duration,
     queries: Mutex<HashMap<QueryKey, Weak<LiveQuery>>>,
+    /// Counts the large answers of all queries, until the last caller has sent them.
+    answers: Arc<Budget>,
     callers: AtomicUsize,
     is_stopping: AtomicBool,
 }
@@ -71,6 +74,7 @@ impl LiveQueries {
             metrics,
             every,
             queries: Mutex::default(),
+            answers: Arc::new(Budget::new(limits::LIVE_ANSWERS_BYTES_MAX)),
             callers: AtomicUsize::new(0),
             is_stopping: AtomicBool::new(false),
         }))
@@ -134,32 +138,36 @@ impl Inner {
         }
     }
 
-    /// Waits for an answer other than the one that was seen. May return the same after a while, and none
-    /// when other code is live, which has to be asked anew.
-    async fn next_answer(
+    /// Publishes answers, which may repeat the one that was `seen`. Returns when it has to be called again, as
+    /// after a deployment.
+    async fn next_answers(
         &self,
         key: &QueryKey,
         seen: Option<AnswerId>,
-    ) -> Result<Option<(AnswerId, Bytes)>, Status> {
+        publish: impl FnMut(&Method, Bytes) -> Result<(), Status>,
+    ) -> Result<(), Status> {
         let mut revisions = self.registry.watch();
         revisions.mark_unchanged();
         tokio::select! {
-            answer = self.answer_after(key, seen) => answer.map(Some),
-            _ = revisions.changed() => Ok(None),
+            ended = self.answers_after(key, seen, publish) => ended,
+            _ = revisions.changed() => Ok(()),
         }
     }
 
-    async fn answer_after(
+    async fn answers_after(
         &self,
         key: &QueryKey,
         seen: Option<AnswerId>,
-    ) -> Result<(AnswerId, Bytes), Status> {
+        mut publish: impl FnMut(&Method, Bytes) -> Result<(), Status>,
+    ) -> Result<(), Status> {
         let live = self.registry.live();
         let Some((service, method)) = live.method(&key.service, &key.method) else {
             return Err(undeployed(key));
         };
         if service.view.is_some() {
-            return self.views.next_answer(service, method, &key.payload, seen, self.every).await;
+            let publish = |reply| publish(method, reply);
+            return Box::pin(self.views.follow(service, method, &key.payload, self.every, publish))
+                .await;
         }
         let answering = method.answered_by.as_ref().and_then(|name| service.methods.get(name));
         let Some(answering) = answering.cloned() else { return Err(undeployed(key)) };
@@ -172,8 +180,13 @@ impl Inner {
         };
         // The wait may be long, and the old revision may be large.
         drop(live);
-        let reply = Box::pin(self.router.call(request)).await?;
-        Ok((AnswerId::of(&answering, &reply), reply))
+        let mut publish = |reply| publish(&answering, reply);
+        match request.service.kind {
+            Kind::Replicated => {
+                Box::pin(self.router.replicated()?.follow(&request, self.every, publish)).await
+            }
+            _ => publish(Box::pin(self.router.call(request)).await?),
+        }
     }
 }
 

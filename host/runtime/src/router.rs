@@ -128,13 +128,7 @@ impl Router {
     /// With an idempotency key it is sent again; without one the answer is UNKNOWN.
     pub async fn call(&self, mut request: Request) -> Result<Bytes, Status> {
         if request.service.kind == Kind::Replicated {
-            return match self.replicated.get() {
-                Some(replicated) if request.live.is_some() => {
-                    Box::pin(replicated.live_read(&request, self.entities.live_every())).await
-                }
-                Some(replicated) => Box::pin(replicated.call(request)).await,
-                None => Err(Status::unavailable("the node is starting; a retry is safe")),
-            };
+            return Box::pin(self.replicated()?.call(request)).await;
         }
         let Some(cluster) = &self.cluster else {
             return self.entities.call(request).await.map_err(CallError::into_status);

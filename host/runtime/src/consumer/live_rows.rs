@@ -6,39 +6,32 @@ use bytes::Bytes;
 
 use crate::consumer::query::Views;
 use crate::registry::{Method, Service, ViewMethod};
-use crate::request::AnswerId;
 use stead_common::{Address, Status, clock, limits};
 
 impl Views {
-    /// Calls a method now and after each change of its rows, until the answer differs from the one that
-    /// the caller has seen. Returns the same answer when other rows are served.
-    pub async fn next_answer(
+    /// Calls a method now and after each change of its rows, and publishes each reply. Returns when other rows are
+    /// served.
+    pub async fn follow(
         &self,
         service: &Service,
         method: &Method,
         payload: &[u8],
-        seen: Option<AnswerId>,
         every: Duration,
-    ) -> Result<(AnswerId, Bytes), Status> {
+        mut publish: impl FnMut(Bytes) -> Result<(), Status>,
+    ) -> Result<(), Status> {
         let mut serving = self.watch_serving();
         let rows = self.rows_of(service).await?;
         let changes =
             self.journal.change_watchers().watch(changing(&rows, service, method, payload));
-        let mut is_last = false;
         loop {
             let (began, count) = (clock::now(), changes.count());
-            let reply = self.call(service, method, payload).await?;
-            let id = AnswerId::of(method, &reply);
-            if is_last || seen != Some(id) {
-                return Ok((id, reply));
-            }
-            drop(reply);
+            publish(self.call(service, method, payload).await?)?;
             // Other nodes store rows, too.
             let is_alone = self.journal.owned_shards().is_alone();
             tokio::select! {
                 () = changes.after(count) => {}
                 // An error means that the node stops.
-                _ = serving.changed() => is_last = true,
+                _ = serving.changed() => return Ok(()),
                 () = tokio::time::sleep(limits::LIVE_VIEW_LOOK_EVERY), if !is_alone => {}
             }
             tokio::time::sleep_until(began + every).await;

@@ -16,6 +16,7 @@ use crate::entity::heavy::HeavyEntity;
 use crate::entity::load::Loader;
 use crate::entity::memory::MemoryBudget;
 use crate::entity::outbox::{self, Outbox};
+use crate::entity::remembered::RememberedAnswers;
 use crate::entity::residents::{self, Residents};
 use crate::entity::runner::Runner;
 use crate::entity::timers::Timers;
@@ -45,6 +46,8 @@ pub(super) struct Inner {
     /// Permits to evaluate live methods.
     pub(super) live_reads: Arc<FairPermits<JournalName>>,
     pub(super) live_every: Duration,
+    /// Spares the evaluation that would only find the answer that the caller has.
+    pub(super) live_answer_ids: RememberedAnswers,
     _tasks: Vec<AbortOnDropHandle<()>>,
 }
 
@@ -64,6 +67,8 @@ impl Entities {
         config: EntitiesConfig,
     ) -> Self {
         let owned_shards = journal.owned_shards().clone();
+        let live_answer_ids =
+            RememberedAnswers::new(owned_shards.clone(), journal.change_watchers().clone());
         let crashes = Arc::new(Crashes::default());
         let loader = Arc::new(Loader::new(journal.clone(), crashes.clone()));
         let budget =
@@ -104,6 +109,7 @@ impl Entities {
                 guaranteed: limits::LIVE_READS_GUARANTEED,
             }),
             live_every: config.live_every,
+            live_answer_ids,
             _tasks: tasks,
         };
         Self { inner: Arc::new(inner) }

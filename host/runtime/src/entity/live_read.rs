@@ -1,7 +1,5 @@
 //! Reads that answer a live method: they wait until the entity answers something new.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 
 use crate::entity::entities::Entities;
@@ -27,30 +25,57 @@ impl Entities {
         loop {
             let (began, count) = (clock::now(), changes.count());
             let Some(epoch) = owned_shards.served(shard) else { return Err(CallError::NotHere) };
-            let reply = Box::pin(self.read_live(request, address)).await?;
-            if began >= until || seen != Some(AnswerId::of(&request.method, &reply)) {
-                return Ok(reply);
+            let is_known = began < until && seen.is_some() && seen == self.last_answer(request);
+            if !is_known {
+                let (id, reply) = Box::pin(self.read_live(request, address)).await?;
+                if began >= until || seen != Some(id) {
+                    return Ok(reply);
+                }
             }
-            drop(reply);
             tokio::select! {
                 () = changes.after(count) => {}
                 () = owned_shards.left(shard, epoch) => return Err(CallError::NotHere),
                 () = tokio::time::sleep_until(until) => {}
             }
-            tokio::time::sleep_until(began + self.inner.live_every).await;
+            if !is_known {
+                tokio::time::sleep_until(began + self.inner.live_every).await;
+            }
         }
     }
 
-    /// A live method is evaluated once in this time at most.
-    pub fn live_every(&self) -> Duration {
-        self.inner.live_every
+    /// The id of the last answer to this read, if the entity has not changed since.
+    fn last_answer(&self, request: &Request) -> Option<AnswerId> {
+        let revision = self.inner.commands.runner.registry.live().generation;
+        let id = self.inner.live_answer_ids.find(&with_claims(request), revision)?;
+        Some(AnswerId(u64::from_le_bytes(*id.first_chunk()?)))
     }
 
-    async fn read_live(&self, request: &Request, address: &Address) -> Result<Bytes, CallError> {
+    async fn read_live(
+        &self,
+        request: &Request,
+        address: &Address,
+    ) -> Result<(AnswerId, Bytes), CallError> {
         // After a restart, or for a new revision, all callers come at once.
         let _permit = self.inner.live_reads.acquire(&address.journal).await;
+        let (commands, ids) = (&self.inner.commands, &self.inner.live_answer_ids);
+        let state = ids.look(address, commands.runner.registry.live().generation);
         let deadline = clock::now() + limits::CALL_DEADLINE_DEFAULT;
         let request = Request { deadline, ..request.clone() };
-        self.inner.commands.deliver(&request, address).await
+        let reply = commands.deliver(&request, address).await?;
+        let id = AnswerId::of(&request.method, &reply);
+        if let Some(state) = state {
+            ids.remember(
+                &with_claims(&request),
+                state,
+                &Bytes::copy_from_slice(&id.0.to_le_bytes()),
+            );
+        }
+        Ok((id, reply))
     }
+}
+
+/// Answers are remembered by method and payload, but those of live methods depend on the caller's claims too.
+fn with_claims(request: &Request) -> Request {
+    let claims = format!("{:?}", request.metadata);
+    Request { payload: [claims.as_bytes(), &request.payload].concat().into(), ..request.clone() }
 }

@@ -7,6 +7,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::live_query::answer::LiveAnswer;
 use crate::live_query::{Inner, QueryKey};
+use crate::request::AnswerId;
 use stead_common::{Code, Status, backoff, clock, limits};
 
 /// None before the first answer. An error is the last.
@@ -56,18 +57,19 @@ async fn follow(
     let mut seen = None;
     let (mut tries, mut failing_since) = (0, None);
     loop {
-        match inner.next_answer(&key, seen).await {
-            Ok(None) => {}
-            Ok(Some((id, reply))) => {
-                (tries, failing_since) = (0, None);
-                if seen.replace(id) == Some(id) {
-                    // A node of an older version does not wait for a new answer.
-                    tokio::time::sleep(inner.every).await;
-                } else {
-                    inner.metrics.live_answers.inc();
-                    answers.send_replace(Some(Ok(Arc::new(LiveAnswer::new(id, reply)))));
-                }
+        let ended = inner.next_answers(&key, seen, |method, reply| {
+            let id = AnswerId::of(method, &reply);
+            if seen != Some(id) {
+                let answer = LiveAnswer::new(id, reply, &inner.answers)?;
+                inner.metrics.live_answers.inc();
+                answers.send_replace(Some(Ok(Arc::new(answer))));
             }
+            (seen, tries, failing_since) = (Some(id), 0, None);
+            Ok(())
+        });
+        match ended.await {
+            // The owner answers at once if the entity has changed again.
+            Ok(()) => tokio::time::sleep(inner.every).await,
             Err(status) => {
                 let since = *failing_since.get_or_insert_with(clock::now);
                 if !may_pass(&status) || since.elapsed() >= limits::LIVE_RETRIED_FOR {

@@ -1,32 +1,31 @@
-//! Reads that answer a live method: they wait until the entity answers something new.
+//! Reads that answer a live method.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::replicated::Replicated;
-use crate::request::{AnswerId, Request};
+use crate::request::Request;
 use stead_common::{Status, clock, limits};
 
 impl Replicated {
-    /// Runs a method that only reads, now and after each change of the entity, by whichever node, until its
-    /// answer differs from the one that the caller has seen. Also returns after [`limits::LIVE_READ_MAX`].
-    pub async fn live_read(&self, request: &Request, every: Duration) -> Result<Bytes, Status> {
-        let address = request.address()?;
-        let mut changed = self.changed(&address);
-        let seen = request.live.and_then(|live| live.seen);
-        let until = clock::now() + limits::LIVE_READ_MAX;
+    /// Runs a method that only reads, now and after each change of the entity by any node, and publishes each
+    /// reply. Returns after [`limits::LIVE_READ_MAX`] without a change.
+    pub async fn follow(
+        &self,
+        request: &Request,
+        every: Duration,
+        mut publish: impl FnMut(Bytes) -> Result<(), Status>,
+    ) -> Result<(), Status> {
+        let mut changed = self.changed(&request.address()?);
         loop {
             let began = clock::now();
             changed.mark_unchanged();
             let deadline = began + limits::CALL_DEADLINE_DEFAULT;
-            let reply = Box::pin(self.call(Request { deadline, ..request.clone() })).await?;
-            if began >= until || seen != Some(AnswerId::of(&request.method, &reply)) {
-                return Ok(reply);
+            publish(Box::pin(self.call(Request { deadline, ..request.clone() })).await?)?;
+            if tokio::time::timeout(limits::LIVE_READ_MAX, changed.changed()).await.is_err() {
+                return Ok(());
             }
-            drop(reply);
-            // Late, or the node stops: the next answer is the last.
-            let _ = tokio::time::timeout_at(until, changed.changed()).await;
             tokio::time::sleep_until(began + every).await;
         }
     }
