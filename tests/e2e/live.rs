@@ -1,16 +1,14 @@
 //! Live methods: the answer now, and again whenever it has changed.
 
+mod faults;
+
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use stead_tests::Host;
 use stead_tests::cart::{GUEST, items};
-use stead_tests::cluster::Setup;
-use stead_tests::eventually::becomes;
 use stead_tests::files::another_version;
 use stead_tests::streamed::StreamedLines;
-use stead_tests::{Client, Host};
-
-use crate::browser::{chromium, run_script};
 
 const QUIET: Duration = Duration::from_millis(500);
 
@@ -75,27 +73,6 @@ async fn a_stream_survives_a_deployment() {
 }
 
 #[tokio::test]
-async fn a_stream_in_a_cluster_goes_on_when_the_owner_dies() {
-    let mut cluster = Setup::nodes(3).start(GUEST).await;
-    let users: Vec<_> = (0..12).map(|number| format!("user-{number}")).collect();
-    let mut streams = Vec::new();
-    for user in &users {
-        cluster.host(0).add(user, "tea", 1).await.ok();
-        let path = format!("/carts/{user}/live");
-        let mut stream = cluster.host(0).services.lines(&path, &[]).await;
-        until(&mut stream, &[("tea", 1)]).await;
-        streams.push(stream);
-    }
-    cluster.kill(1);
-    for user in &users {
-        cluster.host(0).add(user, "rice", 1).await.ok();
-    }
-    for stream in &mut streams {
-        until(stream, &[("rice", 1), ("tea", 1)]).await;
-    }
-}
-
-#[tokio::test]
 async fn the_node_that_stops_tells_its_callers_to_come_again() {
     let mut host = Host::with_guest(GUEST).await;
     let mut ada = host.services.lines("/carts/ada/live", &[]).await;
@@ -138,22 +115,9 @@ async fn a_thousand_callers_with_the_same_request_share_its_evaluations() {
     for stream in &mut streams {
         assert_eq!(next(stream).await, [("tea".to_owned(), 1)]);
     }
-    // One command, and for each answer a look whether it has changed since.
-    assert!(host.metric("stead_commands_total").await <= 5.0);
+    // One command, and one evaluation for each answer.
+    assert_eq!(host.metric("stead_commands_total").await, 3.0);
     assert_eq!(host.metric("stead_live_callers").await, 1_000.0);
-}
-
-#[tokio::test]
-async fn two_people_talk_in_a_browser_at_two_nodes_of_a_cluster() {
-    let Some(chromium) = chromium() else { return };
-    let cluster = Setup::nodes(3).start(GUEST).await;
-    cluster.host(0).deploy("chat").await;
-    let nodes = [&cluster.host(0).services, &cluster.host(2).services];
-    for node in nodes {
-        becomes("the page", 200, async || node.get("/chat").await.status.as_u16()).await;
-    }
-    let nodes = nodes.map(Client::base);
-    run_script("chat", "talk", &chromium, &nodes, &[]).await;
 }
 
 #[tokio::test]
@@ -171,4 +135,14 @@ async fn an_answer_that_holds_is_not_sent_again_and_never_outdated() {
         assert_eq!((again.status.as_u16(), again.body.len()), (304, 0));
         assert_eq!(again.header("etag"), Some(&*tag));
     }
+}
+
+#[tokio::test]
+async fn each_answer_of_a_replicated_entity_costs_one_evaluation() {
+    let host = Host::with_guest("votes").await;
+    let mut results = host.services.lines("/polls/lunch/live", &[]).await;
+    assert!(results.next().await.expect("results").contains(r#""closed":false"#));
+    host.services.post("/polls/lunch:close", &json!({})).await.ok();
+    assert!(results.next().await.expect("results").contains(r#""closed":true"#));
+    assert_eq!(host.metric("stead_commands_total").await, 3.0);
 }

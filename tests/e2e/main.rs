@@ -37,6 +37,10 @@ mod live;
 
 mod sockets;
 
+mod documents;
+
+mod pages;
+
 mod views;
 
 mod replicated;

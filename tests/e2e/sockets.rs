@@ -15,9 +15,13 @@ use tokio_tungstenite::{WebSocketStream, client_async};
 
 const SOON: Duration = Duration::from_secs(60);
 
-type Socket = WebSocketStream<TcpStream>;
+pub type Socket = WebSocketStream<TcpStream>;
 
-async fn open(host: &Host, path: &str, headers: &[(&'static str, &str)]) -> Result<Socket, Error> {
+pub async fn open(
+    host: &Host,
+    path: &str,
+    headers: &[(&'static str, &str)],
+) -> Result<Socket, Error> {
     let address = host.services.address();
     let stream = TcpStream::connect(address).await.expect("connects");
     let mut request = format!("ws://{address}{path}").into_client_request().expect("a request");
@@ -27,7 +31,7 @@ async fn open(host: &Host, path: &str, headers: &[(&'static str, &str)]) -> Resu
     client_async(request, stream).await.map(|(socket, _)| socket)
 }
 
-async fn next(socket: &mut Socket) -> Message {
+pub async fn next(socket: &mut Socket) -> Message {
     loop {
         let message = tokio::time::timeout(SOON, socket.next()).await.expect("a message in time");
         match message.expect("no end").expect("no error") {
@@ -44,7 +48,7 @@ async fn next_json(socket: &mut Socket) -> Value {
     }
 }
 
-async fn closed(socket: &mut Socket) -> (u16, String) {
+pub async fn closed(socket: &mut Socket) -> (u16, String) {
     match next(socket).await {
         Message::Close(Some(frame)) => (frame.code.into(), frame.reason.to_string()),
         other => panic!("{other:?} is no end"),

@@ -35,6 +35,7 @@ pub mod linear;
 
 pub mod cluster;
 
+pub mod live_carts;
 pub mod load;
 
 pub use client::{Answer, Client};

@@ -15,6 +15,12 @@ pub fn run(state: &mut State, request: &Request) -> Result<Outcome, Rejection> {
     match request.what.as_str() {
         "count" => Ok(reply(state)),
         "ok" | "poison" | "snapshot-trap" | "huge-snapshot" => Ok(emit(state, &[&request.what])),
+        "padded" => {
+            let mut padded = Response { count: state.count }.encode_to_vec();
+            // A field that readers do not know, and skip.
+            prost::encoding::bytes::encode(15, &vec![0_u8; amount], &mut padded);
+            Ok(Outcome { answer: Answer::Reply(padded), ..reply(state) })
+        }
         "reject" => Err(rejection(9, "as asked".into())),
 
         // These never return normally.
