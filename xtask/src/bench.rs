@@ -24,6 +24,9 @@ pub struct BenchArgs {
     /// Compare Rust, TypeScript and Python instead
     #[arg(long, group = "part")]
     languages: bool,
+    /// Measure remembered answers and live methods instead
+    #[arg(long, group = "part")]
+    live: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long, group = "part")]
     simulate: bool,
@@ -71,6 +74,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--cluster", args.cluster),
             ("--deploys", args.deploys),
             ("--languages", args.languages),
+            ("--live", args.live),
         ] {
             bench.args(is_given.then_some(flag));
         }

@@ -79,6 +79,7 @@ pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
         ("examples/shopping-cart", CART, None),
         (TCK, "tck-model", None),
         (TCK, "tck-every-kind", Some("every-kind")),
+        ("examples/chat", "chat", None),
         ("examples/checkout", "checkout", None),
         ("examples/votes", "votes", None),
     ] {

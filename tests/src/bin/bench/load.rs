@@ -39,6 +39,8 @@ impl Measured {
 #[derive(Clone, Copy)]
 pub enum Until {
     Elapsed(Duration),
+    /// After this time, with at most so many requests a second.
+    Paced(Duration, u32),
     /// When every request has been sent once.
     Sent,
 }
@@ -111,7 +113,7 @@ async fn connection(
     let mine: Box<dyn Iterator<Item = &Bytes>> = match until {
         Until::Sent => Box::new(requests.iter().skip(number).step_by(connections)),
         // Each connection starts at another place of the same list.
-        Until::Elapsed(_) => {
+        Until::Elapsed(_) | Until::Paced(..) => {
             let (before, first) = requests.split_at(number * requests.len() / connections);
             Box::new(first.iter().chain(before).cycle())
         }
@@ -119,7 +121,13 @@ async fn connection(
     let mut latencies_us = Vec::with_capacity(1 << 14);
     let mut buffer = vec![0; RESPONSE_BYTES_MAX];
     for request in mine {
-        if matches!(until, Until::Elapsed(time) if start.elapsed() >= time) {
+        if let Until::Paced(_, per_second) = until {
+            let earlier = (latencies_us.len() * connections + number) as u64;
+            tokio::time::sleep_until((start + Duration::from_secs(earlier) / per_second).into())
+                .await;
+        }
+        if matches!(until, Until::Elapsed(time) | Until::Paced(time, _) if start.elapsed() >= time)
+        {
             break;
         }
         let sent = Instant::now();

@@ -5,6 +5,7 @@ mod deploys;
 mod functions;
 mod hello;
 mod languages;
+mod live;
 mod load;
 mod measures;
 mod page;
@@ -37,6 +38,9 @@ struct Arguments {
     /// Compare Rust, TypeScript and Python instead
     #[arg(long)]
     languages: bool,
+    /// Measure remembered answers and live methods instead
+    #[arg(long)]
+    live: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long)]
     simulate: bool,
@@ -58,6 +62,7 @@ pub struct Settings {
     pub starts: usize,
     /// As many as a node can have in memory.
     pub many_carts: usize,
+    pub live_callers: usize,
 }
 
 const FULL: Settings = Settings {
@@ -68,6 +73,7 @@ const FULL: Settings = Settings {
     replay_carts: 2_000,
     starts: 10,
     many_carts: 1_000_000,
+    live_callers: 100_000,
 };
 
 const QUICK: Settings = Settings {
@@ -78,6 +84,7 @@ const QUICK: Settings = Settings {
     replay_carts: 500,
     starts: 3,
     many_carts: 20_000,
+    live_callers: 20_000,
 };
 
 fn main() -> anyhow::Result<()> {
@@ -90,6 +97,7 @@ fn main() -> anyhow::Result<()> {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let results = match &arguments {
+        Arguments { live: true, .. } => runtime.block_on(live::all(&settings))?,
         Arguments { languages: true, .. } => runtime.block_on(languages::all(&settings))?,
         Arguments { deploys: true, .. } => runtime.block_on(deploys::all(&settings))?,
         Arguments { cluster: true, .. } => runtime.block_on(cluster::all(&settings))?,
@@ -99,6 +107,9 @@ fn main() -> anyhow::Result<()> {
     let report = report::Report::new(&settings, results);
     print!("{}", report.table());
     let Some(out) = arguments.out else { return Ok(()) };
+    if arguments.live {
+        return page::write(&out, Part::Live, &live::markdown(&settings, &report));
+    }
     match arguments.languages {
         true => page::write(&out, Part::Languages, &languages::markdown(&settings, &report)),
         false => page::write(&out, Part::Nodes, &report.markdown()),
