@@ -27,6 +27,9 @@ pub struct BenchArgs {
     /// Measure replicated entities instead
     #[arg(long, group = "part")]
     replicated: bool,
+    /// Measure remembered answers and live methods instead
+    #[arg(long, group = "part")]
+    live: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long, group = "part")]
     simulate: bool,
@@ -87,6 +90,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--instructions", args.instructions),
             ("--languages", args.languages),
             ("--replicated", args.replicated),
+            ("--live", args.live),
         ] {
             bench.args(is_given.then_some(flag));
         }

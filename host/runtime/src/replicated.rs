@@ -62,7 +62,6 @@ use stead_common::telemetry::Metrics;
 use stead_common::{Address, InFlight};
 use stead_journal::Journal;
 
-#[cfg(test)]
 pub(crate) use calls::EditEnd;
 pub use knowledge::Knowledge;
 pub use replication::ReplicaNetwork;
@@ -142,6 +141,10 @@ impl Replicated {
     /// Changes whenever the data of an entity do, by a command here or at another node.
     pub fn changed(&self, address: &Address) -> watch::Receiver<u64> {
         self.inner.replication.copies.watch(address)
+    }
+
+    pub(crate) fn metrics(&self) -> &Metrics {
+        &self.inner.replication.metrics
     }
 }
 

@@ -40,11 +40,11 @@ impl Measured {
 #[derive(Clone, Copy)]
 pub enum Until {
     Elapsed(Duration),
+    /// After this time, with at most so many requests a second.
+    Paced(Duration, u32),
     /// When every request has been sent once.
     Sent,
     Set(&'static AtomicBool),
-    /// As `Elapsed`, but with only so many requests a second.
-    Paced(Duration, f64),
 }
 
 /// Builds the bytes of a request.
@@ -128,7 +128,7 @@ async fn connection(
             Until::Set(flag) if flag.load(Ordering::Relaxed) => break,
             Until::Paced(_, per_second) => {
                 let place = latencies_us.len() * connections + number;
-                let due = start + Duration::from_secs_f64(place as f64 / per_second);
+                let due = start + Duration::from_secs(place as u64) / per_second;
                 if due > Instant::now() {
                     tokio::time::sleep_until(due.into()).await;
                 }

@@ -7,6 +7,7 @@ mod functions;
 mod hello;
 mod instructions;
 mod languages;
+mod live;
 mod load;
 mod measures;
 mod page;
@@ -43,6 +44,9 @@ struct Arguments {
     /// Measure replicated entities instead
     #[arg(long)]
     replicated: bool,
+    /// Measure remembered answers and live methods instead
+    #[arg(long)]
+    live: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long)]
     simulate: bool,
@@ -73,6 +77,7 @@ pub struct Settings {
     pub starts: usize,
     /// As many as a node can have in memory.
     pub many_carts: usize,
+    pub live_callers: usize,
 }
 
 const FULL: Settings = Settings {
@@ -83,6 +88,7 @@ const FULL: Settings = Settings {
     replay_carts: 2_000,
     starts: 10,
     many_carts: 1_000_000,
+    live_callers: 100_000,
 };
 
 const QUICK: Settings = Settings {
@@ -93,6 +99,7 @@ const QUICK: Settings = Settings {
     replay_carts: 500,
     starts: 3,
     many_carts: 20_000,
+    live_callers: 20_000,
 };
 
 fn main() -> anyhow::Result<()> {
@@ -126,6 +133,7 @@ async fn measure(arguments: &Arguments, settings: &Settings) -> anyhow::Result<O
             (languages::all(settings).await?, Some(languages::markdown))
         }
         Arguments { replicated: true, .. } => (replicated::all(settings).await?, Some(replicated::markdown)),
+        Arguments { live: true, .. } => (live::all(settings).await?, Some(live::markdown)),
         Arguments { deploys: true, .. } => (deploys::all(settings).await?, Some(deploys::markdown)),
         Arguments { cluster: true, .. } => (cluster::all(settings).await?, None),
         Arguments { functions: true, .. } => (functions::all(settings).await?, None),

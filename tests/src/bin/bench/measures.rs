@@ -91,7 +91,7 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         let until = Until::Elapsed(settings.time);
         rows[0].measured(call(&hello, &hello_request, 64, until).await?);
         let reads = call(services, &get, 64, until).await?;
-        let half = Until::Paced(settings.time, reads.per_second() / 2.0);
+        let half = Until::Paced(settings.time, reads.per_second() as u32 / 2);
         rows[1].measured(reads.clone());
         rows[12].measured(reads);
         rows[11].measured(call(services, &get[..1], 64, until).await?);
