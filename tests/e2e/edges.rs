@@ -157,8 +157,8 @@ async fn a_page_cannot_call_a_local_host_by_a_name_of_its_own() {
 }
 
 /// Of "ada", valid until 2100, signed with [`SECRET`].
-const TOKEN: &str = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJhZGEiLCJleHAiOjQxMDI0NDQ4MDB9.WlXhMywctNciXHyKhXzjlxB99mTy1bjEo4gA-ZF5zq4";
-const SECRET: &str = "0123456789abcdef0123456789abcdef";
+pub const TOKEN: &str = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJhZGEiLCJleHAiOjQxMDI0NDQ4MDB9.WlXhMywctNciXHyKhXzjlxB99mTy1bjEo4gA-ZF5zq4";
+pub const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 #[tokio::test]
 async fn with_keys_calls_need_a_token_and_methods_for_functions_are_not_there() {

@@ -1,5 +1,8 @@
-//! Traces, received with the packages of the OpenTelemetry project.
+//! Traces, metrics and the access log, received with the packages of the OpenTelemetry project.
 
+mod signals;
+
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -23,7 +26,7 @@ use crate::actions::outside::Outside;
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLER: &str = "b7ad6b7169203331";
 
-/// A collector that keeps every span. Dropping it ends it.
+/// A collector that keeps every span, data point and log record. Dropping it ends it.
 struct Collector {
     _process: Child,
     protocol: &'static str,
@@ -34,9 +37,16 @@ struct Collector {
 impl Collector {
     /// `protocol` is as in `OTEL_EXPORTER_OTLP_PROTOCOL`.
     async fn start(protocol: &'static str) -> Self {
+        Self::with_files(protocol, &[]).await
+    }
+
+    /// `tls` is empty, or has the authority, the key and the certificate.
+    async fn with_files(protocol: &'static str, tls: &[PathBuf]) -> Self {
+        let scheme = if tls.is_empty() { "http" } else { "https" };
         let mut process = Command::new(files::clients().join("venv/bin/python"))
             .arg(files::source("tests/clients/otlp_receiver.py"))
             .arg(protocol)
+            .args(tls)
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
@@ -51,7 +61,7 @@ impl Collector {
                 received.lock().expect("no panic").push(span);
             }
         });
-        Self { _process: process, protocol, address: format!("http://127.0.0.1:{port}"), spans }
+        Self { _process: process, protocol, address: format!("{scheme}://127.0.0.1:{port}"), spans }
     }
 
     fn options(&self) -> Options {
@@ -59,6 +69,7 @@ impl Collector {
             .env("OTEL_EXPORTER_OTLP_ENDPOINT", &self.address)
             .env("OTEL_EXPORTER_OTLP_PROTOCOL", self.protocol)
             .env("OTEL_EXPORTER_OTLP_HEADERS", "api-key=a%20b")
+            .env("OTEL_METRICS_EXPORTER", "none")
             .env("OTEL_SERVICE_NAME", "shop")
             .env("OTEL_BSP_SCHEDULE_DELAY", "20")
     }

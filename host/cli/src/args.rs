@@ -274,9 +274,9 @@ pub struct ServeArgs {
     #[arg(long, value_name = "FILTER", alias = "log", help_heading = "Logs")]
     pub log_filter: Option<String>,
 
-    /// Send traces to this collector of OpenTelemetry, such as http://localhost:4318. The variables
-    /// OTEL_* apply [env: STEAD_COLLECTOR, OTEL_EXPORTER_OTLP_ENDPOINT]
-    #[arg(long, value_name = "URL", help_heading = "Traces")]
+    /// Send traces and metrics to this collector of OpenTelemetry, such as http://localhost:4318. The
+    /// variables OTEL_* apply [env: STEAD_COLLECTOR, OTEL_EXPORTER_OTLP_ENDPOINT]
+    #[arg(long, value_name = "URL", help_heading = "OpenTelemetry")]
     pub collector: Option<String>,
 }
 

@@ -38,14 +38,15 @@
 //! | `--log-filter`           | `STEAD_LOG_FILTER`         | `log.filter`           |
 //! | `--collector`            | `STEAD_COLLECTOR`          | `collector`            |
 //!
-//! Traces also have the variables that OpenTelemetry defines (`traces.rs`).
+//! The collector also has the variables that OpenTelemetry defines (`otlp.rs`).
 //!
 //! The file is the one that `--config` or `STEAD_CONFIG` names, or else `./stead.toml` if it
 //! exists. Paths in it are relative to its directory. The admin token and the cluster keys have no
 //! flag, because every user of the machine can see flags. An empty variable counts as unset.
 
 mod layers;
-mod traces;
+mod otlp;
+mod tls_files;
 mod value;
 
 use std::fmt;
@@ -56,7 +57,8 @@ use std::time::Duration;
 use crate::config::layers::Layers;
 use crate::limits;
 
-pub use traces::{OtlpProtocol, TraceConfig};
+pub use otlp::{OtlpBatches, OtlpConfig, OtlpProtocol, OtlpSignal, OtlpTarget};
+pub use tls_files::TlsFiles;
 
 /// The settings of `stead serve`, with defaults.
 #[derive(Clone, Debug)]
@@ -88,8 +90,7 @@ pub struct Config {
     pub log_json: bool,
     /// A `tracing` filter.
     pub log_filter: String,
-    /// None if the node records no traces.
-    pub traces: Option<TraceConfig>,
+    pub otlp: OtlpConfig,
 }
 
 /// A text that never appears in logs.
@@ -110,12 +111,6 @@ impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(secret)")
     }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsFiles {
-    pub certificate: PathBuf,
-    pub key: PathBuf,
 }
 
 /// A node that shares its journal, in PostgreSQL, with others.
@@ -287,7 +282,7 @@ impl Default for Config {
             live_every: limits::LIVE_EVERY_DEFAULT,
             log_json: false,
             log_filter: "info".into(),
-            traces: None,
+            otlp: OtlpConfig::default(),
         }
     }
 }
@@ -311,7 +306,7 @@ impl Config {
         let layers = Layers::new(overrides, &environment, file)?;
         let mut config = Self::from_layers(&layers)?;
         let collector = layers.get("collector", value::collector)?;
-        config.traces = traces::resolve(collector, &environment)
+        config.otlp = otlp::resolve(collector, &environment)
             .map_err(|wrong| ConfigError::Invalid { origin: wrong.name, reason: wrong.reason })?;
         if let (Some(cluster), Some(version)) = (&mut config.cluster, version) {
             cluster.version = version;
@@ -359,7 +354,7 @@ impl Config {
                 .unwrap_or(default.live_every),
             log_json: layers.get("log.format", value::log_format)?.unwrap_or(default.log_json),
             log_filter: layers.get("log.filter", value::log_filter)?.unwrap_or(default.log_filter),
-            traces: None,
+            otlp: OtlpConfig::default(),
         };
         if config.admin_token.is_none() && !config.admin.ip().is_loopback() {
             let origin = layers.origin("admin").unwrap_or_default();

@@ -236,6 +236,10 @@ metrics! {
     consumer_laggards: Family<GroupLabels, Gauge>,
     /// Spans of traces, by what became of them: exported, refused, queue_full, not_delivered.
     spans: Family<ResultLabels, Counter>,
+    /// Records of the access log, by what became of them: exported, refused, queue_full, not_delivered.
+    access_records: Family<ResultLabels, Counter>,
+    /// Data points of metrics for the collector, by what became of them: exported, refused, not_delivered.
+    metric_points: Family<ResultLabels, Counter>,
 }
 
 /// The metrics of one method. They are looked up once, so that counting a command needs no map.

@@ -44,6 +44,7 @@ use prost_reflect::DescriptorPool;
 
 use crate::backend::{Backend, CallContext, Streamed};
 use crate::body::Body;
+use crate::call_log::LoggedCall;
 use crate::dispatch;
 use crate::health::Health;
 use crate::host_services::HostServices;
@@ -119,7 +120,8 @@ impl Backend for AdminBackend {
                 Box::pin(self.calls.call(&self.admin, payload, context)).await
             }
             Callee::Admin | Callee::Function { .. } => {
-                self.admin.call(&endpoint.method, payload).await
+                let logged = LoggedCall::begin(endpoint, &payload, &context);
+                logged.end(self.admin.call(&endpoint.method, payload).await)
             }
         }
     }
@@ -130,7 +132,8 @@ impl Backend for AdminBackend {
         call: Streamed,
         context: CallContext,
     ) -> BoxFuture<'static, Result<Bytes, Status>> {
-        match (&*endpoint.method, call) {
+        let logged = LoggedCall::begin(endpoint, &call.payload, &context);
+        let running: BoxFuture<'static, _> = match (&*endpoint.method, call) {
             ("UploadModule", Streamed { input: Some(messages), .. }) => {
                 let uploads = self.uploads.clone();
                 Box::pin(async move { Ok(uploads.stream(messages).await?.encode_to_vec().into()) })
@@ -151,7 +154,8 @@ impl Backend for AdminBackend {
                 Box::pin(self.admin.clone().shadow_modules(payload, replies))
             }
             (_, call) => self.host.stream(endpoint, call),
-        }
+        };
+        Box::pin(async move { logged.end(running.await) })
     }
 
     fn wants(&self, _path: &str) -> bool {

@@ -1,117 +1,142 @@
-//! Sends the spans of recorded calls to a collector, by OTLP.
+//! Sends traces, metrics and the access log to collectors, by OTLP.
 //!
-//! A collector that is slow or away costs nobody anything but the spans: they wait in a bounded queue, and are
-//! dropped and counted if it does not take them in time.
+//! A collector that is slow or away holds up no call. Spans and log records wait in bounded queues, and are dropped and
+//! counted if the collector does not take them in time.
 
+pub(crate) mod access_log;
 mod client;
+mod metrics;
+
+use std::time::Duration;
 
 use bytes::Bytes;
+use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
+use opentelemetry_proto::tonic::metrics::v1::{Metric, ResourceMetrics, ScopeMetrics};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message as _;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::otlp::client::{CollectorClient, CollectorFault};
 use crate::tls::TlsError;
-use stead_common::config::TraceConfig;
+use stead_common::config::{OtlpBatches, OtlpConfig, OtlpSignal, OtlpTarget};
 use stead_common::telemetry::{Metrics, ResultLabels};
 use stead_common::trace::{self, Tracer, attribute};
 use stead_common::{LogThrottle, backoff, clock, limits};
 
-/// The task that sends spans. Dropping this ends the task.
-pub struct TraceExport {
+/// A task for each signal that is sent. Dropping this ends them.
+pub struct OtlpExport {
     stop: CancellationToken,
-    task: JoinHandle<()>,
+    tasks: JoinSet<()>,
 }
 
-struct TraceExporter {
-    config: TraceConfig,
+struct SignalExporter {
+    target: OtlpTarget,
     resource: Resource,
     client: CollectorClient,
     metrics: Metrics,
     warnings: LogThrottle<()>,
 }
 
-impl TraceExport {
-    /// Has this process record traces from now on.
-    pub fn start(config: &TraceConfig, metrics: &Metrics) -> Result<Self, TlsError> {
-        let exporter = TraceExporter {
-            client: CollectorClient::new(config)?,
-            resource: resource(config),
-            config: config.clone(),
-            metrics: metrics.clone(),
-            warnings: LogThrottle::new(1, limits::TRACE_WARNINGS_PERIOD),
+/// A span, a metric or a log record.
+trait OtlpItem: Sized {
+    fn request(items: Vec<Self>, resource: Option<Resource>) -> Vec<u8>;
+
+    /// In the unit in which a collector says how much it has refused.
+    fn count(&self) -> usize {
+        1
+    }
+}
+
+impl OtlpExport {
+    /// Has this process record and send the signals that have a collector.
+    pub fn start(config: &OtlpConfig, metrics: &Metrics) -> Result<Self, TlsError> {
+        let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
+        let resource = resource(&config.resource);
+        let exporter = |target: &OtlpTarget| {
+            tracing::info!(collector = %target.endpoint, "{} are sent", target.signal.name());
+            SignalExporter::new(target, &resource, metrics)
         };
-        let (tracer, spans) = Tracer::new(config.sampling, config.queued_max, metrics.clone());
-        trace::start(tracer);
-        let stop = CancellationToken::new();
-        let task = tokio::spawn(exporter.run(spans, stop.clone()));
-        tracing::info!(collector = %config.endpoint, "traces are sent");
-        Ok(Self { stop, task })
+        if let Some((target, batches, sampling)) = &config.traces {
+            let (tracer, spans) = Tracer::new(*sampling, batches.queued_max, metrics.clone());
+            tasks.spawn(exporter(target)?.send_queue(spans, *batches, stop.clone()));
+            trace::start(tracer);
+        }
+        if let Some((target, every)) = &config.metrics {
+            tasks.spawn(exporter(target)?.send_metrics(*every, stop.clone()));
+        }
+        if let Some((target, batches)) = &config.access_log {
+            let records = access_log::start(batches.queued_max, metrics.clone());
+            tasks.spawn(exporter(target)?.send_queue(records, *batches, stop.clone()));
+        }
+        Ok(Self { stop, tasks })
     }
 
-    /// Sends what is left, if the collector takes it soon.
+    /// Sends what is left, if the collectors take it soon.
     pub async fn stop(mut self) {
         self.stop.cancel();
-        let _ = tokio::time::timeout(limits::TRACE_FLUSH_MAX, &mut self.task).await;
+        let ended = async { while self.tasks.join_next().await.is_some() {} };
+        let _ = tokio::time::timeout(limits::OTLP_FLUSH_MAX, ended).await;
     }
 }
 
-impl Drop for TraceExport {
-    fn drop(&mut self) {
-        self.task.abort();
+impl SignalExporter {
+    fn new(target: &OtlpTarget, resource: &Resource, metrics: &Metrics) -> Result<Self, TlsError> {
+        Ok(Self {
+            client: CollectorClient::new(target)?,
+            target: target.clone(),
+            resource: resource.clone(),
+            metrics: metrics.clone(),
+            warnings: LogThrottle::new(1, limits::OTLP_WARNINGS_PERIOD),
+        })
     }
-}
 
-impl TraceExporter {
-    async fn run(mut self, mut spans: mpsc::Receiver<Span>, stop: CancellationToken) {
+    async fn send_metrics(mut self, every: Duration, stop: CancellationToken) {
+        let since = clock::unix_nanos();
+        loop {
+            let is_last = tokio::time::timeout(every, stop.cancelled()).await.is_ok();
+            self.export(metrics::read(&self.metrics.render(), since, clock::unix_nanos())).await;
+            if is_last {
+                return;
+            }
+        }
+    }
+
+    async fn send_queue<T: OtlpItem>(
+        mut self,
+        mut queue: mpsc::Receiver<T>,
+        batches: OtlpBatches,
+        stop: CancellationToken,
+    ) {
         while !stop.is_cancelled() {
             let mut batch = Vec::new();
             tokio::select! {
-                () = self.collect(&mut spans, &mut batch) => {}
+                () = collect(&mut queue, &mut batch, batches) => {}
                 () = stop.cancelled() => {}
             }
             self.export(batch).await;
         }
-        loop {
+        while !queue.is_empty() {
             let mut batch = Vec::new();
-            while batch.len() < self.config.per_export
-                && let Ok(span) = spans.try_recv()
-            {
-                batch.push(span);
-            }
-            if batch.is_empty() {
-                return;
-            }
+            queue.recv_many(&mut batch, batches.per_export).await;
             self.export(batch).await;
         }
     }
 
-    /// Returns when there are enough spans, or when the first one has waited long enough.
-    async fn collect(&self, spans: &mut mpsc::Receiver<Span>, batch: &mut Vec<Span>) {
-        let enough = self.config.per_export;
-        spans.recv_many(batch, enough).await;
-        let until = clock::now() + self.config.collected_for;
-        while batch.len() < enough {
-            let more = spans.recv_many(batch, enough - batch.len());
-            if tokio::time::timeout_at(until, more).await.is_err() {
-                return;
-            }
-        }
-    }
-
-    async fn export(&mut self, spans: Vec<Span>) {
-        if spans.is_empty() {
+    async fn export<T: OtlpItem>(&mut self, items: Vec<T>) {
+        if items.is_empty() {
             return;
         }
-        let count = spans.len() as u64;
-        let request = Bytes::from(self.request(spans).encode_to_vec());
-        let give_up = clock::now() + self.config.export_max;
+        let count = items.iter().map(T::count).sum::<usize>() as u64;
+        let request = Bytes::from(T::request(items, Some(self.resource.clone())));
+        let give_up = clock::now() + self.target.export_max;
         let mut tries = 0;
         loop {
             let sent = self.client.export(&request).await;
@@ -124,11 +149,11 @@ impl TraceExporter {
                 Err(fault) => fault,
             };
             tries += 1;
-            let wait = backoff(tries, limits::TRACE_RETRY_MIN, limits::TRACE_RETRY_MAX);
+            let wait = backoff(tries, limits::OTLP_RETRY_MIN, limits::OTLP_RETRY_MAX);
             let is_lost = !may_pass || clock::now() + wait >= give_up;
             if self.warnings.admit(&(), clock::now()).is_some() {
-                let collector = &self.config.endpoint;
-                tracing::warn!(%collector, reason, is_lost, "the collector does not take traces");
+                let (collector, signal) = (&self.target.endpoint, self.target.signal.name());
+                tracing::warn!(%collector, reason, is_lost, "the collector does not take {signal}");
             }
             if is_lost {
                 return self.count("not_delivered", count);
@@ -137,34 +162,73 @@ impl TraceExporter {
         }
     }
 
-    fn count(&self, result: &'static str, spans: u64) {
-        if spans > 0 {
-            self.metrics.spans.get_or_create(&ResultLabels { result }).inc_by(spans);
+    fn count(&self, result: &'static str, items: u64) {
+        let counters = match self.target.signal {
+            OtlpSignal::Traces => &self.metrics.spans,
+            OtlpSignal::Metrics => &self.metrics.metric_points,
+            OtlpSignal::Logs => &self.metrics.access_records,
+        };
+        if items > 0 {
+            counters.get_or_create(&ResultLabels { result }).inc_by(items);
         }
-    }
-
-    fn request(&self, spans: Vec<Span>) -> ExportTraceServiceRequest {
-        let scope = InstrumentationScope {
-            name: "stead".into(),
-            version: env!("CARGO_PKG_VERSION").into(),
-            ..InstrumentationScope::default()
-        };
-        let scope_spans = ScopeSpans { scope: Some(scope), spans, schema_url: String::new() };
-        let resource_spans = ResourceSpans {
-            resource: Some(self.resource.clone()),
-            scope_spans: vec![scope_spans],
-            schema_url: String::new(),
-        };
-        ExportTraceServiceRequest { resource_spans: vec![resource_spans] }
     }
 }
 
-fn resource(config: &TraceConfig) -> Resource {
+/// Returns when the batch is full, or when its first item has waited long enough.
+async fn collect<T>(queue: &mut mpsc::Receiver<T>, batch: &mut Vec<T>, batches: OtlpBatches) {
+    let enough = batches.per_export;
+    queue.recv_many(batch, enough).await;
+    let until = clock::now() + batches.collected_for;
+    while batch.len() < enough {
+        let more = queue.recv_many(batch, enough - batch.len());
+        if tokio::time::timeout_at(until, more).await.is_err() {
+            return;
+        }
+    }
+}
+
+impl OtlpItem for Span {
+    fn request(spans: Vec<Self>, resource: Option<Resource>) -> Vec<u8> {
+        let scope_spans = vec![ScopeSpans { scope: Some(scope()), spans, ..Default::default() }];
+        let all = ResourceSpans { resource, scope_spans, ..Default::default() };
+        ExportTraceServiceRequest { resource_spans: vec![all] }.encode_to_vec()
+    }
+}
+
+impl OtlpItem for LogRecord {
+    fn request(log_records: Vec<Self>, resource: Option<Resource>) -> Vec<u8> {
+        let logs = ScopeLogs { scope: Some(scope()), log_records, ..Default::default() };
+        let all = ResourceLogs { resource, scope_logs: vec![logs], ..Default::default() };
+        ExportLogsServiceRequest { resource_logs: vec![all] }.encode_to_vec()
+    }
+}
+
+impl OtlpItem for Metric {
+    fn request(metrics: Vec<Self>, resource: Option<Resource>) -> Vec<u8> {
+        let metrics = ScopeMetrics { scope: Some(scope()), metrics, ..Default::default() };
+        let all = ResourceMetrics { resource, scope_metrics: vec![metrics], ..Default::default() };
+        ExportMetricsServiceRequest { resource_metrics: vec![all] }.encode_to_vec()
+    }
+
+    fn count(&self) -> usize {
+        metrics::points(self)
+    }
+}
+
+fn scope() -> InstrumentationScope {
+    InstrumentationScope {
+        name: "stead".into(),
+        version: env!("CARGO_PKG_VERSION").into(),
+        ..InstrumentationScope::default()
+    }
+}
+
+fn resource(named: &[(String, String)]) -> Resource {
     const INSTANCE: &str = "service.instance.id";
     let text = |name: &str, value: String| attribute(name, Value::StringValue(value));
-    let named = config.resource.iter();
-    let mut attributes: Vec<_> = named.map(|(name, value)| text(name, value.clone())).collect();
-    if config.resource.iter().all(|(name, _)| name != INSTANCE) {
+    let mut attributes: Vec<_> =
+        named.iter().map(|(name, value)| text(name, value.clone())).collect();
+    if named.iter().all(|(name, _)| name != INSTANCE) {
         let mut id = [0; 16];
         // Without random bytes, two nodes have the same id, and a collector cannot tell them apart.
         let _ = getrandom::fill(&mut id);

@@ -152,8 +152,11 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return self.host.call(endpoint, payload);
         };
-        endpoint.access.check(&endpoint.path, &context.metadata, self.checks_tokens)?;
-        let logged = LoggedCall::begin(endpoint, method, &payload);
+        let logged = LoggedCall::begin(endpoint, &payload, &context);
+        let access = &endpoint.access;
+        if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
+            return logged.end(Err(status));
+        }
         let answer = if service.kind == Kind::View {
             Box::pin(self.views.call(service, method, &payload)).await
         } else {
@@ -163,10 +166,7 @@ impl Backend for Services {
                 _ => self.router.call(request).await,
             }
         };
-        if let Some(logged) = logged {
-            logged.end(&answer);
-        }
-        answer
+        logged.end(answer)
     }
 
     fn live(
@@ -179,13 +179,14 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return Box::pin(ready(Err(Status::internal("a method of the host is not live"))));
         };
+        let logged = LoggedCall::begin(endpoint, &payload, &context);
         let access = &endpoint.access;
         if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
-            return Box::pin(ready(Err(status)));
+            return Box::pin(ready(logged.end(Err(status))));
         }
         let request = request(endpoint, service, method, payload, context);
         let live_queries = self.live_queries.clone();
-        Box::pin(async move { live_queries.call(&request, seen).await })
+        Box::pin(async move { logged.end(live_queries.call(&request, seen).await) })
     }
 
     fn stream(
@@ -197,13 +198,13 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return self.host.stream(endpoint, call);
         };
+        let logged = LoggedCall::begin(endpoint, &call.payload, &context);
         let access = &endpoint.access;
         if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
-            return Box::pin(ready(Err(status)));
+            return Box::pin(ready(logged.end(Err(status))));
         }
         let Streamed { payload, input, replies } = call;
         let output = replies.map(Replies::open);
-        let logged = LoggedCall::begin(endpoint, method, &payload);
         let request = request(endpoint, service, method, payload, context);
         let actions = self.actions.clone();
         Box::pin(async move {
@@ -211,10 +212,7 @@ impl Backend for Services {
                 Some(output) => actions.stream(request, input, output).await.map(|()| Bytes::new()),
                 None => actions.call(request, input).await,
             };
-            if let Some(logged) = logged {
-                logged.end(&answer);
-            }
-            answer
+            logged.end(answer)
         })
     }
 

@@ -46,7 +46,9 @@ pub async fn refuse_plain_http(stream: &mut TcpStream) -> io::Result<()> {
 }
 
 /// Reads the certificate chain and its key.
-pub fn load(files: &TlsFiles) -> Result<Arc<ServerConfig>, TlsError> {
+pub(crate) fn read(
+    files: &TlsFiles,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
     let bad_certificate =
         |reason: String| TlsError::Certificate { file: files.certificate.clone(), reason };
     let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_file_iter(&files.certificate)
@@ -57,6 +59,11 @@ pub fn load(files: &TlsFiles) -> Result<Arc<ServerConfig>, TlsError> {
     }
     let key = PrivateKeyDer::from_pem_file(&files.key)
         .map_err(|error| TlsError::Key { file: files.key.clone(), reason: error.to_string() })?;
+    Ok((chain, key))
+}
+
+pub fn load(files: &TlsFiles) -> Result<Arc<ServerConfig>, TlsError> {
+    let (chain, key) = read(files)?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let pair = |error: rustls::Error| TlsError::Pair {
         certificate: files.certificate.clone(),

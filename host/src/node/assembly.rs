@@ -15,7 +15,7 @@ use stead_common::config::Config;
 use stead_common::limits;
 use stead_common::telemetry::Metrics;
 use stead_gateway::admin::{Admin, AdminBackend, NodeFacts, OperatorCalls, Readiness};
-use stead_gateway::otlp::TraceExport;
+use stead_gateway::otlp::OtlpExport;
 use stead_gateway::pages::AllowedHosts;
 use stead_gateway::server::ServerOptions;
 use stead_gateway::services::Services;
@@ -53,7 +53,7 @@ pub struct RunningNode {
     pub services_port: ServingPort,
     pub admin_port: ServingPort,
     _tasks: [AbortOnDropHandle<()>; 2],
-    traces: Option<TraceExport>,
+    otlp: OtlpExport,
 }
 
 impl RunningNode {
@@ -62,8 +62,7 @@ impl RunningNode {
         let started_at_ms = clock::unix_ms();
         let mut phases = Phases::new();
         let metrics = Metrics::default();
-        let traces = config.traces.as_ref().map(|traces| TraceExport::start(traces, &metrics));
-        let traces = traces.transpose()?;
+        let otlp = OtlpExport::start(&config.otlp, &metrics)?;
         process::create_data_dir(&config.data_dir)?;
         let data_dir = config.data_dir.canonicalize().unwrap_or(config.data_dir.clone());
         let tls = config.tls.as_ref().map(tls::load).transpose()?;
@@ -250,15 +249,14 @@ impl RunningNode {
             services_port,
             admin_port,
             _tasks,
-            traces,
+            otlp,
         })
     }
 
     /// Hands the shards over, lets the work in hand end, and leaves everything on disk.
     pub async fn stop(self) {
-        let Self {
-            admin, actions, live_queries, member, services_port, admin_port, traces, ..
-        } = self;
+        let Self { admin, actions, live_queries, member, services_port, admin_port, otlp, .. } =
+            self;
         admin.readiness.drain();
         live_queries.stop();
         if let Some(member) = &member {
@@ -283,9 +281,7 @@ impl RunningNode {
         admin_port.stop.cancel();
         admin_port.end(limits::ADMIN_DRAIN_MAX).await;
         admin.journal.close().await;
-        if let Some(traces) = traces {
-            traces.stop().await;
-        }
+        otlp.stop().await;
     }
 
     /// Stops a node that can store nothing. Callers who wait get their answers.

@@ -8,7 +8,7 @@ use toml::Value;
 use tracing_subscriber::EnvFilter;
 
 use crate::config::layers::RawSetting;
-use crate::config::{KeySource, Secret, traces};
+use crate::config::{KeySource, Secret, otlp};
 use crate::limits::{CLUSTER_KEY_BYTES_MIN, ZONE_BYTES_MAX};
 
 pub(super) fn path(setting: &RawSetting) -> Result<PathBuf, String> {
@@ -137,9 +137,9 @@ pub(super) fn key_source(setting: &RawSetting) -> Result<KeySource, String> {
     }
 }
 
-/// The URL of a collector of traces.
+/// The URL of a collector of OpenTelemetry.
 pub(super) fn collector(setting: &RawSetting) -> Result<http::Uri, String> {
-    traces::url(text(setting)?)
+    otlp::url(text(setting)?)
 }
 
 /// Names without scheme and port.

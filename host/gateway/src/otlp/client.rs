@@ -18,15 +18,13 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::frame::{GRPC_ENCODING, GZIP, frame};
-use crate::tls::TlsError;
+use crate::tls::{self, TlsError};
 use crate::{compression, error};
-use stead_common::config::{OtlpProtocol, TraceConfig};
+use stead_common::config::{OtlpProtocol, OtlpSignal, OtlpTarget};
 use stead_common::{Code, limits};
 
-const GRPC_PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-
 pub(super) struct CollectorClient {
-    config: TraceConfig,
+    config: OtlpTarget,
     /// Only for https.
     tls: Option<TlsConnector>,
     connection: Option<CollectorConnection>,
@@ -37,16 +35,16 @@ enum CollectorConnection {
     Http2(http2::SendRequest<Full<Bytes>>),
 }
 
-/// Why the collector has not taken spans.
+/// Why the collector has not taken a request.
 #[derive(Debug)]
 pub(super) struct CollectorFault {
     pub(super) reason: String,
-    /// Whether the collector may take them later.
+    /// Whether the collector may take it later.
     pub(super) may_pass: bool,
 }
 
 impl CollectorClient {
-    pub(super) fn new(config: &TraceConfig) -> Result<Self, TlsError> {
+    pub(super) fn new(config: &OtlpTarget) -> Result<Self, TlsError> {
         let tls = match config.endpoint.scheme_str() {
             Some("https") => Some(connector(config)?),
             _ => None,
@@ -54,7 +52,7 @@ impl CollectorClient {
         Ok(Self { config: config.clone(), tls, connection: None })
     }
 
-    /// Returns how many of the spans the collector has refused for good.
+    /// Returns how many of the items the collector has refused for good.
     pub(super) async fn export(&mut self, message: &Bytes) -> Result<u64, CollectorFault> {
         let exported = tokio::time::timeout(self.config.try_max, self.exchange(message)).await;
         let result =
@@ -73,7 +71,7 @@ impl CollectorClient {
         };
         let response = response.map_err(CollectorFault::passing)?;
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, limits::TRACE_ANSWER_BYTES_MAX).collect().await;
+        let body = Limited::new(body, limits::OTLP_ANSWER_BYTES_MAX).collect().await;
         let body = body.map_err(CollectorFault::passing)?;
         let trailers = body.trailers().cloned();
         let head = Response::from_parts(head, ());
@@ -81,6 +79,7 @@ impl CollectorClient {
             OtlpProtocol::Http => of_http(&head, body.to_bytes())?,
             OtlpProtocol::Grpc => of_grpc(&head, trailers.as_ref(), body.to_bytes())?,
         };
+        // The answers for all signals have the same fields under other names.
         let answer = ExportTraceServiceResponse::decode(answer).unwrap_or_default();
         let refused = answer.partial_success.map_or(0, |partial| partial.rejected_spans);
         Ok(u64::try_from(refused).unwrap_or_default())
@@ -97,7 +96,7 @@ impl CollectorClient {
             }
             OtlpProtocol::Grpc => {
                 let (framed, is_packed) = frame(message, config.gzip, 0);
-                let uri = with_path(&config.endpoint, GRPC_PATH);
+                let uri = with_path(&config.endpoint, grpc_path(config.signal));
                 (uri, framed.freeze(), is_packed, "application/grpc")
             }
         };
@@ -242,13 +241,21 @@ fn of_grpc(
     }
 }
 
+fn grpc_path(signal: OtlpSignal) -> &'static str {
+    match signal {
+        OtlpSignal::Traces => "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
+        OtlpSignal::Metrics => "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
+        OtlpSignal::Logs => "/opentelemetry.proto.collector.logs.v1.LogsService/Export",
+    }
+}
+
 fn with_path(uri: &Uri, path: &'static str) -> Uri {
     let mut parts = uri.clone().into_parts();
     parts.path_and_query = Some(http::uri::PathAndQuery::from_static(path));
     Uri::from_parts(parts).unwrap_or_else(|_| uri.clone())
 }
 
-fn connector(config: &TraceConfig) -> Result<TlsConnector, TlsError> {
+fn connector(config: &OtlpTarget) -> Result<TlsConnector, TlsError> {
     let mut roots = RootCertStore::empty();
     match &config.certificate {
         None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
@@ -265,7 +272,13 @@ fn connector(config: &TraceConfig) -> Result<TlsConnector, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(TlsError::Client)?;
-    let mut client = builder.with_root_certificates(roots).with_no_client_auth();
+    let builder = builder.with_root_certificates(roots);
+    let mut client = match config.identity.as_ref().map(tls::read).transpose()? {
+        Some((chain, key)) => {
+            builder.with_client_auth_cert(chain, key).map_err(TlsError::Client)?
+        }
+        None => builder.with_no_client_auth(),
+    };
     client.alpn_protocols = match config.protocol {
         OtlpProtocol::Http => vec![b"http/1.1".to_vec()],
         OtlpProtocol::Grpc => vec![b"h2".to_vec()],

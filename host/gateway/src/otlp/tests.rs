@@ -7,10 +7,11 @@ use tokio::net::TcpListener;
 
 use super::*;
 use stead_common::config::OtlpProtocol;
-use stead_common::trace::Sampling;
 
-fn exporter(address: std::net::SocketAddr, export_max: Duration) -> TraceExporter {
-    let config = TraceConfig {
+fn exporter(address: std::net::SocketAddr, export_max: Duration) -> SignalExporter {
+    let target = OtlpTarget {
+        signal: OtlpSignal::Traces,
+        identity: None,
         endpoint: format!("http://{address}/v1/traces").parse().unwrap(),
         protocol: OtlpProtocol::Http,
         headers: Vec::new(),
@@ -18,19 +19,8 @@ fn exporter(address: std::net::SocketAddr, export_max: Duration) -> TraceExporte
         certificate: None,
         try_max: Duration::from_secs(5),
         export_max,
-        sampling: Sampling { ratio: 1.0, follows_callers: true },
-        resource: Vec::new(),
-        queued_max: 10,
-        per_export: 10,
-        collected_for: Duration::from_millis(1),
     };
-    TraceExporter {
-        client: CollectorClient::new(&config).unwrap(),
-        resource: resource(&config),
-        config,
-        metrics: Metrics::default(),
-        warnings: LogThrottle::new(1, limits::TRACE_WARNINGS_PERIOD),
-    }
+    SignalExporter::new(&target, &Resource::default(), &Metrics::default()).unwrap()
 }
 
 /// Gives each of these answers once, each on a connection of its own.
@@ -50,7 +40,7 @@ async fn collector(answers: &'static [&'static str]) -> std::net::SocketAddr {
     address
 }
 
-fn counted(exporter: &TraceExporter, result: &'static str) -> u64 {
+fn counted(exporter: &SignalExporter, result: &'static str) -> u64 {
     exporter.metrics.spans.get_or_create(&ResultLabels { result }).get()
 }
 
