@@ -295,8 +295,8 @@ fn components(schemas: Schemas, wants_tokens: bool) -> ObjectText {
         "Consistency": {
             "name": "Stead-Consistency",
             "in": "header",
-            "description": "How the host makes sure that a read is current.",
-            "schema": { "type": "string", "enum": ["leased", "fenced", "stale"] },
+            "description": "How sure the answer must be. The last four values are for replicated entities.",
+            "schema": { "type": "string", "enum": ["leased", "fenced", "stale", "local", "stored", "majority", "all"] },
         },
         "Timeout": {
             "name": "Connect-Timeout-Ms",
@@ -414,6 +414,30 @@ mod tests {
         assert_eq!(schemas["Color"]["enum"], json!(["RED", "GREEN"]));
         assert_eq!(schemas["All"]["not"]["anyOf"], json!([{ "required": ["text", "number"] }]));
         assert_eq!(schemas["Nested"]["properties"]["inner"]["$ref"], "#/components/schemas/Nested");
+    }
+
+    #[test]
+    fn a_message_that_contains_itself_many_times_has_a_short_description() {
+        let fields = (2..1_000).map(|number| format!("Tree branch{number} = {number};"));
+        let source = format!(
+            r#"syntax = "proto3"; import "google/api/annotations.proto";
+               message Tree {{ string name = 1; {} }}
+               service Trees {{ rpc Get(Tree) returns (Tree) {{ option (google.api.http).get = "/tree"; }} }}"#,
+            fields.collect::<Vec<_>>().join(" ")
+        );
+        let files = stead_runtime::registry::testing::compile(source.leak());
+        let pool = stead_runtime::registry::descriptor::read(&files).unwrap();
+        let method = pool.get_service_by_name("Trees").unwrap().methods().next().unwrap();
+        let routes = Routes::new([Endpoint::new(method, Callee::Admin)]);
+        let (endpoint, module) =
+            (&routes.by_path["/Trees/Get"], &DescribedModule::without_comments(&pool));
+        let described = Described { endpoint, module, service: "Trees", checks_tokens: false };
+        let mut schemas = Schemas::default();
+        assert!(described.by_name(&mut schemas).text.bytes() < 2_000, "the example is short");
+        let route = &routes_of(&routes)["/Trees/Get"][0];
+        let get = described.by_route(route, &mut PathNames::default(), &mut schemas);
+        let get = serde_json::from_str(&get[0].text.to_string()).unwrap();
+        assert_eq!(parameters(&get, "query"), ["name"], "no inner message is looked at");
     }
 
     #[test]

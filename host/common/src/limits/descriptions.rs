@@ -13,6 +13,9 @@ pub const OPENAPI_BYTES_MAX: usize = 8 * MIB;
 /// Query parameters of a method, and how deep they lie in its request.
 pub const OPENAPI_PARAMETERS_MAX: usize = 64;
 pub const OPENAPI_PARAMETER_DEPTH_MAX: usize = 3;
+/// Fields that are looked at for the parameters of a method, or for an example. The depth alone is no bound: a message
+/// may contain itself in each of many fields.
+pub const OPENAPI_FIELDS_VISITED_MAX: usize = 256;
 /// Members of a `oneof` whose exclusion the schema states. Of larger ones only the description says it.
 pub const OPENAPI_ONEOF_MAX: usize = 8;
 /// Messages inside each other of which an example consists.

@@ -1,8 +1,8 @@
 //! The operations of a method: its routes by `google.api.http`, and the `POST` to its full name.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{FieldDescriptor, Kind};
 use serde_json::{Value, json};
 
 use crate::json_write::SpecialForm;
@@ -12,7 +12,9 @@ use crate::openapi::schemas::{DescribedModule, Schemas};
 use crate::route::{Binding, Callee, Endpoint, RequestBody, is_http_body, is_http_body_field};
 use crate::template::{PathSegment, Variable};
 use crate::transcode;
-use stead_common::limits::{OPENAPI_PARAMETER_DEPTH_MAX, OPENAPI_PARAMETERS_MAX};
+use stead_common::limits::{
+    OPENAPI_FIELDS_VISITED_MAX, OPENAPI_PARAMETER_DEPTH_MAX, OPENAPI_PARAMETERS_MAX,
+};
 use stead_runtime::registry::Kind as FunctionKind;
 
 /// The HTTP methods that OpenAPI knows, of which a custom one may be any.
@@ -115,8 +117,7 @@ impl Described<'_> {
                 if let RequestBody::Field(field) = rule {
                     set.push(field.name().to_owned());
                 }
-                let input = &self.endpoint.input;
-                self.query(input, "", "", &set, schemas, &mut parameters);
+                self.query(&set, schemas, &mut parameters);
             }
         }
         let ending = match binding.number {
@@ -283,38 +284,40 @@ impl Described<'_> {
         (route.path(&names), parameters)
     }
 
-    /// A parameter for each field with a text form, also those inside other messages.
-    fn query(
-        &self,
-        message: &MessageDescriptor,
-        prefix: &str,
-        typed: &str,
-        set: &[String],
-        schemas: &mut Schemas,
-        parameters: &mut Vec<ObjectText>,
-    ) {
-        for field in message.fields() {
-            let (path, name) =
-                (format!("{prefix}{}", field.name()), format!("{typed}{}", field.json_name()));
-            if set.contains(&path) || field.is_map() || parameters.len() >= OPENAPI_PARAMETERS_MAX {
-                continue;
-            }
-            let inner = match field.kind() {
-                Kind::Message(inner) if !transcode::is_text_type(&inner) => Some(inner),
-                _ => None,
-            };
-            if inner.is_none() {
-                let mut parameter =
-                    ObjectText::new().with_text("name", &name).with_text("in", "query");
-                parameter = parameter.with_text("description", &comment_of(self.module, &field));
-                parameters.push(parameter.with("schema", schemas.field(&field, self.module)));
-            } else if let Some(inner) = inner
-                && !field.is_list()
-                && SpecialForm::of(&inner).is_none()
-                && path.matches('.').count() + 1 < OPENAPI_PARAMETER_DEPTH_MAX
-            {
-                let (prefix, typed) = (format!("{path}."), format!("{name}."));
-                self.query(&inner, &prefix, &typed, set, schemas, parameters);
+    /// A parameter for each field with a text form, also those inside other messages. The outer ones come first.
+    fn query(&self, set: &[String], schemas: &mut Schemas, parameters: &mut Vec<ObjectText>) {
+        let mut open =
+            VecDeque::from([(self.endpoint.input.clone(), String::new(), String::new())]);
+        let mut left = OPENAPI_FIELDS_VISITED_MAX;
+        while let Some((message, prefix, typed)) = open.pop_front() {
+            let fields = message.fields().take(left);
+            left -= fields.len();
+            for field in fields {
+                let (path, name) =
+                    (format!("{prefix}{}", field.name()), format!("{typed}{}", field.json_name()));
+                if set.contains(&path)
+                    || field.is_map()
+                    || parameters.len() >= OPENAPI_PARAMETERS_MAX
+                {
+                    continue;
+                }
+                let inner = match field.kind() {
+                    Kind::Message(inner) if !transcode::is_text_type(&inner) => Some(inner),
+                    _ => None,
+                };
+                if inner.is_none() {
+                    let mut parameter =
+                        ObjectText::new().with_text("name", &name).with_text("in", "query");
+                    parameter =
+                        parameter.with_text("description", &comment_of(self.module, &field));
+                    parameters.push(parameter.with("schema", schemas.field(&field, self.module)));
+                } else if let Some(inner) = inner
+                    && !field.is_list()
+                    && SpecialForm::of(&inner).is_none()
+                    && path.matches('.').count() + 1 < OPENAPI_PARAMETER_DEPTH_MAX
+                {
+                    open.push_back((inner, format!("{path}."), format!("{name}.")));
+                }
             }
         }
     }
