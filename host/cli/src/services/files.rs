@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Component, Path};
 
 use prost_reflect::DescriptorPool;
-use prost_reflect::prost_types::FileDescriptorProto;
+use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
 use serde_json::json;
 use stead_proto::admin::v1 as api;
 
@@ -35,7 +35,14 @@ pub async fn write(
     };
     let answer = admin.client.get_descriptors(api::GetDescriptorsRequest { service }).await;
     let modules = answer.map_err(|status| admin.failed(status))?.into_inner().modules;
-    let files = files(&modules, services)?;
+    let ProtoFiles { texts: files, conflict } = files(&modules, services)?;
+    if let Some(file) = conflict {
+        let file = printable(&file);
+        out.warn(&format!(
+            "modules have versions of {file} that contradict each other, so each module gets a folder; generate \
+             clients from each folder apart"
+        ));
+    }
     if files.is_empty() {
         return Err(Failed::refused(
             "no service is live; deploy a module with `stead deploy FILE`",
@@ -76,25 +83,31 @@ fn check(path: &Path, text: &str, force: bool) -> Result<(), Failed> {
     }
 }
 
-#[derive(Clone)]
 struct ProtoFile<'a> {
-    module: &'a str,
+    module: &'a api::ModuleDescriptors,
     text: String,
     /// Without comments.
     described: FileDescriptorProto,
 }
 
-/// The texts of the files by their names.
+#[derive(Debug)]
+struct ProtoFiles {
+    /// By their paths.
+    texts: BTreeMap<String, String>,
+    /// A file of which no version serves all modules. Then each module has a folder.
+    conflict: Option<String>,
+}
+
 fn files(
     modules: &[api::ModuleDescriptors],
     services: &[api::Service],
-) -> Result<BTreeMap<String, String>, Failed> {
+) -> Result<ProtoFiles, Failed> {
     let is_served = |service: &str, method: &str| {
         let service = services.iter().find(|known| known.name == service);
         let mut methods = service.iter().flat_map(|service| &service.methods);
         methods.any(|known| known.name == method && !known.internal)
     };
-    let mut files: BTreeMap<String, ProtoFile<'_>> = BTreeMap::new();
+    let mut files: BTreeMap<String, Vec<ProtoFile<'_>>> = BTreeMap::new();
     for module in modules {
         let name = &module.module_name;
         let pool = DescriptorPool::decode(&*module.file_descriptor_set).map_err(|error| {
@@ -111,23 +124,69 @@ fn files(
             let text = format!("{MARK}{}", proto_text(&file, &is_served));
             let mut described = file.file_descriptor_proto().clone();
             described.source_code_info = None;
-            let new = ProtoFile { module: name, text, described };
-            let known = files.entry(file.name().to_owned()).or_insert_with(|| new.clone());
-            if known.described != new.described {
-                let file = printable(file.name());
-                return Err(Failed::refused(format!(
-                    "{} and {name} have different files {file}; write those of one service: `stead services SERVICE \
-                     --proto DIR`",
-                    known.module
-                )));
-            }
-            // One of them may have been built without comments.
-            if known.text.len() < new.text.len() {
-                *known = new;
-            }
+            let versions = files.entry(file.name().to_owned()).or_default();
+            versions.push(ProtoFile { module, text, described });
         }
     }
-    Ok(files.into_iter().map(|(name, file)| (name, file.text)).collect())
+    let shared = files.iter().map(|(name, versions)| match fullest(versions) {
+        Some(file) => Ok((name.clone(), file.text.clone())),
+        None => Err(name.clone()),
+    });
+    let conflict = match shared.collect() {
+        Ok(texts) => return Ok(ProtoFiles { texts, conflict: None }),
+        Err(name) => Some(name),
+    };
+    let mut texts = BTreeMap::new();
+    for (name, versions) in files {
+        for file in versions {
+            texts.insert(format!("{}/{name}", folder(file.module, modules)), file.text);
+        }
+    }
+    Ok(ProtoFiles { texts, conflict })
+}
+
+/// The version that declares all that the others do. Some may have been built without comments.
+fn fullest<'a>(versions: &'a [ProtoFile<'a>]) -> Option<&'a ProtoFile<'a>> {
+    let serves_all = |file: &&ProtoFile<'_>| {
+        versions.iter().all(|other| extends(&file.described, &other.described))
+    };
+    versions.iter().filter(serves_all).max_by_key(|file| file.text.len())
+}
+
+/// The name of the module, or its digest if the name cannot be that of a folder of its own.
+fn folder(module: &api::ModuleDescriptors, all: &[api::ModuleDescriptors]) -> String {
+    let plain = |text: &str| text.replace(|c: char| !c.is_ascii_alphanumeric(), "-").to_lowercase();
+    let name =
+        |module: &api::ModuleDescriptors| plain(module.module_name.trim_end_matches(".wasm"));
+    let own = name(module);
+    let is_unique = all.iter().filter(|other| name(other) == own).count() == 1;
+    if is_unique && !own.is_empty() { own } else { plain(&module.module_digest) }
+}
+
+fn extends(new: &FileDescriptorProto, old: &FileDescriptorProto) -> bool {
+    (&new.package, &new.syntax) == (&old.package, &old.syntax)
+        && has_all(&new.message_type, &old.message_type, message_extends)
+        && has_all(&new.enum_type, &old.enum_type, enum_extends)
+        && has_all(&new.extension, &old.extension, PartialEq::eq)
+        && has_all(&new.service, &old.service, |new, old| {
+            new.name == old.name && has_all(&new.method, &old.method, PartialEq::eq)
+        })
+}
+
+fn message_extends(new: &DescriptorProto, old: &DescriptorProto) -> bool {
+    new.name == old.name
+        && has_all(&new.field, &old.field, PartialEq::eq)
+        && has_all(&new.nested_type, &old.nested_type, message_extends)
+        && has_all(&new.enum_type, &old.enum_type, enum_extends)
+        && has_all(&new.extension, &old.extension, PartialEq::eq)
+}
+
+fn enum_extends(new: &EnumDescriptorProto, old: &EnumDescriptorProto) -> bool {
+    new.name == old.name && has_all(&new.value, &old.value, PartialEq::eq)
+}
+
+fn has_all<T>(new: &[T], old: &[T], extends: fn(&T, &T) -> bool) -> bool {
+    old.iter().all(|old| new.iter().any(|new| extends(new, old)))
 }
 
 #[cfg(test)]
@@ -146,10 +205,21 @@ mod tests {
         assert!(check(&path, "new", true).is_ok());
     }
 
-    fn module(name: &str, file: &str, message: &str) -> api::ModuleDescriptors {
+    fn module(name: &str, file: &str, fields: &[&str]) -> api::ModuleDescriptors {
         use prost_reflect::prost::Message as _;
-        use prost_reflect::prost_types::{DescriptorProto, FileDescriptorSet};
-        let message = DescriptorProto { name: Some(message.into()), ..Default::default() };
+        use prost_reflect::prost_types::field_descriptor_proto::Type;
+        use prost_reflect::prost_types::{FieldDescriptorProto, FileDescriptorSet};
+        let field = fields.iter().zip(1..).map(|(name, number)| FieldDescriptorProto {
+            name: Some((*name).into()),
+            number: Some(number),
+            r#type: Some(Type::Bool.into()),
+            ..Default::default()
+        });
+        let message = DescriptorProto {
+            name: Some("M".into()),
+            field: field.collect(),
+            ..Default::default()
+        };
         let file = FileDescriptorProto {
             name: Some(file.into()),
             message_type: vec![message],
@@ -163,14 +233,28 @@ mod tests {
     }
 
     #[test]
-    fn files_that_differ_or_lie_outside_are_refused() {
-        let same = [module("a", "m.proto", "M"), module("b", "m.proto", "M")];
-        assert_eq!(files(&same, &[]).unwrap().len(), 1);
-        let other = [module("a", "m.proto", "M"), module("b", "m.proto", "N")];
-        let refused = files(&other, &[]).unwrap_err().message;
-        assert!(refused.starts_with("a and b have different files m.proto"), "{refused}");
+    fn of_several_versions_the_one_that_has_everything_is_written() {
+        let (old, new) =
+            (module("a", "m.proto", &["old"]), module("b", "m.proto", &["old", "added"]));
+        for modules in [[old.clone(), new.clone()], [new.clone(), new.clone()], [new, old]] {
+            let ProtoFiles { texts, conflict } = files(&modules, &[]).unwrap();
+            assert_eq!((texts.len(), conflict), (1, None));
+            assert!(texts["m.proto"].contains("added"));
+        }
+    }
+
+    #[test]
+    fn versions_that_contradict_each_other_go_into_folders() {
+        let modules = [module("a.wasm", "m.proto", &["one"]), module("../b", "m.proto", &["two"])];
+        let ProtoFiles { texts, conflict } = files(&modules, &[]).unwrap();
+        assert_eq!(conflict.as_deref(), Some("m.proto"));
+        assert!(texts["a/m.proto"].contains("one") && texts["---b/m.proto"].contains("two"));
+    }
+
+    #[test]
+    fn files_that_lie_outside_are_refused() {
         for outside in ["../m.proto", "/m.proto"] {
-            let refused = files(&[module("a", outside, "M")], &[]).unwrap_err().message;
+            let refused = files(&[module("a", outside, &[])], &[]).unwrap_err().message;
             assert!(refused.contains("outside of its folder"), "{refused}");
         }
     }
