@@ -1,7 +1,7 @@
 // Uses the console in Chromium: `node console.mjs CHROMIUM TEST ADMIN SERVICES SCREENSHOTS`.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { createServer } from 'node:http';
+import { createServer, request } from 'node:http';
 import axe from 'axe-core';
 import { chromium } from 'playwright-core';
 
@@ -11,8 +11,8 @@ const WITHIN = 20_000;
 const faults = [];
 
 // A page that notes every fault in the console's code, and every request to somebody else.
-async function open(browser, options = {}) {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 860 }, ...options });
+async function open(browser, base = admin) {
+  const context = await browser.newContext({ viewport: { width: 1280, height: 860 } });
   await context.grantPermissions(['clipboard-read', 'clipboard-write']);
   const page = await context.newPage();
   page.setDefaultTimeout(WITHIN);
@@ -22,7 +22,7 @@ async function open(browser, options = {}) {
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource')) faults.push(message.text());
   });
   page.on('request', (request) => {
-    if (!request.url().startsWith(admin)) faults.push(`a request to ${request.url()}`);
+    if (!request.url().startsWith(base)) faults.push(`a request to ${request.url()}`);
   });
   return page;
 }
@@ -83,6 +83,57 @@ async function functions(page) {
   await page.getByRole('button', { name: 'Call Write' }).click();
   await page.getByText(/^the entity crashed while it handled Write/).waitFor();
   await page.getByLabel('Output').getByText(/panicked at/).waitFor();
+}
+
+const add = (user, productId, quantity) => fetch(`${services}/cart/${user}/items/add`, {
+  method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify({ productId, name: productId, quantity }),
+});
+
+async function streams(page) {
+  await page.goto(`${admin}/#/functions/com.example.hotitems.HotItems/Watch`);
+  for (const comment of ['A view of the items. The host answers.', 'The list now, and again whenever it has changed.', 'Lists only items with this name.']) {
+    await text(page, comment);
+  }
+  await page.getByLabel(/^name/).fill('jam');
+  await page.getByRole('button', { name: 'Call Watch' }).click();
+  await page.getByLabel('Reply 1', { exact: true }).waitFor();
+  await add('grace', 'jam', 70);
+  await page.getByLabel('Reply 2', { exact: true }).getByText('"70"').waitFor();
+  await shoot(page, 'call-live');
+  await page.getByRole('button', { name: 'Stop' }).click();
+  await text(page, 'stopped');
+  await page.waitForResponse(async (answer) => answer.url().endsWith('/metrics') && /^stead_live_callers 0$/m.test(await answer.text()));
+
+  const call = async (method, ...steps) => {
+    await page.goto(`${admin}/#/functions/stead.tck.v1.ActionModel/${method}`);
+    await heading(page, method);
+    await page.getByRole('button', { name: 'As JSON' }).click();
+    for (const [at, step] of steps.entries()) {
+      if (at > 0) await page.getByRole('button', { name: 'Another message' }).click();
+      await page.getByLabel('Request as JSON').fill(JSON.stringify({ groups: [{ steps: [step] }] }));
+    }
+    await page.getByRole('button', { name: `Call ${method}` }).click();
+  };
+  const [one, two] = ['one', 'two'].map((message) => ({ reply: { message } }));
+  await call('ProcessStreamedIn', one, two);
+  await text(page, '1 reply ended');
+  await page.getByLabel('Reply 1', { exact: true }).getByText('"two"').waitFor();
+  const command = await page.locator('.command pre').innerText();
+  const env = { ...process.env, STEAD_URL: services };
+  assert.match(execFileSync('sh', ['-c', `stead() { "$BINARY" "$@"; }; ${command}`], { env }).toString(), /"two"/);
+  await call('ProcessStreamed', one, two, { fail: { message: 'out of tea' } });
+  await text(page, '2 replies failed');
+  await text(page, 'out of tea');
+  await shoot(page, 'call-streamed');
+}
+
+async function replicated(page) {
+  await follow(page, 'Functions');
+  await page.getByRole('link', { name: 'Cast', exact: true }).click();
+  for (const [field, value] of [[/^pollId/, 'lunch'], [/^voter/, 'ada'], [/^choice/, 'soup']]) await page.getByLabel(field).fill(value);
+  await page.getByRole('button', { name: 'Call Cast' }).click();
+  await page.getByRole('link', { name: /\/lunch$/ }).click();
+  for (const state of ['State at this node', 'State after event 1']) await page.getByLabel(state, { exact: true }).getByText('soup').waitFor();
 }
 
 async function entities(page) {
@@ -160,6 +211,7 @@ async function live(page) {
 async function deployments(page) {
   await follow(page, 'Deployments');
   await page.getByRole('heading', { name: 'Revision 6 live' }).waitFor();
+  await page.getByRole('heading', { name: /^Verification \w+, passed/ }).waitFor();
   await page.getByRole('row', { name: /^New 10 %/ }).waitFor();
   await shoot(page, 'deployments');
   await page.getByRole('button', { name: 'Go to 40 %' }).click();
@@ -188,6 +240,25 @@ async function consumers(page) {
   await text(page, 'shopping-cart/hot-items continues from the beginning');
 }
 
+async function rows(page) {
+  for (const product of ['kettle', 'cup']) await add('ada', product, 1);
+  await follow(page, 'Consumers');
+  await page.getByRole('row', { name: /HotItems/ }).getByRole('link', { name: 'Rows', exact: true }).click();
+  const first = page.getByRole('row').nth(1);
+  await first.getByText('cup').first().waitFor();
+  for (const order of ['ascending', 'descending']) {
+    await page.getByRole('link', { name: 'name' }).click();
+    await page.getByRole('img', { name: order }).waitFor();
+  }
+  await first.getByText('kettle').first().waitFor();
+  await shoot(page, 'rows');
+  await page.getByLabel('name is').fill('jam');
+  await page.keyboard.press('Enter');
+  await page.getByRole('row').nth(2).waitFor({ state: 'detached' });
+  await page.reload();
+  await first.getByText('jam').first().waitFor();
+}
+
 async function deadLetters(page) {
   await follow(page, 'Dead letters');
   await page.getByRole('button', { name: 'Request' }).nth(1).waitFor();
@@ -208,14 +279,18 @@ async function alone(page) {
 
 const pages = { functions, entities, workflows, now, live, deployments, consumers, deadLetters, alone };
 
-async function showAll(browser) {
-  const page = await open(browser);
+async function useAll(page, pages) {
   for (const [name, use] of Object.entries(pages)) {
     await use(page).catch(async (error) => {
       await page.screenshot({ path: `${shots}/failed.png` });
       throw new Error(`${name}: ${error.stack}`);
     });
   }
+}
+
+async function showAll(browser) {
+  const page = await open(browser);
+  await useAll(page, pages);
   await page.setViewportSize({ width: 390, height: 800 });
   await page.goto(admin);
   await heading(page, 'Functions');
@@ -224,11 +299,38 @@ async function showAll(browser) {
   await shoot(page, 'narrow');
 }
 
+async function otherKinds(browser) {
+  await useAll(await open(browser), { streams, rows, replicated });
+  await belowPath(browser);
+}
+
+// A proxy that serves the host below a path, and nothing elsewhere. It begins each stream with the comment of a quiet one.
+async function belowPath(browser) {
+  const proxy = createServer((asked, response) => {
+    if (!asked.url.startsWith('/stead/')) return response.writeHead(404).end();
+    return asked.pipe(request(`${admin}${asked.url.slice('/stead'.length)}`, { method: asked.method, headers: asked.headers }, (answer) => {
+      response.writeHead(answer.statusCode, answer.headers);
+      if (answer.headers['content-type'] === 'text/event-stream') response.write(':\n\n');
+      response.on('close', () => answer.destroy());
+      answer.pipe(response);
+    }));
+  });
+  await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+  const base = `http://127.0.0.1:${proxy.address().port}/stead/`;
+  const page = await open(browser, base);
+  await Promise.all([page.waitForResponse(/v1\/feed/), page.goto(`${base}#/live`)]);
+  await add('grace', 'honey', 1);
+  await page.getByText(/productId honey/).waitFor();
+  await page.close();
+  proxy.close();
+}
+
 async function cluster(browser) {
   const page = await open(browser);
   await page.goto(`${admin}/#/cluster`);
   const drain = page.getByRole('button', { name: 'Drain', exact: true });
   await drain.nth(1).waitFor();
+  await page.getByRole('cell', { name: /^[1-9].*s ago$/ }).first().waitFor();
   await shoot(page, 'cluster');
   await drain.first().click();
   await page.getByRole('dialog').getByRole('button', { name: 'Drain' }).click();
@@ -288,9 +390,10 @@ async function strangers(browser) {
     form.submit();
     await new Promise((resolve) => frame.addEventListener('load', resolve, { once: true }));
     const opened = open(`${admin}/`);
-    await new Promise((resolve) => setTimeout(resolve, 500));
     try {
-      if (opened?.document.body) succeeded.push('reads a window that it opened');
+      // A new window has an empty page of its opener until the console arrives.
+      while (!opened.closed && opened.document.URL === 'about:blank') await new Promise((resolve) => setTimeout(resolve, 20));
+      if (opened.document.URL.startsWith(admin)) succeeded.push('reads a window that it opened');
     } catch {
       // It is of another origin.
     }
@@ -299,11 +402,15 @@ async function strangers(browser) {
   assert.deepEqual(found, []);
   for (const frame of page.frames()) assert.equal(await frame.locator('script').count(), 0, 'the console is framed');
   server.close();
+
+  // DNS rebinding: the name of the stranger's page now leads to the host, so the browser takes both for one origin.
+  const rebound = await page.goto(`http://kittens.example:${new URL(admin).port}/v1/services`);
+  assert.equal(rebound.status(), 403);
 }
 
-const browser = await chromium.launch({ executablePath });
+const browser = await chromium.launch({ executablePath, args: ['--no-proxy-server', '--host-resolver-rules=MAP kittens.example 127.0.0.1'] });
 try {
-  await { showAll, cluster, login, strangers }[test](browser);
+  await { showAll, otherKinds, cluster, login, strangers }[test](browser);
   assert.deepEqual(faults, []);
   console.log('ok');
 } finally {

@@ -21,7 +21,9 @@ async fn browse(chromium: PathBuf, test: &str, host: &Host, digest: &str) {
     std::fs::create_dir_all(&shots).expect("a folder for screenshots");
     let shots = shots.to_string_lossy();
     let arguments = [test, host.admin.base(), host.services.base(), &shots];
-    run_script("console", test, &chromium, &arguments, &[("DIGEST", digest)]).await;
+    let binary = files::binary();
+    let environment = [("DIGEST", digest), ("BINARY", &binary.to_string_lossy())];
+    run_script("console", test, &chromium, &arguments, &environment).await;
 }
 
 #[tokio::test]
@@ -37,6 +39,16 @@ async fn every_page_shows_what_the_host_has() {
     let canary = json!({"modules": [other["digest"]], "canary": {"percents": [10, 40]}});
     host.admin.post("/v1/revisions", &canary).await.ok();
     browse(chromium, "showAll", &host, "").await;
+}
+
+#[tokio::test]
+async fn the_console_calls_methods_that_stream_and_lists_rows_and_works_below_a_path() {
+    let Some(chromium) = chromium() else { return };
+    let host = Host::with_guest(GUEST).await;
+    for guest in ["hot-items", "tck-every-kind", "votes"] {
+        host.deploy(guest).await;
+    }
+    browse(chromium, "otherKinds", &host, "").await;
 }
 
 /// Carts, a diary with a crash, orders of which one waits, and dead letters.
@@ -143,6 +155,26 @@ async fn what_clients_may_not_call_operators_cannot_call_either() {
         methods.find(|method| method["name"] == name).map(|method| method["internal"].clone())
     };
     assert_eq!((internal("Reserve"), internal("Get")), (Some(json!(true)), Some(json!(false))));
+}
+
+#[tokio::test]
+async fn a_streamed_call_needs_a_method_that_streams_its_messages_and_the_token_of_a_caller() {
+    let keys = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(keys.path(), crate::edges::SECRET).expect("it can be written");
+    let keys = format!("--jwt-keys={}", keys.path().display());
+    let host = Options::default().argument(&keys).start().await;
+    host.deploy("tck-every-kind").await;
+    let call = async |method: &str, requests: &[&str], token: &str| {
+        let path = format!("/v1/services/stead.tck.v1.ActionModel/methods/{method}:stream");
+        host.admin.post(&path, &json!({"requestsJson": requests, "token": token})).await
+    };
+    let (method, token) = ("ProcessStreamedOut", crate::edges::TOKEN);
+    let tea = r#"{"groups": [{"steps": [{"reply": {"message": "tea"}}]}]}"#;
+    assert_eq!(call(method, &[tea], token).await.ok()["json"]["message"], "tea");
+    assert!(call(method, &[tea], "").await.text().contains("unauthenticated"));
+    call(method, &[tea, tea], token).await.refused(400, "invalid_argument");
+    call(method, &["{"], token).await.refused(400, "invalid_argument");
+    call("ProcessUnary", &[tea], token).await.refused(400, "failed_precondition");
 }
 
 #[tokio::test]

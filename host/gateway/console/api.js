@@ -72,9 +72,20 @@ export async function callFunction(request) {
 
 export const metrics = async (signal) => (await send('metrics', {}, signal)).text();
 
+// Calls a function that streams, until it ends or `signal` aborts.
+export async function streamFunction({ service, method, ...request }, signal, onReply) {
+  const headers = { 'content-type': 'application/json', accept: 'text/event-stream' };
+  const options = { method: 'POST', headers, body: JSON.stringify(request), isOfFunction: true };
+  const response = await send(`v1/services/${service}/methods/${method}:stream`, options, signal);
+  await readEvents(response, onReply);
+  return response.headers.get(REQUEST_ID);
+}
+
+export const watch = async (path, query, signal, onMessage) =>
+  readEvents(await send(`v1/${path}?${new URLSearchParams(query)}`, {}, signal), onMessage);
+
 // Reads server-sent events until the host ends them. EventSource cannot send a token.
-export async function watch(path, query, signal, onMessage) {
-  const response = await send(`v1/${path}?${new URLSearchParams(query)}`, {}, signal);
+async function readEvents(response, onMessage) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let unread = '';
   for (;;) {
@@ -86,8 +97,9 @@ export async function watch(path, query, signal, onMessage) {
       const field = (name) => piece.split('\n').find((line) => line.startsWith(`${name}: `))?.slice(name.length + 2);
       const message = JSON.parse(field('data') ?? '{}');
       if (field('event') === 'end') return;
-      if (field('event') === 'error') throw new HostError(message.code, message.message);
-      onMessage(message);
+      if (field('event') === 'error') throw new HostError(message.code, message.message, response.headers.get(REQUEST_ID));
+      // A quiet stream has comments, which keep it open.
+      if (field('data') !== undefined) onMessage(message);
     }
   }
 }

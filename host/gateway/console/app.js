@@ -10,12 +10,13 @@ import { Live, Logs } from './live.js';
 import { Now } from './now.js';
 import { Fault, Shell, to } from './parts.js';
 import { html, render, useEffect, useReducer, useRef, useState } from './preact.js';
+import { ViewRows } from './view_rows.js';
 import { Workflow, Workflows } from './workflows.js';
 
 const MENU = [
   [['functions', 'Functions', Functions, Method], ['entities', 'Entities', Entities, Entity], ['workflows', 'Workflows', Workflows, Workflow]],
   [['now', 'Now', Now], ['live', 'Live', Live], ['logs', 'Logs', Logs]],
-  [['deployments', 'Deployments', Deployments], ['consumers', 'Consumers', Consumers], ['dead-letters', 'Dead letters', DeadLetters], ['cluster', 'Cluster', Cluster]],
+  [['deployments', 'Deployments', Deployments], ['consumers', 'Consumers', Consumers, ViewRows], ['dead-letters', 'Dead letters', DeadLetters], ['cluster', 'Cluster', Cluster]],
 ];
 
 function address() {

@@ -41,12 +41,13 @@ export function Cluster() {
         ${cluster.storeSilent && html`<${Fault} error=${{ message: `This node cannot read the store; it last did ${span(secondsOf(cluster.readAgo))} ago.` }} />`}
         ${cluster.disagreements.map((message) => html`<${Fault} error=${{ message }} />`)}
         <${Shards} cluster=${cluster} />
-        <${Table} label="Nodes" columns=${['Node', 'Address', 'State', right('Shards'), 'Revision', 'Started', 'Version', '']}>
+        <${Table} label="Nodes" columns=${['Node', 'Address', 'State', right('Shards'), 'Lease renewed', 'Revision', 'Started', 'Version', '']}>
           ${cluster.members.map((member) => html`<tr key=${member.nodeId}>
             <td><${Long} text=${member.nodeId} shown=${8} what="id" />${member.nodeId === cluster.nodeId && html` <span class="badge">this one</span>`}</td>
             <td>${member.address}${member.zone && html` <span class="quiet">${member.zone}</span>`}</td>
             <td>${member.state}${['suspected', 'down'].includes(member.gossip) && html` <span class="is-fault">${member.gossip}</span>`}</td>
             <td class="number">${number(member.shards)}</td>
+            <td>${span(secondsOf(member.leaseAge))} ago</td>
             <td>${member.revision}${member.broken && html`<p class="is-fault">${member.broken}</p>`}</td>
             <td><${Time} at=${member.startTime} /></td>
             <td>${member.version}</td>
@@ -54,6 +55,7 @@ export function Cluster() {
               ${member.state === 'draining' && html`<button type="button" onClick=${drain(member, true)}>Cancel the drain</button>`}</td>
           </tr>`)}
         <//>
+        <p class="quiet">The lease of this node lasts another ${span(secondsOf(cluster.leaseRemaining))}.</p>
         <p class="quiet">Cluster <${Long} text=${cluster.clusterId} shown=${36} what="id" /></p>`;
     }}<//>`;
 }

@@ -31,6 +31,7 @@ export function Consumers() {
         ${!consumer.view && consumer.service && html`
           <button type="button" onClick=${reset(consumer.group, 'BEGINNING', 'from the beginning', 'It gets every stored event again.')}>From the beginning</button>
           <button type="button" onClick=${reset(consumer.group, 'NOW', 'from now', 'It never gets the events that it has not read yet.')}>From now</button>`}
+        ${consumer.serving && consumer.service && html`<a href=${to('consumers', consumer.service)}>Rows</a>`}
         ${!consumer.service && html`<button type="button" onClick=${remove(consumer.group)}>Delete</button>`}
       </td>
     </tr>

@@ -1,4 +1,4 @@
-// Revisions, and the canary.
+// Revisions, their verification, and the canary.
 import { ask, useData } from './api.js';
 import { NothingDeployed } from './functions.js';
 import { Head, Loaded, Long, PAGE_SIZE, Table, Time, act, bytes, confirmed, count, number, right, secondsOf, span, to } from './parts.js';
@@ -68,6 +68,22 @@ function Canary({ canary, reload }) {
   </section>`;
 }
 
+// The verifications that run, and the newest one.
+function Verifications() {
+  const { data } = useData((signal) => ask('ListVerifications', {}, signal), [], 2000);
+  const shown = (data?.verifications ?? []).filter(({ state }, at, all) => state === 'running' || at === all.length - 1);
+  return shown.map(({ purpose, state, journals, journalsExpected, events, unreadableCount, timeLeft, startTime }) => {
+    const percent = Math.min(100, Math.floor((100 * journals) / (Number(journalsExpected) || Infinity)));
+    return html`<section class="card">
+      <h2>Verification <small>${purpose}, ${state}</small></h2>
+      ${state === 'running' && html`<div class="bar" role="progressbar" aria-label="Journals read" aria-valuenow=${percent}><span style=${{ width: `${percent}%` }}></span></div>`}
+      <p class="quiet">Began <${Time} at=${startTime} />. Read ${count(journals, 'journal')} with ${count(events, 'event')}.
+        ${state === 'running' && timeLeft && ` About ${span(secondsOf(timeLeft))} are left.`}</p>
+      ${Number(unreadableCount) > 0 && html`<p class="is-fault">The new code cannot read ${count(unreadableCount, 'journal')}.</p>`}
+    </section>`;
+  });
+}
+
 async function load(pageToken, signal) {
   const canary = ask('GetCanary', {}, signal).catch((error) => {
     if (error.code === 'not_found') return undefined;
@@ -95,6 +111,7 @@ export function Deployments({ query: { after = '' } }) {
       if (!revisions.length) return html`<${NothingDeployed} />`;
       const shown = revisions.slice(0, PAGE_SIZE);
       return html`
+        <${Verifications} />
         ${canary && html`<${Canary} canary=${canary} reload=${found.reload} />`}
         <ol class="revisions">${shown.map((revision, at) => html`<li key=${revision.revision} class="card">
           <div>

@@ -80,7 +80,9 @@ function useStates(journal, id, at) {
     // While the slider moves, only the last position counts.
     if (!known.current.has(at)) await new Promise((resolve) => setTimeout(resolve, 60));
     signal.throwIfAborted();
-    const [before, after] = await Promise.all([load(at - 1, signal), load(at, signal)]);
+    // A replicated entity has no state before its first event.
+    const earlier = load(at - 1, signal).catch((error) => (error.code === 'not_found' ? undefined : Promise.reject(error)));
+    const [before, after] = await Promise.all([earlier, load(at, signal)]);
     return { at, before, after };
   }, [at]);
 }
@@ -200,10 +202,18 @@ function Printed({ service, id }) {
   return html`<section><h2>Printed <small>since the node started</small></h2><${Output} entries=${output.data} /></section>`;
 }
 
+// The journal of a replicated entity may be behind, or there may be none.
+function Replica({ journal, id }) {
+  const state = useData((signal) => ask('GetState', { entityType: journal, id }, signal), [], 2000);
+  return html`<section><h2>State at this node</h2>
+    <${Loaded} ...${state}>${(state) => html`<${Decoded} message=${state} label="State at this node" />`}<//>
+  </section>`;
+}
+
 export function Entity({ parts: [type, id], query }) {
   const entity = useData((signal) => ask('GetEntity', { entityType: type, id }, signal), [], 2000);
   const services = useData((signal) => ask('ListServices', {}, signal), []);
-  const isWorkflow = ({ service }) => services.data?.services.find(({ name }) => name === service)?.kind === 'workflow';
+  const kind = services.data?.services.find(({ name }) => name === entity.data?.service)?.kind;
   const newest = Number(entity.data?.seq ?? 0);
   // Without a choice, the page follows the entity.
   const at = query.at === undefined ? newest : Math.min(newest, Number(query.at) || 0);
@@ -227,10 +237,11 @@ export function Entity({ parts: [type, id], query }) {
         <span>${count(entity.seq, 'event')}</span>
         ${Number(entity.snapshotSeq) > 0 && html`<span>snapshot after ${number(entity.snapshotSeq)}</span>`}
         <span>${entity.service ? html`<a href=${to('functions', entity.service, { entity: id })}>Call ${shortName(entity.service)}</a>` : `${entity.journal}, not live`}</span>
-        ${isWorkflow(entity) && html`<a href=${to('workflows', entity.journal, id)}>Steps</a>`}
-        ${entity.hot && html`<button type="button" onClick=${passivate}>Remove from memory</button>`}
+        ${kind === 'workflow' && html`<a href=${to('workflows', entity.journal, id)}>Steps</a>`}
+        ${entity.hot && kind !== 'replicated' && html`<button type="button" onClick=${passivate}>Remove from memory</button>`}
       </div>
       ${entity.lastCrash && html`<${Crashed} crash=${entity.lastCrash} />`}
+      ${kind === 'replicated' && html`<${Replica} journal=${entity.journal} id=${id} />`}
       ${newest > 0 && html`<${Past} entity=${entity} at=${at} onPick=${pick} />`}
       <${Pending} entity=${entity} />
       ${entity.service && html`<${Printed} service=${entity.service} id=${id} />`}`}<//>`;

@@ -1,18 +1,20 @@
 // The deployed functions, and a form that calls each method.
 import { ask, callFunction, useData, watch } from './api.js';
-import { Command, Decoded, Empty, Fault, Head, Loaded, Name, Time, bytes, secondsOf, shortName, span, to } from './parts.js';
+import { Command, Comment, Decoded, Empty, Fault, Head, Loaded, Name, Time, bytes, secondsOf, shortName, span, to } from './parts.js';
 import { html, useState } from './preact.js';
 import { Message } from './request_form.js';
+import { Replies, useStreamedCall } from './streamed_call.js';
 
 export const KINDS = {
   'event-sourced': 'Event-sourced entities',
   value: 'Value entities',
+  replicated: 'Replicated entities',
   workflow: 'Workflows',
   action: 'Actions',
   view: 'Views',
 };
 
-export const hasEntities = (service) => ['event-sourced', 'value', 'workflow'].includes(service.kind);
+export const hasEntities = (service) => ['event-sourced', 'value', 'replicated', 'workflow'].includes(service.kind);
 
 export const NothingDeployed = () => html`<${Empty} title="Nothing is deployed yet">
   <p>Upload a component, and its functions are here:</p>
@@ -93,12 +95,16 @@ export function commands(service, method, request, servicesUrl) {
   const url = `${servicesUrl}${path}`;
   const lines = [`curl ${/[?&']/.test(url) ? quoted(url) : url}`];
   if (verb !== (body ? 'POST' : 'GET')) lines[0] = `curl -X ${verb} ${lines[0].slice(5)}`;
+  if (method.serverStreams) lines[0] = `curl -N ${lines[0].slice(5)}`;
   if (body) lines.push(`-H 'content-type: application/json'`, `-d ${quoted(JSON.stringify(body))}`);
   return {
     curl: lines.join(' \\\n  '),
     stead: `stead call ${service.name}/${method.name} ${quoted(JSON.stringify(request))}`,
   };
 }
+
+// curl cannot stream a request.
+const streamingCommand = (name, messages) => ({ stead: `printf '%s\\n' ${messages.map(quoted).join(' \\\n  ')} |\n  stead call ${name} -` });
 
 // For people on other machines than the host's.
 function reachable(url) {
@@ -154,7 +160,12 @@ function CallForm({ service, method, types, servicesUrl, entity }) {
   const [text, setText] = useState();
   const [token, setToken] = useState('');
   const [{ answer, error, isBusy }, setState] = useState({});
+  // The messages of a streamed request before the one in the form.
+  const [before, setBefore] = useState([]);
+  const streamed = useStreamedCall();
+  const streams = method.clientStreams || method.serverStreams;
   const isText = text !== undefined;
+  const requestsJson = [...before, text?.replaceAll(/\n\s*/g, '') ?? JSON.stringify(request)];
 
   const edit = (event) => {
     setText(event.target.value);
@@ -167,6 +178,10 @@ function CallForm({ service, method, types, servicesUrl, entity }) {
   const onSubmit = async (event) => {
     event?.preventDefault();
     sessionStorage.setItem(remembered(name), JSON.stringify(request));
+    if (streams) {
+      streamed.start({ service: service.name, method: method.name, requestsJson, token });
+      return;
+    }
     setState({ answer, error, isBusy: true });
     const begin = performance.now();
     try {
@@ -179,12 +194,15 @@ function CallForm({ service, method, types, servicesUrl, entity }) {
   const onKeyDown = (event) => {
     if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) onSubmit(event);
   };
-  const { curl, stead } = commands(service, method, request, servicesUrl);
+  const { curl, stead } = method.clientStreams ? streamingCommand(name, requestsJson) : commands(service, method, request, servicesUrl);
+  const { requestId } = answer ?? error ?? streamed.call ?? {};
   return html`<div class="halves">
     <form onSubmit=${onSubmit} onKeyDown=${onKeyDown} aria-label=${`Call ${method.name}`}>
       <h2>Request <small>${shortName(method.inputType)}</small>
         <button type="button" class="plain" onClick=${() => setText(isText ? undefined : JSON.stringify(request, null, 2))}>${isText ? 'As a form' : 'As JSON'}</button>
       </h2>
+      ${before.length > 0 && html`<ol class="items" aria-label="Messages before this one">${before.map((json, at) => html`<li><code>${json}</code>
+        <button type="button" class="plain" aria-label=${`Remove message ${at + 1}`} onClick=${() => setBefore(before.toSpliced(at, 1))}>×</button></li>`)}</ol>`}
       ${isText
         ? html`<textarea class="code" aria-label="Request as JSON" rows=${Math.max(6, text.split('\n').length + 1)} spellcheck=${false} value=${text} onInput=${edit}></textarea>`
         : html`<${Message} id="request" type=${method.inputType} value=${request} onChange=${setRequest} types=${types} />`}
@@ -192,16 +210,22 @@ function CallForm({ service, method, types, servicesUrl, entity }) {
         <div class="row"><label for="caller">token<small>JWT</small></label><input id="caller" type="password" autocomplete="off" value=${token} onInput=${(event) => setToken(event.target.value)} /></div>
         <p class="quiet">For methods that want a token from their callers.</p>
       </details>
-      <div class="buttons"><button class="main" disabled=${isBusy}>Call ${method.name}</button><span class="quiet">Ctrl + Enter</span></div>
+      <div class="buttons">
+        <button class="main" disabled=${isBusy}>Call ${method.name}${before.length > 0 && ` with ${requestsJson.length} messages`}</button>
+        ${method.clientStreams && html`<button type="button" onClick=${() => setBefore(requestsJson)}>Another message</button>`}
+        ${streamed.call?.state === 'open' && html`<button type="button" onClick=${streamed.stop}>Stop</button>`}
+        <span class="quiet">Ctrl + Enter</span>
+      </div>
       <h2>The same in a terminal</h2>
       <${Command} text=${stead} />
-      <${Command} text=${curl} />
+      ${curl && html`<${Command} text=${curl} />`}
     </form>
-    <div class="result" aria-live="polite" aria-busy=${isBusy}>
+    <div class="result" aria-live=${streams ? 'off' : 'polite'} aria-busy=${isBusy}>
       ${error && html`<h2>Error</h2><${Fault} error=${error} />`}
       ${answer && html`<${Answer} answer=${answer} />`}
-      ${(answer ?? error)?.requestId && html`<${Printed} service=${service.name} requestId=${(answer ?? error).requestId} />`}
-      ${!answer && !error && html`<p class="quiet">The answer comes here, with the events that the call stores.</p>`}
+      ${streamed.call && html`<${Replies} call=${streamed.call} />`}
+      ${requestId && html`<${Printed} service=${service.name} requestId=${requestId} />`}
+      ${!answer && !error && !streamed.call && html`<p class="quiet">${streams ? 'The replies come here, the newest first.' : 'The answer comes here, with the events that the call stores.'}</p>`}
     </div>
   </div>`;
 }
@@ -217,6 +241,7 @@ export function Method({ parts: [serviceName, methodName], query }) {
     return {
       service: services.find((service) => service.name === serviceName),
       types: {
+        ...types,
         messages: new Map(types.messages.map((message) => [message.name, message.fields])),
         enums: new Map(types.enums.map((type) => [type.name, type.values])),
       },
@@ -226,17 +251,17 @@ export function Method({ parts: [serviceName, methodName], query }) {
   const trail = html`<a href=${to('functions')}>Functions</a>`;
   return html`<${Loaded} ...${found}>${({ service, types, servicesUrl }) => {
     const method = service.methods.find((method) => method.name === methodName) ?? service.methods[0];
-    const name = `${service.name}/${method.name}`;
+    const comment = types.methodComments[method.name];
     return html`<${Head} title=${method.name} before=${html`${trail} / <${Name} of=${service.name} />`}>
         <p class="quiet">${KINDS[service.kind]} · ${service.moduleName} · at most ${span(secondsOf(service.deadline))} and ${bytes(service.memoryBytesMax)}
           ${hasEntities(service) && html` · <a href=${to('entities', { type: service.name })}>Entities</a>`}</p>
+        ${types.comment && html`<p class="quiet"><${Comment} text=${types.comment} /></p>`}
         <nav class="tabs" aria-label="Methods">${service.methods.map((other) => html`<a href=${to('functions', service.name, other.name, { entity: query.entity })}
           aria-current=${other === method ? 'page' : undefined}>${other.name}</a>`)}</nav>
       <//>
+      ${comment && html`<p><${Comment} text=${comment} /></p>`}
       ${method.internal
         ? html`<${Empty} title="Only functions can call this method"><p>It is marked <code>(stead.internal)</code>.</p><//>`
-        : method.clientStreams || method.serverStreams
-          ? html`<${Empty} title="This method streams"><p>Call it in a terminal, which prints each message as it comes:</p><${Command} text=${`stead call ${name} '{}'`} /><//>`
-          : html`<${CallForm} service=${service} method=${method} types=${types} servicesUrl=${servicesUrl} entity=${query.entity} />`}`;
+        : html`<${CallForm} service=${service} method=${method} types=${types} servicesUrl=${servicesUrl} entity=${query.entity} />`}`;
   }}<//>`;
 }

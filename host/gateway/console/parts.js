@@ -19,6 +19,9 @@ export function Name({ of }) {
   return html`<span class="name"><span class="package">${of.slice(0, at)}</span><wbr />${of.slice(at)}</span>`;
 }
 
+// A comment of a .proto, in which code stands between backticks.
+export const Comment = ({ text }) => text.split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : part));
+
 const CLOCK = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' };
 const TIME = new Intl.DateTimeFormat(undefined, CLOCK);
 const DAY = new Intl.DateTimeFormat(undefined, { day: 'numeric', month: 'short', ...CLOCK });

@@ -1,5 +1,5 @@
 // A form for a protobuf message, made from its descriptor. Its value is the message's JSON.
-import { Select } from './parts.js';
+import { Comment, Select } from './parts.js';
 import { html, useState } from './preact.js';
 
 const NUMBERS = /^(double|float|[su]?int(32|64)|s?fixed(32|64))$/;
@@ -158,6 +158,7 @@ export function Message({ id, type, value, onChange, types }) {
     return html`<div class="row">
       <label for=${own}>${field.name}<small>${field.entityKey ? 'entity' : typeOf(field)}</small></label>
       <${Field} id=${own} field=${field} value=${value[field.name]} onChange=${set} types=${types} />
+      ${field.comment && html`<p class="hint quiet"><${Comment} text=${field.comment} /></p>`}
     </div>`;
   });
 }

@@ -141,6 +141,9 @@ impl Backend for AdminBackend {
             ("WatchEvents", Streamed { payload, replies: Some(replies), .. }) => {
                 Box::pin(self.feed.clone().watch(payload, context, replies))
             }
+            ("StreamMethod", Streamed { payload, replies: Some(replies), .. }) => {
+                Box::pin(self.calls.clone().stream(payload, context, replies))
+            }
             ("WatchOutput", Streamed { payload, replies: Some(replies), .. }) => {
                 Box::pin(self.admin.clone().watch_output(payload, replies))
             }

@@ -2,25 +2,31 @@
 //!
 //! They take the way of a client's call, so that the admin port opens no method that the services port keeps closed.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, header};
 use prost::Message as _;
+use prost_reflect::MessageDescriptor;
 use stead_proto::admin::v1 as api;
 
 use crate::admin::Admin;
 use crate::admin::entities::event;
 use crate::admin::trial::message;
-use crate::backend::{Backend, CallContext};
+use crate::backend::{Backend, CallContext, Replies, Streamed};
 use crate::route::Callee;
 use crate::services::Services;
+use crate::stream::source::AnswerSource;
 use crate::tokens::TokenVerifier;
 use crate::transcode;
 use stead_common::{Address, Code, Seq, Status, limits};
+use stead_runtime::action::stream::Messages;
 use stead_runtime::registry::{Method, Service};
 
 /// The functions of the services port, and the check of their callers' tokens.
+#[derive(Clone)]
 pub struct OperatorCalls {
     pub services: Arc<Services>,
     pub tokens: Option<Arc<TokenVerifier>>,
@@ -43,12 +49,11 @@ impl OperatorCalls {
         };
         if endpoint.streams() {
             return Err(Status::failed_precondition(format!(
-                "{name} streams, which this method cannot; use `stead call {name}`"
+                "{name} streams, which this method cannot; use StreamMethod or `stead call {name}`"
             )));
         }
         let context = CallContext { metadata: self.claims(&request.token).await?, ..context };
-        let input = transcode::from_json(&endpoint.input, request.request_json.as_bytes())?;
-        let input = Bytes::from(input.encode_to_vec());
+        let input = encoded(&endpoint.input, &request.request_json)?;
 
         let address = address(service, method, &input);
         let before = match &address {
@@ -70,6 +75,65 @@ impl OperatorCalls {
         Ok(response.encode_to_vec().into())
     }
 
+    /// `StreamMethod`
+    pub(super) async fn stream(
+        self,
+        payload: Bytes,
+        context: CallContext,
+        replies: Replies,
+    ) -> Result<Bytes, Status> {
+        let request: api::StreamMethodRequest =
+            transcode::from_proto(payload, limits::BODY_BYTES_MAX)?;
+        let name = format!("{}/{}", request.service, request.method);
+        let endpoint = self.services.routes().by_short_name(&name).map_err(missing)?;
+        if !endpoint.streams() {
+            return Err(Status::failed_precondition(format!(
+                "{name} does not stream; use CallMethod"
+            )));
+        }
+        let context = CallContext { metadata: self.claims(&request.token).await?, ..context };
+        let messages = request.requests_json.iter().map(|json| encoded(&endpoint.input, json));
+        let messages: Vec<_> = messages.collect::<Result<_, _>>()?;
+        let mut call = Streamed { payload: Bytes::new(), input: None, replies: None };
+        match &messages[..] {
+            _ if endpoint.client_streams => {
+                call.input = Some(Box::new(GivenMessages(messages.into_iter())))
+            }
+            [only] => call.payload = only.clone(),
+            _ => {
+                let sentence =
+                    format!("{name} takes one message, and requests_json has {}", messages.len());
+                return Err(Status::invalid_argument(sentence));
+            }
+        }
+        let output = replies.open();
+        let send = |reply| output.send(message(&endpoint.output, reply).encode_to_vec().into());
+        let mut source = if endpoint.is_live() {
+            AnswerSource::live(
+                self.services.live(&endpoint, call.payload, context, None).await?,
+                None,
+            )
+        } else if endpoint.server_streams {
+            let (replies, _, answers) = Replies::new();
+            call.replies = Some(replies);
+            AnswerSource::call(
+                answers,
+                tokio::spawn(self.services.stream(&endpoint, call, context)),
+            )
+        } else {
+            let reply = self.services.stream(&endpoint, call, context).await?;
+            // The operator may have left.
+            let _ = send(reply).await;
+            return Ok(Bytes::new());
+        };
+        while let Some(sent) = poll_fn(|cx| source.poll_next(cx)).await? {
+            if send(sent.reply().clone()).await.is_err() {
+                break;
+            }
+        }
+        Ok(Bytes::new())
+    }
+
     /// The claims of the caller's token, as the function gets them.
     async fn claims(&self, token: &str) -> Result<Vec<(String, String)>, Status> {
         let Some(tokens) = self.tokens.as_ref().filter(|_| !token.is_empty()) else {
@@ -79,6 +143,19 @@ impl OperatorCalls {
             .map_err(|_| Status::invalid_argument("token is not a JSON Web Token"))?;
         tokens.claims(&HeaderMap::from_iter([(header::AUTHORIZATION, value)])).await
     }
+}
+
+/// A streamed request that is there as a whole.
+struct GivenMessages(std::vec::IntoIter<Bytes>);
+
+impl Messages for GivenMessages {
+    fn next(&mut self) -> BoxFuture<'_, Option<Result<Bytes, Status>>> {
+        Box::pin(async { self.0.next().map(Ok) })
+    }
+}
+
+fn encoded(of: &MessageDescriptor, json: &str) -> Result<Bytes, Status> {
+    Ok(transcode::from_json(of, json.as_bytes())?.encode_to_vec().into())
 }
 
 /// The method is missing at the services port, not here.

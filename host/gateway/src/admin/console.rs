@@ -52,6 +52,8 @@ static FILES: LazyLock<Vec<ConsoleFile>> = LazyLock::new(|| {
         "preact.js",
         "request_form.js",
         "samples.js",
+        "streamed_call.js",
+        "view_rows.js",
         "workflows.js",
     }
 });
@@ -143,6 +145,14 @@ mod tests {
             assert_eq!(http_body::Body::size_hint(again.body()).exact(), Some(0));
         }
         assert_eq!(answer(Some("\"old\"".into())).status(), 200);
+    }
+
+    #[test]
+    fn the_page_names_every_script_so_that_browsers_load_all_at_once() {
+        let page = std::str::from_utf8(file("/").unwrap().content).unwrap();
+        for script in FILES.iter().filter(|file| file.name.ends_with(".js")) {
+            assert!(page.contains(&format!("console/{}", script.name)), "{}", script.name);
+        }
     }
 
     #[test]

@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
-use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 use stead_proto::admin::v1 as api;
 
+use crate::access::Access;
 use crate::admin::Admin;
 use stead_common::{Status, names};
+use stead_runtime::registry::comments::Comments;
 use stead_runtime::registry::descriptor::is_entity_key;
+use stead_runtime::registry::{ViewMethod, ViewSchema};
 
 impl Admin {
     pub(super) async fn list_messages(
@@ -20,13 +23,42 @@ impl Admin {
             let known = live.services.keys().map(|name| name.as_str());
             return Err(Status::not_found(names::unknown(&what, &request.service, known)));
         };
-        let methods = service.methods.values();
-        Ok(reachable(methods.map(|method| method.descriptor.input()).collect()))
+        let comments = Comments::of(&service.module);
+        let methods = || service.methods.values().map(|method| &method.descriptor);
+        let mut answer = reachable(methods().map(|method| method.input()).collect(), &comments);
+        for method in methods() {
+            let (service, file) = (method.parent_service(), method.parent_file());
+            answer.comment = comments.text(file.name(), service.path());
+            let comment = comments.text(file.name(), method.path());
+            answer.method_comments.insert(method.name().into(), comment);
+        }
+        answer.table =
+            service.view.as_ref().and_then(|view| methods().find_map(|it| table(view, it)));
+        Ok(answer)
     }
 }
 
+/// None unless clients can list the rows with this method.
+fn table(view: &ViewSchema, method: &MethodDescriptor) -> Option<api::ViewTable> {
+    let ViewMethod::List(list) = view.methods.get(method.name())? else { return None };
+    if method.is_server_streaming() || Access::of(method).is_internal {
+        return None;
+    }
+    let column = |field: FieldDescriptor| {
+        let index = view.indexes.iter().find(|index| &*index.name == field.name());
+        let index = index.map(|index| index.name.to_string()).unwrap_or_default();
+        api::view_table::Column { name: field.json_name().into(), index }
+    };
+    Some(api::ViewTable {
+        method: method.name().into(),
+        request_type: method.input().full_name().into(),
+        rows_field: method.output().get_field(list.rows)?.json_name().into(),
+        columns: view.row.fields().map(column).collect(),
+    })
+}
+
 /// These messages, and those in their fields.
-fn reachable(mut open: Vec<MessageDescriptor>) -> api::ListMessagesResponse {
+fn reachable(mut open: Vec<MessageDescriptor>, comments: &Comments) -> api::ListMessagesResponse {
     let (mut messages, mut enums) = (BTreeMap::new(), BTreeMap::new());
     while let Some(message) = open.pop() {
         let Entry::Vacant(new) = messages.entry(message.full_name().to_owned()) else { continue };
@@ -41,12 +73,13 @@ fn reachable(mut open: Vec<MessageDescriptor>) -> api::ListMessagesResponse {
         }
         new.insert(api::MessageType {
             name: message.full_name().into(),
-            fields: message.fields().map(|field| described(&field)).collect(),
+            fields: message.fields().map(|field| described(&field, comments)).collect(),
         });
     }
     api::ListMessagesResponse {
         messages: messages.into_values().collect(),
         enums: enums.into_values().collect(),
+        ..Default::default()
     }
 }
 
@@ -57,7 +90,7 @@ fn enum_type(kind: &EnumDescriptor) -> api::EnumType {
     }
 }
 
-fn described(field: &FieldDescriptor) -> api::MessageField {
+fn described(field: &FieldDescriptor, comments: &Comments) -> api::MessageField {
     let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic());
     api::MessageField {
         name: field.json_name().into(),
@@ -68,6 +101,7 @@ fn described(field: &FieldDescriptor) -> api::MessageField {
             .unwrap_or_default(),
         oneof: oneof.map(|oneof| oneof.name().into()).unwrap_or_default(),
         entity_key: is_entity_key(field),
+        comment: comments.text(field.parent_file().name(), field.path()),
     }
 }
 
@@ -104,7 +138,7 @@ mod tests {
     fn messages_are_listed_with_those_in_their_fields() {
         let pool = DescriptorPool::decode(stead_proto::DESCRIPTORS).unwrap();
         let deploy = pool.get_message_by_name("stead.admin.v1.DeployRequest").unwrap();
-        let found = reachable(vec![deploy]);
+        let found = reachable(vec![deploy], &Comments::default());
         let names: Vec<_> = found.messages.iter().map(|message| &*message.name).collect();
         assert_eq!(
             names,
@@ -127,7 +161,10 @@ mod tests {
     #[test]
     fn a_message_inside_itself_is_listed_once_and_a_map_by_its_values() {
         let pool = DescriptorPool::decode(stead_proto::DESCRIPTORS).unwrap();
-        let found = reachable(vec![pool.get_message_by_name("google.protobuf.Struct").unwrap()]);
+        let found = reachable(
+            vec![pool.get_message_by_name("google.protobuf.Struct").unwrap()],
+            &Comments::default(),
+        );
         let names: Vec<_> = found.messages.iter().map(|message| &*message.name).collect();
         let all = ["ListValue", "Struct", "Value"].map(|name| format!("google.protobuf.{name}"));
         assert_eq!(names, all);
