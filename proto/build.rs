@@ -5,6 +5,7 @@ const FILES: &[&str] = &[
     "stead/admin/v1/admin.proto",
     "stead/history/v1/history.proto",
     "stead/replicated/v1/replicated.proto",
+    "stead/stream/v1/stream.proto",
     "stead/workflow/v1/workflow.proto",
     "google/api/annotations.proto",
     "google/api/httpbody.proto",

@@ -19,6 +19,7 @@ mod context;
 mod contract;
 #[cfg(any(target_arch = "wasm32", test))]
 mod descriptors;
+pub mod durable_stream;
 mod entity;
 mod event;
 mod host;

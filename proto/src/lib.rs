@@ -29,6 +29,12 @@ pub mod replicated {
     }
 }
 
+pub mod stream {
+    pub mod v1 {
+        tonic::include_proto!("stead.stream.v1");
+    }
+}
+
 pub mod workflow {
     pub mod v1 {
         tonic::include_proto!("stead.workflow.v1");

@@ -33,6 +33,8 @@ mod traces;
 
 mod feed;
 
+mod durable_streams;
+
 mod live;
 
 mod sockets;

@@ -15,6 +15,7 @@ use std::collections::VecDeque;
 
 use chat::{GetRoom, Message, Messages, Page, Say};
 use google::api::HttpBody;
+use stead_sdk::durable_stream::Stream;
 use stead_sdk::{Action, Context, EventSourced, Events, Outcome, reject};
 
 /// Older messages stay in the journal.
@@ -43,6 +44,10 @@ impl chat::Room for Room {
 
     fn get_messages(&self, ctx: &mut Context<Self>, _: GetRoom) -> Outcome<Self, Messages> {
         ctx.reply(Messages { messages: self.messages.iter().cloned().collect() })
+    }
+
+    fn read_journal(&self, ctx: &mut Context<Self>, _: GetRoom) -> Outcome<Self, Stream> {
+        ctx.reply(Stream::default())
     }
 }
 

@@ -5,6 +5,7 @@ use protox::file::{File, FileResolver};
 
 const FILES: &[(&str, &str)] = &[
     ("stead/options.proto", include_str!("../../../proto/stead/options.proto")),
+    ("stead/stream/v1/stream.proto", include_str!("../../../proto/stead/stream/v1/stream.proto")),
     (
         "stead/workflow/v1/workflow.proto",
         include_str!("../../../proto/stead/workflow/v1/workflow.proto"),

@@ -21,7 +21,7 @@
 //! The file descriptor set, with all imports and all options, is embedded beside the services.
 //!
 //! A .proto can import `stead/options.proto`, `stead/workflow/v1/workflow.proto`,
-//! `google/api/*.proto` and `cloudstate/*.proto` without a copy.
+//! `stead/stream/v1/stream.proto`, `google/api/*.proto` and `cloudstate/*.proto` without a copy.
 
 mod bundled;
 mod comments;
@@ -147,6 +147,7 @@ impl Config {
             self.prost
                 .prost_path("::stead_sdk::prost")
                 .prost_types_path("::stead_sdk::prost_types")
+                .extern_path(".stead.stream.v1", "::stead_sdk::durable_stream")
                 .extern_path(".stead.workflow.v1", "::stead_sdk::workflow::v1")
                 .service_generator(Box::new(service::Generator {
                     descriptor_file,

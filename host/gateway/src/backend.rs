@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use crate::body::Body;
 use crate::incoming::RequestContent;
+use crate::journal_pages::JournalPages;
 use crate::route::{Endpoint, Routes};
 use stead_common::Status;
 use stead_common::clock::Instant;
@@ -99,6 +100,11 @@ pub trait Backend: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<LiveCaller, Status>> {
         let sentence = format!("{} is not live", endpoint.path);
         Box::pin(ready(Err(Status::internal(sentence))))
+    }
+
+    /// The journals behind methods that are durable streams ([`Endpoint::is_durable_stream`]).
+    fn journal_pages(&self) -> Option<&JournalPages> {
+        None
     }
 
     /// Whether requests to this path go to `intercept` first. Called for every request.

@@ -133,14 +133,16 @@ async fn unary<B: Backend>(
     let protocol = Protocol::of(head.content_type);
     let routes = edge.backend.routes();
     let is_connect = head.connect_version.is_some();
+    let scheme = if edge.options.tls.is_some() { "https" } else { "http" };
     let span = match edge.options.traces {
-        true => EdgeSpan::begin(parts, protocol, is_connect, &mut head.metadata),
+        true => EdgeSpan::begin(parts, scheme, protocol, is_connect, &mut head.metadata),
         false => EdgeSpan::default(),
     };
     let mut exchange = Exchange {
         backend: &*edge.backend,
         routes: &routes,
         parts,
+        scheme,
         head,
         request_id,
         span,

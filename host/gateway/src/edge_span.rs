@@ -22,6 +22,7 @@ impl EdgeSpan {
     /// Decides whether the request is recorded. `metadata` is what its function gets.
     pub fn begin(
         parts: &Parts,
+        scheme: &str,
         protocol: Protocol,
         is_connect: bool,
         metadata: &mut [(String, String)],
@@ -46,7 +47,7 @@ impl EdgeSpan {
             None => {
                 span.text("http.request.method", method);
                 span.text("url.path", parts.uri.path());
-                span.text("url.scheme", parts.uri.scheme_str().unwrap_or("http"));
+                span.text("url.scheme", scheme);
             }
         }
         let host = parts.uri.host().or_else(|| header("host").map(pages::name_of));

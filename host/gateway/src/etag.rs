@@ -13,9 +13,12 @@ pub struct AnswerTag(HeaderValue);
 impl AnswerTag {
     /// None if the method is not `(stead.cacheable)`. `reply` is in protobuf's encoding.
     pub fn of(endpoint: &Endpoint, reply: &[u8]) -> Option<Self> {
+        endpoint.is_cacheable().then(|| Self::of_hash(xxh3_64(reply))).flatten()
+    }
+
+    pub fn of_hash(hash: u64) -> Option<Self> {
         // Weak, because the answer may be compressed.
-        let tag = || HeaderValue::try_from(format!("W/\"{:016x}\"", xxh3_64(reply))).ok();
-        endpoint.is_cacheable().then(tag).flatten().map(Self)
+        HeaderValue::try_from(format!("W/\"{hash:016x}\"")).ok().map(Self)
     }
 
     /// The answer for a client that has it already.

@@ -24,6 +24,8 @@ pub struct Exchange<'a, B> {
     pub backend: &'a B,
     pub routes: &'a Routes,
     pub parts: &'a Parts,
+    /// `https` if the port has TLS. Requests of HTTP/1.1 do not say that.
+    pub scheme: &'static str,
     pub head: Head<'a>,
     pub request_id: Arc<str>,
     pub span: EdgeSpan,

@@ -16,7 +16,9 @@ use crate::exchange::Exchange;
 use crate::incoming::RequestContent;
 use crate::json_write::EnumFormat;
 use crate::route::{Binding, Endpoint, RequestBody, is_http_body, is_http_body_field};
-use crate::{compression, connect, error, query, raw_body, stream, template, transcode};
+use crate::{
+    compression, connect, durable_stream, error, query, raw_body, stream, template, transcode,
+};
 use stead_common::Status;
 
 pub const ACCEPT_POST: HeaderName = HeaderName::from_static("accept-post");
@@ -129,6 +131,9 @@ async fn reply<B: Backend>(
     };
     let enums = add_url(&mut message, exchange.parts, binding, segments)?;
     let payload = message.encode_to_vec().into();
+    if endpoint.is_durable_stream() {
+        return Ok(Box::pin(durable_stream::serve(exchange, endpoint, payload)).await);
+    }
     let Some(deadline) = deadline else {
         return match is_http_body(&endpoint.output) {
             true => Box::pin(stream::raw(exchange, endpoint, payload)).await,
@@ -163,7 +168,8 @@ fn add_url(
     segments: &[&str],
 ) -> Result<EnumFormat, Status> {
     let mut enums = EnumFormat::Names;
-    if let Some(query) = parts.uri.query() {
+    // The query of a durable stream belongs to its protocol.
+    if let Some(query) = parts.uri.query().filter(|_| !binding.endpoint.is_durable_stream()) {
         let free = !matches!(binding.body, RequestBody::Whole);
         enums = from_query(message, &binding.endpoint, query, free)?;
     }

@@ -25,6 +25,7 @@ pub mod pages;
 mod protocol;
 
 mod connect;
+mod durable_stream;
 mod grpc;
 mod http_json;
 mod socket;
@@ -40,6 +41,7 @@ mod raw_body;
 pub mod transcode;
 
 mod access;
+pub mod journal_pages;
 pub mod route;
 pub mod template;
 

@@ -64,6 +64,11 @@ impl Endpoint {
         matches!(&self.callee, Callee::Function { method, .. } if method.is_cacheable)
     }
 
+    /// Whether the HTTP routes of the method speak the Durable Streams protocol.
+    pub fn is_durable_stream(&self) -> bool {
+        matches!(&self.callee, Callee::Function { method, .. } if method.is_durable_stream)
+    }
+
     /// Whether the host answers the method now, and again after each change.
     pub fn is_live(&self) -> bool {
         match &self.callee {

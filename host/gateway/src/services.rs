@@ -15,10 +15,12 @@ use crate::call_log::LoggedCall;
 use crate::health::Health;
 use crate::host_services::HostServices;
 use crate::incoming::RequestContent;
+use crate::journal_pages::JournalPages;
 use crate::openapi::{self, OpenApi};
 use crate::reflection::Reflection;
 use crate::route::{Callee, Endpoint, Routes};
 use stead_common::{CallChain, Status};
+use stead_journal::Journal;
 use stead_runtime::action::Actions;
 use stead_runtime::consumer::Views;
 use stead_runtime::live_query::{LiveCaller, LiveQueries};
@@ -32,6 +34,7 @@ pub struct Services {
     actions: Actions,
     views: Views,
     live_queries: LiveQueries,
+    journal_pages: JournalPages,
     host: HostServices,
     routes: ArcSwap<LiveRoutes>,
     checks_tokens: bool,
@@ -52,6 +55,7 @@ impl Services {
         actions: Actions,
         views: Views,
         live_queries: LiveQueries,
+        journal: Journal,
         draining: watch::Receiver<bool>,
     ) -> Self {
         let routes = ArcSwap::from_pointee(LiveRoutes::of(&registry.live()));
@@ -60,6 +64,7 @@ impl Services {
             reflection: Reflection::live(registry.clone()),
         };
         Self {
+            journal_pages: JournalPages::new(journal, registry.clone()),
             registry,
             router,
             actions,
@@ -179,7 +184,11 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return Box::pin(ready(Err(Status::internal("a method of the host is not live"))));
         };
-        let logged = LoggedCall::begin(endpoint, &payload, &context);
+        // A reader of a durable stream waits after a call, which is logged.
+        let logged = match method.is_durable_stream {
+            true => LoggedCall::default(),
+            false => LoggedCall::begin(endpoint, &payload, &context),
+        };
         let access = &endpoint.access;
         if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
             return Box::pin(ready(logged.end(Err(status))));
@@ -214,6 +223,10 @@ impl Backend for Services {
             };
             logged.end(answer)
         })
+    }
+
+    fn journal_pages(&self) -> Option<&JournalPages> {
+        Some(&self.journal_pages)
     }
 
     fn wants(&self, path: &str) -> bool {

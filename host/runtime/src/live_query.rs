@@ -162,6 +162,7 @@ impl Inner {
             return self.views.next_answer(service, method, &key.payload, seen, self.every).await;
         }
         let answering = method.answered_by.as_ref().and_then(|name| service.methods.get(name));
+        let answering = answering.or(method.is_durable_stream.then_some(method));
         let Some(answering) = answering.cloned() else { return Err(undeployed(key)) };
         let request = Request {
             metadata: key.claims.clone(),

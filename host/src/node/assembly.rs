@@ -184,8 +184,15 @@ impl RunningNode {
             config.live_every,
         );
         let draining = admin.readiness.draining();
-        let services =
-            Services::new(registry, router, actions.clone(), views, live_queries.clone(), draining);
+        let services = Services::new(
+            registry,
+            router,
+            actions.clone(),
+            views,
+            live_queries.clone(),
+            admin.journal.clone(),
+            draining,
+        );
         let services =
             Arc::new(services.checking_tokens(tokens.is_some()).describing_itself(config.openapi));
         let calls = OperatorCalls { services: services.clone(), tokens: tokens.clone() };

@@ -48,3 +48,15 @@ pub const VIEW_LOOK_EVERY: Duration = Duration::from_secs(30);
 pub const VIEW_SERVED_WITHIN: Duration = Duration::from_secs(5);
 /// How long superseded rows stay, for nodes that still serve them.
 pub const VIEW_SUPERSEDED_KEPT: Duration = Duration::from_secs(60);
+
+/// The events in one answer of a durable stream, and about their stored bytes.
+pub const DURABLE_STREAM_PAGE_EVENTS: usize = 1_000;
+pub const DURABLE_STREAM_PAGE_BYTES: usize = MIB / 4;
+/// Pages of durable streams that a node reads at once, so that activations still get to the store, and pages that
+/// wait for that.
+pub const DURABLE_STREAM_READS_MAX: usize = 2;
+pub const DURABLE_STREAM_PAGES_WAITING_MAX: usize = 4_096;
+pub const DURABLE_STREAM_LONG_POLL_MAX: Duration = Duration::from_secs(20);
+/// After this time a reader of server-sent events connects again, and shows its token again. Many proxies end a
+/// connection that is quiet for a minute.
+pub const DURABLE_STREAM_EVENTS_FOR: Duration = Duration::from_secs(50);

@@ -110,6 +110,11 @@ impl Described<'_> {
         let binding = route.binding;
         let (path, mut parameters) = self.path(route, names, schemas);
         match &binding.body {
+            _ if self.endpoint.is_durable_stream() => {
+                if route.method == "GET" {
+                    parameters.extend(durable_stream_parameters());
+                }
+            }
             RequestBody::Whole => {}
             rule => {
                 let set = binding.variables.iter().map(|(variable, _)| &*variable.field);
@@ -140,6 +145,7 @@ impl Described<'_> {
             }
         };
         let answer = match &binding.response_body {
+            _ if self.endpoint.is_durable_stream() => raw_content(),
             Some(field) if is_http_body_field(field) => raw_content(),
             Some(field) => json_content(schemas.field(field, self.module), None),
             None if is_http_body(&self.endpoint.output) => raw_content(),
@@ -321,6 +327,20 @@ impl Described<'_> {
             }
         }
     }
+}
+
+fn durable_stream_parameters() -> [ObjectText; 2] {
+    [
+        (
+            "offset",
+            "Durable Streams: `-1`, `now`, or the `Stream-Next-Offset` of an earlier answer.",
+        ),
+        ("live", "Durable Streams: `long-poll` or `sse` waits for events."),
+    ]
+    .map(|(name, description)| {
+        let parameter = ObjectText::new().with_text("name", name).with_text("in", "query");
+        parameter.with_text("description", description).with("schema", json!({ "type": "string" }))
+    })
 }
 
 fn comment_of(module: &DescribedModule, field: &FieldDescriptor) -> String {

@@ -101,12 +101,15 @@ impl Turn<'_> {
             Ok(Err(rejection)) => return self.rejected(rejection),
             Err(failure) => return TurnOutcome::Crashed(failure),
         };
-        let decision = match self.decide(outcome) {
+        let mut decision = match self.decide(outcome) {
             Ok(decision) => decision,
             Err(violation) => return malformed(format!("it asked for {violation}")),
         };
         if let Err(reason) = self.check_reply(&decision.answer) {
             return malformed(reason);
+        }
+        if self.request.method.is_durable_stream {
+            decision.name_newest_event();
         }
         if !decision.changes_something() && !matches!(self.request.sent_by, SentBy::Timer(_)) {
             return TurnOutcome::Answered(Ok(decision.answer));

@@ -73,6 +73,20 @@ pub(super) struct Journaled {
 }
 
 impl Decision {
+    /// Sets `newest_event` in a reply that is a `stead.stream.v1.Stream`. Functions do not know the
+    /// numbers of their events.
+    pub fn name_newest_event(&mut self) {
+        const NEWEST_EVENT: u32 = 15;
+        let mut reply = match &self.answer {
+            Answer::Reply(reply) => reply.to_vec(),
+            Answer::None => Vec::new(),
+            Answer::Forward(_) => return,
+        };
+        // Of two values of a field, the last one counts.
+        prost::encoding::uint64::encode(NEWEST_EVENT, &self.seq.0, &mut reply);
+        self.answer = Answer::Reply(reply.into());
+    }
+
     /// Whether anything is to be stored.
     pub fn changes_something(&self) -> bool {
         !(self.events.is_empty() && self.effects.is_empty() && self.timers.is_empty())

@@ -190,6 +190,8 @@ pub struct Method {
     pub answered_by: Option<Arc<str>>,
     /// Its answers depend on nothing but the request and the entity's state.
     pub is_cacheable: bool,
+    /// The reply is a `stead.stream.v1.Stream`, which lets the caller read the journal.
+    pub is_durable_stream: bool,
     /// The journal whose events an action consumes.
     pub consume: Option<Consume>,
     pub request: MessageSchema,
@@ -219,6 +221,7 @@ impl Method {
             key: None,
             answered_by: None,
             is_cacheable: false,
+            is_durable_stream: false,
             request: other.request.clone(),
             response: other.response.clone(),
             metrics: OnceLock::new(),

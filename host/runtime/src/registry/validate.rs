@@ -363,6 +363,12 @@ fn check_method(
              (stead.cacheable)"
             .to_owned());
     }
+    let is_durable_stream = descriptor.output().full_name() == "stead.stream.v1.Stream";
+    let has_journal = kind.is_none_or(|kind| kind == Kind::EventSourced);
+    if is_durable_stream && (!has_journal || descriptor.is_server_streaming()) {
+        add("only a unary method of an event-sourced entity can answer stead.stream.v1.Stream"
+            .into());
+    }
     let consume = match kind {
         Some(Kind::Action) => Consume::of(&descriptor).unwrap_or_else(|found| {
             found.into_iter().for_each(&mut add);
@@ -387,6 +393,7 @@ fn check_method(
         key,
         answered_by,
         is_cacheable,
+        is_durable_stream,
         consume,
         request: schemas.schema(&descriptor.input())?,
         response: schemas.schema(&descriptor.output())?,

@@ -377,3 +377,21 @@ fn endless_faults_are_cut_short() {
     assert_eq!(faults.len(), FAULTS_TOLD_MAX + 1);
     assert!(faults.iter().all(|fault| fault.len() < 3_000));
 }
+
+#[test]
+fn only_unary_methods_of_event_sourced_entities_are_durable_streams() {
+    let source = r#"syntax = "proto3"; package t;
+        import "stead/options.proto"; import "stead/stream/v1/stream.proto";
+        message M { string id = 1 [(stead.entity_key) = true]; }
+        service S {
+            rpc Read(M) returns (stead.stream.v1.Stream);
+            rpc Watch(M) returns (stream stead.stream.v1.Stream);
+        }"#;
+    let mut description = describe(source, &[("t.S", "s")]);
+    for (kind, refused) in [("event-sourced", 1), ("value", 2)] {
+        description.entity_types[0].kind = kind.into();
+        let faults = faults(&description);
+        let found = faults.iter().filter(|fault| fault.contains("stead.stream.v1.Stream"));
+        assert_eq!(found.count(), refused, "{faults:?}");
+    }
+}

@@ -1,0 +1,152 @@
+//! Journals for clients of the Durable Streams protocol.
+
+use std::time::Duration;
+
+use http::Method;
+use serde_json::{Value, json};
+use stead_tests::cli::{Ended, run};
+use stead_tests::cluster::Setup;
+use stead_tests::eventually::eventually;
+use stead_tests::host::Options;
+use stead_tests::streamed::StreamedLines;
+use stead_tests::{Client, Host, files};
+use tokio::process::Command;
+
+use crate::edges::{SECRET, TOKEN as ADA};
+
+const GUEST: &str = "durable-streams";
+const EVE: &str = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJldmUiLCJleHAiOjQxMDI0NDQ4MDB9.VSJwYMBMbVpd-3PkQTTMAe78YjruwCh_BJ3ne8AgtHs";
+const STREAM: &str = "/v1/stream/notes";
+
+/// Runs node in a folder that has a copy of a script, below the packages that the script imports.
+async fn node(script: &str, arguments: &[&str], services: &str) -> Ended {
+    let dir =
+        tempfile::Builder::new().prefix("run").tempdir_in(files::clients()).expect("a folder");
+    let source = files::source(&format!("tests/clients/{script}"));
+    std::fs::copy(source, dir.path().join(script)).expect("the script is copied");
+    let mut node = Command::new("node");
+    node.args(arguments).current_dir(&dir).env("SERVICES", services).env("NO_COLOR", "1");
+    let ended = tokio::time::timeout(Duration::from_secs(600), run(&mut node)).await;
+    ended.expect("the script ends").ok()
+}
+
+async fn read_with_the_client(nodes: &[&str]) {
+    let script = "durable_streams.mjs";
+    node(script, &[&[script], nodes].concat(), "").await;
+}
+
+async fn write(client: &Client, method: Method, text: &str) -> String {
+    let answer = client.send(method, STREAM, "text/plain", text.to_owned()).await;
+    assert!(answer.status.is_success(), "{}", answer.text());
+    answer.header("stream-next-offset").expect("an offset").to_owned()
+}
+
+/// The first line of the next `data` event; none at the end.
+async fn next_data(events: &mut StreamedLines) -> Option<String> {
+    while events.next().await? != "event: data" {}
+    Some(events.next().await?.strip_prefix("data:")?.to_owned())
+}
+
+#[tokio::test]
+async fn the_conformance_suite_passes() {
+    let host = Options::default().argument("--cors-allowed-origins=*").start().await;
+    host.deploy(GUEST).await;
+    // Some cases give the host only a moment, which a busy machine may miss.
+    let vitest = "../node_modules/vitest/vitest.mjs run --pool=threads --testTimeout=60000 --retry=3 --maxConcurrency=20";
+    let vitest: Vec<_> = vitest.split(' ').collect();
+    let ended = node("durable_streams.test.mjs", &vitest, host.services.base()).await;
+    assert!(ended.stdout.contains("Tests  247 passed | 91 skipped (338)"), "{}", ended.stdout);
+}
+
+#[tokio::test]
+async fn the_client_reads_a_journal_from_a_position_and_follows_it() {
+    let host = Host::with_guest("chat").await;
+    read_with_the_client(&[host.services.base()]).await;
+    assert_eq!(host.services.get("/chat/empty/journal").await.ok(), json!([]));
+    host.services.post("/chat/tea/journal", &json!({})).await.refused(405, "unimplemented");
+    let document = host.services.get("/openapi.json").await.ok();
+    let parameters = &document["paths"]["/chat/{room}/journal"]["get"]["parameters"];
+    assert_eq!(parameters[1]["name"], "offset");
+}
+
+#[tokio::test]
+async fn every_node_serves_a_journal_also_after_its_owner_was_killed() {
+    let mut cluster = Setup::nodes(2).start(stead_tests::cart::GUEST).await;
+    cluster.host(0).deploy("chat").await;
+    eventually("both nodes have the chat", async || {
+        let status = cluster.host(1).services.get("/chat/tea/journal").await.status;
+        status.is_success().then_some(()).ok_or_else(|| status.to_string())
+    })
+    .await;
+    read_with_the_client(&[0, 1].map(|node| cluster.host(node).services.base())).await;
+
+    let owner = cluster
+        .sql("SELECT DISTINCT encode(owner, 'hex') FROM shard JOIN journal USING (shard_id)");
+    let owner = (0..2).find(|node| cluster.node_id(*node) == owner.trim()).expect("an owner");
+    let other = Client::new(cluster.host(1 - owner).services.base());
+    let mut events = other.lines("/chat/tea/journal?offset=now&live=sse", &[]).await;
+    cluster.kill(owner);
+    let once = other.with_header("idempotency-key", "after");
+    once.post("/chat/tea/messages", &json!({"author": "Ada", "text": "after"})).await.ok();
+    let data = next_data(&mut events).await.expect("the stream goes on");
+    let data: Value = serde_json::from_str(&data).expect("JSON");
+    assert_eq!((&data[0]["seq"], &data[0]["json"]["text"]), (&json!("8"), &json!("after")));
+}
+
+#[tokio::test]
+async fn tokens_and_the_entity_decide_who_reads_which_events() {
+    let keys = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(keys.path(), SECRET).expect("it can be written");
+    let keys = format!("--jwt-keys={}", keys.path().display());
+    let host = Options::default().argument(&keys).start().await;
+    host.deploy(GUEST).await;
+    let bearer = |token| format!("Bearer {token}");
+    let [ada, eve] =
+        [ADA, EVE].map(|token| host.services.with_header("authorization", &bearer(token)));
+    write(&eve, Method::PUT, "of Eve").await;
+    let live = format!("{STREAM}?offset=-1&live=sse");
+    let mut events = host.services.lines(&live, &[("authorization", &bearer(EVE))]).await;
+    assert_eq!(next_data(&mut events).await.as_deref(), Some("of Eve"));
+    let old = write(&eve, Method::POST, "more").await;
+    assert_eq!(next_data(&mut events).await.as_deref(), Some("more"));
+
+    write(&eve, Method::DELETE, "").await;
+    write(&ada, Method::PUT, "of Ada").await;
+    assert_eq!(next_data(&mut events).await, None, "a reader that waits loses its access, too");
+    for mode in ["", "&live=long-poll", "&live=sse"] {
+        let path = format!("{STREAM}?offset={old}{mode}");
+        host.services.get(&path).await.refused(401, "unauthenticated");
+        eve.get(&path).await.refused(403, "permission_denied");
+        ada.get(&path).await.refused(410, "out_of_range");
+    }
+    assert_eq!(ada.get(STREAM).await.text(), "of Ada");
+    let history = ada.get("/v1/history/notes").await.ok();
+    let types: Vec<_> = history.as_array().expect("a list").iter().map(|it| &it["type"]).collect();
+    assert_eq!(types, ["streams.Created", "streams.Deleted", "streams.Created"]);
+}
+
+#[tokio::test]
+async fn a_long_stream_comes_in_pages_whose_offsets_survive_a_restart() {
+    let host = Host::with_guest(GUEST).await;
+    write(&host.services, Method::PUT, "").await;
+    let parts = ["a", "b", "c", "d"].map(|letter| letter.repeat(200_000));
+    for part in &parts {
+        write(&host.services, Method::POST, part).await;
+    }
+    let mut page = host.services.get(STREAM).await;
+    assert_eq!(page.header("stream-up-to-date"), None);
+    let mut read = page.text();
+    let host = host.kill_and_restart().await;
+    while page.header("stream-up-to-date").is_none() {
+        let offset = page.header("stream-next-offset").expect("an offset");
+        page = host.services.get(&format!("{STREAM}?offset={offset}")).await;
+        read += &page.text();
+    }
+    assert!(read == parts.concat(), "{} bytes", read.len());
+
+    let get = async |query: &str| host.services.get(&format!("{STREAM}?{query}")).await;
+    get(&format!("offset={}", u64::MAX)).await.refused(400, "out_of_range");
+    for query in ["offset=99999999999999999999", "offset=1", "offset=-1&live=always"] {
+        get(query).await.refused(400, "invalid_argument");
+    }
+}
