@@ -5,7 +5,7 @@ use std::process::Command;
 
 use clap::Args;
 
-use crate::{cargo, dist, guests, steps, test, tools};
+use crate::{cargo, clients, dist, guests, steps, test, tools};
 
 #[derive(Args)]
 pub struct BenchArgs {
@@ -24,6 +24,9 @@ pub struct BenchArgs {
     /// Compare Rust, TypeScript and Python instead
     #[arg(long, group = "part")]
     languages: bool,
+    /// Measure the cost of traces and of the console instead
+    #[arg(long, group = "part")]
+    observability: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long, group = "part")]
     simulate: bool,
@@ -62,6 +65,9 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     } else {
         guests::build_for_loads(&stead)?;
     }
+    if args.observability {
+        clients::install()?;
+    }
     steps::long("bench", "measuring", "all measured", || {
         let mut bench = Command::new(stead.with_file_name("bench"));
         test::with_parts(&mut bench, &stead);
@@ -71,6 +77,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--cluster", args.cluster),
             ("--deploys", args.deploys),
             ("--languages", args.languages),
+            ("--observability", args.observability),
         ] {
             bench.args(is_given.then_some(flag));
         }

@@ -7,6 +7,7 @@ mod hello;
 mod languages;
 mod load;
 mod measures;
+mod observability;
 mod page;
 mod process;
 mod report;
@@ -37,6 +38,9 @@ struct Arguments {
     /// Compare Rust, TypeScript and Python instead
     #[arg(long)]
     languages: bool,
+    /// Measure the cost of traces and of the console instead
+    #[arg(long)]
+    observability: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long)]
     simulate: bool,
@@ -91,6 +95,7 @@ fn main() -> anyhow::Result<()> {
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let results = match &arguments {
         Arguments { languages: true, .. } => runtime.block_on(languages::all(&settings))?,
+        Arguments { observability: true, .. } => runtime.block_on(observability::all(&settings))?,
         Arguments { deploys: true, .. } => runtime.block_on(deploys::all(&settings))?,
         Arguments { cluster: true, .. } => runtime.block_on(cluster::all(&settings))?,
         Arguments { functions: true, .. } => runtime.block_on(functions::all(&settings))?,
@@ -99,6 +104,13 @@ fn main() -> anyhow::Result<()> {
     let report = report::Report::new(&settings, results);
     print!("{}", report.table());
     let Some(out) = arguments.out else { return Ok(()) };
+    if arguments.observability {
+        return page::write(
+            &out,
+            Part::Observability,
+            &observability::markdown(&settings, &report),
+        );
+    }
     match arguments.languages {
         true => page::write(&out, Part::Languages, &languages::markdown(&settings, &report)),
         false => page::write(&out, Part::Nodes, &report.markdown()),

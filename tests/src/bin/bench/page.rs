@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use crate::{languages, simulate};
+use crate::{languages, observability, simulate};
 
 #[derive(Clone, Copy)]
 pub enum Part {
     /// The beginning, without a heading of its own.
     Nodes,
     Languages,
+    Observability,
     Simulation,
 }
 
@@ -21,8 +22,9 @@ pub fn write(file: &Path, part: Part, text: &str) -> anyhow::Result<()> {
 
 fn replace(page: &str, part: Part, text: &str) -> String {
     let (rest, simulation) = cut(page, simulate::HEADING);
+    let (rest, observability) = cut(rest, observability::HEADING);
     let (nodes, languages) = cut(rest, languages::HEADING);
-    let mut parts = [nodes, languages, simulation];
+    let mut parts = [nodes, languages, observability, simulation];
     parts[part as usize] = text;
     let parts: Vec<_> = parts.iter().map(|part| part.trim()).filter(|p| !p.is_empty()).collect();
     parts.join("\n\n") + "\n"

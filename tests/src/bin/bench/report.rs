@@ -21,6 +21,8 @@ pub enum Unit {
     PerSecond,
     EventsPerSecond,
     Bytes,
+    Nanos,
+    Percent,
     Kib,
     Ms,
     Seconds,
@@ -106,6 +108,8 @@ pub fn shift(results: &mut [Result], by: usize) {
 impl Unit {
     fn number(self, value: f64) -> String {
         match self {
+            Unit::Nanos => thousands(value),
+            Unit::Percent => format!("{value:.2}"),
             Unit::PerSecond if value < 100.0 => format!("{value:.1}"),
             Unit::PerSecond | Unit::EventsPerSecond | Unit::Bytes => thousands(value),
             Unit::Kib | Unit::Ms | Unit::Seconds => format!("{value:.1}"),
@@ -117,6 +121,8 @@ impl Unit {
             Unit::PerSecond => "/s",
             Unit::EventsPerSecond => "events/s",
             Unit::Bytes => "bytes",
+            Unit::Nanos => "ns",
+            Unit::Percent => "%",
             Unit::Kib => "KiB",
             Unit::Ms => "ms",
             Unit::Seconds => "s",

@@ -1,0 +1,170 @@
+//! Measures what traces, the access log and the console cost the host.
+
+use std::convert::Infallible;
+use std::process::Stdio;
+
+use anyhow::{Context, ensure};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Empty};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use stead_tests::{Host, files};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::TcpListener;
+use tokio::process::Command;
+
+use crate::Settings;
+use crate::load::Until;
+use crate::measures::{add, big, call, get};
+use crate::report::{Goal, Report, Result, Unit};
+
+pub const HEADING: &str = "## Traces and the console\n";
+
+const CONNECTIONS: usize = 64;
+/// The differences are small, so there are more rounds than elsewhere, and shorter ones.
+const MORE_ROUNDS: usize = 3;
+/// The kernel counts processor time in steps of 10 ms, so an idle host is watched for long.
+const LONGER: u32 = 10;
+
+pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
+    let mut results = reads(settings).await?;
+    results.extend(console(settings).await?);
+    Ok(results)
+}
+
+/// Takes every request, and returns its URL.
+async fn collector() -> anyhow::Result<String> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("http://{}", listener.local_addr()?);
+    let take = |request: http::Request<Incoming>| async {
+        let _ = request.into_body().collect().await;
+        Ok::<_, Infallible>(http::Response::new(Empty::<Bytes>::new()))
+    };
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(
+                http1::Builder::new().serve_connection(TokioIo::new(stream), service_fn(take)),
+            );
+        }
+    });
+    Ok(url)
+}
+
+async fn fill(host: &Host, carts: usize) -> anyhow::Result<()> {
+    host.deploy("shopping-cart").await;
+    let adds: Vec<_> = (0..carts).map(|n| add(&format!("u{n}"), 1)).collect();
+    call(host.services.address(), &adds, CONNECTIONS, Until::Sent).await.map(drop)
+}
+
+async fn reads(settings: &Settings) -> anyhow::Result<Vec<Result>> {
+    eprintln!("  reads");
+    // With the default delay, a host would send its last spans after its round.
+    let sending = big()
+        .env("OTEL_EXPORTER_OTLP_ENDPOINT", &collector().await?)
+        .env("OTEL_BSP_SCHEDULE_DELAY", "200");
+    let sampled = sending.clone().env("OTEL_TRACES_SAMPLER", "parentbased_traceidratio");
+    let logged = sending.env("OTEL_TRACES_EXPORTER", "none").env("OTEL_LOGS_EXPORTER", "otlp");
+    let (mut hosts, mut rows, mut shares) = (Vec::new(), Vec::new(), Vec::new());
+    for (name, options, goal) in [
+        ("tracing off", big(), Goal::None),
+        ("tracing off, a second host", big(), Goal::None),
+        ("1 % sampled", sampled.env("OTEL_TRACES_SAMPLER_ARG", "0.01"), Goal::AtMost(102.0)),
+        ("access log", logged, Goal::None),
+    ] {
+        let host = options.start().await;
+        fill(&host, settings.carts).await?;
+        hosts.push(host);
+        rows.push(Result::new(
+            &format!("processor time of a hot read, {name}"),
+            Unit::Nanos,
+            Goal::None,
+        ));
+        shares.push(Result::new(&format!("{name}, of the first row"), Unit::Percent, goal));
+    }
+    let reads: Vec<_> = (0..settings.carts).map(|n| get(&format!("u{n}"))).collect();
+    for round in 0..settings.rounds * MORE_ROUNDS {
+        let mut nanos = vec![0.0; hosts.len()];
+        for at in (0..hosts.len()).map(|step| (round + step) % hosts.len()) {
+            let (host, until) = (&hosts[at], Until::Elapsed(settings.time / 2));
+            let before = host.processor_time();
+            let calls = call(host.services.address(), &reads, CONNECTIONS, until).await?.calls;
+            nanos[at] = (host.processor_time() - before).as_nanos() as f64 / calls as f64;
+        }
+        for (at, value) in nanos.iter().enumerate() {
+            rows[at].value(*value);
+            shares[at].value(100.0 * value / nanos[0]);
+        }
+    }
+    for (at, name) in [(2, "stead_spans_total"), (3, "stead_access_records_total")] {
+        let exported = format!("{name}{{result=\"exported\"}} ");
+        let text = hosts[at].metrics().await;
+        let exported = text.lines().find_map(|line| line.strip_prefix(&exported));
+        let exported: f64 = exported.with_context(|| format!("{name}: none exported"))?.parse()?;
+        let percent = 100.0 * exported / hosts[at].metric(name).await;
+        rows[at].note = Some(format!("{percent:.0} % delivered"));
+    }
+    rows.extend(shares.into_iter().skip(1));
+    Ok(rows)
+}
+
+async fn console(settings: &Settings) -> anyhow::Result<Vec<Result>> {
+    eprintln!("  console");
+    let (host, crowded) = (big().start().await, big().start().await);
+    let carts = settings.populations.last().copied().unwrap_or_default();
+    fill(&crowded, carts).await?;
+    fill(&host, settings.carts).await?;
+    // Node resolves packages relative to the script.
+    let script = files::clients().join("console_bench.mjs");
+    std::fs::copy(files::source("tests/clients/console_bench.mjs"), &script)?;
+    let mut node = Command::new("node");
+    node.arg(script)
+        .args([host.admin.base(), crowded.admin.base()])
+        .arg(settings.starts.to_string());
+    let mut browser = node.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(browser.stdout.take().context("a pipe")?).lines();
+    let times = lines.next_line().await?.context("the console did not open in Chromium")?;
+    drop(crowded);
+    let times: [Vec<f64>; 3] = serde_json::from_str(&times)?;
+    let mut rows = vec![
+        Result::new("first view of the console, empty cache", Unit::Ms, Goal::AtMost(100.0)),
+        Result::new("first view, loaded again", Unit::Ms, Goal::AtMost(100.0)),
+        Result::new(&format!("next page of a list of {carts} entities"), Unit::Ms, Goal::None),
+    ];
+    for (row, times) in rows.iter_mut().zip(times) {
+        times.into_iter().for_each(|ms| row.value(ms));
+    }
+    let share = async |name, goal, time: std::time::Duration| {
+        let before = host.processor_time();
+        tokio::time::sleep(time).await;
+        let mut row = Result::new(name, Unit::Percent, goal);
+        row.value(100.0 * (host.processor_time() - before).div_duration_f64(time));
+        row
+    };
+    let time = settings.time * LONGER;
+    rows.push(share("host's share of a core, live plots open", Goal::AtMost(1.0), time).await);
+    // Waiting closes the script's input, which ends it.
+    ensure!(browser.wait().await?.success(), "the plots did not stay live");
+    rows.push(share("host's share of a core, no console", Goal::None, time / 2).await);
+    Ok(rows)
+}
+
+pub fn markdown(settings: &Settings, report: &Report) -> String {
+    format!(
+        "{HEADING}
+`cargo xtask bench --observability` wrote this section.
+
+{table}
+- Four hosts with {carts} carts in memory run side by side, and get reads over {CONNECTIONS} connections in turn, in {rounds} rounds
+  of {seconds} s. The *processor time* is that of the whole host, with its exports by OTLP over HTTP. Shares compare hosts
+  within a round. The second host without tracing shows how much two equal hosts differ.
+- The *first view* lasts from the start of the navigation until headless Chromium draws the list of functions.
+- The *share of a core* is that of a host with {carts} carts and without calls.
+",
+        table = report.markdown_table(),
+        carts = settings.carts,
+        rounds = settings.rounds * MORE_ROUNDS,
+        seconds = settings.time.as_secs_f64() / 2.0,
+    )
+}
