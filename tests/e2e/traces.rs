@@ -152,9 +152,9 @@ async fn one_trace_goes_on_at_the_node_that_owns_the_entity() {
     let collector = Collector::start("http/protobuf").await;
     let argument = format!("--collector={}", collector.address);
     let cluster = Setup::nodes(2).argument(&argument).start(CART).await;
-    // Of so many carts, each node owns some.
+    // Each node is asked for each cart, because one may still own all shards.
     for number in 0..20 {
-        cluster.host(0).add(&format!("user-{number}"), "tea", 1).await.ok();
+        cluster.host(number % 2).add(&format!("user-{}", number / 2), "tea", 1).await.ok();
     }
     let method = "com.example.shoppingcart.ShoppingCart/AddItem";
     let arrived = collector
