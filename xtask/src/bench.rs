@@ -5,7 +5,7 @@ use std::process::Command;
 
 use clap::Args;
 
-use crate::{cargo, dist, guests, steps, test, tools};
+use crate::{cargo, clients, dist, guests, steps, test, tools};
 
 #[derive(Args)]
 pub struct BenchArgs {
@@ -30,6 +30,9 @@ pub struct BenchArgs {
     /// Measure remembered answers and live methods instead
     #[arg(long, group = "part")]
     live: bool,
+    /// Measure the cost of traces and of the console instead
+    #[arg(long, group = "part")]
+    observability: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long, group = "part")]
     simulate: bool,
@@ -79,6 +82,9 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     } else {
         guests::build_for_loads(&stead)?;
     }
+    if args.observability {
+        clients::install()?;
+    }
     steps::long("bench", "measuring", "all measured", || {
         let mut bench = Command::new(stead.with_file_name("bench"));
         test::with_parts(&mut bench, &stead);
@@ -91,6 +97,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--languages", args.languages),
             ("--replicated", args.replicated),
             ("--live", args.live),
+            ("--observability", args.observability),
         ] {
             bench.args(is_given.then_some(flag));
         }

@@ -15,10 +15,12 @@ use crate::call_log::LoggedCall;
 use crate::health::Health;
 use crate::host_services::HostServices;
 use crate::incoming::RequestContent;
+use crate::journal_pages::JournalPages;
 use crate::openapi::{self, OpenApi};
 use crate::reflection::Reflection;
 use crate::route::{Callee, Endpoint, Routes};
 use stead_common::{CallChain, Status};
+use stead_journal::Journal;
 use stead_runtime::action::Actions;
 use stead_runtime::consumer::Views;
 use stead_runtime::document::DocumentSession;
@@ -34,6 +36,7 @@ pub struct Services {
     views: Views,
     live_queries: LiveQueries,
     draining: watch::Receiver<bool>,
+    journal_pages: JournalPages,
     host: HostServices,
     routes: ArcSwap<LiveRoutes>,
     checks_tokens: bool,
@@ -54,6 +57,7 @@ impl Services {
         actions: Actions,
         views: Views,
         live_queries: LiveQueries,
+        journal: Journal,
         draining: watch::Receiver<bool>,
     ) -> Self {
         let routes = ArcSwap::from_pointee(LiveRoutes::of(&registry.live()));
@@ -62,6 +66,7 @@ impl Services {
             reflection: Reflection::live(registry.clone()),
         };
         Self {
+            journal_pages: JournalPages::new(journal, registry.clone()),
             registry,
             router,
             actions,
@@ -154,8 +159,11 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return self.host.call(endpoint, payload);
         };
-        endpoint.access.check(&endpoint.path, &context.metadata, self.checks_tokens)?;
-        let logged = LoggedCall::begin(endpoint, method, &payload);
+        let logged = LoggedCall::begin(endpoint, &payload, &context);
+        let access = &endpoint.access;
+        if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
+            return logged.end(Err(status));
+        }
         let answer = if service.kind == Kind::View {
             Box::pin(self.views.call(service, method, &payload)).await
         } else {
@@ -165,10 +173,7 @@ impl Backend for Services {
                 _ => self.router.call(request).await,
             }
         };
-        if let Some(logged) = logged {
-            logged.end(&answer);
-        }
-        answer
+        logged.end(answer)
     }
 
     fn live(
@@ -181,13 +186,18 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return Box::pin(ready(Err(Status::internal("a method of the host is not live"))));
         };
+        // A reader of a durable stream waits after a call, which is logged.
+        let logged = match method.is_durable_stream {
+            true => LoggedCall::default(),
+            false => LoggedCall::begin(endpoint, &payload, &context),
+        };
         let access = &endpoint.access;
         if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
-            return Box::pin(ready(Err(status)));
+            return Box::pin(ready(logged.end(Err(status))));
         }
         let request = request(endpoint, service, method, payload, context);
         let live_queries = self.live_queries.clone();
-        Box::pin(async move { live_queries.call(&request, seen).await })
+        Box::pin(async move { logged.end(live_queries.call(&request, seen).await) })
     }
 
     fn document(
@@ -216,13 +226,13 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return self.host.stream(endpoint, call);
         };
+        let logged = LoggedCall::begin(endpoint, &call.payload, &context);
         let access = &endpoint.access;
         if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
-            return Box::pin(ready(Err(status)));
+            return Box::pin(ready(logged.end(Err(status))));
         }
         let Streamed { payload, input, replies } = call;
         let output = replies.map(Replies::open);
-        let logged = LoggedCall::begin(endpoint, method, &payload);
         let request = request(endpoint, service, method, payload, context);
         let (actions, router) = (self.actions.clone(), self.router.clone());
         Box::pin(async move {
@@ -233,11 +243,12 @@ impl Backend for Services {
                 Some(output) => actions.stream(request, input, output).await.map(|()| Bytes::new()),
                 None => actions.call(request, input).await,
             };
-            if let Some(logged) = logged {
-                logged.end(&answer);
-            }
-            answer
+            logged.end(answer)
         })
+    }
+
+    fn journal_pages(&self) -> Option<&JournalPages> {
+        Some(&self.journal_pages)
     }
 
     fn wants(&self, path: &str) -> bool {

@@ -192,6 +192,8 @@ pub struct Method {
     pub is_cacheable: bool,
     /// Its answer streams, and a replicated entity has a handler for it.
     pub is_streamed_command: bool,
+    /// The reply is a `stead.stream.v1.Stream`, which lets the caller read the journal.
+    pub is_durable_stream: bool,
     /// The journal whose events an action consumes.
     pub consume: Option<Consume>,
     pub request: MessageSchema,
@@ -222,6 +224,7 @@ impl Method {
             answered_by: None,
             is_cacheable: false,
             is_streamed_command: false,
+            is_durable_stream: false,
             request: other.request.clone(),
             response: other.response.clone(),
             metrics: OnceLock::new(),

@@ -10,6 +10,7 @@ mod languages;
 mod live;
 mod load;
 mod measures;
+mod observability;
 mod page;
 mod process;
 mod replicated;
@@ -47,6 +48,9 @@ struct Arguments {
     /// Measure remembered answers and live methods instead
     #[arg(long)]
     live: bool,
+    /// Measure the cost of traces and of the console instead
+    #[arg(long)]
+    observability: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long)]
     simulate: bool,
@@ -132,8 +136,13 @@ async fn measure(arguments: &Arguments, settings: &Settings) -> anyhow::Result<O
         Arguments { languages: true, .. } => {
             (languages::all(settings).await?, Some(languages::markdown))
         }
-        Arguments { replicated: true, .. } => (replicated::all(settings).await?, Some(replicated::markdown)),
+        Arguments { replicated: true, .. } => {
+            (replicated::all(settings).await?, Some(replicated::markdown))
+        }
         Arguments { live: true, .. } => (live::all(settings).await?, Some(live::markdown)),
+        Arguments { observability: true, .. } => {
+            (observability::all(settings).await?, Some(observability::markdown))
+        }
         Arguments { deploys: true, .. } => (deploys::all(settings).await?, Some(deploys::markdown)),
         Arguments { cluster: true, .. } => (cluster::all(settings).await?, None),
         Arguments { functions: true, .. } => (functions::all(settings).await?, None),

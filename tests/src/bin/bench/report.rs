@@ -21,6 +21,8 @@ pub enum Unit {
     PerSecond,
     EventsPerSecond,
     Bytes,
+    Nanos,
+    Percent,
     Kib,
     Micros,
     Ms,
@@ -107,6 +109,8 @@ pub fn shift(results: &mut [Result], by: usize) {
 impl Unit {
     fn number(self, value: f64) -> String {
         match self {
+            Unit::Nanos => thousands(value),
+            Unit::Percent => format!("{value:.2}"),
             Unit::PerSecond if value < 100.0 => format!("{value:.1}"),
             Unit::PerSecond | Unit::EventsPerSecond | Unit::Bytes => thousands(value),
             Unit::Kib | Unit::Micros | Unit::Ms | Unit::Seconds => format!("{value:.1}"),
@@ -118,6 +122,8 @@ impl Unit {
             Unit::PerSecond => "/s",
             Unit::EventsPerSecond => "events/s",
             Unit::Bytes => "bytes",
+            Unit::Nanos => "ns",
+            Unit::Percent => "%",
             Unit::Kib => "KiB",
             Unit::Micros => "µs",
             Unit::Ms => "ms",
