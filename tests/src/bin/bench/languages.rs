@@ -17,7 +17,7 @@ use crate::report::{self, Goal, Report, Result, Unit};
 use crate::{Settings, process};
 
 /// The heading of the section.
-pub const HEADING: &str = "## Languages\n";
+const HEADING: &str = "## Languages\n";
 
 const RUST: &str = cart::GUEST;
 /// The same cart, with 64 in one WebAssembly instance, as they are in TypeScript and Python.

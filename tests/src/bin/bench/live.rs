@@ -14,7 +14,7 @@ use crate::report::{self, Goal, Report, Result, Unit};
 use crate::{Settings, hello, process};
 
 /// The heading of the section.
-pub const HEADING: &str = "## Live methods\n";
+const HEADING: &str = "## Live methods\n";
 
 const JSON: &str = "application/json";
 const CONNECTIONS: usize = 64;

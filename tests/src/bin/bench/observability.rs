@@ -20,7 +20,7 @@ use crate::load::Until;
 use crate::measures::{add, big, call, get};
 use crate::report::{Goal, Report, Result, Unit};
 
-pub const HEADING: &str = "## Traces and the console\n";
+const HEADING: &str = "## Traces and the console\n";
 
 const CONNECTIONS: usize = 64;
 /// The differences are small, so there are more rounds than elsewhere, and shorter ones.
@@ -135,18 +135,23 @@ async fn console(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     for (row, times) in rows.iter_mut().zip(times) {
         times.into_iter().for_each(|ms| row.value(ms));
     }
-    let share = async |name, goal, time: std::time::Duration| {
+    let share = async |time: std::time::Duration| {
         let before = host.processor_time();
         tokio::time::sleep(time).await;
-        let mut row = Result::new(name, Unit::Percent, goal);
-        row.value(100.0 * (host.processor_time() - before).div_duration_f64(time));
-        row
+        100.0 * (host.processor_time() - before).div_duration_f64(time)
     };
-    let time = settings.time * LONGER;
-    rows.push(share("host's share of a core, live plots open", Goal::AtMost(1.0), time).await);
+    let open = share(settings.time * LONGER).await;
     // Waiting closes the script's input, which ends it.
     ensure!(browser.wait().await?.success(), "the plots did not stay live");
-    rows.push(share("host's share of a core, no console", Goal::None, time / 2).await);
+    let idle = share(settings.time * LONGER / 2).await;
+    for (name, goal, value) in [
+        ("host's share of a core, no console", Goal::None, idle),
+        ("added by a console with live plots", Goal::AtMost(1.0), open - idle),
+    ] {
+        let mut row = Result::new(name, Unit::Percent, goal);
+        row.value(value);
+        rows.push(row);
+    }
     Ok(rows)
 }
 

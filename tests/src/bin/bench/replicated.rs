@@ -20,7 +20,7 @@ use crate::measures::{add, big, call, get};
 use crate::report::{Goal, Report, Result, Unit};
 use crate::{Settings, process};
 
-pub const HEADING: &str = "## Replicated entities\n";
+const HEADING: &str = "## Replicated entities\n";
 
 const MODEL: &str = "replicated-model";
 const INCREMENT: &str = "/replicated.model.Counters/Increment";

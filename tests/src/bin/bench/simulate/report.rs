@@ -7,7 +7,7 @@ use crate::simulate::placement::SHARDS;
 use crate::simulate::{CALM, Membership, PAUSE, Placement, QUIET, Simulated};
 
 /// The heading of the section, which goes on until the end of the report.
-pub const HEADING: &str = "## Membership and placement, simulated\n";
+const HEADING: &str = "## Membership and placement, simulated\n";
 
 const PLACEMENT: [(&str, usize); 7] = [
     ("nodes", 5),
