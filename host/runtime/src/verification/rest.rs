@@ -20,7 +20,7 @@ pub enum FoldPace {
 pub struct Rests {
     pace: FoldPace,
     processors: f64,
-    /// How busy the node was lately, from 0 to 1.
+    /// How busy the node was lately. From 1 on, it had a command for each processor.
     busy: f64,
     /// The processor time of this thread until its last rest.
     worked: Duration,
@@ -39,10 +39,11 @@ impl Rests {
     pub fn take(&mut self) {
         let FoldPace::BesideCommands(metrics) = &self.pace else { return };
         let commands = metrics.commands_in_flight.get().max(0) as f64;
-        // Single looks vary, because this thread runs when commands wait for the disk.
-        self.busy += ((commands / self.processors).min(1.0) - self.busy) / 8.0;
+        // Single looks vary, because this thread runs when commands wait for the disk. A look at a very
+        // busy node makes up for one that falls between two commits.
+        self.busy += ((commands / self.processors).min(2.0) - self.busy) / 8.0;
         let worked = clock::thread_cpu_time();
-        self.owed += rest_after(worked.saturating_sub(self.worked), self.busy);
+        self.owed += rest_after(worked.saturating_sub(self.worked), self.busy.min(1.0));
         self.worked = worked;
         // Shorter ones would take longer than they should.
         if self.owed >= VERIFY_REST_MIN {

@@ -162,6 +162,8 @@ async fn shadow(settings: &Settings, first: usize) -> anyhow::Result<[Result; 2]
     let services = host.services.address();
     call(services, &mixed, 64, Until::Sent).await?;
     let file = another("shopping-cart", 1)?;
+    // Compiles the module, so that the first shadow begins in time.
+    verify(&host, &file).await?;
     let path = file.path().display().to_string();
     let lasts = format!("{}s", settings.time.as_secs() + 2);
     let (mut compared, mut commands) = (0.0, 0.0);

@@ -175,7 +175,7 @@ impl Report {
             }
             Goal::P99(most) => {
                 let p99 = median(result.latencies_ms.iter().map(|(_, p99)| *p99));
-                (format!("p99 at most {}", text(most)), p99 <= most)
+                (format!("p99 at most {most} ms"), p99 <= most)
             }
             Goal::HalfAndAll(half, all) => {
                 let longest = result.values.last().copied().unwrap_or_default();
