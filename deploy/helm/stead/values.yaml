@@ -82,7 +82,7 @@ data:
   sizeLimit: 4Gi
 
 # A pod that stops continues to serve for preStopSeconds, until every load balancer knows. Then it gets SIGTERM,
-# hands its shards over and ends within 30 s. The grace period must be long enough for both.
+# hands its shards over and ends within 45 s. The grace period must be long enough for both.
 shutdown:
   preStopSeconds: 5
   gracePeriodSeconds: 120
