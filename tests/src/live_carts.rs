@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use crate::Host;
-use crate::eventually::becomes;
+use crate::eventually::eventually;
 
 const STREAMS: usize = STREAMS_PER_CONNECTION_MAX as usize;
 const WINDOW: u32 = 1 << 30;
@@ -80,11 +80,17 @@ impl LiveCarts {
 
     /// Returns once every caller has seen at least this quantity. Panics if a stream has ended.
     pub async fn all_see(&self, quantity: u64) {
-        becomes("callers that are behind", 0, async || {
-            assert_eq!(self.heard.failure.get(), None, "a live call has failed");
-            self.heard.quantities.iter().filter(|seen| seen.load(Relaxed) < quantity).count()
-        })
-        .await;
+        let quantities = &self.heard.quantities;
+        let mut behind = quantities.len();
+        // On a busy machine this may take long, so only a standstill fails.
+        while behind > 0 {
+            behind = eventually("more callers see the change", async || {
+                assert_eq!(self.heard.failure.get(), None, "a live call has failed");
+                let now = quantities.iter().filter(|seen| seen.load(Relaxed) < quantity).count();
+                if now < behind { Ok(now) } else { Err(format!("{now} are behind")) }
+            })
+            .await;
+        }
     }
 }
 

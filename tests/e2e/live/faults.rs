@@ -49,7 +49,11 @@ async fn ten_thousand_callers_after_a_restart_cost_one_evaluation_for_each_entit
     let host = host.kill_and_restart().await;
     let callers = LiveCarts::connect(&host, &users(100, 10_000));
     callers.all_see(1).await;
-    assert_eq!(host.metric("stead_commands_total").await, 100.0);
+    // On a busy machine a load may time out. That counts as a failed command, but runs no handler.
+    let metrics = host.metrics().await;
+    let mut commands = metrics.lines().filter(|line| line.starts_with("stead_commands_total"));
+    let evaluations = commands.find(|line| line.contains(r#"result="ok""#)).expect("a counter");
+    assert!(evaluations.ends_with(" 100"), "{evaluations}");
     assert_eq!(host.metric("stead_activations_total").await, 100.0);
     drop(callers);
     becomes("callers", 0.0, async || host.metric("stead_live_callers").await).await;

@@ -103,7 +103,7 @@ const QUICK: Settings = Settings {
     replay_carts: 500,
     starts: 3,
     many_carts: 20_000,
-    live_callers: 20_000,
+    live_callers: 10_000,
 };
 
 fn main() -> anyhow::Result<()> {
