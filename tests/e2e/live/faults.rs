@@ -27,13 +27,16 @@ async fn add_to_each(host: &Host, carts: usize) {
 #[tokio::test]
 async fn the_streams_of_a_thousand_callers_go_on_when_the_owner_is_killed() {
     let mut cluster = Setup::nodes(3).start(GUEST).await;
-    add_to_each(cluster.host(0), 50).await;
-    let callers = LiveCarts::connect(cluster.host(0), &users(50, 1_000));
+    // The shards may not be spread evenly yet.
+    let owner = (0..3).max_by_key(|node| cluster.owned(*node)).expect("nodes");
+    let other = (owner + 1) % 3;
+    add_to_each(cluster.host(other), 50).await;
+    let callers = LiveCarts::connect(cluster.host(other), &users(50, 1_000));
     callers.all_see(1).await;
-    assert!(cluster.host(1).metric("stead_activations_total").await > 0.0, "it owns no cart");
-    cluster.kill(1);
+    assert!(cluster.host(owner).metric("stead_activations_total").await > 0.0, "it owns no cart");
+    cluster.kill(owner);
     // With a key, the host repeats a command that it has sent to the dead node.
-    let services = cluster.host(0).services.with_header("idempotency-key", "second");
+    let services = cluster.host(other).services.with_header("idempotency-key", "second");
     let item = json!({"productId": "tea", "name": "tea", "quantity": 1});
     for user in users(50, 50) {
         services.post(&format!("/cart/{user}/items/add"), &item).await.ok();
