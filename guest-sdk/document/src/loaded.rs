@@ -8,7 +8,7 @@ use stead_sdk::{Code, Rejection};
 use yrs::updates::decoder::Decode;
 use yrs::{
     ClientID, Doc, OffsetKind, Options, ReadTxn, StateVector, Transact, Transaction,
-    TransactionMut, Update,
+    TransactionMut, Update, WriteTxn,
 };
 
 use crate::DOCUMENT_BYTES_MAX;
@@ -121,6 +121,12 @@ impl Loaded {
             self.doc.transact_mut().apply_update(update).map_err(damaged)?;
             self.applied.insert(key, bytes.len());
         }
+        // If waiting updates build on each other, yrs can miss the arrival of the one that they wait for.
+        let mut txn = self.doc.transact_mut();
+        if let Some(waiting) = txn.prune_pending() {
+            txn.apply_update(waiting).map_err(damaged)?;
+        }
+        drop(txn);
         Ok(self)
     }
 

@@ -177,6 +177,23 @@ fn push(editor: &Doc, text: &str) -> Vec<u8> {
 }
 
 #[test]
+fn updates_that_arrive_in_reverse_order_take_effect_with_the_first() {
+    let editors = [1, 2].map(Doc::with_client_id);
+    let mut updates = Vec::new();
+    for (rank, (author, text)) in (1..).zip([(0, "t"), (1, "e"), (0, "a")]) {
+        let update = push(&editors[author], text);
+        receive(&editors[1 - author], &update);
+        updates.push((crate::updates::key(rank, &update), update));
+    }
+    let mut stored = open(&Data::default(), 0);
+    for (key, update) in updates.iter().rev() {
+        assert_eq!(content(&stored).0, "");
+        stored.insert(key, update);
+    }
+    assert_eq!(content(&stored).0, "tea");
+}
+
+#[test]
 fn keystrokes_are_compacted() {
     let (mut stored, editor) = (open(&Data::default(), 0), Doc::with_client_id(1));
     for _ in 0..1_000 {
