@@ -160,7 +160,7 @@ fn comments(file: &str, buf: &mut String) {
 #[cfg(target_arch = "wasm32")]
 const _: () = {{
     #[unsafe(link_section = "stead:comments")]
-    pub static COMMENTS: [u8; {bytes}.len()] = *{bytes};
+    pub static _COMMENTS: [u8; {bytes}.len()] = *{bytes};
 }};
 "#
     );
