@@ -169,7 +169,7 @@ impl Commands {
     /// Fires a timer of an entity whose shard is held here. Returns when its command is durable.
     pub(super) async fn fire(&self, due: &DueTimer, deadline: Instant) -> Result<(), CallError> {
         let mut permit = self.admission.admit(None, 0, &SentBy::Function)?;
-        let fence = permit.enter(due.shard)?;
+        let fence = permit.enter(self.runner.owned_shards.shard_of(&due.address))?;
         let (permit, task) = (Arc::new(permit), Task::Timer(due));
         let result = match self.offer(task, &due.address, &permit, fence)? {
             Offered::Done(result) => result,
