@@ -108,8 +108,10 @@ impl Turn<'_> {
         if let Err(reason) = self.check_reply(&decision.answer) {
             return malformed(reason);
         }
-        if self.request.method.is_durable_stream {
-            decision.name_newest_event();
+        if self.request.method.is_durable_stream
+            && let Err(reason) = decision.name_newest_event()
+        {
+            return malformed(reason.into());
         }
         if !decision.changes_something() && !matches!(self.request.sent_by, SentBy::Timer(_)) {
             return TurnOutcome::Answered(Ok(decision.answer));

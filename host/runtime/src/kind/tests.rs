@@ -224,3 +224,10 @@ proptest! {
         prop_assert!(next - every <= now.max(due));
     }
 }
+
+#[test]
+fn a_durable_stream_cannot_forward() {
+    let mut forward = Decision { answer: Answer::Forward(call(&[])), ..Decision::nothing(Seq(3)) };
+    assert!(forward.name_newest_event().is_err());
+    assert!(Decision::nothing(Seq(3)).name_newest_event().is_ok());
+}
