@@ -210,11 +210,17 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return Err(Status::internal("a method of the host has no document"));
         };
-        endpoint.access.check(&endpoint.path, &context.metadata, self.checks_tokens)?;
+        let logged = LoggedCall::begin(endpoint, &payload, &context);
+        let access = &endpoint.access;
+        if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
+            return logged.end(Err(status));
+        }
         let request = request(endpoint, service, method, payload, context);
         let (router, registry) = (self.router.clone(), self.registry.clone());
         let draining = self.draining.clone();
-        Ok(Box::pin(DocumentSession::open(router, registry, draining, request, document)))
+        Ok(Box::pin(async move {
+            logged.end(DocumentSession::open(router, registry, draining, request, document).await)
+        }))
     }
 
     fn stream(
