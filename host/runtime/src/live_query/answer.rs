@@ -20,12 +20,12 @@ pub struct LiveAnswer {
 impl LiveAnswer {
     /// RESOURCE_EXHAUSTED if the budget has no room for the reply.
     pub(super) fn new(id: AnswerId, reply: Bytes, budget: &Arc<Budget>) -> Result<Self, Status> {
-        let reply = budget::cover(budget, reply)?;
+        let reply = cover(budget, reply)?;
         Ok(Self { id, reply, encodings: Mutex::default(), budget: budget.clone() })
     }
 
-    /// The answer in another encoding, which is made for the first caller that wants it. `format` is a
-    /// number of the gateway's.
+    /// The answer in another encoding, which is made for the first caller that wants it. The gateway
+    /// numbers the formats.
     pub fn encoded(
         &self,
         format: u8,
@@ -35,10 +35,16 @@ impl LiveAnswer {
         if let Some((_, encoded)) = encodings.iter().find(|(known, _)| *known == format) {
             return Ok(encoded.clone());
         }
-        let encoded = budget::cover(&self.budget, encode(self.reply.clone())?)?;
+        let encoded = cover(&self.budget, encode(self.reply.clone())?)?;
         encodings.push((format, encoded.clone()));
         Ok(encoded)
     }
+}
+
+fn cover(budget: &Arc<Budget>, bytes: Bytes) -> Result<Bytes, Status> {
+    budget::cover(budget, bytes).map_err(|_| {
+        Status::resource_exhausted("the node holds too many large live answers; try again later")
+    })
 }
 
 #[cfg(test)]
@@ -55,7 +61,8 @@ mod tests {
         let unread = answer.encoded(0, |_| Ok(bytes(MIB))).unwrap();
         assert!(answer.encoded(1, |_| Ok(bytes(MIB))).is_err());
         drop(answer);
-        assert!(new(2 * MIB).is_err());
+        let code = new(2 * MIB).err().map(|status| status.code);
+        assert_eq!(code, Some(stead_common::Code::ResourceExhausted));
         drop(unread);
         assert!(new(2 * MIB).is_ok());
     }
