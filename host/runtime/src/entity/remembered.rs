@@ -90,13 +90,15 @@ impl RememberedAnswers {
     }
 
     pub(super) fn remember(&self, request: &Request, seen: SeenState, reply: &Bytes) {
-        let (method, payload) = (request.method.path.clone(), request.payload.clone());
+        let (method, payload) = (request.method.path.clone(), &request.payload);
         if payload.len() + reply.len() > limits::REMEMBERED_ANSWER_BYTES_MAX
             || !self.holds(&seen, seen.revision)
         {
             return;
         }
-        let hash = self.hasher.hash_one((&method, &payload));
+        let hash = self.hasher.hash_one((&method, payload));
+        // A clone would keep the whole buffer of the connection.
+        let payload = Bytes::copy_from_slice(payload);
         let answer = RememberedAnswer { method, payload, reply: reply.clone(), seen };
         self.parts[hash as usize % PARTS].lock().insert(hash, Arc::new(answer));
     }
