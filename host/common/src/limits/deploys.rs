@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::KIB;
+use super::{KIB, MIB};
 
 pub const MODULE_NAME_BYTES_MAX: usize = 256;
 pub const LIVE_MODULES_MAX: usize = 256;
@@ -79,9 +79,20 @@ pub const CANARY_COMMANDS_FIRST: u64 = 10;
 pub const CANARY_SLOWER_MAX: f64 = 1.25;
 
 /// Commands that wait to be repeated with new code. Others are left out.
-pub const SHADOW_QUEUED_MAX: usize = 256;
-/// Entities that a shadow keeps in memory.
-pub const SHADOW_ENTITIES_MAX: usize = 64;
+pub const SHADOW_QUEUED_MAX: usize = 8_192;
+pub const SHADOW_QUEUED_BYTES_MAX: usize = 64 * MIB;
+/// How long commands gather in an empty queue, so that the thread of a shadow does not wake up for each.
+pub const SHADOW_GATHERS_FOR: Duration = Duration::from_millis(10);
+/// Entities that a shadow keeps in memory, and their linear memory.
+pub const SHADOW_ENTITIES_MAX: usize = 512;
+pub const SHADOW_MEMORY_BYTES_MAX: usize = 256 * MIB;
+/// Up to this rate, a shadow compares all commands.
+pub const SHADOW_ALL_PER_SECOND_MAX: u64 = 1_000;
+/// Above it, the entities are divided into so many samples, and each has its turn for this long.
+pub const SHADOW_SAMPLES: u64 = 10;
+pub const SHADOW_SAMPLE_LASTS: Duration = Duration::from_secs(10);
+/// The part of a busy node's processor time that the thread of a shadow may take.
+pub const SHADOW_SHARE_MAX: f64 = 0.05;
 /// How long a shadow waits for events that are on their way to the journal.
 pub const SHADOW_EVENTS_WAIT_MAX: Duration = Duration::from_millis(500);
 pub const SHADOW_MAX: Duration = Duration::from_secs(86_400);

@@ -1,10 +1,10 @@
-//! Folding threads rest while the node has commands in hand, to leave the processors to them.
+//! The threads of verifications and shadows rest while the node has commands in hand, to leave the processors to them.
 
 use std::thread;
 use std::time::Duration;
 
 use stead_common::clock;
-use stead_common::limits::{VERIFY_REST_MAX, VERIFY_REST_MIN, VERIFY_SHARE_MIN};
+use stead_common::limits::{VERIFY_REST_MAX, VERIFY_REST_MIN};
 use stead_common::telemetry::Metrics;
 
 /// How fast journals are folded. Cheap to clone.
@@ -20,6 +20,8 @@ pub enum FoldPace {
 pub struct Rests {
     pace: FoldPace,
     processors: f64,
+    /// The part of its time for which the thread works on a busy node.
+    share: f64,
     /// How busy the node was lately. From 1 on, it had a command for each processor.
     busy: f64,
     /// The processor time of this thread until its last rest.
@@ -29,10 +31,15 @@ pub struct Rests {
 
 impl Rests {
     /// Measures the thread that calls this.
-    pub fn new(pace: FoldPace) -> Self {
+    pub fn new(pace: FoldPace, share: f64) -> Self {
         let processors = thread::available_parallelism().map_or(1, usize::from) as f64;
         let worked = clock::thread_cpu_time();
-        Self { pace, processors, busy: 0.0, worked, owed: Duration::ZERO }
+        Self { pace, processors, share: share.min(1.0), busy: 0.0, worked, owed: Duration::ZERO }
+    }
+
+    /// Reads are in hand too briefly to be seen here, so a caller that counts them may know better.
+    pub fn assume_busy(&mut self) {
+        self.busy = 2.0;
     }
 
     /// Rests for as long as the work since the last time asks for.
@@ -43,7 +50,7 @@ impl Rests {
         // busy node makes up for one that falls between two commits.
         self.busy += ((commands / self.processors).min(2.0) - self.busy) / 8.0;
         let worked = clock::thread_cpu_time();
-        self.owed += rest_after(worked.saturating_sub(self.worked), self.busy.min(1.0));
+        self.owed += rest_after(worked.saturating_sub(self.worked), self.busy.min(1.0), self.share);
         self.worked = worked;
         // Shorter ones would take longer than they should.
         if self.owed >= VERIFY_REST_MIN {
@@ -53,8 +60,8 @@ impl Rests {
 }
 
 /// On a busy node, the thread still gets a share of the time, so that it comes to an end.
-fn rest_after(work: Duration, busy: f64) -> Duration {
-    let share = 1.0 - busy * (1.0 - VERIFY_SHARE_MIN);
+fn rest_after(work: Duration, busy: f64, share: f64) -> Duration {
+    let share = 1.0 - busy * (1.0 - share);
     work.mul_f64(1.0 / share - 1.0)
 }
 
@@ -65,16 +72,16 @@ mod tests {
     #[test]
     fn an_idle_node_lets_it_work_and_a_busy_one_leaves_it_a_share() {
         let work = Duration::from_millis(10);
-        assert_eq!(rest_after(work, 0.0), Duration::ZERO);
-        assert!(rest_after(work, 0.5) < 2 * work);
-        let share = work.as_secs_f64() / (work + rest_after(work, 1.0)).as_secs_f64();
-        assert!((share - VERIFY_SHARE_MIN).abs() < 0.001, "{share}");
+        assert_eq!(rest_after(work, 0.0, 0.04), Duration::ZERO);
+        assert!(rest_after(work, 0.5, 0.04) < 2 * work);
+        let share = work.as_secs_f64() / (work + rest_after(work, 1.0, 0.04)).as_secs_f64();
+        assert!((share - 0.04).abs() < 0.001, "{share}");
     }
 
     #[test]
     fn a_node_counts_as_busy_only_while_it_has_commands_in_hand() {
         let metrics = Metrics::default();
-        let mut rests = Rests::new(FoldPace::BesideCommands(Box::new(metrics.clone())));
+        let mut rests = Rests::new(FoldPace::BesideCommands(Box::new(metrics.clone())), 0.04);
         rests.take();
         assert_eq!(rests.busy, 0.0);
         metrics.commands_in_flight.set(1_000);

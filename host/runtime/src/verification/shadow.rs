@@ -1,30 +1,35 @@
 //! Runs live commands again with new code, and compares what both make of them.
 //!
 //! The live code answers. The new code handles the same command, at the same time and with the same random numbers,
-//! on an instance that has the same history; nothing of that is stored or sent. This happens on a thread of the lowest
-//! priority. Commands that it has no time for are left out, and the next ones are taken from fewer entities.
+//! on an instance that has the same history; nothing of that is stored or sent. This happens on one thread, which
+//! rests while the node is busy. Commands that it has no time for are left out.
 
 pub mod ignored;
 mod outcome;
+mod sample;
 mod turn;
 mod worker;
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::registry::{DeployError, Method, Service};
 use crate::verification::Verifier;
 use ignored::IgnoredField;
 pub use outcome::{Difference, ShownPart};
-use stead_common::limits::{SHADOW_QUEUED_MAX, SHADOW_SHOWN_MAX, VERIFY_PROGRESS_EVERY};
+use sample::ShadowSample;
+use stead_common::budget::{Budget, Reservation};
+use stead_common::limits::{
+    SHADOW_QUEUED_BYTES_MAX, SHADOW_QUEUED_MAX, SHADOW_SHOWN_MAX, VERIFY_PROGRESS_EVERY,
+};
 use stead_common::{Address, Digest, JournalName, Seq, clock};
 use stead_wasm::{Command, Failure, Outcome, Rejection};
 use turn::{Handled, ShadowedTurn};
@@ -55,8 +60,10 @@ pub struct Shadow {
     services: HashMap<JournalName, Arc<Service>>,
     ignored: Vec<IgnoredField>,
     turns: mpsc::Sender<ShadowedTurn>,
-    /// Commands of one entity in 2^n are taken.
-    thinned: AtomicU32,
+    queued: Arc<Budget>,
+    /// The queue was full, and has not been empty since. One long gap costs fewer loads than many short ones.
+    is_behind: AtomicBool,
+    sample: Arc<ShadowSample>,
     compared: AtomicU64,
     left_out: AtomicU64,
     tallies: Mutex<BTreeMap<MethodName, MethodTally>>,
@@ -108,34 +115,46 @@ impl Shadow {
         handled: &Result<Result<Outcome, Rejection>, Failure>,
     ) {
         let Some(new) = self.services.get(&address.journal) else { return };
-        let hash = xxh3_64(address.id.as_str().as_bytes());
-        let thinned = self.thinned.load(Relaxed);
-        if hash.trailing_zeros() < thinned {
+        self.sample.count_command();
+        if !self.sample.has(&address.id) {
             return;
         }
-        let Ok(place) = self.turns.try_reserve() else {
+        let handled = Handled::of(handled);
+        let bytes =
+            command.payload.len() + turn::metadata_bytes(&command.metadata) + handled.bytes();
+        let Some((place, _queued)) = self.room_for(bytes) else {
             self.left_out.fetch_add(1, Relaxed);
-            // Fewer entities, so that those that are left need not be loaded again after each gap.
-            let fewer = (thinned + 1).min(u64::BITS / 2);
-            let _ = self.thinned.compare_exchange(thinned, fewer, Relaxed, Relaxed);
             return;
         };
+        // A clone would keep the whole buffer of the connection.
+        let payload = Bytes::copy_from_slice(&command.payload);
         place.send(ShadowedTurn {
             old: old.clone(),
             new: new.clone(),
             address: address.clone(),
             seq,
             method: method.clone(),
-            command: command.clone(),
-            handled: Handled::of(handled),
+            command: Command { payload, ..command.clone() },
+            handled,
+            _queued,
         });
     }
 
-    /// Compares what both codes made of a command. True, because this goes on.
-    fn note(&self, turn: &ShadowedTurn, new: Option<Handled>) -> bool {
+    fn room_for(&self, bytes: usize) -> Option<(mpsc::Permit<'_, ShadowedTurn>, Reservation)> {
+        if self.is_behind.load(Relaxed) && self.turns.capacity() < SHADOW_QUEUED_MAX {
+            return None;
+        }
+        let mut queued = Reservation::new(self.queued.clone());
+        let place = queued.add(bytes).ok().and_then(|()| self.turns.try_reserve().ok());
+        self.is_behind.store(place.is_none(), Relaxed);
+        Some((place?, queued))
+    }
+
+    /// Compares what both codes made of a command.
+    fn note(&self, turn: &ShadowedTurn, new: Option<Handled>) {
         let Some(new) = new else {
             self.left_out.fetch_add(1, Relaxed);
-            return true;
+            return;
         };
         let mut differences = outcome::differences(turn, &new, &self.ignored);
         let name = (turn.old.name.to_arc(), turn.method.name.clone());
@@ -149,7 +168,6 @@ impl Shadow {
             }
         }
         self.compared.fetch_add(1, Relaxed);
-        true
     }
 
     fn report(&self) -> ShadowReport {
@@ -196,23 +214,27 @@ impl Verifier {
             services: services.into_iter().collect(),
             ignored: options.ignored,
             turns,
-            thinned: AtomicU32::default(),
+            queued: Arc::new(Budget::new(SHADOW_QUEUED_BYTES_MAX)),
+            is_behind: AtomicBool::default(),
+            sample: Arc::default(),
             compared: AtomicU64::default(),
             left_out: AtomicU64::default(),
             tallies: Mutex::default(),
         });
         let (runs, journal) = (Arc::downgrade(&shadow), self.journal().clone());
         let done =
-            move |turn: &ShadowedTurn, new| runs.upgrade().is_some_and(|it| it.note(turn, new));
-        worker::start(journal, queued, done)?;
+            move |turn: &ShadowedTurn, new| runs.upgrade().map(|it| it.note(turn, new)).is_some();
+        worker::start(journal, queued, shadow.sample.clone(), self.beside_commands(), done)?;
         if !self.slot().take(shadow.clone()) {
             return Err(DeployError::ShadowRuns);
         }
         let _running = RunningShadow(self.slot());
-        let ends_at = clock::now() + options.lasts;
+        let began = clock::now();
+        let ends_at = began + options.lasts;
         while clock::now() < ends_at && shadow.compared.load(Relaxed) < options.commands_max {
             let wait = VERIFY_PROGRESS_EVERY.min(ends_at - clock::now());
             tokio::time::sleep(wait).await;
+            shadow.sample.tick(began.elapsed());
             progress(shadow.report());
         }
         Ok(shadow.report())

@@ -1,4 +1,5 @@
 mod nodes;
+mod shadows;
 
 use super::*;
 use crate::history;

@@ -47,12 +47,17 @@ impl Handled {
             ShownPart::Message(pool.clone(), Message::new(type_name, data.clone()))
         };
         let reply_type = method.descriptor.output();
-        let reply = match &outcome.answer {
-            Answer::Reply(reply) => of_type(reply_type.full_name(), reply),
-            Answer::None => of_type(reply_type.full_name(), &Bytes::new()),
-            Answer::Forward(call) => text(format!("forwarded to {}/{}", call.service, call.method)),
+        let request = |service: &str, method: &str, payload| {
+            of_type(&request_type(pool, service, method), payload)
         };
-        let mut parts = vec![("reply".to_owned(), reply)];
+        let mut parts = vec![match &outcome.answer {
+            Answer::Reply(reply) => ("reply".into(), of_type(reply_type.full_name(), reply)),
+            Answer::None => ("reply".into(), of_type(reply_type.full_name(), &Bytes::new())),
+            Answer::Forward(Call { service, method, payload, .. }) => (
+                format!("reply, forwarded to {service}/{method}"),
+                request(service, method, payload),
+            ),
+        }];
         for (place, event) in outcome.events.iter().enumerate() {
             let event = ShownPart::Message(pool.clone(), event.clone());
             parts.push((format!("event {}", place + 1), event));
@@ -66,12 +71,16 @@ impl Handled {
         }
         for (place, effect) in outcome.effects.iter().enumerate() {
             let Call { service, method, payload, .. } = &effect.call;
-            let request = of_type(&request_type(pool, service, method), payload);
+            let request = request(service, method, payload);
             parts.push((format!("effect {}, {service}/{method}", place + 1), request));
         }
         for change in &outcome.timers {
             let timer = change.timer.as_ref().map_or_else(|| "cancelled".to_owned(), described);
             parts.push((format!("timer {}", change.name), text(timer)));
+            if let Some(Timer { method, payload, .. }) = &change.timer {
+                let command = request(service.name.as_str(), method, payload);
+                parts.push((format!("timer {}, its command", change.name), command));
+            }
         }
         parts
     }
@@ -90,7 +99,7 @@ fn described(timer: &Timer) -> String {
         Due::AtMs(at) => format!("at {at} ms since 1970"),
     };
     let every = timer.every_ms.map(|every| format!(", every {every} ms")).unwrap_or_default();
-    format!("{} {due}{every}, {} bytes", timer.method, timer.payload.len())
+    format!("{} {due}{every}", timer.method)
 }
 
 /// The parts of an outcome in which both codes differ.

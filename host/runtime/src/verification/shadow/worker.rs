@@ -1,17 +1,22 @@
 //! The thread that handles commands with new code.
 
 use std::collections::HashMap;
+use std::sync::Arc;
+use std::thread;
 
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
+use super::sample::ShadowSample;
 use super::turn::{Handled, ShadowedTurn};
 use crate::history::{History, HistoryStep};
 use crate::kind::value;
 use crate::registry::{DeployError, Kind};
 use crate::verification::instances::Instances;
+use crate::verification::rest::{FoldPace, Rests};
 use stead_common::limits::{
-    REPLAY_BATCH_BYTES, SHADOW_ENTITIES_MAX, SHADOW_EVENTS_WAIT_MAX, VERIFY_NICE,
+    REPLAY_BATCH_BYTES, SHADOW_ENTITIES_MAX, SHADOW_EVENTS_WAIT_MAX, SHADOW_GATHERS_FOR,
+    SHADOW_MEMORY_BYTES_MAX, SHADOW_SHARE_MAX, VERIFY_REST_MIN,
 };
 use stead_common::{Address, Message, Seq, clock};
 use stead_journal::Journal;
@@ -21,8 +26,16 @@ struct Worker {
     journal: Journal,
     runtime: Handle,
     instances: Instances,
-    /// Entities of the new code, and the last event that each has applied.
-    entities: HashMap<Address, (Instance, Seq)>,
+    entities: HashMap<Address, ShadowEntity>,
+    memory_bytes: usize,
+}
+
+/// An entity of the new code.
+struct ShadowEntity {
+    instance: Instance,
+    /// The last event that it has applied.
+    seq: Seq,
+    memory_bytes: usize,
 }
 
 /// Ends with the sender of the turns, or when `done` returns false. `done` gets what the new code made of a command; none
@@ -30,22 +43,35 @@ struct Worker {
 pub fn start(
     journal: Journal,
     mut turns: mpsc::Receiver<ShadowedTurn>,
+    sample: Arc<ShadowSample>,
+    pace: FoldPace,
     done: impl Fn(&ShadowedTurn, Option<Handled>) -> bool + Send + 'static,
 ) -> Result<(), DeployError> {
     let runtime = Handle::current();
     let run = move || {
-        // Without it, the other threads would only be slower.
-        let _ = rustix::process::nice(VERIFY_NICE);
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let mut rests = Rests::new(pace, SHADOW_SHARE_MAX * processors as f64);
         let (instances, entities) = (Instances::default(), HashMap::new());
-        let mut worker = Worker { journal, runtime, instances, entities };
+        let mut worker = Worker { journal, runtime, instances, entities, memory_bytes: 0 };
+        let mut rested = clock::now();
         while let Some(turn) = turns.blocking_recv() {
-            let new = worker.handle(&turn);
-            if !done(&turn, new) {
+            // The node may have become busy since the command was taken.
+            if sample.has(&turn.address.id) && !done(&turn, worker.handle(&turn)) {
                 return;
+            }
+            if rested.elapsed() >= VERIFY_REST_MIN {
+                if sample.is_busy() {
+                    rests.assume_busy();
+                }
+                rests.take();
+                rested = clock::now();
+            }
+            if turns.is_empty() {
+                thread::sleep(SHADOW_GATHERS_FOR);
             }
         }
     };
-    let started = std::thread::Builder::new().name("shadow".into()).spawn(run);
+    let started = thread::Builder::new().name("shadow".into()).spawn(run);
     started.map(drop).map_err(|error| {
         DeployError::Journal(format!("no thread can be started to compare: {error}"))
     })
@@ -54,10 +80,9 @@ pub fn start(
 impl Worker {
     /// None if the entity cannot be loaded as the live code found it.
     fn handle(&mut self, turn: &ShadowedTurn) -> Option<Handled> {
-        let known = self.entities.remove(&turn.address);
-        let known = known.filter(|(instance, seq)| *seq == turn.seq && !instance.is_lost());
-        let mut instance = match known {
-            Some((instance, _)) => instance,
+        let known = self.remove(&turn.address);
+        let mut instance = match known.filter(|it| it.seq == turn.seq && !it.instance.is_lost()) {
+            Some(known) => known.instance,
             None => self.load(turn)?,
         };
         // Nobody else uses the instance, so this succeeds.
@@ -88,12 +113,24 @@ impl Worker {
         if !is_same_history {
             return;
         }
-        if self.entities.len() >= SHADOW_ENTITIES_MAX
-            && let Some(any) = self.entities.keys().next().cloned()
+        let (seq, memory_bytes) = (turn.seq.plus(stored), instance.memory_bytes());
+        self.memory_bytes += memory_bytes;
+        // Drops random ones, so that those of earlier samples go in time.
+        while (self.entities.len() >= SHADOW_ENTITIES_MAX
+            || self.memory_bytes > SHADOW_MEMORY_BYTES_MAX)
+            && let Some(any) = self
+                .entities
+                .keys()
+                .nth(turn.command.seed as usize % self.entities.len().max(1))
+                .cloned()
         {
-            self.entities.remove(&any);
+            self.remove(&any);
         }
-        self.entities.insert(turn.address.clone(), (instance, turn.seq.plus(stored)));
+        self.entities.insert(turn.address.clone(), ShadowEntity { instance, seq, memory_bytes });
+    }
+
+    fn remove(&mut self, address: &Address) -> Option<ShadowEntity> {
+        self.entities.remove(address).inspect(|it| self.memory_bytes -= it.memory_bytes)
     }
 
     fn load(&mut self, turn: &ShadowedTurn) -> Option<Instance> {
@@ -145,7 +182,7 @@ impl Worker {
             if clock::now() >= deadline {
                 return None;
             }
-            std::thread::sleep(SHADOW_EVENTS_WAIT_MAX / 50);
+            thread::sleep(SHADOW_EVENTS_WAIT_MAX / 50);
         }
     }
 }
