@@ -73,6 +73,7 @@ async fn dev_serves_a_project_and_its_changes() {
     assert!(dev.says("TeaShop/Add").await.contains("invalid_argument: name an item"));
 
     let source = dir.join("src/lib.rs");
+    let first = std::fs::read(&source).expect("the source");
     replace(&source, "quantity == 0", "quantity == oops");
     dev.says("the code from before still serves").await;
     client.get("/tea-shop/ada").await.ok();
@@ -91,6 +92,11 @@ async fn dev_serves_a_project_and_its_changes() {
     replace(&source, "#[cfg(test)]\nmod tests;\n", "");
     dev.says("cannot read what is stored").await;
     assert!(dev.says("tea-shop/ada").await.contains("ItemAdded"));
+    dev.says("type `reset`").await;
+    dev.type_line("reset");
+    assert_eq!(dev.client().await.get("/tea-shop/ada").await.ok(), json!({"items": {}}));
+    std::fs::write(&source, first).expect("the source");
+    dev.client().await.post("/tea-shop/ada/items", &tea).await.ok();
     dev.interrupt().await;
 
     let mut dev = Dev::start(stead_for_rust(), &dir, &["--reset"]);

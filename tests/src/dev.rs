@@ -1,7 +1,11 @@
 //! Runs `stead dev`, whose output is read as it comes.
 
+use std::fs::File;
+use std::io::Write as _;
+use std::os::fd::FromRawFd as _;
 use std::path::Path;
 use std::process::Stdio;
+use std::ptr::null_mut;
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
@@ -16,6 +20,7 @@ const BUILT_WITHIN: Duration = Duration::from_secs(600);
 /// The running command. Dropping it kills the process.
 pub struct Dev {
     child: Child,
+    keyboard: File,
     lines: mpsc::UnboundedReceiver<String>,
     seen: String,
 }
@@ -25,12 +30,13 @@ impl Dev {
         command.arg("dev").arg(dir).args(["--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"]);
         // A terminal sends signals to a whole process group.
         command.args(arguments).process_group(0).kill_on_drop(true);
-        let command = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let (keyboard, terminal) = pseudo_terminal();
+        let command = command.stdin(terminal).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("stead dev starts");
         let (sender, lines) = mpsc::unbounded_channel();
         read(child.stdout.take().expect("stdout"), sender.clone());
         read(child.stderr.take().expect("stderr"), sender);
-        Self { child, lines, seen: String::new() }
+        Self { child, keyboard, lines, seen: String::new() }
     }
 
     /// Returns the first new line with this text.
@@ -49,6 +55,10 @@ impl Dev {
         found.unwrap_or_else(|| panic!("it never says {text:?}:\n{}", self.seen))
     }
 
+    pub fn type_line(&mut self, line: &str) {
+        writeln!(self.keyboard, "{line}").expect("the terminal takes the line");
+    }
+
     /// Waits until the project is live.
     pub async fn client(&mut self) -> Client {
         let line = self.says(" is live at ").await;
@@ -64,6 +74,18 @@ impl Dev {
         let ended = tokio::time::timeout(Duration::from_secs(30), self.child.wait()).await;
         let status = ended.expect("it ends").expect("it can be waited for");
         assert!(status.success(), "{status}");
+    }
+}
+
+fn pseudo_terminal() -> (File, File) {
+    let (mut keyboard, mut terminal) = (0, 0);
+    // SAFETY: openpty writes two new descriptors, which nothing else owns.
+    unsafe {
+        assert_eq!(
+            libc::openpty(&mut keyboard, &mut terminal, null_mut(), null_mut(), null_mut()),
+            0
+        );
+        (File::from_raw_fd(keyboard), File::from_raw_fd(terminal))
     }
 }
 

@@ -5,10 +5,10 @@
 mod host;
 mod lines;
 mod packages;
+mod reset;
 mod source;
 mod stored;
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -31,38 +31,45 @@ use crate::{deploy, examples};
 use stead_common::clock;
 use stead_common::signals::Signals;
 
-pub async fn run(args: DevArgs, out: &Printer) -> Result<(), Failed> {
+pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
     if out.is_json() {
         return Err(Failed::usage("`stead dev` is for people; leave out --format json"));
     }
     let project = Project::find(&args.dir)?;
     let data = project.private_dir()?.join("data");
-    if args.reset {
-        delete(&data)?;
-    }
     let mut signals = Signals::listen().context("signals cannot be received")?;
     let cache = cache_dir().unwrap_or_else(|| data.join("compiled"));
-    let mut host = DevHost::start(&project, &data, &cache, &args).await?;
-    let session = DevSession {
-        project: &project,
-        admin: AdminPort { admin_url: host.admin.clone(), admin_token: None },
-        services: host.services.clone(),
-        allow: deploy::allowed(&args.allow, &args.secret),
-        packages: Packages::default(),
-        stored: StoredEntities::open(&cache)?,
-        live: None,
-        out,
-    };
-    let ended = tokio::select! {
-        failed = host.show_lines(out) => Err(failed),
-        never = session.run() => match never {},
-        _ = signals.next() => Ok(()),
-    };
-    tokio::select! {
-        () = host.stop(out) => {}
-        _ = signals.next() => {}
+    loop {
+        if args.reset {
+            delete(&data)?;
+        }
+        let mut host = DevHost::start(&project, &data, &cache, &args).await?;
+        let session = DevSession {
+            project: &project,
+            admin: AdminPort { admin_url: host.admin.clone(), admin_token: None },
+            services: host.services.clone(),
+            allow: deploy::allowed(&args.allow, &args.secret),
+            packages: Packages::default(),
+            stored: StoredEntities::open(&cache)?,
+            live: None,
+            reads_stored: true,
+            out,
+        };
+        let wants_reset = tokio::select! {
+            failed = host.show_lines(out) => Err(failed),
+            () = session.until_reset() => Ok(true),
+            _ = signals.next() => Ok(false),
+        };
+        tokio::select! {
+            () = host.stop(out) => {}
+            _ = signals.next() => return wants_reset.map(drop),
+        }
+        if !wants_reset? {
+            return Ok(());
+        }
+        out.say("starting again without the data");
+        args.reset = true;
     }
-    ended
 }
 
 /// The compiled modules of all projects of this user: those in one language have most of their code in common.
@@ -91,11 +98,14 @@ struct DevSession<'a> {
     stored: StoredEntities,
     /// The digest of the module that was deployed last.
     live: Option<String>,
+    /// Whether that module can read what is stored.
+    reads_stored: bool,
     out: &'a Printer,
 }
 
 impl DevSession<'_> {
-    async fn run(mut self) -> Infallible {
+    /// Follows the changes of the source. Returns if the developer wants to forget the data.
+    async fn until_reset(mut self) {
         let mut source = SourceFiles::of(&self.project.dir);
         loop {
             if let Err(failed) = self.update().await {
@@ -105,7 +115,10 @@ impl DevSession<'_> {
                     None => "waiting for a change",
                 });
             }
-            let changed = source.changed().await;
+            let changed = tokio::select! {
+                changed = source.changed() => changed,
+                () = reset::accepted(self.out), if !self.reads_stored => return,
+            };
             self.out.say(&format!("\n{} changed", changed.display()));
         }
     }
@@ -148,7 +161,8 @@ impl DevSession<'_> {
         if is_first || changes.iter().any(is_changed) {
             self.show_calls(&mut admin).await?;
         }
-        self.stored.check(&file, &mut admin, out).await
+        self.reads_stored = self.stored.check(&file, &mut admin, out).await?;
+        Ok(())
     }
 
     async fn show_calls(&self, admin: &mut AdminConnection) -> Result<(), Failed> {

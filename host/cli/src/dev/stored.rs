@@ -39,13 +39,13 @@ impl StoredEntities {
         Ok(Self { engine: Engine::new(EngineConfig { cache_dir, compiler, instances_max: 1 })? })
     }
 
-    /// Loads entities with the code that was just deployed, and says what is wrong with it.
+    /// Loads entities with the code that was just deployed, and says what is wrong with it. False if it cannot read some.
     pub async fn check(
         &self,
         file: &ModuleFile,
         admin: &mut AdminConnection,
         out: &Printer,
-    ) -> Result<(), Failed> {
+    ) -> Result<bool, Failed> {
         let request = api::ListEntitiesRequest {
             page_size: limits::ENTITIES_RELOADED_MAX as i32,
             ..Default::default()
@@ -53,7 +53,7 @@ impl StoredEntities {
         let listed = admin.client.list_entities(request).await;
         let entities = listed.map_err(|status| admin.failed(status))?.into_inner().entities;
         if entities.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         let cannot =
             |reason: String| Failed::local(format!("cannot check what is stored: {reason}"));
@@ -82,7 +82,7 @@ impl StoredEntities {
             }
         }
         findings.tell(out);
-        Ok(())
+        Ok(findings.unreadable.is_empty())
     }
 }
 
