@@ -102,7 +102,10 @@ async function streams(page) {
   await shoot(page, 'call-live');
   await page.getByRole('button', { name: 'Stop' }).click();
   await text(page, 'stopped');
-  await page.waitForResponse(async (answer) => answer.url().endsWith('/metrics') && /^stead_live_callers 0$/m.test(await answer.text()));
+  for (let tries = 0; !/^stead_live_callers 0$/m.test(await page.evaluate(async () => (await fetch('metrics')).text())); tries += 1) {
+    assert.ok(tries < 300, 'the host ends the call');
+    await page.waitForTimeout(100);
+  }
 
   const call = async (method, ...steps) => {
     await page.goto(`${admin}/#/functions/stead.tck.v1.ActionModel/${method}`);
@@ -186,7 +189,6 @@ async function workflows(page) {
 
 async function now(page) {
   await follow(page, 'Now');
-  // Two readings make a sample.
   await page.getByRole('img', { name: /^Entities in memory: all [1-9]/ }).waitFor();
   await page.getByRole('img', { name: /^Calls a second/ }).hover();
   await shoot(page, 'now');

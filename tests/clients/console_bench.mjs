@@ -45,9 +45,9 @@ await page.goto(`${admin}/#/now`);
 await page.getByRole('img', { name: /^Entities in memory: all \d/ }).waitFor();
 let readings = 0;
 page.on('response', (answer) => {
-  if (answer.url().endsWith('/metrics')) readings += 1;
+  if (answer.url().endsWith('/GetLoad')) readings += 1;
 });
 console.log(JSON.stringify([cold, warm, turned]));
 await once(process.stdin.resume(), 'end');
 await browser.close();
-assert.ok(readings > 1, 'the page reads the metrics');
+assert.ok(readings > 1, 'the page reads the load');

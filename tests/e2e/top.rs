@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::cluster::Setup;
+use stead_tests::eventually::becomes;
 use stead_tests::{Host, files};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
@@ -75,4 +76,19 @@ async fn a_cluster_is_told_as_a_whole() {
     let added =
         entities.filter(|entity| entity["id"].as_str().is_some_and(|id| id.starts_with("user-")));
     assert_eq!(added.count(), 20, "{usage}");
+}
+
+#[tokio::test]
+async fn the_host_keeps_its_load_while_nobody_looks() {
+    let host = Host::with_guest(GUEST).await;
+    host.add("ada", "kettle", 1).await.ok();
+    host.add("ada", "cup", -1).await.refused(400, "invalid_argument");
+    let sums = async || {
+        let load = host.admin.get("/v1/load").await.ok();
+        let samples = load["samples"].as_array().expect("samples");
+        let counts =
+            |name| samples.iter().filter_map(move |it| it.get(name)?.as_str()?.parse::<u64>().ok());
+        ["calls", "refused", "failed"].map(|name| counts(name).sum::<u64>())
+    };
+    becomes("calls, refused, failed", [2, 1, 0], sums).await;
 }

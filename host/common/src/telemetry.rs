@@ -1,6 +1,8 @@
 //! The metrics. The admin port serves them in the Prometheus text format. All their names begin with
 //! `stead_`.
 
+mod totals;
+
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,6 +15,12 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
 use crate::Code;
+
+pub use totals::NodeTotals;
+
+/// In histograms of times, each bucket ends at twice the one before: the last at 6.6 s.
+const FIRST_BUCKET: Duration = Duration::from_micros(50);
+const BUCKETS: u16 = 18;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct CommandLabels {
@@ -73,8 +81,7 @@ pub struct Seconds;
 
 impl MetricConstructor<Histogram> for Seconds {
     fn new_metric(&self) -> Histogram {
-        // 50 us to 13 s.
-        Histogram::new(exponential_buckets(0.000_05, 2.0, 18))
+        Histogram::new(exponential_buckets(FIRST_BUCKET.as_secs_f64(), 2.0, BUCKETS))
     }
 }
 
@@ -338,11 +345,15 @@ impl Metrics {
 
     /// The Prometheus (OpenMetrics) text.
     pub fn render(&self) -> String {
-        let mut text = String::new();
-        // Writing to a String cannot fail.
-        let _ = prometheus_client::encoding::text::encode(&mut text, &self.registry);
-        text
+        render(&self.registry)
     }
+}
+
+fn render(registry: &Registry) -> String {
+    let mut text = String::new();
+    // Writing to a String cannot fail.
+    let _ = prometheus_client::encoding::text::encode(&mut text, registry);
+    text
 }
 
 #[cfg(test)]

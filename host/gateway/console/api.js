@@ -70,8 +70,6 @@ export async function callFunction(request) {
   return { ...(await response.json()), requestId: response.headers.get(REQUEST_ID) };
 }
 
-export const metrics = async (signal) => (await send('metrics', {}, signal)).text();
-
 // Calls a function that streams, until it ends or `signal` aborts.
 export async function streamFunction({ service, method, ...request }, signal, onReply) {
   const headers = { 'content-type': 'application/json', accept: 'text/event-stream' };

@@ -1,8 +1,26 @@
 // What the node does at the moment.
 import { ask, useData } from './api.js';
-import { Empty, Head, Table, Time, bytes, number, right, secondsOf, shortName, span, to } from './parts.js';
-import { html, useEffect, useReducer, useState } from './preact.js';
-import { EVERY_MS, listeners, samples } from './samples.js';
+import { Empty, Fault, Head, Table, Time, bytes, number, right, secondsOf, shortName, span, to } from './parts.js';
+import { html, useState } from './preact.js';
+
+// As often as the host takes a sample.
+const EVERY_MS = 2000;
+
+function read(sample) {
+  const perSecond = (count) => count / secondsOf(sample.window);
+  const seconds = (time) => (time ? secondsOf(time) : undefined);
+  return {
+    at: Date.parse(sample.time),
+    calls: perSecond(sample.calls),
+    refused: perSecond(sample.refused),
+    failed: perSecond(sample.failed),
+    commits: perSecond(sample.commits),
+    median: seconds(sample.medianTime),
+    slow: seconds(sample.p99Time),
+    hotEntities: Number(sample.hotEntities),
+    hotBytes: Number(sample.memoryBytes),
+  };
+}
 
 const rate = (value) => (value < 10 && value > 0 ? value.toFixed(1) : number(Math.round(value)));
 
@@ -23,10 +41,7 @@ function ceiling(value, base = 10) {
   return ([1, 2, 5].find((step) => step * power >= value) ?? base) * power;
 }
 
-// The plots begin with a minute, and grow.
-const minutes = (end) => Math.max(1, Math.ceil((end - (samples[0]?.at ?? end)) / 60_000));
-
-function path(field, end, width, top) {
+function path(samples, field, end, width, top) {
   let before;
   return samples.filter((sample) => sample[field] !== undefined).map((sample) => {
     const isConnected = before && sample.at - before < 3 * EVERY_MS;
@@ -36,7 +51,7 @@ function path(field, end, width, top) {
   }).join('');
 }
 
-function Plot({ plot: { title, text, lines, base }, end, width, pointed, onPoint }) {
+function Plot({ plot: { title, text, lines, base }, samples, end, width, pointed, onPoint }) {
   const values = samples.flatMap((sample) => lines.map(([field]) => sample[field] ?? 0));
   const top = ceiling(Math.max(0, ...values), base);
   const shown = pointed ?? samples.at(-1);
@@ -57,7 +72,7 @@ function Plot({ plot: { title, text, lines, base }, end, width, pointed, onPoint
       <svg viewBox="0 0 100 100" preserveAspectRatio="none" role="img" aria-label=${`${title}: ${lines.map(([field, meaning]) => `${meaning} ${told(field)}`).join(', ')}`}
         onPointerMove=${onMove} onPointerLeave=${() => onPoint(undefined)}>
         <path class="grid" d="M0 0H100M0 50H100M0 100H100" />
-        ${lines.map(([field, , style = ''], index) => html`<path class=${`line-${index} ${style}`} d=${path(field, end, width, top)} />`).reverse()}
+        ${lines.map(([field, , style = ''], index) => html`<path class=${`line-${index} ${style}`} d=${path(samples, field, end, width, top)} />`).reverse()}
         ${pointed && html`<path class="pointer" d=${`M${x} 0V100`} />`}
       </svg>
       <span class="top">${text(top)}</span>
@@ -65,27 +80,20 @@ function Plot({ plot: { title, text, lines, base }, end, width, pointed, onPoint
   </figure>`;
 }
 
-// Rates of the last half minute.
-function busiest() {
-  const recent = samples.slice(-15);
-  const sums = new Map();
-  for (const { methods } of recent) {
-    for (const [name, { ok, refused, failed }] of methods) {
-      const sum = sums.get(name) ?? { calls: 0, refused: 0, failed: 0 };
-      sum.calls += (ok + refused + failed) / recent.length;
-      sum.refused += refused / recent.length;
-      sum.failed += failed / recent.length;
-      sums.set(name, sum);
-    }
-  }
-  return [...sums].sort(([, a], [, b]) => b.calls - a.calls).slice(0, 20);
+function Methods({ services, seconds }) {
+  const all = services.flatMap(({ service, methods }) => methods.map((method) => ({ service, ...method })));
+  if (!all.length) return html`<${Empty} title="Nothing is called at the moment"><p><a href=${to('functions')}>Call a function</a></p><//>`;
+  return html`<section><h2>Methods <small>a second, over the last minute</small></h2>
+    <${Table} label="Methods" columns=${['Method', right('Calls'), right('Refused'), right('Failed')]}>
+      ${all.sort((a, b) => b.calls - a.calls).slice(0, 20).map(({ service, method, calls, refused, failed }) => html`<tr key=${`${service}/${method}`}>
+        <td><a href=${to('functions', service, method)}>${shortName(service)}/${method}</a></td>
+        <td class="number">${rate(calls / seconds)}</td><td class="number">${refused > 0 && rate(refused / seconds)}</td>
+        <td class="number is-fault">${failed > 0 && rate(failed / seconds)}</td>
+      </tr>`)}
+    <//></section>`;
 }
 
-// What the nodes have known for a minute.
-function Heaviest() {
-  const usage = useData((signal) => ask('GetUsage', { entities: 10 }, signal), [], 5_000);
-  const { entities = [], window } = usage.data ?? {};
-  const seconds = Math.max(secondsOf(window) || 1, 1);
+function Heaviest({ entities, seconds }) {
   return entities.length > 0 && html`<section><h2>Heaviest entities <small>a second, over the last minute</small></h2>
     <${Table} label="Heaviest entities" columns=${['Entity', right('Calls'), right('Time'), right('Written'), right('Memory')]}>
       ${entities.map((entity) => html`<tr key=${`${entity.journal}/${entity.id}`}>
@@ -97,29 +105,21 @@ function Heaviest() {
 }
 
 export function Now() {
-  const [, update] = useReducer((round) => round + 1, 0);
   const [pointed, setPointed] = useState();
   const node = useData((signal) => ask('GetNode', {}, signal), [], 10_000);
-  useEffect(() => {
-    listeners.add(update);
-    return () => listeners.delete(update);
-  }, []);
+  const load = useData(async (signal) => (await ask('GetLoad', {}, signal)).samples.map(read), [], EVERY_MS);
+  const { data: usage } = useData((signal) => ask('GetUsage', { entities: 10 }, signal), [], 5_000);
+  const samples = load.data ?? [];
   const end = samples.at(-1)?.at ?? Date.now();
-  const width = minutes(end) * 60_000;
-  const methods = busiest();
+  // After a start the plots have a minute, and grow.
+  const minutes = Math.max(1, Math.ceil((end - (samples[0]?.at ?? end)) / 60_000));
+  const seconds = usage && Math.max(secondsOf(usage.window), 1);
   return html`<${Head} title="Now">
-      <p class="quiet">${pointed ? html`At <${Time} at=${pointed.at} />` : `The last ${minutes(end) > 1 ? `${minutes(end)} minutes` : 'minute'} of this node`}${node.data && html` · started <${Time} at=${node.data.startTime} />`}</p>
+      <p class="quiet">${pointed ? html`At <${Time} at=${pointed.at} />` : `The last ${minutes > 1 ? `${minutes} minutes` : 'minute'} of this node`}${node.data && html` · started <${Time} at=${node.data.startTime} />`}</p>
     <//>
-    <div class="plots">${PLOTS.map((plot) => html`<${Plot} key=${plot.title} plot=${plot} end=${end} width=${width} pointed=${pointed} onPoint=${setPointed} />`)}</div>
-    ${methods.length ? html`<section><h2>Methods <small>a second, over the last 30 s</small></h2>
-      <${Table} label="Methods" columns=${['Method', right('Calls'), right('Refused'), right('Failed')]}>
-        ${methods.map(([name, { calls, refused, failed }]) => {
-          const [service, method] = name.split('/');
-          return html`<tr key=${name}>
-            <td><a href=${to('functions', service, method)}>${shortName(service)}/${method}</a></td>
-            <td class="number">${rate(calls)}</td><td class="number">${refused > 0 && rate(refused)}</td><td class="number is-fault">${failed > 0 && rate(failed)}</td>
-          </tr>`;
-        })}
-      <//></section>` : html`<${Empty} title="Nothing is called at the moment"><p><a href=${to('functions')}>Call a function</a></p><//>`}
-    <${Heaviest} />`;
+    ${load.error && html`<${Fault} error=${load.error} />`}
+    <div class="plots">${PLOTS.map((plot) => html`<${Plot} key=${plot.title} plot=${plot} samples=${samples} end=${end} width=${minutes * 60_000}
+      pointed=${pointed} onPoint=${setPointed} />`)}</div>
+    ${usage?.nodes > 1 && html`<p class="quiet">The tables add up ${usage.nodes} nodes.</p>`}
+    ${usage && html`<${Methods} services=${usage.services} seconds=${seconds} /><${Heaviest} entities=${usage.entities} seconds=${seconds} />`}`;
 }

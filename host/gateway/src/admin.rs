@@ -17,6 +17,7 @@ mod feed;
 mod functions;
 mod histories;
 mod json;
+mod load;
 mod message_types;
 mod methods;
 mod modules;

@@ -52,7 +52,7 @@ pub struct RunningNode {
     pub member: Option<ServingMember>,
     pub services_port: ServingPort,
     pub admin_port: ServingPort,
-    _tasks: [AbortOnDropHandle<()>; 2],
+    _tasks: [AbortOnDropHandle<()>; 3],
     otlp: OtlpExport,
 }
 
@@ -246,7 +246,8 @@ impl RunningNode {
         banner::print(config, &ports.addresses, &admin, &store_name);
         phases.total();
         let usage = tokio::spawn(admin.clone().follow_usage());
-        let _tasks = [rollout, usage].map(AbortOnDropHandle::new);
+        let load = tokio::spawn(admin.clone().sample_load());
+        let _tasks = [rollout, usage, load].map(AbortOnDropHandle::new);
         Ok(Self {
             admin,
             actions,

@@ -51,7 +51,6 @@ static FILES: LazyLock<Vec<ConsoleFile>> = LazyLock::new(|| {
         "parts.js",
         "preact.js",
         "request_form.js",
-        "samples.js",
         "streamed_call.js",
         "view_rows.js",
         "workflows.js",

@@ -78,6 +78,7 @@ impl Admin {
             "GetCluster" => run(payload, |request| self.get_cluster(request)).await,
             "DrainNode" => run(payload, |request| self.drain_node(request)).await,
             "GetUsage" => run(payload, |request| self.get_usage(request)).await,
+            "GetLoad" => run(payload, |request| self.get_load(request)).await,
             "GetNode" => run(payload, |request| self.get_node(request)).await,
             other => Err(Status::unimplemented(format!("{SERVICE} has no method {other}"))),
         }

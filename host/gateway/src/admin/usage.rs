@@ -20,8 +20,9 @@ use stead_common::{NodeId, Status};
 use stead_runtime::entity::HeavyEntity;
 use stead_runtime::registry::Service;
 
-/// The totals of each method at some moments of the last minute.
 pub struct UsageHistory {
+    pub(super) load: Mutex<VecDeque<api::LoadSample>>,
+    /// The totals of each method at some moments of the last minute.
     samples: Mutex<VecDeque<UsageSample>>,
 }
 
@@ -40,7 +41,7 @@ impl Default for UsageSample {
 
 impl Default for UsageHistory {
     fn default() -> Self {
-        Self { samples: Mutex::new([UsageSample::default()].into()) }
+        Self { load: Mutex::default(), samples: Mutex::new([UsageSample::default()].into()) }
     }
 }
 
