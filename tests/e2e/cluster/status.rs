@@ -29,7 +29,9 @@ async fn every_node_knows_the_cluster() {
         let met =
             |member: &&Value| member["node_id"] == status["node_id"] || member["gossip"] == "alive";
         // A node reports what it saw when it last read the store.
-        let has_looked = status["store_silent"] == false && status["shards"]["owned"] == SHARDS;
+        let has_looked = status["store_silent"] == false
+            && status["shards"]["owned"] == SHARDS
+            && status["revision"] == 1;
         has_looked && members.len() == 3 && members.iter().filter(met).count() == 3
     };
     for node in cluster.up() {
@@ -41,7 +43,6 @@ async fn every_node_knows_the_cluster() {
         let expected = "free halted moving owned total";
         assert_eq!(keys(&status["shards"]), expected.split(' ').collect(), "{status}");
         assert_eq!(status["shards"]["total"], SHARDS);
-        assert_eq!(status["revision"], 1);
         assert_eq!(status["disagreements"], serde_json::json!([]));
         for member in status["members"].as_array().expect("members") {
             let expected = "address broken capacity gossip incarnation lease_age_ms node_id \
