@@ -3,10 +3,7 @@
 //! By default it raises its thresholds with each large buffer that is freed. A node would then keep hundreds of
 //! megabytes after a burst of large messages.
 
-/// Buffers of this size have a mapping of their own.
-const MAPPED_BYTES_MIN: libc::c_int = 1 << 20;
-/// Free memory that stays at the end of each heap.
-const KEPT_BYTES_MAX: libc::c_int = 8 << 20;
+use stead_common::limits::{HEAP_KEPT_BYTES_MAX, MAPPED_BUFFER_BYTES_MIN};
 
 /// # Safety
 ///
@@ -14,7 +11,7 @@ const KEPT_BYTES_MAX: libc::c_int = 8 << 20;
 pub unsafe fn configure() {
     // SAFETY: nobody allocates meanwhile. After a failure the defaults stay.
     unsafe {
-        libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
-        libc::mallopt(libc::M_TRIM_THRESHOLD, KEPT_BYTES_MAX);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BUFFER_BYTES_MIN as libc::c_int);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, HEAP_KEPT_BYTES_MAX as libc::c_int);
     }
 }

@@ -518,6 +518,10 @@ pub const BODY_BYTES_MAX: usize = 4 * MIB;
 pub const REQUEST_BODIES_BYTES_MAX: usize = 256 * MIB;
 /// Answers that clients have not read yet. Those of one piece do not count.
 pub const ANSWERS_BYTES_MAX: usize = 256 * MIB;
+/// The allocator gives buffers of this size a mapping of their own.
+pub const MAPPED_BUFFER_BYTES_MIN: usize = MIB;
+/// Free memory that it keeps at the end of each heap.
+pub const HEAP_KEPT_BYTES_MAX: usize = 8 * MIB;
 /// Large replies that wait to be converted into answers.
 pub const WAITING_REPLIES_BYTES_MAX: usize = 256 * MIB;
 /// Fields of a reply's message types that get a table, by which JSON is written without decoding.

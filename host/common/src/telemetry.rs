@@ -15,12 +15,9 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
 use crate::Code;
+use crate::limits::{TIME_BUCKET_FIRST, TIME_BUCKETS};
 
 pub use totals::NodeTotals;
-
-/// In histograms of times, each bucket ends at twice the one before: the last at 6.6 s.
-const FIRST_BUCKET: Duration = Duration::from_micros(50);
-const BUCKETS: u16 = 18;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct CommandLabels {
@@ -81,7 +78,7 @@ pub struct Seconds;
 
 impl MetricConstructor<Histogram> for Seconds {
     fn new_metric(&self) -> Histogram {
-        Histogram::new(exponential_buckets(FIRST_BUCKET.as_secs_f64(), 2.0, BUCKETS))
+        Histogram::new(exponential_buckets(TIME_BUCKET_FIRST.as_secs_f64(), 2.0, TIME_BUCKETS))
     }
 }
 

@@ -4,7 +4,7 @@ import { Empty, Fault, Head, Table, Time, bytes, number, right, secondsOf, short
 import { html, useState } from './preact.js';
 
 // As often as the host takes a sample.
-const EVERY_MS = 2000;
+const EVERY_MS = 5000;
 
 function read(sample) {
   const perSecond = (count) => count / secondsOf(sample.window);

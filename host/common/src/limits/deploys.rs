@@ -86,8 +86,8 @@ pub const SHADOW_GATHERS_FOR: Duration = Duration::from_millis(10);
 /// Entities that a shadow keeps in memory, and their linear memory.
 pub const SHADOW_ENTITIES_MAX: usize = 512;
 pub const SHADOW_MEMORY_BYTES_MAX: usize = 256 * MIB;
-/// Up to this rate, a shadow compares all commands.
-pub const SHADOW_ALL_PER_SECOND_MAX: u64 = 1_000;
+/// Up to so many commands in `VERIFY_PROGRESS_EVERY`, which is 1,000 a second, a shadow compares all of them.
+pub const SHADOW_QUIET_COMMANDS_MAX: u64 = 250;
 /// Above it, the entities are divided into so many samples, and each has its turn for this long.
 pub const SHADOW_SAMPLES: u64 = 10;
 pub const SHADOW_SAMPLE_LASTS: Duration = Duration::from_secs(10);

@@ -28,9 +28,12 @@ pub const DESCRIPTORS_ANSWERED_BYTES_MAX: usize = 32 * MIB;
 /// What functions take is told for the last minute, in slots.
 pub const USAGE_SLOT: Duration = Duration::from_secs(10);
 pub const USAGE_SLOTS: usize = 6;
+/// In histograms of times, each bucket ends at twice the one before: the last at 6.6 s.
+pub const TIME_BUCKET_FIRST: Duration = Duration::from_micros(50);
+pub const TIME_BUCKETS: u16 = 18;
 /// The load of a node is kept for five minutes.
-pub const LOAD_SAMPLED_EVERY: Duration = Duration::from_secs(2);
-pub const LOAD_SAMPLES_MAX: usize = 150;
+pub const LOAD_SAMPLED_EVERY: Duration = Duration::from_secs(5);
+pub const LOAD_SAMPLES_MAX: usize = 60;
 /// The entities that take most: so many of each of these sketches, among which all entities are divided.
 pub const HEAVY_ENTITIES_PER_SKETCH_MAX: usize = 32;
 pub const HEAVY_SKETCHES: usize = 32;

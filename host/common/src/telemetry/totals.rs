@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use prometheus_client::registry::Registry;
 
-use super::{BUCKETS, FIRST_BUCKET, Metrics};
+use super::Metrics;
 use crate::Code;
+use crate::limits::{TIME_BUCKET_FIRST, TIME_BUCKETS};
 
 /// What the node has done since it started, or between two moments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -17,7 +18,7 @@ pub struct NodeTotals {
     pub failed: u64,
     pub commits: u64,
     /// Calls that took at most the time of each bucket. The last one has no bound.
-    within: [u64; BUCKETS as usize + 1],
+    within: [u64; TIME_BUCKETS as usize + 1],
 }
 
 impl Metrics {
@@ -67,7 +68,7 @@ impl NodeTotals {
     pub fn call_time(&self, share: f64) -> Option<Duration> {
         let (all, bounded) = self.within.split_last().filter(|(all, _)| **all > 0)?;
         let rank = *all as f64 * share;
-        let (mut low, mut high, mut below) = (Duration::ZERO, FIRST_BUCKET, 0.0);
+        let (mut low, mut high, mut below) = (Duration::ZERO, TIME_BUCKET_FIRST, 0.0);
         for count in bounded.iter().map(|count| *count as f64) {
             if count >= rank && count > below {
                 return Some(low + (high - low).mul_f64((rank - below) / (count - below)));

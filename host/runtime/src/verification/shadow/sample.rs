@@ -8,12 +8,7 @@ use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
 use stead_common::EntityId;
-use stead_common::limits::{
-    SHADOW_ALL_PER_SECOND_MAX, SHADOW_SAMPLE_LASTS, SHADOW_SAMPLES, VERIFY_PROGRESS_EVERY,
-};
-
-const QUIET_COMMANDS_MAX: u64 =
-    SHADOW_ALL_PER_SECOND_MAX * VERIFY_PROGRESS_EVERY.as_millis() as u64 / 1_000;
+use stead_common::limits::{SHADOW_QUIET_COMMANDS_MAX, SHADOW_SAMPLE_LASTS, SHADOW_SAMPLES};
 
 /// All entities of a quiet node. On a busy node, one part of them after the other.
 #[derive(Default)]
@@ -27,7 +22,7 @@ pub struct ShadowSample {
 impl ShadowSample {
     pub fn count_command(&self) {
         // Only reads on a busy node, so that its threads do not contend for the counter.
-        if self.commands.load(Relaxed) <= QUIET_COMMANDS_MAX {
+        if self.commands.load(Relaxed) <= SHADOW_QUIET_COMMANDS_MAX {
             self.commands.fetch_add(1, Relaxed);
         }
     }
@@ -40,7 +35,8 @@ impl ShadowSample {
     }
 
     pub fn is_busy(&self) -> bool {
-        self.commands.load(Relaxed).max(self.commands_before.load(Relaxed)) > QUIET_COMMANDS_MAX
+        self.commands.load(Relaxed).max(self.commands_before.load(Relaxed))
+            > SHADOW_QUIET_COMMANDS_MAX
     }
 
     pub fn has(&self, id: &EntityId) -> bool {
@@ -54,6 +50,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use stead_common::limits::VERIFY_PROGRESS_EVERY;
 
     fn chosen(sample: &ShadowSample) -> Vec<u32> {
         (0..1_000).filter(|n| sample.has(&format!("e{n}").into())).collect()
