@@ -13,7 +13,7 @@ pub async fn accepted(out: &Printer) {
     if !has_terminal() {
         return std::future::pending().await;
     }
-    // What was typed earlier is no answer.
+    // The developer must answer this offer, so the terminal drops earlier input.
     let _ = tcflush(stdin(), QueueSelector::IFlush);
     out.say("to forget all data and secrets of this project now, type `reset` and press Enter");
     while typed_line().as_deref().map(str::trim) != Some("reset") {

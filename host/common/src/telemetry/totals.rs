@@ -8,7 +8,7 @@ use super::Metrics;
 use crate::Code;
 use crate::limits::{TIME_BUCKET_FIRST, TIME_BUCKETS};
 
-/// What the node has done since it started, or between two moments.
+/// The calls and commits of a node since it started, or between two moments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeTotals {
     pub calls: u64,
