@@ -70,9 +70,17 @@ pub const EFFECT_TRIES_MOST: u32 = 1_000_000;
 // Journal: both stores.
 pub const COMMIT_ROWS_MAX: usize = 4_096;
 /// While writes queue up, batches are as large as this allows, but have at least so many rows.
-pub const COMMIT_TARGET: Duration = Duration::from_millis(10);
+pub const COMMIT_TARGET: Duration = Duration::from_millis(5);
 pub const COMMIT_ROWS_MIN: usize = 256;
 pub const COMMIT_BYTES_MAX: usize = 16 * MIB;
+/// A write of one command with so many rows or bytes is a bulk write.
+pub const BULK_WRITE_ROWS: usize = 128;
+pub const BULK_WRITE_BYTES: usize = 512 * KIB;
+/// While other entity types write too, a bulk write is followed by a pause of so many times its duration.
+pub const BULK_WRITE_REST: u32 = 2;
+pub const BULK_WRITE_REST_MAX: Duration = Duration::from_millis(100);
+/// An entity type counts as writing for this long after a write.
+pub const NEIGHBOUR_WRITES_FOR: Duration = Duration::from_secs(1);
 /// Writes that wait for a commit.
 pub const COMMIT_QUEUE_BYTES_MAX: usize = 512 * MIB;
 pub const COMMIT_QUEUE_MAX: usize = COMMANDS_IN_FLIGHT_MAX;
@@ -142,7 +150,8 @@ pub const SEGMENTS_READ_FIRST: i64 = 2;
 pub const SEGMENTS_READ_NEXT: i64 = 16;
 /// Message types that a store numbers and keeps in memory. Other messages carry their type's name.
 pub const MESSAGE_TYPES_MAX: usize = 16_384;
-pub const WAL_CHECKPOINT_PAGES: usize = 4_000;
+/// All writes wait during a checkpoint, which takes longer the more pages it copies.
+pub const WAL_CHECKPOINT_PAGES: usize = 1_000;
 /// A larger snapshot is not part of the commit with its events, but written in slices, with pauses.
 pub const LARGE_SNAPSHOT_BYTES: usize = 64 * KIB;
 /// An entity gives its next large snapshot after this many times the time that the last one took.
@@ -206,6 +215,8 @@ pub const COMPILED_CACHE_BYTES_MAX: u64 = 2 * 1024 * MIB as u64;
 pub const FUNCTION_CACHE_BYTES_MAX: usize = 256 * MIB;
 /// Smaller modules compile faster than these functions are read.
 pub const FUNCTION_CACHE_MODULE_BYTES_MIN: usize = MIB;
+/// The cache is written again if the new functions of a module are more than this part of the known ones.
+pub const FUNCTION_CACHE_NEWS_PART: usize = 16;
 pub const COMPILATIONS_AT_ONCE_MAX: usize = 2;
 /// Larger modules wait only for each other.
 pub const MODULE_SMALL_BYTES_MAX: usize = 2 * MIB;
@@ -283,6 +294,11 @@ pub const GUEST_WASI_RESOURCES_MAX: usize = 1_000;
 pub const LONG_CALLS_PER_SERVICE_MAX: usize = 64;
 pub const LONG_CALLS_MAX: usize = 256;
 pub const LONG_CALLS_GUARANTEED: usize = 8;
+/// A call is slow if it keeps a worker for so much processor time. Its service then counts as slow for a while.
+pub const SLOW_CALL: Duration = Duration::from_micros(1_500);
+pub const SLOW_SERVICE_FOR: Duration = Duration::from_millis(100);
+/// After a call that looked slow, a thread measures the processor time of so many calls.
+pub const SLOW_CALLS_MEASURED: u8 = 64;
 /// A long call keeps its processor until it has had this much more of it than one that waits.
 pub const LONG_CALL_LEAD: Duration = Duration::from_millis(10);
 /// The processor time that a service has ahead of others after it made no long calls for a while.
@@ -385,7 +401,7 @@ pub const HOT_ENTITY_BYTES: usize = 12 * KIB;
 pub const MEMORY_COUNTED_EVERY_TURNS: u32 = 64;
 pub const PASSIVATION_TICK: Duration = Duration::from_millis(50);
 /// How often, in ticks, actors without an instance are removed.
-pub const FORGET_EVERY_TICKS: u64 = 200;
+pub const FORGET_EVERY_TICKS: usize = 200;
 /// Entities in memory among which an eviction chooses.
 pub const EVICTION_SAMPLE: usize = 16;
 pub const EVICTION_SAMPLES_MAX: usize = 64;

@@ -24,7 +24,11 @@ use crate::error::{AppendError, StoreError};
 use crate::feed_notifier::FeedNotifier;
 use crate::owned_shards::OwnedShards;
 use crate::store::{EntityWrite, Fence, ShardWrite, Store, StoreTables};
-use stead_common::limits::{COMMIT_QUEUE_BYTES_MAX, COMMIT_QUEUE_MAX, COMMIT_STALLED_AFTER};
+use stead_common::clock::Instant;
+use stead_common::limits::{
+    BULK_WRITE_BYTES, BULK_WRITE_ROWS, COMMIT_QUEUE_BYTES_MAX, COMMIT_QUEUE_MAX,
+    COMMIT_STALLED_AFTER,
+};
 use stead_common::telemetry::Metrics;
 use stead_common::{JournalName, clock};
 
@@ -259,6 +263,11 @@ impl CommitJob {
         }
     }
 
+    fn is_bulk(&self) -> bool {
+        matches!(self, CommitJob::EntityWrite(write, _)
+            if write.rows() >= BULK_WRITE_ROWS || write.bytes() >= BULK_WRITE_BYTES)
+    }
+
     fn refuse(self, error: AppendError) {
         match self {
             CommitJob::EntityWrite(_, promise) | CommitJob::ShardWrite(_, promise) => {
@@ -285,18 +294,22 @@ struct Committer {
 
 impl Committer {
     async fn run(mut self) {
-        while let Some(job) = self.next().await {
+        while self.has_work().await {
             // Turns that are ready to run can still add their writes to this batch.
             tokio::task::yield_now().await;
-            let batch = self.collect(job);
+            let began = clock::now();
+            let (batch, needs_pause) = self.collect(began);
             if !batch.is_empty() {
-                self.metrics.commit_queue.set(self.queue.len() as i64);
+                self.metrics.commit_queue.set(self.backlog.len() as i64);
                 if let Err(reason) = self.commit(batch).await {
                     tracing::error!(%reason, "the journal stopped: restart the node");
                     self.stop(&reason);
                     let _ = self.state.failed.set(reason);
                     break;
                 }
+            }
+            if needs_pause {
+                self.backlog.pause(began.elapsed(), clock::now());
             }
             if self.backlog.is_empty()
                 && let Some(done) = self.closing.take()
@@ -308,50 +321,48 @@ impl Committer {
         }
     }
 
-    async fn next(&mut self) -> Option<CommitJob> {
-        match self.backlog.pop() {
-            Some(job) => Some(job),
-            None => self.queue.recv().await,
+    /// Waits for a job, or for the end of a pause. False if no job can come any more.
+    async fn has_work(&mut self) -> bool {
+        if self.backlog.is_empty() {
+            let Some(job) = self.queue.recv().await else { return false };
+            self.accept(job, clock::now());
+        } else if let Some(end) = self.backlog.paused_until(clock::now()) {
+            tokio::select! {
+                Some(job) = self.queue.recv(), if self.closing.is_none() => self.accept(job, clock::now()),
+                () = tokio::time::sleep_until(end) => {}
+            }
+        }
+        true
+    }
+
+    fn accept(&mut self, job: CommitJob, now: Instant) {
+        match job {
+            CommitJob::Close(done) => self.closing = Some(done),
+            job => self.backlog.push(job, now),
         }
     }
 
-    /// All jobs that are queued now, up to the size of a batch. If there are more, entity types take
-    /// turns.
-    fn collect(&mut self, first: CommitJob) -> Batch {
-        let mut batch = Batch::default();
-        if !self.backlog.is_empty() {
-            self.queue_up();
+    /// All jobs that are due now, up to the size of a batch, and whether a pause has to follow them.
+    fn collect(&mut self, now: Instant) -> (Batch, bool) {
+        while self.closing.is_none()
+            && let Ok(job) = self.queue.try_recv()
+        {
+            self.accept(job, now);
         }
-        let mut next = Some(first);
-        while let Some(job) = next {
+        let (mut batch, mut needs_pause) = (Batch::default(), false);
+        while !needs_pause
+            && !self.batch_size.is_reached(batch.rows, batch.bytes)
+            && let Some(job) = self.backlog.pop_due(now)
+        {
             self.state.queued_bytes.fetch_sub(job.bytes(), Ordering::Relaxed);
+            needs_pause = self.backlog.delays_others(&job, now);
             match job {
                 CommitJob::EntityWrite(write, promise) => batch.push(write, promise),
-                CommitJob::ShardWrite(shard_write, promise) => {
-                    batch.push_shard_write(shard_write, promise)
-                }
-                CommitJob::Close(done) => {
-                    self.closing = Some(done);
-                    break;
-                }
-            }
-            if self.batch_size.is_reached(batch.rows, batch.bytes) {
-                self.queue_up();
-                break;
-            }
-            next = self.next_now();
-        }
-        batch
-    }
-
-    /// Moves what is queued to the backlog, where its order can change.
-    fn queue_up(&mut self) {
-        while let Ok(job) = self.queue.try_recv() {
-            match job {
-                CommitJob::Close(done) => self.closing = Some(done),
-                job => self.backlog.push(job),
+                CommitJob::ShardWrite(write, promise) => batch.push_shard_write(write, promise),
+                close @ CommitJob::Close(_) => self.accept(close, now),
             }
         }
+        (batch, needs_pause)
     }
 
     fn next_now(&mut self) -> Option<CommitJob> {

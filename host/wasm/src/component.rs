@@ -13,6 +13,7 @@ use crate::granted::{Granted, Outside};
 use crate::http::Http;
 use crate::linkers::Linkers;
 use crate::long_calls::LongCalls;
+use crate::slow_services::SlowServices;
 use crate::store::{self, StoreData};
 use crate::validate::ModuleInfo;
 use stead_common::{ModuleGrants, limits};
@@ -83,6 +84,11 @@ impl Component {
             granted: Granted::new(outside),
         };
         Ok(Self { inner: Arc::new(inner) })
+    }
+
+    /// Shared by all components of the engine.
+    pub fn slow_services(&self) -> &SlowServices {
+        &self.inner.long_calls.slow_services
     }
 
     /// Whether its actions may send requests, so that it can be deployed only with origins.

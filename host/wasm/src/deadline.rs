@@ -91,6 +91,7 @@ impl CallClock {
         let call = match &mut self.long_call {
             Some(call) => call,
             None => {
+                self.long_calls.slow_services.became_long(&self.service, self.processor_time);
                 let call = self.long_calls.enter(&self.service, !self.on_fiber)?;
                 self.long_call.insert(call)
             }

@@ -43,6 +43,8 @@ mod deadline;
 
 mod long_calls;
 
+mod slow_services;
+
 mod memory;
 
 mod resident;
@@ -95,4 +97,5 @@ pub use pool::{Pool, PoolError, PoolPermit, Pooled};
 pub use replicated::ReplicatedInstance;
 pub use sdk::needs_newer_host;
 pub use shared::SharedInstance;
+pub use slow_services::{CallStart, SlowServices, WorkerPermit};
 pub use view::ViewInstance;

@@ -14,9 +14,11 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::failure::Interrupt;
+use crate::slow_services::SlowServices;
 use stead_common::limits;
 
 pub struct LongCalls {
+    pub slow_services: SlowServices,
     at_once: usize,
     state: Mutex<State>,
 }
@@ -70,7 +72,7 @@ impl LongCalls {
     }
 
     fn at_once(at_once: usize) -> Self {
-        Self { at_once, state: Mutex::default() }
+        Self { slow_services: SlowServices::new(at_once), at_once, state: Mutex::default() }
     }
 
     /// `keeps_thread` is false for a call on a fiber, of which there may be any number.
@@ -140,6 +142,8 @@ impl LongCall {
             Standing::Runs | Standing::Queued => !self.is_behind(&state),
         };
         if runs {
+            // A service that ran alone owes nothing to one that comes later.
+            state.served = state.served.max(state.had(&self.service));
             state.running += usize::from(self.standing == Standing::New);
             self.standing = Standing::Runs;
             return true;
@@ -239,6 +243,14 @@ mod tests {
         calls.push(enter(&long_calls, "honest"));
         let ticks = ticks(&mut calls, 30);
         assert!(ticks[..20].iter().sum::<usize>() <= 6, "{ticks:?}");
+    }
+
+    #[test]
+    fn a_service_that_ran_alone_does_not_wait_until_a_new_one_has_had_as_much() {
+        let long_calls = long_calls();
+        ticks(&mut [enter(&long_calls, "honest")], 10_000);
+        let ticks = ticks(&mut [enter(&long_calls, "loop"), enter(&long_calls, "honest")], 5);
+        assert!(TICK * ticks[0] as u32 <= 2 * limits::LONG_CALL_CREDIT, "{ticks:?}");
     }
 
     #[test]

@@ -1,42 +1,90 @@
-//! Writes that did not fit into the last batch. Entity types take turns, so that one with many writes
-//! does not hold up the others.
+//! Writes that wait for a batch. Entity types take turns, so that one with many writes does not hold up the others.
+//!
+//! A *bulk write*, such as that of a command with a thousand effects, cannot be divided and keeps the store for long.
+//! While other types write too, each bulk write is followed by a pause in which only small writes are committed.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::commit::CommitJob;
 use stead_common::JournalName;
-use stead_common::limits::{COMMIT_BYTES_MAX, COMMIT_ROWS_MAX, COMMIT_ROWS_MIN, COMMIT_TARGET};
+use stead_common::clock::Instant;
+use stead_common::limits::{
+    BULK_WRITE_REST, BULK_WRITE_REST_MAX, COMMIT_BYTES_MAX, COMMIT_ROWS_MAX, COMMIT_ROWS_MIN,
+    COMMIT_TARGET, NEIGHBOUR_WRITES_FOR,
+};
 
 #[derive(Default)]
 pub(super) struct Backlog {
-    /// Writes that belong to a shard have no type.
-    types: HashMap<Option<JournalName>, VecDeque<CommitJob>>,
-    turns: VecDeque<Option<JournalName>>,
+    /// A queue for each type with writes, in the order of their turns. Writes that belong to a shard have no type.
+    queues: VecDeque<VecDeque<CommitJob>>,
+    /// The last two types with small writes, and when they had one; the newest first.
+    writers: [Option<(JournalName, Instant)>; 2],
+    /// Bulk writes wait until then.
+    pause_ends: Option<Instant>,
 }
 
 impl Backlog {
     pub(super) fn is_empty(&self) -> bool {
-        self.turns.is_empty()
+        self.queues.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.queues.iter().map(VecDeque::len).sum()
     }
 
     /// Writes of one type stay in order.
-    pub(super) fn push(&mut self, job: CommitJob) {
-        let of = job.journal().cloned();
-        let waiting = self.types.entry(of.clone()).or_default();
-        if waiting.is_empty() {
-            self.turns.push_back(of);
+    pub(super) fn push(&mut self, job: CommitJob, now: Instant) {
+        if let Some(journal) = job.journal().filter(|_| !job.is_bulk()) {
+            match &mut self.writers {
+                [Some((newest, at)), _] if newest == journal => *at = now,
+                [newest, older] => *older = newest.replace((journal.clone(), now)),
+            }
         }
-        waiting.push_back(job);
+        match self.queues.iter_mut().find(|queue| queue[0].journal() == job.journal()) {
+            Some(queue) => queue.push_back(job),
+            None => self.queues.push_back([job].into()),
+        }
     }
 
+    /// The next write, whatever its size.
     pub(super) fn pop(&mut self) -> Option<CommitJob> {
-        let of = self.turns.pop_front()?;
-        let waiting = self.types.get_mut(&of)?;
-        let job = waiting.pop_front();
-        match waiting.is_empty() {
-            true => drop(self.types.remove(&of)),
-            false => self.turns.push_back(of),
+        self.pop_at(0)
+    }
+
+    /// The next write that need not wait for the end of a pause.
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<CommitJob> {
+        self.pop_at(self.first_due(now)?)
+    }
+
+    /// The end of the pause, if all writes wait for it.
+    pub(super) fn paused_until(&self, now: Instant) -> Option<Instant> {
+        self.pause_ends.filter(|_| self.first_due(now).is_none())
+    }
+
+    /// Whether a pause has to follow this write.
+    pub(super) fn delays_others(&self, job: &CommitJob, now: Instant) -> bool {
+        let is_other = |(journal, at): &(JournalName, Instant)| {
+            Some(journal) != job.journal() && now < *at + NEIGHBOUR_WRITES_FOR
+        };
+        job.is_bulk() && self.writers.iter().flatten().any(is_other)
+    }
+
+    /// Begins the pause after a commit that took so long.
+    pub(super) fn pause(&mut self, took: Duration, now: Instant) {
+        self.pause_ends = Some(now + (took * BULK_WRITE_REST).min(BULK_WRITE_REST_MAX));
+    }
+
+    fn first_due(&self, now: Instant) -> Option<usize> {
+        let is_paused = self.pause_ends.is_some_and(|end| now < end);
+        self.queues.iter().position(|queue| !(is_paused && queue[0].is_bulk()))
+    }
+
+    fn pop_at(&mut self, turn: usize) -> Option<CommitJob> {
+        let mut queue = self.queues.remove(turn)?;
+        let job = queue.pop_front();
+        if !queue.is_empty() {
+            self.queues.push_back(queue);
         }
         job
     }
@@ -80,7 +128,7 @@ mod tests {
     use super::*;
     use crate::commit::{Commit, Promise};
     use crate::store::EntityWrite;
-    use stead_common::{Address, Fence, Seq};
+    use stead_common::{Address, Fence, Seq, clock, limits};
 
     fn job(journal: &str, after: u64) -> CommitJob {
         let address = Address::new(journal, "a");
@@ -92,16 +140,47 @@ mod tests {
     fn types_take_turns_and_each_keeps_its_order() {
         let mut backlog = Backlog::default();
         for after in 0..3 {
-            backlog.push(job("many", after));
+            backlog.push(job("many", after), clock::now());
         }
-        backlog.push(job("one", 7));
+        backlog.push(job("one", 7), clock::now());
         let mut order = Vec::new();
         while let Some(CommitJob::EntityWrite(write, _)) = backlog.pop() {
             order.push((write.address.journal.to_string(), write.after.0));
         }
         let order: Vec<_> = order.iter().map(|(name, after)| (name.as_str(), *after)).collect();
         assert_eq!(order, [("many", 0), ("one", 7), ("many", 1), ("many", 2)]);
-        assert!(backlog.is_empty() && backlog.types.is_empty());
+        assert!(backlog.is_empty());
+    }
+
+    fn bulk() -> CommitJob {
+        let write = crate::conformance::write("a", 0, limits::BULK_WRITE_ROWS as _);
+        CommitJob::EntityWrite(write, Promise(Commit(Default::default())))
+    }
+
+    #[test]
+    fn a_bulk_write_needs_a_pause_only_while_another_type_writes() {
+        let (mut backlog, now) = (Backlog::default(), clock::now());
+        backlog.push(job("carts", 0), now);
+        assert!(!backlog.delays_others(&bulk(), now));
+        backlog.push(job("other", 0), now);
+        backlog.push(job("carts", 1), now);
+        assert!(backlog.delays_others(&bulk(), now));
+        assert!(!backlog.delays_others(&job("carts", 2), now));
+        assert!(!backlog.delays_others(&bulk(), now + NEIGHBOUR_WRITES_FOR));
+    }
+
+    #[test]
+    fn during_a_pause_other_types_overtake_a_bulk_write_and_its_own_type_does_not() {
+        let (mut backlog, now) = (Backlog::default(), clock::now());
+        for job in [bulk(), job("carts", 128), job("other", 0)] {
+            backlog.push(job, now);
+        }
+        backlog.pause(COMMIT_TARGET, now);
+        assert_eq!(backlog.paused_until(now), None);
+        assert_eq!(backlog.pop_due(now).unwrap().journal().unwrap().as_str(), "other");
+        assert!(backlog.pop_due(now).is_none());
+        let end = backlog.paused_until(now).unwrap();
+        assert!(backlog.pop_due(end).unwrap().is_bulk());
     }
 
     #[test]

@@ -129,7 +129,8 @@ impl TailIndex {
             self.event_bytes += row.bytes;
         }
         self.newest_offset = self.newest_offset.max(row.offset);
-        self.tail.entry(no).or_default().push(row);
+        // Many entities have one row here, and a list would begin with room for four.
+        self.tail.entry(no).or_insert_with(|| Vec::with_capacity(1)).push(row);
     }
 
     pub fn tail_head(&self, no: i64) -> Option<u64> {

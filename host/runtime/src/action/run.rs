@@ -18,7 +18,7 @@ use stead_common::telemetry::CrashLabels;
 use stead_common::trace::SpanKind;
 use stead_common::{Code, Status, clock, limits};
 use stead_wasm::{
-    ActionInstance, Answer, Command, Conclusion, Failure, HostCalls, Pool, PoolError,
+    ActionInstance, Answer, CallStart, Command, Conclusion, Failure, HostCalls, Pool, PoolError,
 };
 
 impl Actions {
@@ -154,13 +154,16 @@ impl Inner {
         };
         let service = request.service.name.as_str();
         let mut running = Duration::ZERO;
+        let mut permit = request.service.worker_permit().await;
         let handled = {
             let mut call = pin!(instance.handle(service, &command, host_calls));
             // While the guest waits, nobody polls.
             poll_fn(|cx| {
-                let began = clock::now();
-                let polled = call.as_mut().poll(cx);
-                running += clock::now() - began;
+                let (began, start) = (clock::now(), CallStart::now());
+                let polled = std::mem::take(&mut permit).run(|| call.as_mut().poll(cx));
+                let took = clock::now() - began;
+                request.service.call_ended(start, took);
+                running += took;
                 polled
             })
             .await

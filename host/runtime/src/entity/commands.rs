@@ -190,11 +190,10 @@ impl Commands {
     ) -> Result<Offered, Status> {
         let runner = &self.runner;
         let generation = runner.registry.generation();
-        // A turn that has to read from the store cannot run on the task of its call.
+        // A turn that has to wait for the store or for a permit cannot run on the task of its call.
         let request = match task {
-            Task::Command(request) => {
-                Some(request).filter(|request| runner.has_no_receipt(request))
-            }
+            Task::Command(request) => Some(request)
+                .filter(|request| runner.has_no_receipt(request) && !request.service.is_slow()),
             Task::Timer(_) => None,
         };
         loop {

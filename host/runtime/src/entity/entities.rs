@@ -171,16 +171,12 @@ impl Entities {
         after: Option<&Address>,
         limit: usize,
     ) -> Vec<HotEntity> {
-        let mut found = self.inner.residents.all();
-        found.retain(|actor| {
-            let address = &actor.address;
+        let found = self.inner.residents.first_hot(limit, |address| {
             journal.is_none_or(|journal| address.journal == *journal)
                 && address.id.as_str().starts_with(id_prefix)
                 && after.is_none_or(|after| address > after)
         });
-        found.sort_unstable_by(|a, b| a.address.cmp(&b.address));
-        let hot = found.iter().filter(|actor| actor.is_hot());
-        hot.take(limit).map(|actor| describe(actor)).collect()
+        found.iter().map(|actor| describe(actor)).collect()
     }
 
     pub fn hot_one(&self, address: &Address) -> Option<HotEntity> {

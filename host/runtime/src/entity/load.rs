@@ -82,7 +82,7 @@ impl Loader {
         let until = at.unwrap_or(stored.seq).min(stored.seq);
         let mut loaded = LoadedInstance::empty(service, address, home).await?;
         if let Some(Snapshot { seq, state }) = stored.snapshot {
-            match loaded.restore(&state).await {
+            match loaded.restore(service, &state).await {
                 Ok(()) => loaded.seq = seq,
                 Err(failure @ (Failure::NoRoom { .. } | Failure::Lost)) => {
                     return Err(failure.into());
@@ -114,7 +114,7 @@ impl Loader {
                     seq: until,
                     ..LoadedInstance::empty(service, address, home).await?
                 };
-                loaded.apply(&last).await?;
+                loaded.apply(service, &last).await?;
             }
             replayed => replayed?,
         }
@@ -131,7 +131,7 @@ impl Loader {
         let (seq, state) = self.value(address, at).await?;
         let mut loaded = LoadedInstance::empty(service, address, home).await?;
         if let Some(state) = state {
-            loaded.restore(&state).await?;
+            loaded.restore(service, &state).await?;
             loaded.replayed = 1;
         }
         loaded.seq = seq;
@@ -180,7 +180,7 @@ impl Loader {
         while let Some(step) = history.next().await? {
             if let HistoryStep::Events(events) = step {
                 let events: Vec<Message> = events.into_iter().map(|stored| stored.event).collect();
-                match loaded.apply(&events).await {
+                match loaded.apply(service, &events).await {
                     Ok(()) => {
                         loaded.replayed += events.len() as u64;
                         continue;
@@ -207,7 +207,8 @@ impl LoadedInstance {
         let (instance, member) = match home {
             Home::Alone => {
                 let (component, name) = (&service.module.component, service.name.as_str());
-                (component.instantiate(name, address.id.as_str(), service.limits)?, None)
+                let make = || component.instantiate(name, address.id.as_str(), service.limits);
+                (service.worker_permit().await.run(make)?, None)
             }
             Home::Shared(groups) => {
                 let (instance, member) = groups.join(service, address).await?;
@@ -217,16 +218,16 @@ impl LoadedInstance {
         Ok(Self { instance, member, seq: Seq::ZERO, replayed: 0 })
     }
 
-    async fn restore(&mut self, state: &Message) -> Result<(), Failure> {
+    async fn restore(&mut self, service: &Service, state: &Message) -> Result<(), Failure> {
         self.instance.claim().await;
-        let restored = self.instance.restore(state);
+        let restored = service.worker_permit().await.run(|| self.instance.restore(state));
         self.instance.release();
         restored
     }
 
-    async fn apply(&mut self, events: &[Message]) -> Result<(), Failure> {
+    async fn apply(&mut self, service: &Service, events: &[Message]) -> Result<(), Failure> {
         self.instance.claim().await;
-        let applied = self.instance.apply(events);
+        let applied = service.worker_permit().await.run(|| self.instance.apply(events));
         self.instance.release();
         applied
     }

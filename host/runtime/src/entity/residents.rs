@@ -97,6 +97,28 @@ impl Residents {
         self.actors.iter().flat_map(of_shard).collect()
     }
 
+    /// The first `limit` entities with an instance that are wanted, by address.
+    pub(super) fn first_hot(
+        &self,
+        limit: usize,
+        is_wanted: impl Fn(&Address) -> bool,
+    ) -> Vec<Arc<Actor>> {
+        let mut first = BTreeMap::new();
+        for actors in &self.actors {
+            for (address, actor) in actors.lock().iter() {
+                let is_early = first.len() < limit
+                    || first.last_key_value().is_some_and(|(last, _)| address < last);
+                if is_early && is_wanted(address) && actor.is_hot() {
+                    first.insert(address.clone(), actor.clone());
+                    if first.len() > limit {
+                        first.pop_last();
+                    }
+                }
+            }
+        }
+        first.into_values().collect()
+    }
+
     pub(super) fn of_shard(&self, shard: Shard) -> Vec<Arc<Actor>> {
         let actors = self.actors.get(shard.0 as usize);
         actors.map(|actors| actors.lock().values().cloned().collect()).unwrap_or_default()
@@ -255,15 +277,12 @@ impl Residents {
 pub(super) async fn passivate_idle(residents: Arc<Residents>) {
     let mut tick = tokio::time::interval(limits::PASSIVATION_TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut ticks = 0_u64;
-    loop {
+    for first in (0..limits::FORGET_EVERY_TICKS).cycle() {
         tick.tick().await;
         residents.drop_idle();
-        ticks += 1;
-        if ticks.is_multiple_of(limits::FORGET_EVERY_TICKS) {
-            for actor in residents.all().iter().filter(|actor| !actor.is_hot()) {
-                residents.forget(actor);
-            }
+        // A few shards at a time, because a look at a million actors would stall the worker.
+        for actors in residents.actors.iter().skip(first).step_by(limits::FORGET_EVERY_TICKS) {
+            actors.lock().retain(|_, actor| !actor.bury());
         }
     }
 }

@@ -29,7 +29,7 @@ use stead_common::telemetry::{CrashLabels, Metrics, TypeLabels};
 use stead_common::trace::{self, Span, SpanKind, Trace};
 use stead_common::{Address, Fence, Status, clock, limits};
 use stead_journal::{Commit, EffectId, Journal, NewEffect, OwnedShards, TimerUpdate};
-use stead_wasm::{Answer, Failure};
+use stead_wasm::{Answer, CallStart, Failure};
 
 pub(super) struct Runner {
     pub(super) registry: Registry,
@@ -180,7 +180,7 @@ impl Runner {
         {
             return None;
         }
-        let result = self.turn(guard, &request);
+        let result = request.service.worker_permit().await.run(|| self.turn(guard, &request));
         drop(span);
         Some(result)
     }
@@ -286,8 +286,10 @@ impl Runner {
             next_snapshot: &mut live.next_snapshot,
             shadow: shadow.as_deref(),
         };
+        let start = CallStart::now();
         let outcome = turn.run();
         let took = clock::now() - now;
+        request.service.call_ended(start, took);
         self.note_costs(guard, request, &outcome, now, took);
         if span.is_recorded() {
             span.text("stead.entity", &guard.actor.address.to_string());

@@ -17,7 +17,8 @@ use crate::registry::view::ViewSchema;
 use stead_common::telemetry::{CommandMetrics, Metrics};
 use stead_common::{Address, Digest, JournalName, Revision, ServiceName};
 use stead_wasm::{
-    ActionInstance, Component, InstanceLimits, Pool, ReplicatedInstance, ViewInstance,
+    ActionInstance, CallStart, Component, InstanceLimits, Pool, ReplicatedInstance, ViewInstance,
+    WorkerPermit,
 };
 
 /// One revision, ready to serve. Readers keep the `Arc` for the length of a call.
@@ -156,6 +157,20 @@ pub struct InHand {
 }
 
 impl Service {
+    /// Whether a call needs a [permit](Self::worker_permit), because the last ones were slow.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.module.component.slow_services().has(self.name.as_str())
+    }
+
+    pub(crate) fn worker_permit(&self) -> impl Future<Output = WorkerPermit> {
+        self.module.component.slow_services().permit(self.name.as_str())
+    }
+
+    /// Notes how long a call has kept its worker.
+    pub(crate) fn call_ended(&self, start: CallStart, took: Duration) {
+        self.module.component.slow_services().ended(self.name.as_str(), start, took);
+    }
+
     /// Counts a command with a request of so many bytes.
     pub fn take_in_hand(self: &Arc<Self>, bytes: usize) -> InHand {
         self.in_hand.count.fetch_add(1, Relaxed);
