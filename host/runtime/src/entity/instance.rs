@@ -44,17 +44,16 @@ impl LiveInstance {
     pub(super) fn count_memory(&mut self) -> usize {
         let memory = self.instance.memory_bytes();
         self.turns = self.turns.wrapping_add(1);
-        if memory != self.memory_bytes
+        let is_due = self.turns == 1
             || self.instance.last_call_was_long()
-            || self.turns.is_multiple_of(limits::MEMORY_COUNTED_EVERY_TURNS)
-        {
-            self.memory_bytes = memory;
-            match &self.member {
-                Some(member) => member.count_memory(),
-                None => {
-                    self.share.resize(limits::HOT_ENTITY_BYTES + self.instance.resident_bytes())
-                }
+            || self.turns.is_multiple_of(limits::MEMORY_COUNTED_EVERY_TURNS);
+        match &self.member {
+            Some(member) => member.count_memory(is_due),
+            None if is_due || memory != self.memory_bytes => {
+                self.memory_bytes = memory;
+                self.share.resize(limits::HOT_ENTITY_BYTES + self.instance.resident_bytes());
             }
+            None => {}
         }
         memory
     }

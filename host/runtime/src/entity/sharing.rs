@@ -5,7 +5,7 @@
 //! more than once, gets an instance of its own.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -36,6 +36,8 @@ pub(super) struct InstanceGroup {
     bytes_max: usize,
     members: Mutex<Vec<Address>>,
     memory: Mutex<MemoryShare>,
+    /// The size of its linear memory when that was counted last.
+    counted_size: AtomicUsize,
     busyness: Mutex<Busyness>,
     is_listed: AtomicBool,
     open: Arc<OpenGroups>,
@@ -122,6 +124,7 @@ impl InstanceGroups {
             bytes_max: service.limits.memory_bytes_max / limits::SHARE_MEMORY_PART,
             members: Mutex::default(),
             memory: Mutex::new(self.budget.share_of_group(&service.journal)),
+            counted_size: AtomicUsize::new(0),
             busyness: Mutex::new(Busyness { since: clock::now(), turns: 0, waits: 0 }),
             is_listed: AtomicBool::new(false),
             open: self.open.clone(),
@@ -154,6 +157,7 @@ impl InstanceGroup {
     }
 
     fn count_memory(&self) {
+        self.counted_size.store(self.instance.memory_bytes(), Relaxed);
         self.memory.lock().resize(self.instance.resident_bytes());
     }
 }
@@ -163,8 +167,12 @@ impl GroupMember {
         &self.group
     }
 
-    pub(super) fn count_memory(&self) {
-        self.group.count_memory();
+    /// Counts the memory of the group if that is due, or if it has grown.
+    pub(super) fn count_memory(&self, is_due: bool) {
+        let group = &self.group;
+        if is_due || group.instance.memory_bytes() != group.counted_size.load(Relaxed) {
+            group.count_memory();
+        }
     }
 
     /// A call waits for another member's.
