@@ -53,9 +53,17 @@ impl Rests {
         self.owed += rest_after(worked.saturating_sub(self.worked), self.busy.min(1.0), self.share);
         self.worked = worked;
         // Shorter ones would take longer than they should.
-        if self.owed >= VERIFY_REST_MIN {
-            thread::sleep(std::mem::take(&mut self.owed).min(VERIFY_REST_MAX));
+        if self.owes_more() {
+            let rest = self.owed.min(VERIFY_REST_MAX);
+            thread::sleep(rest);
+            // The debt fades once the node is quiet.
+            self.owed = (self.owed - rest).mul_f64(self.busy.min(1.0));
         }
+    }
+
+    /// Whether the work was so long that one rest did not make up for it.
+    pub fn owes_more(&self) -> bool {
+        self.owed >= VERIFY_REST_MIN
     }
 }
 

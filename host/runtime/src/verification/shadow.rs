@@ -119,6 +119,10 @@ impl Shadow {
         if !self.sample.has(&address.id) {
             return;
         }
+        if self.is_behind.load(Relaxed) && self.waiting() > 0 {
+            self.left_out.fetch_add(1, Relaxed);
+            return;
+        }
         let handled = Handled::of(handled);
         let bytes =
             command.payload.len() + turn::metadata_bytes(&command.metadata) + handled.bytes();
@@ -140,10 +144,12 @@ impl Shadow {
         });
     }
 
+    /// The number of commands in the queue.
+    fn waiting(&self) -> u64 {
+        (SHADOW_QUEUED_MAX - self.turns.capacity()) as u64
+    }
+
     fn room_for(&self, bytes: usize) -> Option<(mpsc::Permit<'_, ShadowedTurn>, Reservation)> {
-        if self.is_behind.load(Relaxed) && self.turns.capacity() < SHADOW_QUEUED_MAX {
-            return None;
-        }
         let mut queued = Reservation::new(self.queued.clone());
         let place = queued.add(bytes).ok().and_then(|()| self.turns.try_reserve().ok());
         self.is_behind.store(place.is_none(), Relaxed);
@@ -237,6 +243,7 @@ impl Verifier {
             shadow.sample.tick(began.elapsed());
             progress(shadow.report());
         }
-        Ok(shadow.report())
+        let report = shadow.report();
+        Ok(ShadowReport { left_out: report.left_out + shadow.waiting(), ..report })
     }
 }

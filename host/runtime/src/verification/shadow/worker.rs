@@ -56,14 +56,20 @@ pub fn start(
         let mut rested = clock::now();
         while let Some(turn) = turns.blocking_recv() {
             // The node may have become busy since the command was taken.
-            if sample.has(&turn.address.id) && !done(&turn, worker.handle(&turn)) {
+            let handled = sample.has(&turn.address.id).then(|| worker.handle(&turn));
+            if !done(&turn, handled.flatten()) {
                 return;
             }
             if rested.elapsed() >= VERIFY_REST_MIN {
-                if sample.is_busy() {
-                    rests.assume_busy();
+                loop {
+                    if sample.is_busy() {
+                        rests.assume_busy();
+                    }
+                    rests.take();
+                    if !rests.owes_more() || turns.is_closed() {
+                        break;
+                    }
                 }
-                rests.take();
                 rested = clock::now();
             }
             if turns.is_empty() {
