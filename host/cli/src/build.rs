@@ -18,7 +18,7 @@ use crate::project::{Language, Project};
 use crate::units;
 use stead_common::Digest;
 
-pub use script::has_sdk;
+pub use script::{StandbyBuilder, has_sdk};
 pub use tools::{ToolMessages, run_tool, stdout_to_stderr, tool};
 
 #[derive(Clone, Debug, Default)]

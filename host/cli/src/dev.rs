@@ -18,7 +18,7 @@ use stead_proto::admin::v1::verify_modules_request::Scope;
 
 use crate::admin::AdminConnection;
 use crate::args::{AdminPort, DevArgs};
-use crate::build::{self, BuildOptions};
+use crate::build::{self, BuildOptions, StandbyBuilder};
 use crate::dev::host::DevHost;
 use crate::dev::packages::Packages;
 use crate::dev::source::SourceFiles;
@@ -107,14 +107,16 @@ impl DevSession<'_> {
     /// Follows the changes of the source. Returns if the developer wants to forget the data.
     async fn until_reset(mut self) {
         let mut source = SourceFiles::of(&self.project.dir);
+        let mut standby = None;
         loop {
-            if let Err(failed) = self.update().await {
+            if let Err(failed) = self.update(standby).await {
                 self.out.fail(&failed);
                 self.out.say(match self.live {
                     Some(_) => "the code from before still serves; waiting for a change",
                     None => "waiting for a change",
                 });
             }
+            standby = StandbyBuilder::start(self.project).await;
             let changed = tokio::select! {
                 changed = source.changed() => changed,
                 () = reset::accepted(self.out), if !self.reads_stored => return,
@@ -124,12 +126,15 @@ impl DevSession<'_> {
     }
 
     /// Builds the project and makes it live.
-    async fn update(&mut self) -> Result<(), Failed> {
+    async fn update(&mut self, mut standby: Option<StandbyBuilder>) -> Result<(), Failed> {
         self.packages.install(self.project, self.out).await?;
         let (out, name) = (self.out, self.project.name());
         let begin = clock::now();
         out.say(&format!("building {name}"));
-        let path = build::component(self.project, &BuildOptions::default(), &|_| ()).await?;
+        let path = match standby.take_if(|standby| standby.can_build(self.project)) {
+            Some(standby) => standby.build(self.project).await?,
+            None => build::component(self.project, &BuildOptions::default(), &|_| ()).await?,
+        };
         let file = ModuleFile::read(&path)?;
         let mut admin = AdminConnection::connect(&self.admin).await?;
         out.say(&format!("deploying {name}"));

@@ -129,7 +129,10 @@ impl Cache {
             for part in parts {
                 file.write_all(part)?;
             }
-            file.sync_all()?;
+            // The HMAC finds compiled code that a power failure has damaged.
+            if name.starts_with(KEY_FILE) {
+                file.sync_all()?;
+            }
             fs::rename(&temporary, self.dir.join(name))
         })();
         if written.is_err() {

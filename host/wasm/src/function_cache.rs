@@ -52,17 +52,19 @@ impl FunctionCache {
         Self { known, added: Mutex::default() }
     }
 
-    /// None if nothing has to be written: every function was known.
+    /// None if nearly every function was known. The one that fills the memory is new in each module.
     pub fn to_bytes(&self) -> Option<Vec<u8>> {
         let added = self.added.lock();
-        if added.is_empty() {
-            return None;
-        }
         let known = |used: bool| {
             let of_kind =
                 move |(_, known): &(_, &KnownFunction)| known.was_used.load(Relaxed) == used;
             self.known.iter().filter(of_kind).map(|(key, known)| (key, &known.compiled))
         };
+        let new: usize = added.values().map(Vec::len).sum();
+        let reused: usize = known(true).map(|(_, compiled)| compiled.len()).sum();
+        if new <= reused / limits::FUNCTION_CACHE_NEWS_PART {
+            return None;
+        }
         let mut bytes = Vec::new();
         for (key, compiled) in added.iter().chain(known(true)).chain(known(false)) {
             if bytes.len() + key.len() + compiled.len() + 8 > limits::FUNCTION_CACHE_BYTES_MAX {
@@ -108,6 +110,16 @@ mod tests {
         assert_eq!((get(&cache, b"absent"), cache.to_bytes()), (None, None));
         bytes.truncate(5);
         assert_eq!(get(&FunctionCache::from_bytes(&bytes), b"key"), None);
+    }
+
+    #[test]
+    fn one_small_function_is_not_worth_writing_all_again() {
+        let cache = FunctionCache::default();
+        cache.insert(b"interpreter", vec![0; 1_000]);
+        let cache = FunctionCache::from_bytes(&cache.to_bytes().expect("bytes"));
+        assert!(get(&cache, b"interpreter").is_some());
+        cache.insert(b"start", vec![0; 10]);
+        assert_eq!(cache.to_bytes(), None);
     }
 
     #[test]

@@ -23,8 +23,8 @@ const MEMORY = 5;
 const DATA = 11;
 const DATA_COUNT = 12;
 
-/** Fewer zeros than this between two pieces of data are stored with them. */
-const GAP_BYTES = 32;
+/** Fewer zeros than a page between two pieces of data are stored with them, because the host compiles code for each piece. */
+const GAP_BYTES = 4096;
 
 function leb(bytes: Uint8Array, begin: number): Length {
   let [value, shift, end] = [0, 0, begin];

@@ -11,8 +11,11 @@ const LOAD_MS_MAX = 60_000;
 export type Task = [script: string, positions: Positions, unused: readonly string[], sdk: string];
 export type Done = { component: Uint8Array } | { failure: string };
 
-export async function load(task: Task, limitMs = LOAD_MS_MAX): Promise<Uint8Array> {
-  const worker = new Worker(new URL("./worker.js", import.meta.url), { workerData: task });
+/** Starts the thread, which waits for its task. */
+export const startLoader = () => new Worker(new URL("./worker.js", import.meta.url));
+
+export async function load(worker: Worker, task: Task, limitMs = LOAD_MS_MAX): Promise<Uint8Array> {
+  worker.postMessage(task);
   let timer: NodeJS.Timeout | undefined;
   try {
     return await new Promise((resolve, reject) => {

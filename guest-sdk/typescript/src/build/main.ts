@@ -1,35 +1,56 @@
 // `node node_modules/@stead/sdk/bin/build.js build|generate --descriptors FILE [--out FILE.wasm]`, which `stead build` runs.
+// With `--standby`, which `stead dev` adds, the build begins after a line of input.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { toBinary } from "@bufbuild/protobuf";
 import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
-import { bundle } from "./bundle.js";
+import { initialize } from "esbuild";
+import { type Bundle, bundle } from "./bundle.js";
 import { Failure } from "./failure.js";
 import { generate, readDescriptors, write } from "./generate.js";
-import { load } from "./loading.js";
+import { load, startLoader, type Task } from "./loading.js";
 import { readProject } from "./project.js";
-import { typecheck } from "./typecheck.js";
+import { startTypecheck } from "./typecheck.js";
 
 const USAGE = "usage: build.js build|generate --descriptors FILE [--out FILE.wasm], in the folder of a project";
 
 async function main(): Promise<void> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { descriptors: { type: "string" }, out: { type: "string" } },
+    options: { descriptors: { type: "string" }, out: { type: "string" }, standby: { type: "boolean" } },
   });
   const [task, ...more] = positionals;
-  const { descriptors, out } = values;
+  const { descriptors, out, standby } = values;
   if ((task !== "build" && task !== "generate") || more.length > 0 || !descriptors) throw new Failure(USAGE);
   if (task === "build" && !out) throw new Failure(`--out is missing; ${USAGE}`);
 
+  if (task === "generate") return void writeTypes(descriptors);
+
+  const [typecheck, loader] = [startTypecheck(process.cwd()), startLoader()];
+  if (standby) {
+    // This loads esbuild and warms the generator up. The build itself reports every error.
+    await Promise.allSettled([initialize({}), (async () => generate(readDescriptors(descriptors)))()]);
+    await import("./standby.js");
+  }
+  const { project, set } = writeTypes(descriptors);
+  const bundled = bundle(project);
+  const component = bundled.then((parts) => load(loader, taskOf(parts, set)));
+  // An error in the types explains more than the failure to load that follows from it.
+  component.catch(() => {});
+  await Promise.all([bundled, typecheck()]);
+  writeFileSync(out!, await component);
+}
+
+function writeTypes(descriptors: string) {
   const project = readProject(process.cwd());
   const set = readDescriptors(descriptors);
   write(join(project.dir, project.generated), generate(set));
-  if (task === "generate") return;
+  return { project, set };
+}
 
-  const [{ code, unused, positions }] = await Promise.all([bundle(project), typecheck(project.dir)]);
+function taskOf({ code, unused, positions }: Bundle, set: FileDescriptorSet): Task {
   const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
   const sdk = `stead-sdk-typescript/${version}`;
   const built = `{
@@ -40,7 +61,7 @@ sdk: "${sdk}" }`;
   // The bundle begins in the second line, as `positions` says.
   const script = `((main, built) => (engine) => main(engine, built))(function ($engine, $built) {
 ${code}}, ${built})`;
-  writeFileSync(out!, await load([script, positions, unused, sdk]));
+  return [script, positions, unused, sdk];
 }
 
 /** The host needs no comments, and each instance has the descriptors in its memory. */
@@ -50,6 +71,6 @@ function withoutComments(set: FileDescriptorSet): Uint8Array {
 }
 
 main().catch((error: unknown) => {
-  process.stderr.write(`${error instanceof Failure ? error.message : (error as Error).stack}\n`);
-  process.exitCode = 1;
+  // The loader and the compiler may still wait for their work.
+  process.stderr.write(`${error instanceof Failure ? error.message : (error as Error).stack}\n`, () => process.exit(1));
 });

@@ -4,21 +4,29 @@ import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { promisify } from "node:util";
 import { Failure } from "./failure.js";
 
-export async function typecheck(dir: string): Promise<void> {
-  if (!existsSync(join(dir, "tsconfig.json"))) return;
+const STANDBY = new URL("./standby.js", import.meta.url).href;
+
+/** Starts the compiler's process. It reads the project when the returned function is called. */
+export function startTypecheck(dir: string): () => Promise<void> {
+  const isTyped = () => existsSync(join(dir, "tsconfig.json"));
+  if (!isTyped()) return async () => (isTyped() ? startTypecheck(dir)() : undefined);
   let compiler: string;
   try {
     compiler = join(dirname(createRequire(join(dir, "package.json")).resolve("typescript/package.json")), "bin/tsc");
   } catch {
-    process.stderr.write("types are not checked: run `npm install --save-dev typescript`\n");
-    return;
+    return async () => void process.stderr.write("types are not checked: run `npm install --save-dev typescript`\n");
   }
-  const text = await new Promise<string>((resolve) => {
-    execFile(process.execPath, [compiler, "--noEmit", "--pretty", "false"], { cwd: dir }, (error, stdout, stderr) => {
-      resolve(error ? stdout + stderr || error.message : "");
-    });
-  });
-  if (text) throw new Failure(text.trimEnd().replace(/^(\S.*?)\((\d+),(\d+)\): /gm, "$1:$2:$3: "));
+  const script = `await import(${JSON.stringify(STANDBY)}); await import(${JSON.stringify(pathToFileURL(compiler))});`;
+  const ended = promisify(execFile)(process.execPath, ["--input-type=module", "--eval", script, compiler, "--noEmit", "--pretty", "false"], { cwd: dir });
+  const errors = ended.then(() => "", ({ stdout, stderr, message }): string => stdout + stderr || message);
+  return async () => {
+    // If the process has died, its exit status says why.
+    ended.child.stdin!.on("error", () => {}).end(isTyped() ? "\n" : "");
+    const text = await errors;
+    if (text) throw new Failure(text.trimEnd().replace(/^(\S.*?)\((\d+),(\d+)\): /gm, "$1:$2:$3: "));
+  };
 }

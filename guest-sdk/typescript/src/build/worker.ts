@@ -1,7 +1,7 @@
 // The thread of `loading.ts`.
 
 import { setFlagsFromString } from "node:v8";
-import { parentPort, workerData } from "node:worker_threads";
+import { parentPort } from "node:worker_threads";
 import { evaluate } from "./engine.js";
 import { Failure } from "./failure.js";
 import type { Done, Task } from "./loading.js";
@@ -11,9 +11,11 @@ setFlagsFromString("--wasm-tiering-budget=1000000000");
 
 const answer = (done: Done) => parentPort!.postMessage(done);
 
-try {
-  answer({ component: evaluate(...(workerData as Task)) });
-} catch (error) {
-  if (!(error instanceof Failure)) throw error;
-  answer({ failure: error.message });
-}
+parentPort!.once("message", (task: Task) => {
+  try {
+    answer({ component: evaluate(...task) });
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    answer({ failure: error.message });
+  }
+});

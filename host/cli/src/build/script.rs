@@ -8,8 +8,11 @@ use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::{Child, Command};
 
 use crate::build::tools::{self, ToolMessages, tool};
 use crate::project::{Language, Project};
@@ -27,6 +30,57 @@ pub async fn generate(project: &Project, messages: ToolMessages) -> anyhow::Resu
 pub async fn build(project: &Project, out: &Path, messages: ToolMessages) -> anyhow::Result<()> {
     SdkBuilder::find(project).await?.run("build", Some(out), messages).await?;
     add_comments(project, out).with_context(|| format!("{} cannot be written", out.display()))
+}
+
+/// A builder for TypeScript that waits for the next change. Starting Node and the SDK is half of a build's time.
+pub struct StandbyBuilder {
+    process: Child,
+    /// Another manifest may have brought another SDK.
+    manifest: Vec<u8>,
+    out: PathBuf,
+}
+
+impl StandbyBuilder {
+    /// None for other languages, and if it cannot be started. An ordinary build then says why.
+    pub async fn start(project: &Project) -> Option<Self> {
+        if matches!(project.language, Language::Rust | Language::Python) {
+            return None;
+        }
+        let manifest = std::fs::read(project.manifest()).ok()?;
+        let out = project.private_dir().ok()?.join(format!("{}.wasm", project.name()));
+        let mut command =
+            SdkBuilder::find(project).await.ok()?.command("build", Some(&out)).ok()?;
+        let process = command.arg("--standby").stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
+        Some(Self { process: process.ok()?, manifest, out })
+    }
+
+    pub fn can_build(&mut self, project: &Project) -> bool {
+        matches!(self.process.try_wait(), Ok(None))
+            && std::fs::read(project.manifest()).is_ok_and(|now| now == self.manifest)
+    }
+
+    /// Builds the project as it is now, and returns the path of the component.
+    pub async fn build(mut self, project: &Project) -> anyhow::Result<PathBuf> {
+        write_descriptors(project)?;
+        if let Some(input) = &mut self.process.stdin {
+            input.write_all(b"\n").await.context("node was lost")?;
+        }
+        let ended = self.process.wait().await.context("node was lost")?;
+        ensure!(ended.success(), not_built(project));
+        add_comments(project, &self.out)?;
+        Ok(self.out)
+    }
+}
+
+fn not_built(project: &Project) -> String {
+    format!("{} was not built, for the reason above", project.name())
+}
+
+fn write_descriptors(project: &Project) -> anyhow::Result<()> {
+    let file = project.private_dir()?.join(DESCRIPTORS);
+    let described = stead_build::describe(&project.dir.join("proto"))?;
+    std::fs::write(&file, described)
+        .with_context(|| format!("{} cannot be written", file.display()))
 }
 
 /// The SDKs leave the comments of the .proto files out, because each instance would have them in its memory.
@@ -59,6 +113,16 @@ impl<'a> SdkBuilder<'a> {
         Ok(Self { project, program, arguments })
     }
 
+    fn command(&self, task: &str, out: Option<&Path>) -> anyhow::Result<Command> {
+        let descriptors = self.project.private_dir()?.join(DESCRIPTORS);
+        let mut command = tool(&self.project.dir, &self.program);
+        command.args(&self.arguments).arg(task).arg("--descriptors").arg(&descriptors);
+        if let Some(out) = out {
+            command.arg("--out").arg(out);
+        }
+        Ok(command)
+    }
+
     async fn run(
         &self,
         task: &str,
@@ -66,19 +130,10 @@ impl<'a> SdkBuilder<'a> {
         messages: ToolMessages,
     ) -> anyhow::Result<()> {
         let project = self.project;
-        let descriptors = project.private_dir()?.join(DESCRIPTORS);
-        let described = stead_build::describe(&project.dir.join("proto"))?;
-        std::fs::write(&descriptors, described)
-            .with_context(|| format!("{} cannot be written", descriptors.display()))?;
-        let mut command = tool(&project.dir, &self.program);
-        command.args(&self.arguments).arg(task).arg("--descriptors").arg(&descriptors);
-        if let Some(out) = out {
-            command.arg("--out").arg(out);
-        }
+        write_descriptors(project)?;
+        let mut command = self.command(task, out)?;
         let done = tools::run(&mut command, messages, || match messages {
-            ToolMessages::Shown => {
-                format!("{} was not built, for the reason above", project.name())
-            }
+            ToolMessages::Shown => not_built(project),
             ToolMessages::Kept => format!("{} was not built", project.name()),
         });
         let Err(error) = done.await else { return Ok(()) };

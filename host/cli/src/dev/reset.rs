@@ -11,6 +11,7 @@ use stead_common::limits;
 /// Returns when the developer has typed `reset`, so never without a terminal. Dropping the future ends the offer.
 pub async fn accepted(out: &Printer) {
     if !has_terminal() {
+        out.say("`stead dev --reset` forgets all data and secrets of this project");
         return std::future::pending().await;
     }
     // The developer must answer this offer, so the terminal drops earlier input.

@@ -41,7 +41,11 @@ impl SourceFiles {
                 }
             }
             self.seen = now;
-            tokio::time::sleep(limits::SOURCE_LOOKED_AT_EVERY).await;
+            let pause = match found {
+                Some(_) => limits::SOURCE_SETTLES_FOR,
+                None => limits::SOURCE_LOOKED_AT_EVERY,
+            };
+            tokio::time::sleep(pause).await;
         }
     }
 }

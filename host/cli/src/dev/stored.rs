@@ -137,8 +137,7 @@ impl Findings {
     fn tell(&self, out: &Printer) {
         if !self.unreadable.is_empty() {
             out.warn(&format!(
-                "the new code cannot read what is stored:\n  {}\nhave it accept the old data, or forget all data with \
-                 `stead dev --reset`",
+                "the new code cannot read what is stored:\n  {}\nhave it accept the old data, or forget all data",
                 self.unreadable.join("\n  ")
             ));
         }

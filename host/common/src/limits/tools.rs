@@ -16,7 +16,9 @@ pub const CLIENT_UPLOAD_CHUNK_BYTES: usize = 64 * KIB;
 pub const TOP_EVERY_MIN: Duration = Duration::from_millis(100);
 
 /// How often `stead dev` looks for changed files.
-pub const SOURCE_LOOKED_AT_EVERY: Duration = Duration::from_millis(100);
+pub const SOURCE_LOOKED_AT_EVERY: Duration = Duration::from_millis(50);
+/// It builds when no further file has changed for this long.
+pub const SOURCE_SETTLES_FOR: Duration = Duration::from_millis(15);
 /// How long `stead dev` waits for its host to end.
 pub const DEV_HOST_STOP_MAX: Duration = Duration::from_secs(10);
 /// Entities that `stead dev` loads again after a deployment, to see whether the new code can.
