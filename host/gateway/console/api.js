@@ -1,5 +1,5 @@
 // The admin API, and the hooks with which pages read it.
-import { useEffect, useReducer, useRef, useState } from './preact.js';
+import { useLayoutEffect, useReducer, useRef, useState } from './preact.js';
 
 // Relative to the page, so that the console also works behind a path prefix.
 const BASE = new URL('./', document.baseURI);
@@ -124,7 +124,8 @@ export function useData(load, inputs, ms) {
   const [round, reload] = useReducer((round) => round + 1, 0);
   const latest = useRef();
   latest.current = load;
-  useEffect(() => {
+  // An ordinary effect would send the request only after the next frame.
+  useLayoutEffect(() => {
     const stop = new AbortController();
     repeat(async () => {
       try {

@@ -1,22 +1,34 @@
 // Finds the page for the address, and shows it beside the menu.
 import { access, ask, hasToken, setToken, useData } from './api.js';
-import { Cluster } from './cluster.js';
-import { Consumers } from './consumers.js';
-import { DeadLetters } from './dead_letters.js';
-import { Deployments } from './deployments.js';
-import { Entities, Entity } from './entities.js';
-import { Functions, Method } from './functions.js';
-import { Live, Logs } from './live.js';
-import { Now } from './now.js';
-import { Fault, Shell, to } from './parts.js';
-import { html, render, useEffect, useReducer, useRef, useState } from './preact.js';
-import { ViewRows } from './view_rows.js';
-import { Workflow, Workflows } from './workflows.js';
+import { Functions } from './functions.js';
+import { Fault, Loaded, Shell, to } from './parts.js';
+import { html, render, useEffect, useLayoutEffect, useReducer, useRef, useState } from './preact.js';
+
+// A page whose script is loaded when it is opened first, so that the first view does not wait for it.
+function lazy(file, name) {
+  let script;
+  return (props) => {
+    const { error } = useData(async () => {
+      script ??= await import(`./${file}.js`);
+    }, []);
+    const fault = error && { message: 'The host did not send this page. If it runs, reload the console.' };
+    return html`<${Loaded} data=${script} error=${fault}>${() => html`<${script[name]} ...${props} />`}<//>`;
+  };
+}
 
 const MENU = [
-  [['functions', 'Functions', Functions, Method], ['entities', 'Entities', Entities, Entity], ['workflows', 'Workflows', Workflows, Workflow]],
-  [['now', 'Now', Now], ['live', 'Live', Live], ['logs', 'Logs', Logs]],
-  [['deployments', 'Deployments', Deployments], ['consumers', 'Consumers', Consumers, ViewRows], ['dead-letters', 'Dead letters', DeadLetters], ['cluster', 'Cluster', Cluster]],
+  [
+    ['functions', 'Functions', Functions, lazy('method', 'Method')],
+    ['entities', 'Entities', lazy('entities', 'Entities'), lazy('entities', 'Entity')],
+    ['workflows', 'Workflows', lazy('workflows', 'Workflows'), lazy('workflows', 'Workflow')],
+  ],
+  [['now', 'Now', lazy('now', 'Now')], ['live', 'Live', lazy('live', 'Live')], ['logs', 'Logs', lazy('live', 'Logs')]],
+  [
+    ['deployments', 'Deployments', lazy('deployments', 'Deployments')],
+    ['consumers', 'Consumers', lazy('consumers', 'Consumers'), lazy('view_rows', 'ViewRows')],
+    ['dead-letters', 'Dead letters', lazy('dead_letters', 'DeadLetters')],
+    ['cluster', 'Cluster', lazy('cluster', 'Cluster')],
+  ],
 ];
 
 function address() {
@@ -50,8 +62,7 @@ function Login() {
   </main>`;
 }
 
-function Menu({ page }) {
-  const { data: node } = useData((signal) => ask('GetNode', {}, signal), [], 10_000);
+function Menu({ page, node }) {
   return html`<nav aria-label="Pages">
     <a class="brand" href="#/">Stead</a>
     ${MENU.map((group) => html`<ul>${group.map(([name, title]) => html`<li>
@@ -69,10 +80,11 @@ function App() {
   const [, update] = useReducer((round) => round + 1, 0);
   const main = useRef();
   const { parts, query, path } = address();
-  useEffect(() => {
+  useLayoutEffect(() => {
     access.onChange = update;
     addEventListener('hashchange', update);
   }, []);
+  const { data: node } = useData((signal) => (access.isClosed ? undefined : ask('GetNode', {}, signal)), [access.isClosed], 10_000);
   const entries = MENU.flat();
   const [page, , Page, Detail] = entries.find(([name]) => name === parts[0]) ?? entries[0];
   const Shown = parts.length > 1 && Detail ? Detail : Page;
@@ -84,8 +96,8 @@ function App() {
   };
   return html`
     <a class="skip" href="#main" onClick=${skip}>Skip the menu</a>
-    <${Menu} page=${page} />
-    <main id="main" tabindex="-1" ref=${main}><${Shown} key=${path} parts=${parts.slice(1)} query=${query} /></main>
+    <${Menu} page=${page} node=${node} />
+    <main id="main" tabindex="-1" ref=${main}><${Shown} key=${path} parts=${parts.slice(1)} query=${query} node=${node} /></main>
     <${Shell} />`;
 }
 

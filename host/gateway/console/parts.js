@@ -22,11 +22,17 @@ export function Name({ of }) {
 // A comment of a .proto, in which code stands between backticks.
 export const Comment = ({ text }) => text.split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : part));
 
+// A browser takes milliseconds to make a format, so each is made at its first use.
+function dateFormat(options) {
+  let format;
+  return (date) => (format ??= new Intl.DateTimeFormat(undefined, options)).format(date);
+}
+
 const CLOCK = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' };
-const TIME = new Intl.DateTimeFormat(undefined, CLOCK);
-const DAY = new Intl.DateTimeFormat(undefined, { day: 'numeric', month: 'short', ...CLOCK });
-const YEAR = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
-const WHOLE = new Intl.DateTimeFormat(undefined, { dateStyle: 'full', timeStyle: 'long' });
+const TIME = dateFormat(CLOCK);
+const DAY = dateFormat({ day: 'numeric', month: 'short', ...CLOCK });
+const YEAR = dateFormat({ dateStyle: 'medium', timeStyle: 'medium' });
+const WHOLE = dateFormat({ dateStyle: 'full', timeStyle: 'long' });
 
 // A time in the viewer's zone. `at` is as in JSON, or milliseconds since 1970.
 export function Time({ at }) {
@@ -35,7 +41,7 @@ export function Time({ at }) {
   const now = new Date();
   const isToday = date.toDateString() === now.toDateString();
   const format = isToday ? TIME : date.getFullYear() === now.getFullYear() ? DAY : YEAR;
-  return html`<time datetime=${date.toISOString()} title=${WHOLE.format(date)}>${format.format(date)}</time>`;
+  return html`<time datetime=${date.toISOString()} title=${WHOLE(date)}>${format(date)}</time>`;
 }
 
 // Seconds of a duration as in JSON: `2.5s`.

@@ -47,6 +47,7 @@ static FILES: LazyLock<Vec<ConsoleFile>> = LazyLock::new(|| {
         "icon.svg",
         "index.html",
         "live.js",
+        "method.js",
         "now.js",
         "parts.js",
         "preact.js",
@@ -147,10 +148,15 @@ mod tests {
     }
 
     #[test]
-    fn the_page_names_every_script_so_that_browsers_load_all_at_once() {
-        let page = std::str::from_utf8(file("/").unwrap().content).unwrap();
-        for script in FILES.iter().filter(|file| file.name.ends_with(".js")) {
-            assert!(page.contains(&format!("console/{}", script.name)), "{}", script.name);
+    fn the_page_names_the_imports_of_its_scripts_so_that_browsers_load_all_at_once() {
+        let text = |file: &ConsoleFile| std::str::from_utf8(file.content).unwrap();
+        let is_named = |name: &str| text(file("/").unwrap()).contains(&format!("console/{name}"));
+        assert!(is_named("app.js"));
+        for script in FILES.iter().filter(|file| is_named(file.name)) {
+            for import in text(script).split(" from './").skip(1) {
+                let (name, _) = import.split_once('\'').unwrap();
+                assert!(is_named(name), "{name}");
+            }
         }
     }
 
