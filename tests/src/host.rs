@@ -223,15 +223,14 @@ impl Host {
 
     /// The processor time that the process has used.
     pub fn processor_time(&self) -> Duration {
-        let path = format!("/proc/{}/stat", self.pid());
-        let stat = std::fs::read_to_string(path).expect("it runs");
-        // The name before the fields may contain anything.
-        let (_, fields) = stat.rsplit_once(')').expect("a name");
-        let fields = fields.split_whitespace().skip(11).take(2);
-        let ticks: u64 = fields.map(|field| field.parse::<u64>().expect("a number")).sum();
-        // SAFETY: sysconf only returns a constant.
-        let per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) };
-        Duration::from_secs_f64(ticks as f64 / per_second as f64)
+        let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+        // SAFETY: both functions only write to the variable that they get.
+        let is_read = unsafe {
+            libc::clock_getcpuclockid(self.pid() as libc::pid_t, &mut clock) == 0
+                && libc::clock_gettime(clock, &mut time) == 0
+        };
+        assert!(is_read, "the host has ended");
+        Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
     }
 
     /// The directory that holds data, log and ports file.

@@ -30,6 +30,9 @@ pub struct BenchArgs {
     /// Measure remembered answers and live methods instead
     #[arg(long, group = "part")]
     live: bool,
+    /// Measure one service beside a greedy one instead
+    #[arg(long, group = "part")]
+    neighbours: bool,
     /// Measure the cost of traces and of the console instead
     #[arg(long, group = "part")]
     observability: bool,
@@ -97,6 +100,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--languages", args.languages),
             ("--replicated", args.replicated),
             ("--live", args.live),
+            ("--neighbours", args.neighbours),
             ("--observability", args.observability),
         ] {
             bench.args(is_given.then_some(flag));

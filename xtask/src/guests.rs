@@ -85,6 +85,8 @@ pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
         ("examples/checkout", "checkout", None),
         ("examples/votes", "votes", None),
         (REPLICATED_MODEL, "replicated-model", None),
+        (MISBEHAVING, "misbehaving", None),
+        (MISBEHAVING, "misbehaving-neighbour", Some("neighbour")),
     ] {
         build(stead, &tools::root().join(example), name, feature)?;
     }

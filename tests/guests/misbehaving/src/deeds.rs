@@ -8,13 +8,16 @@ use crate::State;
 use crate::bindings::stead::function::types::{
     Answer, Call, Due, Effect, Message, Outcome, Rejection, StateChange, Timer, TimerChange,
 };
+use crate::description::SERVICE;
 use crate::proto::{Happened, Request, Response};
 
 pub fn run(state: &mut State, request: &Request) -> Result<Outcome, Rejection> {
     let amount = usize::try_from(request.amount).unwrap_or(usize::MAX);
     match request.what.as_str() {
         "count" => Ok(reply(state)),
-        "ok" | "poison" | "snapshot-trap" | "huge-snapshot" => Ok(emit(state, &[&request.what])),
+        "ok" | "poison" | "snapshot-trap" | "large-snapshot" | "huge-snapshot" => {
+            Ok(emit(state, &[&request.what]))
+        }
         "padded" => {
             let mut padded = Response { count: state.count }.encode_to_vec();
             // A field that readers do not know, and skip.
@@ -23,15 +26,22 @@ pub fn run(state: &mut State, request: &Request) -> Result<Outcome, Rejection> {
         }
         "reject" => Err(rejection(9, "as asked".into())),
 
+        // These keep the host busy.
+        "slow-event" => Ok(emit(state, &[&format!("slow {amount}")])),
+        "effects" => Ok(fan_out(state, request, "ok")),
+        "effects-of-effects" => Ok(fan_out(state, request, "effects")),
+        "repeating-timers" => {
+            let timers = (0..amount).map(repeating_timer).collect();
+            Ok(Outcome { timers, ..reply(state) })
+        }
+
         // These never return normally.
         "trap" => panic!("as asked"),
         "loop" => loop {
             black_box(());
         },
         "spin" => {
-            for turn in 0..amount {
-                black_box(turn);
-            }
+            spin(request.amount);
             Ok(reply(state))
         }
         "grow" => loop {
@@ -69,6 +79,22 @@ pub fn run(state: &mut State, request: &Request) -> Result<Outcome, Rejection> {
     }
 }
 
+pub fn spin(turns: u64) {
+    for turn in 0..turns {
+        black_box(turn);
+    }
+}
+
+/// Sends `what` to the entities `ID.0`, `ID.1` and so on.
+fn fan_out(state: &mut State, request: &Request, what: &str) -> Outcome {
+    let effect = |number| {
+        let id = format!("{}.{number}", request.id);
+        let payload = Request { id, what: what.into(), amount: request.amount }.encode_to_vec();
+        Effect { call: Call { payload, ..call() }, synchronous: false }
+    };
+    Outcome { effects: (0..request.amount).map(effect).collect(), ..emit(state, &["ok"]) }
+}
+
 fn reply(state: &State) -> Outcome {
     Outcome {
         answer: Answer::Reply(Response { count: state.count }.encode_to_vec()),
@@ -99,12 +125,7 @@ fn rejection(code: u32, message: String) -> Rejection {
 }
 
 fn call() -> Call {
-    Call {
-        service: "misbehaving.v1.Misbehaving".into(),
-        method: "Do".into(),
-        payload: Vec::new(),
-        metadata: Vec::new(),
-    }
+    Call { service: SERVICE.into(), method: "Do".into(), payload: Vec::new(), metadata: Vec::new() }
 }
 
 fn timer(of_another: usize) -> TimerChange {
@@ -113,6 +134,11 @@ fn timer(of_another: usize) -> TimerChange {
     let (due, method) = (Due::AfterMs(1), "Do".into());
     let timer = Timer { due, every_ms: None, method, payload: request.encode_to_vec() };
     TimerChange { name: "alarm".into(), timer: Some(timer) }
+}
+
+fn repeating_timer(number: usize) -> TimerChange {
+    let timer = timer(0).timer.map(|once| Timer { every_ms: Some(100), ..once });
+    TimerChange { name: number.to_string(), timer }
 }
 
 /// Without end, and not a loop in disguise.

@@ -4,6 +4,11 @@ use std::hint::black_box;
 
 use crate::bindings::stead::function::types::{Description, EntityType, Setting};
 
+pub const SERVICE: &str = match cfg!(feature = "neighbour") {
+    true => "misbehaving.v1.Neighbour",
+    false => "misbehaving.v1.Misbehaving",
+};
+
 const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/misbehaving.bin"));
 const DESCRIPTORS_NO_KEY: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/no-key/misbehaving.bin"));
@@ -37,13 +42,16 @@ fn entity_types() -> Vec<EntityType> {
         return Vec::new();
     }
     let mut entity_type = EntityType {
-        service: "misbehaving.v1.Misbehaving".into(),
+        service: SERVICE.into(),
         kind: "event-sourced".into(),
         journal_name: "misbehaving".into(),
         snapshot_every: 3,
         passivate_after_ms: 0,
         settings: Vec::new(),
     };
+    if cfg!(feature = "neighbour") {
+        entity_type.journal_name = "neighbour".into();
+    }
     if cfg!(feature = "no-service") {
         entity_type.service = "misbehaving.v1.Absent".into();
     }

@@ -47,9 +47,12 @@ struct Instance {
 }
 
 impl entity::GuestInstance for Instance {
-    fn new(_entity_type: String, _entity_id: String) -> Self {
+    fn new(_entity_type: String, entity_id: String) -> Self {
         if cfg!(feature = "constructor-traps") {
             panic!("as asked");
+        }
+        if entity_id.starts_with("endless-") {
+            deeds::spin(u64::MAX);
         }
         Self::default()
     }
@@ -68,6 +71,9 @@ impl entity::GuestInstance for Instance {
             let event = Happened::decode(&*event.data).map_err(|error| error.to_string())?;
             if event.what == "poison" {
                 panic!("poisoned");
+            }
+            if let Some(turns) = event.what.strip_prefix("slow ") {
+                deeds::spin(turns.parse().unwrap_or_default());
             }
             self.state.borrow_mut().happened(&event.what);
         }
@@ -99,6 +105,7 @@ impl State {
         match what {
             "poison" => self.poisoned = true,
             "snapshot-trap" => self.snapshot_traps = true,
+            "large-snapshot" => self.snapshot_bytes = 15_000_000,
             "huge-snapshot" => self.snapshot_bytes = 20 * 1024 * 1024,
             _ => {}
         }

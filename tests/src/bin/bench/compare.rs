@@ -11,6 +11,7 @@ use crate::report::{Goal, Result, Unit};
 use crate::{Settings, hello};
 
 pub async fn all(settings: &Settings, others: &[PathBuf]) -> anyhow::Result<Vec<Result>> {
+    let settings = &settings.interleaved();
     let each = |request: &dyn Fn(&str) -> Bytes| -> Vec<_> {
         (0..settings.carts).map(|n| request(&format!("cart-{n}"))).collect()
     };

@@ -16,9 +16,9 @@ use crate::report::{Goal, Report, Result, Unit};
 
 const MODEL: &str = "/stead.tck.v1.EventSourcedModel/Process";
 const JOURNALS: usize = 1_000;
-const EVENTS_PER_COMMAND: usize = 500;
-/// Of each journal, in the measurement with all carts.
-const COMMANDS_PER_JOURNAL: usize = 4;
+const EVENTS_PER_JOURNAL: usize = 400;
+/// The differences are small, so there are more rounds than elsewhere.
+const MORE_ROUNDS: usize = 3;
 const HOT_CARTS: usize = 1_000;
 
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
@@ -35,14 +35,14 @@ pub fn markdown(settings: &Settings, report: &Report) -> String {
 `cargo xtask bench --deploys` wrote this section.
 
 {table}
-The rows are medians of {rounds} rounds, which measure with and without the deployment in turn.
+The shares are medians of {rounds} rounds. Each round measures with and without the deployment, for the same time.
 
 - A *verification* folds {JOURNALS} journals of {events} events with `stead verify --verify all`.
 - *New code* is `stead deploy` under load. A call that fails ends the measurement.
 ",
         table = report.markdown_table(),
-        rounds = settings.rounds,
-        events = EVENTS_PER_COMMAND * COMMANDS_PER_JOURNAL,
+        rounds = settings.rounds * MORE_ROUNDS,
+        events = EVENTS_PER_JOURNAL,
     )
 }
 
@@ -67,15 +67,13 @@ async fn verification(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     eprintln!("  verification");
     let host = big().start().await;
     host.deploy("tck-model").await;
-    let emits = vec![json!({"emit": {"value": "x"}}); EVENTS_PER_COMMAND];
+    let emits = vec![json!({"emit": {"value": "x"}}); EVENTS_PER_JOURNAL];
     let emitting = |n: usize| {
         let body = json!({"id": format!("e{n}"), "actions": emits}).to_string();
         load::request("POST", MODEL, "application/json", body.as_bytes())
     };
     let emitting: Vec<Bytes> = (0..JOURNALS).map(emitting).collect();
-    for _ in 0..COMMANDS_PER_JOURNAL {
-        call(host.services.address(), &emitting, 64, Until::Sent).await?;
-    }
+    call(host.services.address(), &emitting, 64, Until::Sent).await?;
     host.deploy("shopping-cart").await;
     let durable: Vec<_> = (0..settings.carts).map(|n| add(&format!("u{n}"), 1)).collect();
     call(host.services.address(), &durable, 64, Until::Sent).await?;
@@ -96,11 +94,12 @@ async fn verification(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     ];
     let file = another("tck-model", 1)?;
     verify(&host, &file).await?;
-    for round in 0..settings.rounds {
-        eprintln!("  round {} of {}", round + 1, settings.rounds);
+    for _ in 0..settings.rounds {
         rows[0].value(verify(&host, &file).await?);
-        let (services, until) = (host.services.address(), Until::Elapsed(settings.time));
-        rows[1].measured(call(services, &durable, 64, until).await?);
+    }
+    let (services, rounds) = (host.services.address(), settings.rounds * MORE_ROUNDS);
+    for round in 0..rounds {
+        eprintln!("  round {} of {rounds}", round + 1);
         // The commands go on for as long as the verification does, and no longer.
         static IS_VERIFIED: AtomicBool = AtomicBool::new(false);
         IS_VERIFIED.store(false, Ordering::Relaxed);
@@ -111,8 +110,11 @@ async fn verification(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         };
         let (events, commands) =
             tokio::join!(verified, call(services, &durable, 64, Until::Set(&IS_VERIFIED)));
-        rows[2].measured(commands?);
+        let commands = commands?;
+        let as_long = Until::Elapsed(Duration::from_secs_f64(commands.seconds));
+        rows[2].measured(commands);
         rows[3].value(events?);
+        rows[1].measured(call(services, &durable, 64, as_long).await?);
     }
     Ok(rows.into())
 }
@@ -165,15 +167,15 @@ async fn shadow(settings: &Settings, first: usize) -> anyhow::Result<[Result; 2]
     // Compiles the module, so that the first shadow begins in time.
     verify(&host, &file).await?;
     let path = file.path().display().to_string();
-    let lasts = format!("{}s", settings.time.as_secs() + 2);
+    let lasts = format!("{}s", settings.time.as_secs() / 2 + 1);
     let (mut compared, mut commands) = (0.0, 0.0);
-    for _ in 0..settings.rounds {
-        let until = Until::Elapsed(settings.time);
+    for _ in 0..settings.rounds * MORE_ROUNDS {
+        let until = Until::Elapsed(settings.time / 2);
         rows[0].measured(call(services, &mixed, 64, until).await?);
         let shadow =
             async { host.stead(&["deploy", &path, "--plan", "--shadow", &lasts]).await.ok() };
         let load = async {
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            tokio::time::sleep(Duration::from_millis(500)).await;
             call(services, &mixed, 64, until).await
         };
         let (shadowed, measured) = tokio::join!(shadow, load);

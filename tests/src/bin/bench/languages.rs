@@ -1,7 +1,7 @@
 //! Compares functions in Rust, TypeScript and Python, and measures what their developers wait for.
 
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use bytes::Bytes;
@@ -25,13 +25,15 @@ const RUST_SHARED: &str = "many-carts";
 const TYPESCRIPT: &str = "shopping-cart-ts";
 const PYTHON: &str = "shopping-cart-py";
 
+/// A new project rejects an empty item with this text.
+const TEXT: &str = "name an item";
 const CONNECTIONS: usize = 64;
 const FEW_CARTS: usize = 1_000;
 /// The free memory that a shared cart may need, with its part of the load generator.
 const KIB_PER_CART: usize = 12;
 
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
-    let mut results = throughput(settings).await?;
+    let mut results = throughput(&settings.interleaved()).await?;
     results.extend(memory().await?);
     results.extend(first_minutes(settings).await?);
     let mut many = many_carts(settings).await?;
@@ -125,6 +127,7 @@ async fn first_minutes(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         rows.push(row);
     }
     rows.extend(changes(settings, &projects.path().join("ts/cart")).await?);
+    rows.push(changes_in_dev(settings, &projects.path().join("ts")).await?);
     Ok(rows)
 }
 
@@ -150,7 +153,6 @@ async fn first_answer(dir: &Path, language: &str) -> f64 {
 
 /// Changes a text in the code of a project in TypeScript, again and again.
 async fn changes(settings: &Settings, project: &Path) -> anyhow::Result<[Result; 2]> {
-    const TEXT: &str = "name an item";
     eprintln!("  changes");
     let mut built = Result::new("build of changed code, TypeScript", Unit::Seconds, Goal::None);
     let mut deployed =
@@ -172,6 +174,31 @@ async fn changes(settings: &Settings, project: &Path) -> anyhow::Result<[Result;
         deployed.value(start.elapsed().as_secs_f64());
     }
     Ok([built, deployed])
+}
+
+/// Measures from the saving of a file until `stead dev` answers with the new code.
+async fn changes_in_dev(settings: &Settings, dir: &Path) -> anyhow::Result<Result> {
+    let name = "from a change to its first answer in `stead dev`, TypeScript";
+    let mut row = Result::new(name, Unit::Ms, Goal::AtMost(1_000.0));
+    let source = dir.join("cart/src/index.ts");
+    let code = std::fs::read_to_string(&source)?;
+    let mut stead = Command::new(files::binary());
+    stead.env("XDG_CACHE_HOME", dir.join("cache")).current_dir(dir);
+    let mut dev = Dev::start(stead, Path::new("cart"), &[]);
+    let client = dev.client().await;
+    for round in 0..settings.starts {
+        // The developer thinks.
+        tokio::time::sleep(settings.time).await;
+        let (text, start) = (format!("{TEXT} in change {round}"), Instant::now());
+        std::fs::write(&source, code.replace(TEXT, &text))?;
+        while !client.post("/cart/ada/items", &json!({})).await.text().contains(&text) {
+            ensure!(start.elapsed() < Duration::from_secs(60), "the change did not become live");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        row.value(start.elapsed().as_secs_f64() * 1_000.0);
+    }
+    dev.interrupt().await;
+    Ok(row)
 }
 
 /// Compares reads of few hot carts with reads of as many as a node can have.
@@ -238,8 +265,8 @@ those of the rows above.
   has a row of its own.
 ",
         table = report.markdown_table(),
-        rounds = settings.rounds,
-        seconds = settings.time.as_secs_f64(),
+        rounds = settings.interleaved().rounds,
+        seconds = settings.interleaved().time.as_secs_f64(),
         carts = settings.carts,
     )
 }

@@ -23,7 +23,7 @@ const CHANGES_PER_SECOND: u32 = 5_000;
 const CALLERS_PER_CART: usize = 10;
 
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
-    let mut results = remembered(settings).await?;
+    let mut results = remembered(&settings.interleaved()).await?;
     results.push(memory(settings).await?);
     results.push(hot_cart(settings).await?);
     let mut many = many_carts(settings).await?;

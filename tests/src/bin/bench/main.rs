@@ -10,6 +10,7 @@ mod languages;
 mod live;
 mod load;
 mod measures;
+mod neighbours;
 mod observability;
 mod page;
 mod process;
@@ -48,6 +49,9 @@ struct Arguments {
     /// Measure remembered answers and live methods instead
     #[arg(long)]
     live: bool,
+    /// Measure one service beside a greedy one instead
+    #[arg(long)]
+    neighbours: bool,
     /// Measure the cost of traces and of the console instead
     #[arg(long)]
     observability: bool,
@@ -106,6 +110,14 @@ const QUICK: Settings = Settings {
     live_callers: 10_000,
 };
 
+impl Settings {
+    /// The same time in five times as many rounds. A machine's speed changes within seconds, so rows that are compared
+    /// have to take turns quickly.
+    fn interleaved(&self) -> Self {
+        Self { rounds: self.rounds * 5, time: self.time / 5, ..self.clone() }
+    }
+}
+
 fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
     if arguments.simulate {
@@ -140,6 +152,9 @@ async fn measure(arguments: &Arguments, settings: &Settings) -> anyhow::Result<O
             (replicated::all(settings).await?, Some(replicated::markdown))
         }
         Arguments { live: true, .. } => (live::all(settings).await?, Some(live::markdown)),
+        Arguments { neighbours: true, .. } => {
+            (neighbours::all(settings).await?, Some(neighbours::markdown))
+        }
         Arguments { observability: true, .. } => {
             (observability::all(settings).await?, Some(observability::markdown))
         }

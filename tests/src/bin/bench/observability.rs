@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::process::Stdio;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
@@ -24,9 +25,10 @@ const HEADING: &str = "## Traces and the console\n";
 
 const CONNECTIONS: usize = 64;
 /// The differences are small, so there are more rounds than elsewhere, and shorter ones.
-const MORE_ROUNDS: usize = 3;
-/// The kernel counts processor time in steps of 10 ms, so an idle host is watched for long.
-const LONGER: u32 = 10;
+const MORE_ROUNDS: usize = 40;
+const ROUND: Duration = Duration::from_millis(100);
+/// The console asks every few seconds, so an idle host is watched for long.
+const WATCHED_FOR: Duration = Duration::from_secs(12);
 
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let mut results = reads(settings).await?;
@@ -60,7 +62,6 @@ async fn fill(host: &Host, carts: usize) -> anyhow::Result<()> {
 
 async fn reads(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     eprintln!("  reads");
-    // With the default delay, a host would send its last spans after its round.
     let sending = big()
         .env("OTEL_EXPORTER_OTLP_ENDPOINT", &collector().await?)
         .env("OTEL_BSP_SCHEDULE_DELAY", "200");
@@ -85,13 +86,17 @@ async fn reads(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     }
     let reads: Vec<_> = (0..settings.carts).map(|n| get(&format!("u{n}"))).collect();
     for round in 0..settings.rounds * MORE_ROUNDS {
-        let mut nanos = vec![0.0; hosts.len()];
+        let before: Vec<_> = hosts.iter().map(Host::processor_time).collect();
+        let mut calls = vec![0; hosts.len()];
         for at in (0..hosts.len()).map(|step| (round + step) % hosts.len()) {
-            let (host, until) = (&hosts[at], Until::Elapsed(settings.time / 2));
-            let before = host.processor_time();
-            let calls = call(host.services.address(), &reads, CONNECTIONS, until).await?.calls;
-            nanos[at] = (host.processor_time() - before).as_nanos() as f64 / calls as f64;
+            let services = hosts[at].services.address();
+            calls[at] = call(services, &reads, CONNECTIONS, Until::Elapsed(ROUND)).await?.calls;
         }
+        // A host may export after its turn, so the whole round counts.
+        let each = |at: usize| {
+            (hosts[at].processor_time() - before[at]).as_nanos() as f64 / calls[at] as f64
+        };
+        let nanos: Vec<_> = (0..hosts.len()).map(each).collect();
         for (at, value) in nanos.iter().enumerate() {
             rows[at].value(*value);
             shares[at].value(100.0 * value / nanos[0]);
@@ -115,19 +120,17 @@ async fn console(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let carts = settings.populations.last().copied().unwrap_or_default();
     fill(&crowded, carts).await?;
     fill(&host, settings.carts).await?;
-    // Node resolves packages relative to the script.
-    let script = files::clients().join("console_bench.mjs");
-    std::fs::copy(files::source("tests/clients/console_bench.mjs"), &script)?;
     let mut node = Command::new("node");
-    node.arg(script)
+    node.arg(files::source("tests/clients/console_bench.mjs"))
         .args([host.admin.base(), crowded.admin.base()])
         .arg(settings.starts.to_string());
     let mut browser = node.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
     let mut lines = BufReader::new(browser.stdout.take().context("a pipe")?).lines();
     let times = lines.next_line().await?.context("the console did not open in Chromium")?;
     drop(crowded);
-    let times: [Vec<f64>; 3] = serde_json::from_str(&times)?;
+    let times: [Vec<f64>; 4] = serde_json::from_str(&times)?;
     let mut rows = vec![
+        Result::new("first view of a page with one word", Unit::Ms, Goal::None),
         Result::new("first view of the console, empty cache", Unit::Ms, Goal::AtMost(100.0)),
         Result::new("first view, loaded again", Unit::Ms, Goal::AtMost(100.0)),
         Result::new(&format!("next page of a list of {carts} entities"), Unit::Ms, Goal::None),
@@ -135,15 +138,15 @@ async fn console(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     for (row, times) in rows.iter_mut().zip(times) {
         times.into_iter().for_each(|ms| row.value(ms));
     }
-    let share = async |time: std::time::Duration| {
+    let share = async |time: Duration| {
         let before = host.processor_time();
         tokio::time::sleep(time).await;
         100.0 * (host.processor_time() - before).div_duration_f64(time)
     };
-    let open = share(settings.time * LONGER).await;
+    let open = share(WATCHED_FOR).await;
     // Waiting closes the script's input, which ends it.
     ensure!(browser.wait().await?.success(), "the plots did not stay live");
-    let idle = share(settings.time * LONGER / 2).await;
+    let idle = share(WATCHED_FOR).await;
     for (name, goal, value) in [
         ("host's share of a core, no console", Goal::None, idle),
         ("added by a console with live plots", Goal::AtMost(1.0), open - idle),
@@ -164,12 +167,13 @@ pub fn markdown(settings: &Settings, report: &Report) -> String {
 - Four hosts with {carts} carts in memory run side by side, and get reads over {CONNECTIONS} connections in turn, in {rounds} rounds
   of {seconds} s. The *processor time* is that of the whole host, with its exports by OTLP over HTTP. Shares compare hosts
   within a round. The second host without tracing shows how much two equal hosts differ.
-- The *first view* lasts from the start of the navigation until headless Chromium draws the list of functions.
+- The *first view* lasts from the start of the navigation until headless Chromium draws the list of functions. The browser
+  shares the processors with the host and has no GPU. The *page with one word* is `/live`, and shows the part of the browser alone.
 - The *share of a core* is that of a host with {carts} carts and without calls.
 ",
         table = report.markdown_table(),
         carts = settings.carts,
         rounds = settings.rounds * MORE_ROUNDS,
-        seconds = settings.time.as_secs_f64() / 2.0,
+        seconds = ROUND.as_secs_f64(),
     )
 }

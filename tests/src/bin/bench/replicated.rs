@@ -37,7 +37,7 @@ const PARTITION: Duration = Duration::from_secs(10);
 const EQUAL_WITHIN: Duration = Duration::from_secs(60);
 
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
-    let mut rows = Vec::from(rates(settings).await?);
+    let mut rows = Vec::from(rates(&settings.interleaved()).await?);
     rows.push(memory(settings).await?);
     let mut cluster = Setup::nodes(2).relayed().start(GUEST).await;
     cluster.host(0).deploy(MODEL).await;

@@ -73,6 +73,11 @@ impl Result {
         median(self.values.iter().copied())
     }
 
+    /// Compares the rows round by round, so that a change of the machine's speed affects both sides.
+    fn share_of(&self, other: &Self) -> f64 {
+        median(self.values.iter().zip(&other.values).map(|(own, other)| own / other))
+    }
+
     fn latency(&self) -> String {
         if self.latencies_ms.is_empty() {
             return String::new();
@@ -165,12 +170,12 @@ impl Report {
             Goal::AtLeast(least) => (format!("at least {}", text(least)), value >= least),
             Goal::AtMost(most) => (format!("at most {}", text(most)), value <= most),
             Goal::Share(row, share) => {
-                let reached = value / self.results[row].median();
+                let reached = result.share_of(&self.results[row]);
                 let goal = format!("at least {share} of hyper; is {reached:.2}");
                 (goal, reached >= share)
             }
             Goal::ShareOf(row, share, whose) => {
-                let reached = value / self.results[row].median();
+                let reached = result.share_of(&self.results[row]);
                 (format!("at least {share} of {whose}; is {reached:.2}"), reached >= share)
             }
             Goal::P99(most) => {
@@ -183,7 +188,7 @@ impl Report {
                 (goal, value < half && longest < all)
             }
             Goal::Both(least, row, times) => {
-                let reached = value / self.results[row].median();
+                let reached = result.share_of(&self.results[row]);
                 let goal =
                     format!("at least {} and {times} x SQLite; is {reached:.1} x", text(least));
                 (goal, value >= least && reached >= times)
@@ -238,7 +243,7 @@ The release build of the host and the load generator share the machine. There is
 each takes processor time from the other. The load generator is one thread. It writes prepared requests to
 keep-alive HTTP/1.1 connections (64 or 512), waits on each for the answer before it sends the next request,
 and stops with an error if an answer is not a 200. The bare hyper server answers `hello` to the same
-generator: no server on hyper can be faster here.
+generator: no server on hyper can be faster here. A share of another row is the median of the shares in each round.
 
 | row | measures |
 |---|---|
