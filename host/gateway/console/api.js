@@ -61,8 +61,21 @@ const post = (method, request, signal, isOfFunction) => send(`stead.admin.v1.Adm
   isOfFunction,
 }, signal);
 
+// Answers that no page has asked for yet, by method.
+const prefetched = new Map();
+
 // Calls a method of `stead.admin.v1.Admin`.
-export const ask = async (method, request = {}, signal) => (await post(method, request, signal)).json();
+export async function ask(method, request = {}, signal) {
+  return prefetched.get(method) ?? (await post(method, request, signal)).json();
+}
+
+// Calls methods without parameters, and then has `show` find their answers. Does not wait long for a slow host.
+export async function prefetch(methods, show) {
+  for (const method of methods) prefetched.set(method, ask(method));
+  await Promise.race([Promise.allSettled(prefetched.values()), new Promise((resolve) => setTimeout(resolve, 100))]);
+  show();
+  setTimeout(() => prefetched.clear());
+}
 
 // Calls a function. An error may be the function's own, even one about a token.
 export async function callFunction(request) {

@@ -1,5 +1,5 @@
 // Finds the page for the address, and shows it beside the menu.
-import { access, ask, hasToken, setToken, useData } from './api.js';
+import { access, ask, hasToken, prefetch, setToken, useData } from './api.js';
 import { Functions } from './functions.js';
 import { Fault, Loaded, Shell, to } from './parts.js';
 import { html, render, useEffect, useLayoutEffect, useReducer, useRef, useState } from './preact.js';
@@ -101,4 +101,5 @@ function App() {
     <${Shell} />`;
 }
 
-render(html`<${App} />`, document.body);
+// The browser draws the first view once, with its data.
+prefetch(['GetNode', 'ListServices'], () => render(html`<${App} />`, document.body));

@@ -17,7 +17,7 @@ const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-p
 
 /// Scripts and styles come from these files only, no page may frame them, and no text can become HTML.
 const CONTENT_POLICY: &str = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
-     require-trusted-types-for 'script'; trusted-types 'none'";
+     require-trusted-types-for 'script'; trusted-types 'none'; img-src data:";
 
 pub struct ConsoleFile {
     name: &'static str,
@@ -44,7 +44,6 @@ static FILES: LazyLock<Vec<ConsoleFile>> = LazyLock::new(|| {
         "difference.js",
         "entities.js",
         "functions.js",
-        "icon.svg",
         "index.html",
         "live.js",
         "method.js",
@@ -70,7 +69,6 @@ impl ConsoleFile {
         let content_type = match name.rsplit('.').next() {
             Some("html") => "text/html; charset=utf-8",
             Some("css") => "text/css; charset=utf-8",
-            Some("svg") => "image/svg+xml",
             _ => "text/javascript; charset=utf-8",
         };
         let etag = format!("\"{}\"", hex::encode(&Sha256::digest(content)[..12]));
