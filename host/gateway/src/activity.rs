@@ -65,6 +65,11 @@ impl Activity {
         self.in_flight.load(Relaxed) > 0
     }
 
+    /// Whether several requests are being answered, as streams of HTTP/2.
+    pub fn is_multiplexing(&self) -> bool {
+        self.in_flight.load(Relaxed) > 1
+    }
+
     /// Since when part of a request has been there whose rest is due.
     pub fn owed_since(&self) -> Option<Instant> {
         self.owed_ms.load(Relaxed).checked_sub(1).map(|ms| self.at(ms))

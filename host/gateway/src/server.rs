@@ -264,9 +264,16 @@ async fn watch<B, S>(
     let mut stop = pin!(edge.shutdown.cancelled());
     let mut due = clock::now() + options.header_read_timeout;
     let mut timer = pin!(tokio::time::sleep_until(due));
-    let mut is_closing = false;
+    let (mut is_closing, mut has_yielded) = (false, false);
 
     poll_fn(|cx| {
+        // Tokio would run this task right after each stream that has a message. If the other tasks run first, many
+        // messages share one write.
+        has_yielded = !has_yielded && activity.is_multiplexing();
+        if has_yielded {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         loop {
             if let Poll::Ready(result) = http.as_mut().poll(cx) {
                 if let Err(error) = result {
