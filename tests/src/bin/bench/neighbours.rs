@@ -15,6 +15,8 @@ const NEIGHBOUR: &str = "misbehaving.v1.Neighbour";
 /// Between two calls of the neighbour.
 const PAUSE: Duration = Duration::from_millis(5);
 const LOOK_EVERY: Duration = Duration::from_millis(1);
+/// Fewer calls have no 99th percentile.
+const CALLS_MIN: usize = 100;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The call of the neighbour that is timed.
@@ -73,11 +75,13 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         let host = Host::with_guest("misbehaving").await;
         host.deploy("misbehaving-neighbour").await;
         let mut neighbour = Neighbour::new(&host).await?;
-        let quiet = neighbour.times(probe, settings.time).await?;
+        let quiet = neighbour.times(probe, settings.time, 1).await?;
         let quiet = quiet[(quiet.len() - 1) * 99 / 100];
         let _callers = abuse.start(&host).await?;
         let mut row = Result::new(name, Unit::Ms, Goal::P99((3.0 * quiet + 20.0).floor()));
-        row.spread(neighbour.times(probe, settings.time * settings.rounds as u32).await?);
+        row.spread(
+            neighbour.times(probe, settings.time * settings.rounds as u32, CALLS_MIN).await?,
+        );
         row.note = Some(format!("quiet p99: {quiet:.1} ms"));
         rows.push(row);
     }
@@ -117,6 +121,8 @@ impl Abuse {
         for number in 0..count {
             let (client, id) = (client.clone(), format!("{prefix}{number}"));
             callers.spawn(async move {
+                // A hundred at a time, or the neighbour would wait for the client's own connects.
+                tokio::time::sleep(LOOK_EVERY * (number / 100 * 100) as u32).await;
                 loop {
                     if ask(&client, GREEDY, &id, what, 0).await.is_err() {
                         tokio::time::sleep(LOOK_EVERY * count as u32).await;
@@ -152,9 +158,14 @@ impl<'a> Neighbour<'a> {
     }
 
     /// Sorted, in milliseconds.
-    async fn times(&mut self, probe: Probe, lasts: Duration) -> anyhow::Result<Vec<f64>> {
+    async fn times(
+        &mut self,
+        probe: Probe,
+        lasts: Duration,
+        calls_min: usize,
+    ) -> anyhow::Result<Vec<f64>> {
         let (start, mut times) = (Instant::now(), Vec::new());
-        while start.elapsed() < lasts {
+        while start.elapsed() < lasts || times.len() < calls_min {
             self.probes += 1;
             times.push(self.time(probe).await?.as_secs_f64() * 1_000.0);
             tokio::time::sleep(PAUSE).await;
@@ -197,8 +208,8 @@ pub fn markdown(settings: &Settings, report: &Report) -> String {
 
 {table}
 - Each row has a new host with two services. One gets a call after the other, with pauses of {PAUSE:?}: for {quiet:?} alone, and
-  then for {beside:?} from the moment at which the other service begins. A call that fails ends the measurement.
-- The goal is three times the p99 of the quiet node, plus 20 ms.
+  then for {beside:?}, and at least {CALLS_MIN} times, from the moment at which the other service begins. A call that fails ends the measurement.
+- The goal is three times the p99 of the quiet node, plus 20 ms. A stall delays only one call, so look at the highest value too.
 - A *timer* and an *effect* last from the command that asks for them until a read sees their event. That includes two commits.
 ",
         table = report.markdown_table(),

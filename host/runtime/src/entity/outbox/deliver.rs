@@ -36,7 +36,8 @@ pub(super) async fn deliver(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
         let to_service = to_service.acquire().await.ok();
         _permits = Some((to_service, outbox.at_once.acquire().await.ok()));
     }
-    deliver_now(outbox, effect).await;
+    // Tens of thousands of tasks may wait for a permit, and this future has kilobytes.
+    Box::pin(deliver_now(outbox, effect)).await;
     if let Some(command) = waiting_command {
         // It may have gone away.
         let _ = command.send(());

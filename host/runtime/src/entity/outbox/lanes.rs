@@ -17,6 +17,9 @@ use crate::entity::outbox::memory::{Outbox, State};
 use stead_common::{Address, clock};
 use stead_journal::StoredCall;
 
+/// Each effect may start a task, and a thousand of them at once would keep all other tasks waiting.
+const STARTS_PER_YIELD: usize = 16;
+
 /// Puts effects behind those of their source. They are known to the outbox already.
 pub(super) fn enqueue(outbox: &Arc<Outbox>, state: &mut State, batch: EffectBatch) {
     if batch.is_nested() {
@@ -56,7 +59,10 @@ async fn start_batch(outbox: Arc<Outbox>, batch: EffectBatch) {
         return;
     }
     let is_nested = batch.is_nested();
-    for mut effect in batch.effects {
+    for (number, mut effect) in (1..).zip(batch.effects) {
+        if number % STARTS_PER_YIELD == 0 {
+            tokio::task::yield_now().await;
+        }
         let Some(command) = effect.waiting_command.take() else {
             start(&outbox, effect);
             continue;
