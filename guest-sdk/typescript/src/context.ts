@@ -158,7 +158,8 @@ export abstract class EntityContext extends CommandContext {
 
 /** The context of a command for an event-sourced entity. `E` is the union of its events. */
 export class Context<E extends Typed<object> = Typed<object>> extends EntityContext {
-  private events_: Message[] | undefined;
+  /** Null after the handler has returned. */
+  private events_: Message[] | null | undefined;
   private readonly types_!: EventTypes;
 
   /** Of the SDK: a function that makes the contexts of an entity type. Their prototype has all that they have in common. */
@@ -166,7 +167,7 @@ export class Context<E extends Typed<object> = Typed<object>> extends EntityCont
     const { create } = Object;
     const common = Object.assign(create(Context.prototype), { service_: service, types_: types });
     // QuickJS builds an object faster if others have each of the shapes that it goes through.
-    const steps = [{}, { command_: 0 }, { command_: 0, entityId: 0 }, { command_: 0, entityId: 0, events_: 0 }];
+    const steps = [{}, { command_: 0 }, { command_: 0, entityId: 0 }];
     common.shapes_ = steps.map((fields) => Object.assign(create(common), fields));
     return (command, entityId) => {
       const context = create(common);
@@ -181,25 +182,25 @@ export class Context<E extends Typed<object> = Typed<object>> extends EntityCont
    * events are applied in this order; all or none of them are stored, before the caller gets its answer.
    */
   emit(event: E): void {
-    const type = this.types_.events.get(event.$type);
-    if (!type) {
-      const isOlder = this.types_.older.has(event.$type);
-      throw new TypeError(isOlder ? `${event.$type} is an older event: emit what it has become` : unknownEvent(event.$type));
-    }
-    const message = { typeName: event.$type, data: type.encode(event) };
-    if (this.events_) this.events_.push(message);
-    else this.events_ = [message];
+    const type = this.types_.events.get(event.$type) ?? this.refuse_(event.$type);
+    if (this.events_ === null) throw new TypeError("call ctx.emit(..) before the handler returns");
+    (this.events_ ??= []).push({ typeName: event.$type, data: type.encode(event) });
+  }
+
+  private refuse_(type: string): never {
+    throw new TypeError(this.types_.older.has(type) ? `${type} is an older event: emit what it has become` : unknownEvent(type));
   }
 
   /** Of the SDK. */
-  static events(context: Context<any>): readonly Message[] | undefined {
-    return context.events_;
+  static takeEvents(context: Context<any>): readonly Message[] {
+    const events = context.events_ ?? NO_EVENTS;
+    context.events_ = null;
+    return events;
   }
 
   /** Of the SDK. */
-  static outcome(context: Context<any>, answer: Answer, events = NO_EVENTS): Outcome {
+  static outcome(context: Context<any>, answer: Answer): Outcome {
     OUTCOME.answer = answer;
-    OUTCOME.events = events;
     OUTCOME.effects = context.effects_ || NO_EFFECTS;
     OUTCOME.timers = context.timers_ || NO_TIMERS;
     return OUTCOME;

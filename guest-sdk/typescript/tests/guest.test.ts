@@ -41,6 +41,15 @@ test("an error is shown with the lines of the user's source", () => {
   expect(result.crashed).toMatch(/^TypeError: cannot read property 'such' of undefined\n {4}at \(src\/index.js:5\)\n {4}at add \(src\/index.js:5\)\n/);
 });
 
+test("an event that would not be stored is an error", () => {
+  const crashed = (text: string) => ({ crashed: expect.stringContaining(text) });
+  expect(added("    return () => ctx.emit(Note({}));")).toEqual(crashed("before the handler returns"));
+  expect(added('    ctx.emit({ $type: "test.Other" });')).toEqual(crashed("test.Other"));
+  const component = built(entity("  add(ctx) { (globalThis.first ??= ctx).emit(Note({})); return {}; }", "  read() { return {}; }"));
+  const add = (id: string) => component.handle(component.create(SERVICE, id), "Add", Note.encode({}));
+  expect([add("ada"), add("bob")]).toEqual([{ reply: Note.encode({}) }, crashed("before the handler returns")]);
+});
+
 test("the clock shows the time of the command", () => {
   expect(added("    return { text: `${Date.now()} ${+ctx.now}` };")).toBe(`${NOW_MS} ${NOW_MS}`);
 });

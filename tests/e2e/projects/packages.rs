@@ -60,16 +60,20 @@ async fn a_typescript_project_begins_with_the_packages_of_npm() {
     first_minutes(&bin, dir.path(), "ts", "src/index.ts").await;
     let project = dir.path().join("cart");
     run(command("npm", &bin, &project).arg("test")).await.ok();
-    state_in_a_global_is_found(&bin, &project).await;
+    a_global_state_and_a_type_error_are_found(&bin, &project).await;
 }
 
-async fn state_in_a_global_is_found(bin: &Path, project: &Path) {
+async fn a_global_state_and_a_type_error_are_found(bin: &Path, project: &Path) {
     let source = project.join("src/index.ts");
     replace(&source, "new Map<string, number>()", "everybodys");
     replace(&source, "export class", "const everybodys = new Map<string, number>();\nexport class");
     let mut dev = Dev::start(command(bin.join("stead"), bin, project), project, &[]);
     dev.says("such as a global variable").await;
     dev.says("cart/ada").await;
+    // The compiler was started before this change.
+    replace(&source, "const everybodys =", "const everybodys: string =");
+    dev.says("error TS2322").await;
+    dev.says("the code from before still serves").await;
     dev.interrupt().await;
 }
 

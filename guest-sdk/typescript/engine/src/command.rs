@@ -21,6 +21,11 @@ pub fn during<T>(command: Option<Command>, run: impl FnOnce() -> T) -> T {
     result
 }
 
+/// None if no command runs.
+pub fn read<T>(read: impl FnOnce(&Command) -> T) -> Option<T> {
+    RUNNING.with_borrow(|command| command.as_ref().map(read))
+}
+
 /// The one object whose properties are those of the running command.
 pub fn object() -> Js<Value> {
     GETTERS.with(|getters| getters.as_ref().cloned().map_err(|_| js::Thrown))
@@ -30,8 +35,8 @@ fn getters() -> Js<Value> {
     let object = Value::object()?;
     let define = |name: &str, part: fn(&Command) -> Js<Value>| {
         let get = Value::function(move |[]| {
-            let part = RUNNING.with_borrow(|command| command.as_ref().map(part));
-            part.unwrap_or_else(|| Err(js::type_error("the command of this context has ended")))
+            read(part)
+                .unwrap_or_else(|| Err(js::type_error("the command of this context has ended")))
         })?;
         let property = Value::object()?.with(atom!("get"), get)?;
         let values = [object.clone(), Value::text(name)?, property];
@@ -58,5 +63,5 @@ pub fn random() -> f64 {
 /// The clock of QuickJS.
 #[unsafe(no_mangle)]
 extern "C" fn __rquickjs_host_now_us() -> f64 {
-    RUNNING.with_borrow(|command| command.as_ref().map_or(0, |command| command.now_ms)) as f64 * 1e3
+    read(|command| command.now_ms).unwrap_or(0) as f64 * 1e3
 }

@@ -6,6 +6,7 @@ use crate::bindings::exports::stead::function::{action, discovery, entity, repli
 use crate::bindings::stead::function::output;
 use crate::bindings::stead::function::types::*;
 use crate::convert::{FromJs, ToJs};
+use crate::event_sourced::EventSourced;
 use crate::js::{self, Atom, Js, Value, atom};
 use crate::{command, imports};
 
@@ -48,7 +49,11 @@ fn sdk(function: Atom, values: &[Value]) -> Js<Value> {
 
 /// Runs JavaScript, and returns its result or the value that it has thrown.
 fn run<T: FromJs>(command: Option<Command>, code: impl FnOnce() -> Js<Value>) -> Result<T, Value> {
-    command::during(command, || T::from_js(&code()?)).map_err(js::Thrown::catch)
+    caught(command, || T::from_js(&code()?))
+}
+
+fn caught<T>(command: Option<Command>, code: impl FnOnce() -> Js<T>) -> Result<T, Value> {
+    command::during(command, code).map_err(js::Thrown::catch)
 }
 
 /// Prints an error and traps. The host shows the text as the reason.
@@ -81,29 +86,42 @@ impl entity::Guest for Engine {
     type Instance = Entity;
 }
 
-pub struct Entity(Value);
+pub struct Entity {
+    object: Value,
+    event_sourced: Option<EventSourced>,
+}
 
 impl entity::GuestInstance for Entity {
     fn new(service: String, id: String) -> Self {
-        let create = || sdk(atom!("create"), &[service.to_js()?, id.to_js()?]);
-        Self(run(None, create).unwrap_or_else(crash))
+        let create = || {
+            let object = sdk(atom!("create"), &[service.to_js()?, id.to_js()?])?;
+            Ok(Self { event_sourced: EventSourced::of(&object)?, object })
+        };
+        caught(None, create).unwrap_or_else(crash)
     }
 
     fn restore(&self, state: Message) -> Result<(), String> {
-        run(None, || self.0.invoke(atom!("restore"), &[state.to_js()?])).map_err(refusal)
+        run(None, || self.object.invoke(atom!("restore"), &[state.to_js()?])).map_err(refusal)
     }
 
     fn apply(&self, events: Vec<Message>) -> Result<(), String> {
-        run(None, || self.0.invoke(atom!("apply"), &[events.to_js()?])).map_err(refusal)
+        let apply = || match &self.event_sourced {
+            Some(entity) => entity.apply(&events),
+            None => self.object.invoke(atom!("apply"), &[events.to_js()?]).map(drop),
+        };
+        caught(None, apply).map_err(refusal)
     }
 
     fn handle(&self, command: Command) -> Result<Outcome, Rejection> {
-        let handle = || self.0.invoke(atom!("handle"), &[command::object()?]);
-        run(Some(command), handle).map_err(rejection)
+        let handle = || match self.event_sourced.as_ref().and_then(EventSourced::handle) {
+            Some(handled) => handled,
+            None => Outcome::from_js(&self.object.invoke(atom!("handle"), &[command::object()?])?),
+        };
+        caught(Some(command), handle).map_err(rejection)
     }
 
     fn snapshot(&self) -> Option<Message> {
-        run(None, || self.0.invoke(atom!("snapshot"), &[])).unwrap_or_else(crash)
+        run(None, || self.object.invoke(atom!("snapshot"), &[])).unwrap_or_else(crash)
     }
 }
 

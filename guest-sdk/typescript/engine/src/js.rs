@@ -170,6 +170,11 @@ impl Value {
         checked(unsafe { q::JS_NewObject(context()) })
     }
 
+    /// As `Object.create`.
+    pub fn inheriting(prototype: &Self) -> Js<Self> {
+        checked(unsafe { q::JS_NewObjectProto(context(), prototype.0) })
+    }
+
     pub fn array(mut items: Vec<Self>) -> Js<Self> {
         unsafe {
             let array = q::JS_NewArrayFrom(context(), items.len() as _, pointer(&items));
@@ -181,9 +186,16 @@ impl Value {
 
     /// A function of `N` parameters. Its closure is never freed.
     pub fn function<const N: usize, F: Fn(&[Self; N]) -> Js<Self> + 'static>(run: F) -> Js<Self> {
-        unsafe extern "C" fn call<const N: usize, F: Fn(&[Value; N]) -> Js<Value>>(
+        Self::method(move |_, values| run(values))
+    }
+
+    /// The same for a closure that gets `this` too.
+    pub fn method<const N: usize, F: Fn(&Self, &[Self; N]) -> Js<Self> + 'static>(
+        run: F,
+    ) -> Js<Self> {
+        unsafe extern "C" fn call<const N: usize, F: Fn(&Value, &[Value; N]) -> Js<Value>>(
             _: *mut q::JSContext,
-            _: q::JSValue,
+            this: q::JSValue,
             _: c_int,
             values: *mut q::JSValue,
             _: c_int,
@@ -191,7 +203,8 @@ impl Value {
         ) -> q::JSValue {
             // QuickJS fills missing arguments with `undefined`. It may pass null if there are none.
             let values = if N == 0 { std::ptr::dangling_mut() } else { values };
-            let result = unsafe { (*run.cast::<F>())(&*values.cast()) };
+            let this = ManuallyDrop::new(Value(this));
+            let result = unsafe { (*run.cast::<F>())(&this, &*values.cast()) };
             result.map_or(q::JS_EXCEPTION, Value::into_raw)
         }
         let run = Box::into_raw(Box::new(run)).cast();

@@ -7,6 +7,7 @@ mod allocator;
 mod command;
 mod contract;
 mod convert;
+mod event_sourced;
 mod exports;
 mod imports;
 mod js;

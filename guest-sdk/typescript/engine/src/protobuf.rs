@@ -8,7 +8,9 @@ mod schema;
 
 use crate::convert::FromJs;
 use crate::js::{Js, Value, atom};
-use schema::Schema;
+pub use decode::decode;
+pub use encode::encode;
+pub use schema::Schema;
 
 /// Makes a `MessageType` of a name and of a function that returns the fields.
 pub fn declare([name, fields]: &[Value; 2]) -> Js<Value> {
@@ -20,8 +22,11 @@ pub fn declare([name, fields]: &[Value; 2]) -> Js<Value> {
     })?
     .with(atom!("$type"), name.clone())?
     .with(atom!("$schema"), Value::number(index))?
-    .with(atom!("encode"), Value::function(move |[message]| encode::encode(schema, message))?)?
-    .with(atom!("decode"), Value::function(move |[bytes]| decode::decode(schema, bytes))?)
+    .with(
+        atom!("encode"),
+        Value::function(move |[message]| Value::bytes(&encode(schema, message)?))?,
+    )?
+    .with(atom!("decode"), Value::function(move |[bytes]| decode::decode_array(schema, bytes))?)
 }
 
 /// Reads the fields of a type and of all types within it, which otherwise happens at the first use.

@@ -34,6 +34,7 @@ export interface Route extends Pick<Method, "handler" | "request" | "response"> 
   takesCommand: boolean;
 }
 
+/** In a component, `engine/src/event_sourced.rs` takes the usual paths of `apply` and `handle` in their place. */
 export class EventSourcedEntity implements Entity {
   readonly state: any;
 
@@ -51,9 +52,7 @@ export class EventSourcedEntity implements Entity {
   }
 
   apply(events: readonly Message[]): void {
-    // In QuickJS an iterator costs as much as a small event.
-    for (let at = 0; at < events.length; at++) {
-      const message = events[at]!;
+    for (const message of events) {
       const type = this.type.events.get(message.typeName);
       if (type) {
         const event = stored(type, message.data) as { $type?: string };
@@ -69,18 +68,33 @@ export class EventSourcedEntity implements Entity {
     const method = this.type.methods.get(command.method);
     if (!method) throw new Rejection(Code.Unimplemented, `${this.type.service} has no method ${command.method}`);
     const context = this.type.context(command, this.id);
-    let reply = this.state[method.handler](context, method.takesCommand && decodeRequest(method.request, command.payload));
-    const events = Context.events(context);
+    const reply = this.state[method.handler](context, method.takesCommand && decodeRequest(method.request, command.payload));
+    const events = Context.takeEvents(context);
     try {
-      if (events) this.apply(events);
-      if (typeof reply === "function") reply = reply();
-      if (reply?.then) refusePromise(method.handler, reply);
-      return Context.outcome(context, answerOf(method.handler, method.response, reply), events);
+      this.apply(events);
+      return { ...this.outcome(method, context, reply), events };
     } catch (cause) {
-      if (!events || !(cause instanceof Rejection)) throw cause;
-      // The host would store no event and keep the changed state. After a crash it loads the entity again.
-      throw new Error(`${method.handler} was rejected after the state had changed: reject commands in their handlers`, { cause });
+      throw events.length > 0 ? this.errorAfterChange(method, cause) : cause;
     }
+  }
+
+  /** The outcome without its events. */
+  outcome(method: Route, context: Context, reply: any): Outcome {
+    if (typeof reply === "function") reply = reply();
+    if (reply?.then) refusePromise(method.handler, reply);
+    return Context.outcome(context, answerOf(method.handler, method.response, reply));
+  }
+
+  /** After a rejection the host would store no event and keep the changed state. After a crash it loads the entity again. */
+  errorAfterChange(method: Route, cause: unknown): unknown {
+    if (!(cause instanceof Rejection)) return cause;
+    return new Error(`${method.handler} was rejected after the state had changed: reject commands in their handlers`, { cause });
+  }
+
+  /** The engine reads these once for each type. */
+  tables() {
+    const { methods, events, context } = this.type;
+    return { methods: [...methods], events: [...events.values()], contextPrototype: Object.getPrototypeOf(context(undefined!, "")) };
   }
 
   snapshot(): Message | null {

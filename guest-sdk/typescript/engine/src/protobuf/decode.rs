@@ -4,11 +4,15 @@ use super::create;
 use super::schema::*;
 use crate::js::{self, Js, Thrown, Value, atom};
 
-pub fn decode(schema: &Schema, bytes: &Value) -> Js<Value> {
+pub fn decode_array(schema: &Schema, bytes: &Value) -> Js<Value> {
     let Some(bytes) = bytes.to_bytes() else {
         return Reader { rest: &[], outermost: schema }.invalid("it is no Uint8Array");
     };
-    Reader { rest: &bytes, outermost: schema }.message(schema, 0)
+    decode(schema, &bytes)
+}
+
+pub fn decode(schema: &Schema, bytes: &[u8]) -> Js<Value> {
+    Reader { rest: bytes, outermost: schema }.message(schema, 0)
 }
 
 struct Reader<'a> {

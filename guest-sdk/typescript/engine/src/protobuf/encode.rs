@@ -6,14 +6,14 @@ use crate::js::{self, Js, Value, atom};
 /// Most messages fit without growing the buffer.
 const FIRST_BYTES: usize = 224;
 
-pub fn encode(schema: &Schema, message: &Value) -> Js<Value> {
+pub fn encode(schema: &Schema, message: &Value) -> Js<Vec<u8>> {
     if !message.is_object() {
         let found = message.description();
         return Err(js::type_error(&format!("a {} is an object, not {found}", schema.name)));
     }
     let mut writer = Writer(Vec::with_capacity(FIRST_BYTES));
     writer.message(schema, message, 0)?;
-    Value::bytes(&writer.0)
+    Ok(writer.0)
 }
 
 struct Writer(Vec<u8>);
