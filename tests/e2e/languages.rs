@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
+use stead_common::limits::SHARED_INSTANCES_PER_PROCESSOR;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::{Host, files};
 use tokio::sync::Mutex;
@@ -75,6 +77,19 @@ async fn a_journal_is_handed_from_language_to_language() {
     assert_eq!(host.cart("bob").await["cup"], 2 * NAILS * guests.len() as i64);
     let events = host.events(SERVICE, "ada").await.len() as i64;
     assert_eq!(events, NAILS + 2 * kettles);
+}
+
+#[tokio::test]
+async fn entities_that_arrive_together_do_not_start_an_interpreter_each() {
+    let _turn = COMPILER.lock().await;
+    let host = Host::with_guest(&format!("{GUEST}-py")).await;
+    host.add("first", "nail", 1).await.ok();
+    let one = host.metric("stead_hot_bytes").await;
+    let users: Vec<_> = (0..64).map(|number| number.to_string()).collect();
+    join_all(users.iter().map(async |user| host.add(user, "nail", 1).await.ok())).await;
+    let interpreters = (host.metric("stead_hot_bytes").await / one) as usize;
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    assert!(interpreters <= processors * SHARED_INSTANCES_PER_PROCESSOR + 1, "{interpreters}");
 }
 
 /// Sends steps to the replicated model. Returns their results, or the code of the rejection.

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::entity::memory::{MemoryBudget, MemoryShare};
 use crate::registry::Service;
 use stead_common::clock::{self, Instant};
-use stead_common::{Address, Digest, JournalName, limits};
+use stead_common::{Address, Digest, FairPermits, JournalName, PoolSizes, limits};
 use stead_wasm::{Failure, Instance, SharedInstance};
 
 pub(super) struct InstanceGroups {
@@ -21,6 +21,8 @@ pub(super) struct InstanceGroups {
     open: Arc<OpenGroups>,
     /// So many instances of a type have room at any time, if memory allows.
     open_min: usize,
+    /// A type starts one instance at a time. Otherwise each entity that arrives meanwhile would start its own.
+    starting: Arc<FairPermits<JournalName>>,
 }
 
 /// Groups that may have room, by entity type and module: during a canary, a type has two.
@@ -63,7 +65,9 @@ impl InstanceGroups {
     pub(super) fn new(budget: Arc<MemoryBudget>) -> Self {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let open_min = processors * limits::SHARED_INSTANCES_PER_PROCESSOR;
-        Self { budget, open: Arc::default(), open_min }
+        let sizes =
+            PoolSizes { total: limits::ACTIVATIONS_AT_ONCE_MAX, per_user: 1, guaranteed: 1 };
+        Self { budget, open: Arc::default(), open_min, starting: FairPermits::new(sizes) }
     }
 
     /// Whether an entity can join others without a new WebAssembly instance.
@@ -77,11 +81,17 @@ impl InstanceGroups {
         service: &Service,
         address: &Address,
     ) -> Result<(Instance, GroupMember), Failure> {
-        let (emptiest, open) = self.emptiest(service);
-        let may_start = open < self.open_min && self.budget.has_room(&service.journal);
-        let group = match emptiest.filter(|_| !may_start) {
+        let existing = || {
+            let (emptiest, open) = self.emptiest(service);
+            let may_start = open < self.open_min && self.budget.has_room(&service.journal);
+            emptiest.filter(|_| !may_start)
+        };
+        let group = match existing() {
             Some(group) => group,
-            None => self.start(service)?,
+            None => {
+                let _permit = self.starting.acquire(&service.journal).await;
+                existing().map_or_else(|| self.start(service), Ok)?
+            }
         };
         group.members.lock().push(address.clone());
         let member = GroupMember { turns: (clock::now(), 0), address: address.clone(), group };
