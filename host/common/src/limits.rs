@@ -151,7 +151,7 @@ pub const SEGMENTS_READ_NEXT: i64 = 16;
 /// Message types that a store numbers and keeps in memory. Other messages carry their type's name.
 pub const MESSAGE_TYPES_MAX: usize = 16_384;
 /// All writes wait during a checkpoint, which takes longer the more pages it copies.
-pub const WAL_CHECKPOINT_PAGES: usize = 1_000;
+pub const WAL_CHECKPOINT_PAGES: usize = 400;
 /// A larger snapshot is not part of the commit with its events, but written in slices, with pauses.
 pub const LARGE_SNAPSHOT_BYTES: usize = 64 * KIB;
 /// An entity gives its next large snapshot after this many times the time that the last one took.

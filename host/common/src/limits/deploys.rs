@@ -34,7 +34,7 @@ pub const VERIFY_BATCHES_QUEUED_MAX: usize = 8;
 /// Lets everything else come first.
 pub const VERIFY_NICE: i32 = 19;
 /// The part of its time for which a thread folds journals while the node is busy, and its shortest rest.
-pub const VERIFY_SHARE_MIN: f64 = 0.05;
+pub const VERIFY_SHARE_MIN: f64 = 0.07;
 pub const VERIFY_REST_MIN: Duration = Duration::from_millis(1);
 /// Its longest rest, after which it sees that it is not needed any more.
 pub const VERIFY_REST_MAX: Duration = Duration::from_secs(1);

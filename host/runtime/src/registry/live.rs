@@ -168,7 +168,10 @@ impl Service {
 
     /// Notes how long a call has kept its worker.
     pub(crate) fn call_ended(&self, start: CallStart, took: Duration) {
-        self.module.component.slow_services().ended(self.name.as_str(), start, took);
+        // A call that is alone keeps only one worker.
+        if self.in_hand.count.load(Relaxed) != 1 {
+            self.module.component.slow_services().ended(self.name.as_str(), start, took);
+        }
     }
 
     /// Counts a command with a request of so many bytes.

@@ -15,8 +15,9 @@ use crate::measures::{add, big, call, get};
 use crate::report::{Goal, Report, Result, Unit};
 
 const MODEL: &str = "/stead.tck.v1.EventSourcedModel/Process";
-const JOURNALS: usize = 1_000;
-const EVENTS_PER_JOURNAL: usize = 400;
+const JOURNALS: usize = 200;
+const EVENTS_PER_COMMAND: usize = 500;
+const COMMANDS_PER_JOURNAL: usize = 4;
 /// The differences are small, so there are more rounds than elsewhere.
 const MORE_ROUNDS: usize = 3;
 const HOT_CARTS: usize = 1_000;
@@ -37,12 +38,13 @@ pub fn markdown(settings: &Settings, report: &Report) -> String {
 {table}
 The shares are medians of {rounds} rounds. Each round measures with and without the deployment, for the same time.
 
-- A *verification* folds {JOURNALS} journals of {events} events with `stead verify --verify all`.
+- A *verification* folds {JOURNALS} journals of {events} events with `stead verify --verify all`. Each journal needs new
+  instances, so shorter journals have fewer events a second.
 - *New code* is `stead deploy` under load. A call that fails ends the measurement.
 ",
         table = report.markdown_table(),
         rounds = settings.rounds * MORE_ROUNDS,
-        events = EVENTS_PER_JOURNAL,
+        events = EVENTS_PER_COMMAND * COMMANDS_PER_JOURNAL,
     )
 }
 
@@ -67,13 +69,15 @@ async fn verification(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     eprintln!("  verification");
     let host = big().start().await;
     host.deploy("tck-model").await;
-    let emits = vec![json!({"emit": {"value": "x"}}); EVENTS_PER_JOURNAL];
+    let emits = vec![json!({"emit": {"value": "x"}}); EVENTS_PER_COMMAND];
     let emitting = |n: usize| {
         let body = json!({"id": format!("e{n}"), "actions": emits}).to_string();
         load::request("POST", MODEL, "application/json", body.as_bytes())
     };
     let emitting: Vec<Bytes> = (0..JOURNALS).map(emitting).collect();
-    call(host.services.address(), &emitting, 64, Until::Sent).await?;
+    for _ in 0..COMMANDS_PER_JOURNAL {
+        call(host.services.address(), &emitting, 64, Until::Sent).await?;
+    }
     host.deploy("shopping-cart").await;
     let durable: Vec<_> = (0..settings.carts).map(|n| add(&format!("u{n}"), 1)).collect();
     call(host.services.address(), &durable, 64, Until::Sent).await?;
