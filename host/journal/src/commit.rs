@@ -350,12 +350,11 @@ impl Committer {
             self.accept(job, now);
         }
         let (mut batch, mut needs_pause) = (Batch::default(), false);
-        while !needs_pause
-            && !self.batch_size.is_reached(batch.rows, batch.bytes)
+        while !self.batch_size.is_reached(batch.rows, batch.bytes)
             && let Some(job) = self.backlog.pop_due(now)
         {
             self.state.queued_bytes.fetch_sub(job.bytes(), Ordering::Relaxed);
-            needs_pause = self.backlog.delays_others(&job, now);
+            needs_pause |= self.backlog.delays_others(&job, now);
             match job {
                 CommitJob::EntityWrite(write, promise) => batch.push(write, promise),
                 CommitJob::ShardWrite(write, promise) => batch.push_shard_write(write, promise),

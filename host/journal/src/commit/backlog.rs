@@ -1,7 +1,7 @@
 //! Writes that wait for a batch. Entity types take turns, so that one with many writes does not hold up the others.
 //!
 //! A *bulk write*, such as that of a command with a thousand effects, cannot be divided and keeps the store for long.
-//! While other types write too, each bulk write is followed by a pause in which only small writes are committed.
+//! While other types write too, a batch with one is followed by a pause in which only small writes are committed.
 
 use std::collections::VecDeque;
 use std::time::Duration;
