@@ -277,9 +277,17 @@ impl Residents {
 pub(super) async fn passivate_idle(residents: Arc<Residents>) {
     let mut tick = tokio::time::interval(limits::PASSIVATION_TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut has_cold = false;
     for first in (0..limits::FORGET_EVERY_TICKS).cycle() {
         tick.tick().await;
         residents.drop_idle();
+        if first == 0 {
+            let actors: usize = residents.actors.iter().map(|actors| actors.lock().len()).sum();
+            has_cold = actors != residents.count();
+        }
+        if !has_cold {
+            continue;
+        }
         // A few shards at a time, because a look at a million actors would stall the worker.
         for actors in residents.actors.iter().skip(first).step_by(limits::FORGET_EVERY_TICKS) {
             actors.lock().retain(|_, actor| !actor.bury());

@@ -36,7 +36,7 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let mut results = throughput(&settings.interleaved()).await?;
     results.extend(memory().await?);
     results.extend(first_minutes(settings).await?);
-    let mut many = many_carts(settings).await?;
+    let mut many = many_carts(&settings.interleaved()).await?;
     report::shift(&mut many, results.len());
     results.append(&mut many);
     Ok(results)
