@@ -327,8 +327,9 @@ impl Committer {
             let Some(job) = self.queue.recv().await else { return false };
             self.accept(job, clock::now());
         } else if let Some(end) = self.backlog.paused_until(clock::now()) {
+            let is_open = self.closing.is_none();
             tokio::select! {
-                Some(job) = self.queue.recv(), if self.closing.is_none() => self.accept(job, clock::now()),
+                Some(job) = self.queue.recv(), if is_open => self.accept(job, clock::now()),
                 () = tokio::time::sleep_until(end) => {}
             }
         }
