@@ -256,6 +256,11 @@ async fn the_next_owner_loads_what_was_hot_before_it_is_asked() {
         node.add(user, "kettle").await.unwrap();
         owned_shards(&node).close(shard, Epoch(1));
         assert!(node.entities.empty_shard(shard).await.contains(&cart(user)));
+        // The task that has answered the command may still hold the instance.
+        while node.entities.hot_one(&cart(user)).is_some() {
+            tokio::task::yield_now().await;
+            node.entities.drop_shard(shard);
+        }
         owned_shards(&node).grant(shard, Epoch(2));
     }
     let nobody = owned_shards(&node).shard_of(&cart("nobody"));
