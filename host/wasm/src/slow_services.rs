@@ -27,8 +27,10 @@ pub struct SlowServices {
     permits: usize,
     /// Lets calls skip the lock while no service is slow.
     has_any: AtomicBool,
-    services: Mutex<HashMap<Box<str>, (Instant, Arc<SlowService>)>>,
+    services: Mutex<HashMap<Box<str>, SlowUntil>>,
 }
+
+type SlowUntil = (Instant, Arc<SlowService>);
 
 struct SlowService {
     permits: Arc<Semaphore>,
