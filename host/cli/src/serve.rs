@@ -19,9 +19,6 @@ pub fn run(args: ServeArgs, run_node: RunNode) -> Result<(), Failed> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("stead")
-        // Tasks that make instances run long. By default 61 of them could keep a new request or a commit waiting.
-        .event_interval(16)
-        .global_queue_interval(4)
         .build()
         .map_err(|error| Failed::local(format!("cannot start threads: {error}")))?;
     let ended = runtime.block_on(run_node(config));
