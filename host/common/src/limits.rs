@@ -74,7 +74,7 @@ pub const COMMIT_TARGET: Duration = Duration::from_millis(5);
 pub const COMMIT_ROWS_MIN: usize = 256;
 pub const COMMIT_BYTES_MAX: usize = 16 * MIB;
 /// A write of one command with so many rows or bytes is a bulk write.
-pub const BULK_WRITE_ROWS: usize = 128;
+pub const BULK_WRITE_ROWS: usize = 64;
 pub const BULK_WRITE_BYTES: usize = 512 * KIB;
 /// While other entity types write too, a bulk write is followed by a pause of so many times its duration.
 pub const BULK_WRITE_REST: u32 = 2;

@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn during_a_pause_other_types_overtake_a_bulk_write_and_its_own_type_does_not() {
         let (mut backlog, now) = (Backlog::default(), clock::now());
-        for job in [bulk(), job("carts", 128), job("other", 0)] {
+        for job in [bulk(), job("carts", 64), job("other", 0)] {
             backlog.push(job, now);
         }
         backlog.pause(COMMIT_TARGET, now);
