@@ -77,9 +77,8 @@ async fn an_event_that_cannot_be_read_is_left_behind() {
 async fn a_fork_has_the_state_but_neither_effects_nor_timers() {
     let node = TestNode::with(&["tck-model"]).await;
     node.tell("m", emit("a")).await.unwrap();
-    let effect =
-        json!([{"effect": {"id": "t", "actions": emit("once")}}, {"emit": {"value": "b"}}]);
-    node.tell("m", effect).await.unwrap();
+    let effect = json!({"id": "t", "actions": emit("once"), "synchronous": true});
+    node.tell("m", json!([{"effect": effect}, {"emit": {"value": "b"}}])).await.unwrap();
     node.tell("m", emit("c")).await.unwrap();
     assert_eq!(fork(&node, &model(), 2, "copy").await.unwrap(), Seq(2));
     assert_eq!(node.tell("copy", emit("d")).await.unwrap(), "abd");
