@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
+use stead_tests::eventually::becomes;
 
 const GROUP: &str = "shopping-cart/hot-items";
 /// Generous: this takes milliseconds on an idle machine.
@@ -50,6 +51,12 @@ pub async fn consumer(host: &Host, group: &str) -> Value {
     found.unwrap_or_else(|| panic!("{group} is not in {list}")).clone()
 }
 
+/// Returns once the group has stored a position behind the newest event.
+pub async fn catches_up(host: &Host, group: &str) {
+    let behind = async || consumer(host, group).await["behind"].clone();
+    becomes(&format!("the events that {group} has not read"), json!(0), behind).await;
+}
+
 #[tokio::test]
 async fn events_of_carts_are_counted_and_the_counts_are_a_table() {
     let host = host().await;
@@ -63,6 +70,8 @@ async fn events_of_carts_are_counted_and_the_counts_are_a_table() {
     let tea = host.services.get("/hot-items/tea").await.ok();
     assert_eq!((&tea["productId"], &tea["quantity"]), (&json!("tea"), &json!("5")));
     host.services.get("/hot-items/coffee").await.refused(404, "not_found");
+    // The group stores its position apart from the rows of the view.
+    catches_up(&host, GROUP).await;
     let group = consumer(&host, GROUP).await;
     assert_eq!((&group["behind"], &group["laggards"]), (&json!(0), &json!([])), "{group}");
     let view = consumer(&host, "view:com.example.hotitems.HotItems@1").await;

@@ -12,6 +12,7 @@ async fn an_idle_entity_is_passivated_and_comes_back_with_its_state() {
     node.call(service, "Call", json!({"id": "e"})).await.unwrap();
     assert_eq!(node.entities.hot_count(), 1);
     eventually("passivation after 100 ms", || node.entities.hot_count() == 0).await;
+    eventually("it is counted", || node.metric("stead_passivations_total{") > 0.0).await;
     node.call(service, "Call", json!({"id": "e"})).await.unwrap();
     assert_eq!(node.metric("stead_passivations_total{"), 1.0);
 }

@@ -81,6 +81,8 @@ async fn writes_that_the_full_queue_refuses_cost_nobody_a_write_before_them() {
         async move { node.add("ada", "cup").await }
     });
     eventually("the turn", || node.entities.hot_one(&cart("ada")).unwrap().seq.0 == 2).await;
+    // A commit that began later would make room in the queue again.
+    eventually("the commit", || node.store.waiting() == 1).await;
     // Others fill the queue behind it, without waiting for their commits.
     let filler = |n: u64, bytes: usize| EntityWrite {
         events: vec![Message::new("t.Filler", vec![0; bytes])],

@@ -19,6 +19,15 @@ async fn a_canary_has_the_same_entities_on_every_node_and_is_undone_on_all() {
     let look = async || has_new(cluster.host(1)).await;
     let is_share = |found: &Vec<bool>| found.iter().filter(|is_new| **is_new).count() > 10;
     until("the canary runs", FOLLOWED_WITHIN, look, is_share).await;
+    // A node that only forwards may not have read the revision yet.
+    for node in cluster.up() {
+        let look = async || {
+            let status = ["deploy", "--status", "--format", "json"];
+            let status = cluster.host(node).stead(&status).await;
+            (status.code == 0).then(|| status.json()["percent"].as_u64()).flatten()
+        };
+        until("the node knows the canary", FOLLOWED_WITHIN, look, Option::is_some).await;
+    }
     let before = has_new(cluster.host(0)).await;
     for node in cluster.up() {
         assert_eq!(has_new(cluster.host(node)).await, before, "node {node}");

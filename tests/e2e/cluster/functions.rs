@@ -177,8 +177,9 @@ async fn any_node_tells_of_all_laggards_and_lets_a_group_go_on() {
         assert_eq!(ids, entities().collect::<Vec<_>>().iter().map(|id| &**id).collect());
     }
     for node in cluster.up() {
-        let lagging = metric(cluster.host(node), "stead_consumer_laggards", GROUP).await;
-        assert!(lagging > 0, "node {node} reads nothing");
+        // The gauge leaves out the shards whose laggards are being tried again.
+        let look = async || metric(cluster.host(node), "stead_consumer_laggards", GROUP).await;
+        until(&format!("node {node} has laggards"), SOON, look, |lagging| *lagging > 0).await;
     }
     for (number, id) in entities().enumerate() {
         let skip = json!({"group": GROUP, "entityId": id, "seq": "2"});

@@ -48,6 +48,12 @@ async fn a_majority_goes_on_without_a_killed_node_and_the_next_process_has_every
     let surely = |cluster: &Cluster, node: usize, level: &'static str| {
         cluster.host(node).services.with_header("stead-consistency", level)
     };
+    // "All" are the members that the node saw when it last read the store.
+    let members = async || {
+        let status = cluster.host(0).stead(&["cluster", "status", "--format", "json"]).await;
+        status.ok().json()["members"].as_array().map(Vec::len)
+    };
+    until("the first knows all", SOON, members, |members| *members == Some(3)).await;
     vote(&surely(&cluster, 0, "all"), "lunch", "a", "soup").await.ok();
     for services in cluster.services() {
         assert_eq!(results(&services, "lunch").await, json!({"soup": 1}));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use stead_tests::model::{self, BESIDE_EVERY_KIND, EVENT_SOURCED, Model};
 use stead_tests::{Host, files};
 
-use crate::consumers::consumer;
+use crate::consumers::{catches_up, consumer};
 
 /// Generous: this takes milliseconds on an idle machine.
 const SOON: Duration = Duration::from_secs(30);
@@ -88,6 +88,8 @@ async fn a_group_is_deleted_once_nothing_that_is_deployed_has_it() {
     let host = &model.host;
     emit(&model, "e", &["a"]).await;
     row_becomes(host, "e", "a").await;
+    // Without a position in the store, nothing of a group is left to delete.
+    catches_up(host, "tck-model/tck").await;
     let view = format!("view:{MODEL_VIEW}@1");
     let groups = [view.as_str(), "tck-model/tck"];
     let delete = async |group: &str| host.stead(&["consumers", "delete", group, "--yes"]).await;
