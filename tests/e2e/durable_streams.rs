@@ -15,7 +15,7 @@ use tokio::process::Command;
 use crate::edges::{SECRET, TOKEN as ADA};
 
 const GUEST: &str = "durable-streams";
-const EVE: &str = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJldmUiLCJleHAiOjQxMDI0NDQ4MDB9.VSJwYMBMbVpd-3PkQTTMAe78YjruwCh_BJ3ne8AgtHs";
+pub const EVE: &str = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJldmUiLCJleHAiOjQxMDI0NDQ4MDB9.VSJwYMBMbVpd-3PkQTTMAe78YjruwCh_BJ3ne8AgtHs";
 const STREAM: &str = "/v1/stream/notes";
 
 /// Runs node in a folder that has a copy of a script, below the packages that the script imports.

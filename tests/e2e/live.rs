@@ -7,8 +7,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, items};
+use stead_tests::eventually::becomes;
 use stead_tests::files::another_version;
+use stead_tests::host::Options;
 use stead_tests::streamed::StreamedLines;
+
+use crate::durable_streams::EVE;
+use crate::edges::{SECRET, TOKEN as ADA};
 
 const QUIET: Duration = Duration::from_millis(500);
 
@@ -118,6 +123,30 @@ async fn a_thousand_callers_with_the_same_request_share_its_evaluations() {
     // One command, and one evaluation for each answer.
     assert_eq!(host.metric("stead_commands_total").await, 3.0);
     assert_eq!(host.metric("stead_live_callers").await, 1_000.0);
+}
+
+#[tokio::test]
+async fn callers_with_different_tokens_share_only_answers_that_cannot_depend_on_them() {
+    let keys = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&keys, SECRET).expect("is written");
+    let keys = format!("--jwt-keys={}", keys.path().display());
+    let host = Options::default().argument(&keys).start().await;
+    let mut streams = Vec::new();
+    for (guest, path, evaluations) in
+        [("chat", "/chat/tea/live", 1.0), (GUEST, "/carts/ada/live", 2.0)]
+    {
+        host.deploy(guest).await;
+        let before = host.metric("stead_commands_total").await;
+        for token in [ADA, EVE] {
+            let bearer = format!("Bearer {token}");
+            let mut stream = host.services.lines(path, &[("authorization", &bearer)]).await;
+            stream.next().await.expect("an answer");
+            streams.push(stream);
+        }
+        assert_eq!(host.metric("stead_commands_total").await - before, evaluations, "{path}");
+        streams.clear();
+        becomes("callers", 0.0, async || host.metric("stead_live_callers").await).await;
+    }
 }
 
 #[tokio::test]

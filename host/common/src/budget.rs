@@ -94,12 +94,12 @@ impl<B: Deref<Target = Budget>> Drop for Reservation<B> {
 }
 
 /// An answer that counts for as long as anybody holds a part of it, hyper's buffers included.
-struct ReservedBytes {
+struct ReservedBytes<R> {
     bytes: Bytes,
-    _reservation: Reservation,
+    _reservation: R,
 }
 
-impl AsRef<[u8]> for ReservedBytes {
+impl<R> AsRef<[u8]> for ReservedBytes<R> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -113,7 +113,12 @@ pub fn cover(budget: &Arc<Budget>, bytes: Bytes) -> Result<Bytes, Status> {
     }
     let mut reservation = Reservation::new(budget.clone());
     reservation.add(bytes.len()).map_err(|_| too_many_answers())?;
-    Ok(Bytes::from_owner(ReservedBytes { bytes, _reservation: reservation }))
+    Ok(keeping(bytes, reservation))
+}
+
+/// The same bytes, which keep a reservation for as long as anybody holds a part of them.
+pub fn keeping(bytes: Bytes, reservation: impl Send + 'static) -> Bytes {
+    Bytes::from_owner(ReservedBytes { bytes, _reservation: reservation })
 }
 
 /// Not RESOURCE_EXHAUSTED, which promises that nothing was stored.

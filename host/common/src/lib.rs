@@ -6,6 +6,7 @@ pub mod budget;
 mod call_chain;
 pub mod clock;
 pub mod config;
+mod fair_budget;
 mod fair_permits;
 mod grant;
 pub mod id;
@@ -25,6 +26,7 @@ pub mod trace;
 
 pub use backoff::{backoff, jittered};
 pub use call_chain::CallChain;
+pub use fair_budget::{FairBudget, FairReservation};
 pub use fair_permits::{FairPermit, FairPermits, PoolSizes, has_share};
 pub use grant::{Grants, ModuleGrants, Origin, check_secret_name};
 pub use id::{

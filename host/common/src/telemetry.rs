@@ -140,7 +140,7 @@ metrics! {
     snapshots: Family<TypeLabels, Counter>,
     /// Entities in memory.
     hot_entities: Gauge,
-    /// Memory counted for entities: 32 KiB each, and the growth of their linear memories.
+    /// Memory that entities take: the pages that their instances have touched, and the host's part.
     hot_bytes: Gauge,
     /// Commands queued, running or waiting for their commit.
     commands_in_flight: Gauge,

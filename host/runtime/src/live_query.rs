@@ -10,7 +10,7 @@ mod caller;
 mod query;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -19,12 +19,11 @@ use parking_lot::Mutex;
 
 use crate::consumer::Views;
 use crate::live_query::query::LiveQuery;
-use crate::registry::{Kind, Method, Registry};
+use crate::registry::{Kind, Method, Registry, Service};
 use crate::request::{AnswerId, CLAIM, Consistency, LiveRead, Request};
 use crate::router::Router;
-use stead_common::budget::Budget;
 use stead_common::telemetry::Metrics;
-use stead_common::{Status, clock, limits};
+use stead_common::{FairBudget, Status, clock, limits};
 
 pub use answer::LiveAnswer;
 pub use caller::LiveCaller;
@@ -41,9 +40,9 @@ struct Inner {
     /// A query is evaluated once in this time at most.
     every: Duration,
     queries: Mutex<HashMap<QueryKey, Weak<LiveQuery>>>,
-    /// Counts the large answers of all queries, until the last caller has sent them.
-    answers: Arc<Budget>,
-    callers: AtomicUsize,
+    /// Counts the large answers of each service, until the last caller has sent them.
+    answers: Arc<FairBudget>,
+    callers: Arc<FairBudget>,
     is_stopping: AtomicBool,
 }
 
@@ -54,8 +53,9 @@ struct QueryKey {
     /// The live method.
     method: Arc<str>,
     payload: Bytes,
-    /// Of the caller's token. The handler gets no other metadata.
-    claims: Vec<(String, String)>,
+    /// Of the caller's token. The handler gets no other metadata. None if the caller has claims, but the answer
+    /// cannot depend on them.
+    claims: Option<Vec<(String, String)>>,
     consistency: Consistency,
 }
 
@@ -74,8 +74,8 @@ impl LiveQueries {
             metrics,
             every,
             queries: Mutex::default(),
-            answers: Arc::new(Budget::new(limits::LIVE_ANSWERS_BYTES_MAX)),
-            callers: AtomicUsize::new(0),
+            answers: Arc::new(FairBudget::new(limits::LIVE_ANSWERS_BYTES_MAX)),
+            callers: Arc::new(FairBudget::new(limits::LIVE_CALLERS_MAX)),
             is_stopping: AtomicBool::new(false),
         }))
     }
@@ -94,11 +94,14 @@ impl LiveQueries {
         };
         let mut claims = request.metadata.clone();
         claims.retain(|(name, _)| name.starts_with(CLAIM));
+        let sees_claims = answering(&request.service, &request.method)
+            .is_some_and(|answering| !answering.is_cacheable);
         let key = QueryKey {
             service: request.service.name.to_arc(),
             method: request.method.name.clone(),
-            payload: request.payload.clone(),
-            claims,
+            // A clone would keep the whole buffer of the connection.
+            payload: Bytes::copy_from_slice(&request.payload),
+            claims: (sees_claims || claims.is_empty()).then_some(claims),
             consistency,
         };
         let mut caller = LiveCaller::new(&self.0, key, seen)?;
@@ -169,11 +172,16 @@ impl Inner {
             return Box::pin(self.views.follow(service, method, &key.payload, self.every, publish))
                 .await;
         }
-        let answering = method.answered_by.as_ref().and_then(|name| service.methods.get(name));
-        let answering = answering.or(method.is_durable_stream.then_some(method));
-        let Some(answering) = answering.cloned() else { return Err(undeployed(key)) };
+        let Some(answering) = answering(service, method).cloned() else {
+            return Err(undeployed(key));
+        };
+        if key.claims.is_none() && !answering.is_cacheable {
+            return Err(Status::unauthenticated(
+                "since a deployment the answer depends on the caller's token; call again",
+            ));
+        }
         let request = Request {
-            metadata: key.claims.clone(),
+            metadata: key.claims.clone().unwrap_or_default(),
             consistency: key.consistency,
             deadline: clock::now() + limits::LIVE_READ_MAX + limits::CALL_DEADLINE_DEFAULT,
             live: Some(LiveRead { seen }),
@@ -189,6 +197,12 @@ impl Inner {
             _ => publish(Box::pin(self.router.call(request)).await?),
         }
     }
+}
+
+/// The method of an entity that answers a live one. None for a view.
+fn answering<'a>(service: &'a Service, live: &'a Arc<Method>) -> Option<&'a Arc<Method>> {
+    let unary = live.answered_by.as_ref().and_then(|name| service.methods.get(name));
+    unary.or(live.is_durable_stream.then_some(live))
 }
 
 fn undeployed(key: &QueryKey) -> Status {

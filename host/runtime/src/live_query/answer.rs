@@ -6,22 +6,29 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::request::AnswerId;
-use stead_common::Status;
-use stead_common::budget::{self, Budget};
+use stead_common::budget;
+use stead_common::{FairBudget, Status, limits};
 
 pub struct LiveAnswer {
     pub id: AnswerId,
     /// In protobuf's binary encoding.
     pub reply: Bytes,
     encodings: Mutex<Vec<(u8, Bytes)>>,
-    budget: Arc<Budget>,
+    room: AnswerRoom,
+}
+
+/// The share that a service has of the memory for large answers.
+#[derive(Clone)]
+pub(super) struct AnswerRoom {
+    pub(super) budget: Arc<FairBudget>,
+    pub(super) service: Arc<str>,
 }
 
 impl LiveAnswer {
-    /// RESOURCE_EXHAUSTED if the budget has no room for the reply.
-    pub(super) fn new(id: AnswerId, reply: Bytes, budget: &Arc<Budget>) -> Result<Self, Status> {
-        let reply = cover(budget, reply)?;
-        Ok(Self { id, reply, encodings: Mutex::default(), budget: budget.clone() })
+    /// RESOURCE_EXHAUSTED if there is no room for the reply.
+    pub(super) fn new(id: AnswerId, reply: Bytes, room: &AnswerRoom) -> Result<Self, Status> {
+        let reply = room.cover(reply)?;
+        Ok(Self { id, reply, encodings: Mutex::default(), room: room.clone() })
     }
 
     /// The answer in another encoding, which is made for the first caller that wants it. The gateway
@@ -35,16 +42,25 @@ impl LiveAnswer {
         if let Some((_, encoded)) = encodings.iter().find(|(known, _)| *known == format) {
             return Ok(encoded.clone());
         }
-        let encoded = cover(&self.budget, encode(self.reply.clone())?)?;
+        let encoded = self.room.cover(encode(self.reply.clone())?)?;
         encodings.push((format, encoded.clone()));
         Ok(encoded)
     }
 }
 
-fn cover(budget: &Arc<Budget>, bytes: Bytes) -> Result<Bytes, Status> {
-    budget::cover(budget, bytes).map_err(|_| {
-        Status::resource_exhausted("the node holds too many large live answers; try again later")
-    })
+impl AnswerRoom {
+    fn cover(&self, bytes: Bytes) -> Result<Bytes, Status> {
+        if bytes.len() < limits::SMALL_ANSWER_BYTES {
+            return Ok(bytes);
+        }
+        match self.budget.reserve(&self.service, bytes.len()) {
+            Some(reservation) => Ok(budget::keeping(bytes, reservation)),
+            None => Err(Status::resource_exhausted(format!(
+                "the node holds too many large live answers of {}; try again later",
+                self.service
+            ))),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -54,9 +70,11 @@ mod tests {
     #[test]
     fn an_answer_and_its_encodings_count_until_the_last_caller_drops_them() {
         const MIB: usize = 1 << 20;
-        let budget = Arc::new(Budget::new(2 * MIB));
+        // One service has three quarters.
+        let budget = Arc::new(FairBudget::new(3 * MIB));
+        let room = AnswerRoom { budget, service: "s".into() };
         let bytes = |count| Bytes::from(vec![0; count]);
-        let new = |count| LiveAnswer::new(AnswerId(1), bytes(count), &budget);
+        let new = |count| LiveAnswer::new(AnswerId(1), bytes(count), &room);
         let answer = new(MIB).unwrap();
         let unread = answer.encoded(0, |_| Ok(bytes(MIB))).unwrap();
         assert!(answer.encoded(1, |_| Ok(bytes(MIB))).is_err());

@@ -13,7 +13,7 @@ use crate::live_query::answer::LiveAnswer;
 use crate::live_query::query::{LiveQuery, NewestAnswer};
 use crate::live_query::{Inner, QueryKey, stopping};
 use crate::request::AnswerId;
-use stead_common::{Status, limits};
+use stead_common::{FairReservation, Status};
 
 /// The answers for one caller. When the last caller with the same request is dropped, the query ends.
 pub struct LiveCaller {
@@ -26,26 +26,26 @@ pub struct LiveCaller {
 }
 
 /// Counts a caller until it is dropped.
-struct CountedCaller(Arc<Inner>);
+struct CountedCaller {
+    inner: Arc<Inner>,
+    _reservation: FairReservation,
+}
 
 impl CountedCaller {
-    fn new(inner: &Arc<Inner>) -> Result<Self, Status> {
-        let counted = Self(inner.clone());
+    fn new(inner: &Arc<Inner>, service: &Arc<str>) -> Result<Self, Status> {
+        let Some(_reservation) = inner.callers.reserve(service, 1) else {
+            return Err(Status::resource_exhausted(format!(
+                "this node has as many callers of the live methods of {service} as it may; try again later"
+            )));
+        };
         inner.metrics.live_callers.inc();
-        match inner.callers.fetch_add(1, Ordering::Relaxed) {
-            0..limits::LIVE_CALLERS_MAX => Ok(counted),
-            _ => Err(Status::resource_exhausted(format!(
-                "{} callers of live methods are connected to this node; try again later",
-                limits::LIVE_CALLERS_MAX
-            ))),
-        }
+        Ok(Self { inner: inner.clone(), _reservation })
     }
 }
 
 impl Drop for CountedCaller {
     fn drop(&mut self) {
-        self.0.callers.fetch_sub(1, Ordering::Relaxed);
-        self.0.metrics.live_callers.dec();
+        self.inner.metrics.live_callers.dec();
     }
 }
 
@@ -55,7 +55,7 @@ impl LiveCaller {
         key: QueryKey,
         seen: Option<AnswerId>,
     ) -> Result<Self, Status> {
-        let counted = CountedCaller::new(inner)?;
+        let counted = CountedCaller::new(inner, &key.service)?;
         let query = inner.query(key);
         // A query that begins after the others were ended must end, too.
         if inner.is_stopping.load(Ordering::SeqCst) {

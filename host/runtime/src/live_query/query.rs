@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::live_query::answer::LiveAnswer;
+use crate::live_query::answer::{AnswerRoom, LiveAnswer};
 use crate::live_query::{Inner, QueryKey};
 use crate::request::AnswerId;
 use stead_common::{Code, Status, backoff, clock, limits};
@@ -54,13 +54,14 @@ async fn follow(
     answers: watch::Sender<NewestAnswer>,
     query: Weak<LiveQuery>,
 ) {
+    let room = AnswerRoom { budget: inner.answers.clone(), service: key.service.clone() };
     let mut seen = None;
     let (mut tries, mut failing_since) = (0, None);
     loop {
         let ended = inner.next_answers(&key, seen, |method, reply| {
             let id = AnswerId::of(method, &reply);
             if seen != Some(id) {
-                let answer = LiveAnswer::new(id, reply, &inner.answers)?;
+                let answer = LiveAnswer::new(id, reply, &room)?;
                 inner.metrics.live_answers.inc();
                 answers.send_replace(Some(Ok(Arc::new(answer))));
             }

@@ -14,13 +14,13 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::replicated::knowledge::{Knowledge, ReplicaChange};
 use stead_common::limits::{REPLICATED_BYTES_MAX, REPLICATED_PARTS};
-use stead_common::{Address, Epoch, JournalName, Seq};
+use stead_common::{Address, Epoch, FairBudget, JournalName, Seq};
 
 pub struct Copies {
     parts: Box<[Mutex<Part>]>,
     entities: AtomicUsize,
-    bytes: AtomicUsize,
-    bytes_max: usize,
+    /// By journal.
+    bytes: FairBudget,
     /// Addresses share these.
     journals: Mutex<HashSet<JournalName>>,
 }
@@ -64,9 +64,9 @@ pub struct StoredAt {
     pub bytes: u32,
 }
 
-/// The node has as many replicated data as it may.
+/// The entity type has as many replicated data on this node as it may.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the node's room for replicated entities is full")]
+#[error("the node's room for replicated entities of this type is full")]
 pub struct CopiesFull;
 
 /// The data before and after a command.
@@ -90,8 +90,7 @@ impl Copies {
         Self {
             parts,
             entities: AtomicUsize::new(0),
-            bytes: AtomicUsize::new(0),
-            bytes_max,
+            bytes: FairBudget::new(bytes_max),
             journals: Mutex::default(),
         }
     }
@@ -105,7 +104,7 @@ impl Copies {
     }
 
     pub fn memory_bytes(&self) -> usize {
-        self.bytes.load(Relaxed)
+        self.bytes.taken()
     }
 
     pub fn get(&self, address: &Address) -> Option<ReplicaCopy> {
@@ -139,7 +138,7 @@ impl Copies {
         then: impl FnOnce(&Knowledge),
     ) -> Result<bool, CopiesFull> {
         let ReplicaChange { address, knowledge, is_durable, is_whole } = change;
-        let is_full = self.memory_bytes() + knowledge.memory_bytes() > self.bytes_max;
+        let is_full = !self.bytes.has_room(address.journal.as_str(), knowledge.memory_bytes());
         let mut part = self.part(address).lock();
         let part = &mut *part;
         if is_full
@@ -170,7 +169,7 @@ impl Copies {
         // Looking at large data each time would take longer than the change.
         let grown = copy.memory_bytes() + knowledge.memory_bytes();
         let is_known = !is_full && grown < copy.counted_bytes as usize / 8 * 9;
-        self.count(copy, is_known.then_some(grown));
+        self.count(address, copy, is_known.then_some(grown));
         part.hash = None;
         if let Some(watched) = part.watched.get(address) {
             watched.send_modify(|changes| *changes += 1);
@@ -240,7 +239,7 @@ impl Copies {
             part.entities.retain(|address, copy| {
                 let stays = keep(address, copy);
                 if !stays {
-                    self.forgotten(copy);
+                    self.forgotten(address, copy);
                 }
                 stays
             });
@@ -260,7 +259,7 @@ impl Copies {
                 // Writes that are only in the journal would be taken for folded.
                 let is_whole = copy.is_whole || !copy.is_durable;
                 if is_whole && copy.knowledge.retire(gone) {
-                    self.count(copy, None);
+                    self.count(address, copy, None);
                     part.hash = None;
                     folded.push(address.clone());
                 }
@@ -270,7 +269,7 @@ impl Copies {
     }
 
     /// Counts the data after a change, unless their size is known well enough.
-    fn count(&self, copy: &mut ReplicaCopy, known: Option<usize>) {
+    fn count(&self, address: &Address, copy: &mut ReplicaCopy, known: Option<usize>) {
         copy.hash = UNKNOWN_HASH;
         let bytes = known.unwrap_or_else(|| {
             let bytes = copy.knowledge.memory_bytes();
@@ -279,15 +278,12 @@ impl Copies {
         });
         let before = copy.memory_bytes();
         copy.bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        if copy.memory_bytes() != before {
-            self.bytes.fetch_add(copy.memory_bytes(), Relaxed);
-            self.bytes.fetch_sub(before, Relaxed);
-        }
+        self.bytes.resize(address.journal.as_str(), before, copy.memory_bytes());
     }
 
-    fn forgotten(&self, copy: &ReplicaCopy) {
+    fn forgotten(&self, address: &Address, copy: &ReplicaCopy) {
         self.entities.fetch_sub(1, Relaxed);
-        self.bytes.fetch_sub(copy.memory_bytes(), Relaxed);
+        self.bytes.resize(address.journal.as_str(), copy.memory_bytes(), 0);
     }
 
     /// Calls `each` with every entity, one part after the other.

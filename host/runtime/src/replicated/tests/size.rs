@@ -3,6 +3,7 @@
 use super::network::{Cluster, Weather, counter};
 use crate::replicated::copies::{Copies, CopiesFull};
 use crate::replicated::knowledge::{Knowledge, ReplicaChange};
+use stead_common::Address;
 use stead_crdt::{Context, Edit, Replica};
 
 fn resident_bytes() -> usize {
@@ -29,24 +30,43 @@ async fn a_counter_takes_less_than_400_bytes() {
     assert!(each < 400, "{each} bytes");
 }
 
+/// Merges what a command does to an entity.
+fn change(copies: &Copies, address: Address, run: impl Fn(&mut Edit)) -> Result<bool, CopiesFull> {
+    let Knowledge::Data(data) = copies.usable(&address, false).unwrap_or_default().0 else {
+        panic!("nothing deletes it")
+    };
+    let context = Context { replica: Replica(1), now_ms: 0, members: [].into() };
+    let mut edit = Edit::new(data, context);
+    run(&mut edit);
+    let knowledge = Knowledge::Data(edit.finish().unwrap().1);
+    copies.merge(&ReplicaChange { address, knowledge, is_durable: false, is_whole: false }, 0)
+}
+
+fn insert(copies: &Copies, address: Address, n: u8) -> Result<bool, CopiesFull> {
+    change(copies, address, |edit| _ = edit.set_insert(&[b"set"], &[n; 500]))
+}
+
+/// Returns the element that had no room.
+fn fill(copies: &Copies) -> u8 {
+    (0..100).find(|n| insert(copies, counter("a"), *n) == Err(CopiesFull)).expect("it gets full")
+}
+
 #[test]
 fn a_full_node_takes_removals_and_has_room_again_after_them() {
     let copies = Copies::bounded(20_000);
-    let change = |run: &dyn Fn(&mut Edit)| {
-        let address = counter("a");
-        let Knowledge::Data(data) = copies.usable(&address, false).unwrap_or_default().0 else {
-            panic!("nothing deletes it")
-        };
-        let context = Context { replica: Replica(1), now_ms: 0, members: [].into() };
-        let mut edit = Edit::new(data, context);
-        run(&mut edit);
-        let knowledge = Knowledge::Data(edit.finish().unwrap().1);
-        copies.merge(&ReplicaChange { address, knowledge, is_durable: false, is_whole: false }, 0)
-    };
-    let insert = |n: u8| change(&|edit| _ = edit.set_insert(&[b"set"], &[n; 500]));
-    let refused = (0..100).find(|n| insert(*n) == Err(CopiesFull)).expect("it gets full");
+    let refused = fill(&copies);
     for n in 0..6 {
-        assert_eq!(change(&|edit| _ = edit.set_remove(&[b"set"], &[n; 500])), Ok(true));
+        let remove = |edit: &mut Edit| _ = edit.set_remove(&[b"set"], &[n; 500]);
+        assert_eq!(change(&copies, counter("a"), remove), Ok(true));
     }
-    assert_eq!(insert(refused), Ok(true));
+    assert_eq!(insert(&copies, counter("a"), refused), Ok(true));
+}
+
+#[test]
+fn a_type_that_takes_all_its_room_leaves_room_for_another() {
+    let copies = Copies::bounded(20_000);
+    fill(&copies);
+    for n in 0..3 {
+        assert_eq!(insert(&copies, Address::new("another", "a"), n), Ok(true));
+    }
 }
