@@ -170,6 +170,8 @@ impl Entities {
     /// shard of its source.
     pub async fn retry_effect(&self, id: EffectId) -> Result<(), CallError> {
         let (row, fence) = self.dead_letter(id).await?;
+        // Otherwise the outbox would take the effect for one that is being delivered.
+        self.inner.outbox.dead_letters_forgotten().await;
         self.change(fence, ShardChange::EffectRetry(id)).await?;
         let row = OutboxRow { tries: 0, due_ms: 0, is_dead_letter: false, ..row };
         outbox::revive(&self.inner.outbox, row, fence);

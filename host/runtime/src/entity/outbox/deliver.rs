@@ -196,6 +196,7 @@ async fn give_up(outbox: &Outbox, effect: PendingEffect, status: Status) {
         error: error_text(&status),
     };
     let write = ShardWrite { fence: effect.fence, change };
+    let _giving_up = outbox.giving_up.read().await;
     if outbox.commands.runner.journal.shard_write(write).wait().await.is_err() {
         return match outbox.commands.serves(effect.fence) {
             true => retry_in(outbox, effect, limits::EFFECT_BACKOFF_MAX),

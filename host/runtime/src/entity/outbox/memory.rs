@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, RwLock, Semaphore};
 
 use crate::entity::EntitiesConfig;
 use crate::entity::commands::Commands;
@@ -23,6 +23,8 @@ pub(in crate::entity) struct Outbox {
     pub(super) delivered: Mutex<Vec<EffectRef>>,
     pub(super) signals: OutboxSignals,
     pub(super) at_once: Semaphore,
+    /// Shared from before a dead letter is stored until the effect is forgotten here.
+    pub(super) giving_up: RwLock<()>,
     services: Mutex<HashMap<String, Arc<Semaphore>>>,
     stopped: AtomicBool,
     pub(super) tries_max: u32,
@@ -83,6 +85,7 @@ impl Outbox {
             delivered: Mutex::default(),
             signals: OutboxSignals::default(),
             at_once: Semaphore::new(limits::EFFECTS_AT_ONCE_MAX),
+            giving_up: RwLock::default(),
             services: Mutex::default(),
             stopped: AtomicBool::new(false),
             tries_max: config.effect_tries_max.max(1),
@@ -100,6 +103,11 @@ impl Outbox {
 
     pub(super) fn is_stopped(&self) -> bool {
         self.stopped.load(Ordering::SeqCst)
+    }
+
+    /// Returns when no dead letter that the store has shown is in memory any more.
+    pub(in crate::entity) async fn dead_letters_forgotten(&self) {
+        drop(self.giving_up.write().await);
     }
 
     /// How many effects are in memory.
