@@ -87,8 +87,11 @@ async fn a_write_whose_caller_went_away_is_durable_before_its_shard_leaves() {
     node.add(ADA, "kettle").await.unwrap();
     let hold = node.store.hold().await;
     let request = node.adding(ADA, "cup");
-    let gone = tokio::time::timeout(Duration::from_millis(50), node.entities.call(request)).await;
-    assert!(gone.is_err());
+    let turn = eventually("the turn", || node.entities.hot_one(&cart(ADA)).unwrap().seq.0 == 2);
+    tokio::select! {
+        answer = node.entities.call(request) => panic!("answered before it was durable: {answer:?}"),
+        () = turn => {}
+    }
     owned_shards(&node).close(shard(&node), Epoch(1));
     let emptied = spawn({
         let node = node.clone();

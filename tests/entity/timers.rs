@@ -51,9 +51,9 @@ async fn what_is_cancelled_or_set_anew_does_not_fire() {
     let node = TestNode::with(&[EVERY_KIND]).await;
     let hour = 3_600_000;
     let told = json!([
-        set("later", 200, 0, json!([emit("wrong")])),
-        set("never", 200, 0, json!([emit("wrong")])),
-        set("last", 300, 0, json!([emit("right")])),
+        set("later", 1_000, 0, json!([emit("wrong")])),
+        set("never", 1_000, 0, json!([emit("wrong")])),
+        set("last", 1_100, 0, json!([emit("right")])),
     ]);
     node.tell("m", told).await.unwrap();
     let told = json!([
