@@ -6,7 +6,9 @@
 //! sent what it has. Slow callers skip to the newest answer.
 
 mod answer;
+mod broadcast;
 mod caller;
+mod publisher;
 mod query;
 
 use std::collections::HashMap;
@@ -18,6 +20,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::consumer::Views;
+use crate::live_query::publisher::Publisher;
 use crate::live_query::query::LiveQuery;
 use crate::registry::{Kind, Method, Registry, Service};
 use crate::request::{AnswerId, CLAIM, Consistency, LiveRead, Request};
@@ -39,6 +42,7 @@ struct Inner {
     metrics: Metrics,
     /// A query is evaluated once in this time at most.
     every: Duration,
+    publisher: Publisher,
     queries: Mutex<HashMap<QueryKey, Weak<LiveQuery>>>,
     /// Counts the large answers of each service, until the last caller has sent them.
     answers: Arc<FairBudget>,
@@ -73,6 +77,7 @@ impl LiveQueries {
             views,
             metrics,
             every,
+            publisher: Publisher::start(every.min(limits::LIVE_SEND_PAUSE_MAX)),
             queries: Mutex::default(),
             answers: Arc::new(FairBudget::new(limits::LIVE_ANSWERS_BYTES_MAX)),
             callers: Arc::new(FairBudget::new(limits::LIVE_CALLERS_MAX)),

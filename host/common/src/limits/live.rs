@@ -7,6 +7,8 @@ use super::{KIB, MIB};
 /// How often a live method is evaluated at most while its entity changes.
 pub const LIVE_EVERY_DEFAULT: Duration = Duration::from_millis(20);
 pub const LIVE_EVERY_MAX: Duration = Duration::from_secs(60);
+/// The pause after each round in which new answers are handed to their callers.
+pub const LIVE_SEND_PAUSE_MAX: Duration = Duration::from_millis(20);
 /// How often a node of a cluster looks for rows of a view that other nodes have stored, for each live call.
 pub const LIVE_VIEW_LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Evaluations at the same time on a node, those of one entity type, and those that it may have in any case.

@@ -1,23 +1,20 @@
 //! One caller of a live method.
 
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 
-use futures_util::Stream as _;
-use tokio_stream::wrappers::WatchStream;
-
 use crate::live_query::answer::LiveAnswer;
-use crate::live_query::query::{LiveQuery, NewestAnswer};
+use crate::live_query::broadcast::BroadcastListener;
+use crate::live_query::query::LiveQuery;
 use crate::live_query::{Inner, QueryKey, stopping};
 use crate::request::AnswerId;
 use stead_common::{FairReservation, Status};
 
 /// The answers for one caller. When the last caller with the same request is dropped, the query ends.
 pub struct LiveCaller {
-    answers: WatchStream<NewestAnswer>,
+    answers: BroadcastListener,
     /// An answer that came before the caller asked for it.
     first: Option<Arc<LiveAnswer>>,
     seen: Option<AnswerId>,
@@ -61,13 +58,13 @@ impl LiveCaller {
         if inner.is_stopping.load(Ordering::SeqCst) {
             return Err(stopping());
         }
-        let answers = WatchStream::new(query.subscribe());
+        let answers = query.listen();
         Ok(Self { answers, first: None, seen, _query: query, _counted: counted })
     }
 
     /// Returns when there is an answer, even if the caller has seen it.
     pub(super) async fn ready(&mut self) -> Result<(), Status> {
-        let first = poll_fn(|cx| self.poll_any(cx)).await?;
+        let first = poll_fn(|cx| self.answers.poll_next(cx)).await?;
         self.first = Some(first);
         Ok(())
     }
@@ -77,22 +74,10 @@ impl LiveCaller {
         loop {
             let answer = match self.first.take() {
                 Some(first) => first,
-                None => ready!(self.poll_any(cx))?,
+                None => ready!(self.answers.poll_next(cx))?,
             };
             if self.seen.replace(answer.id) != Some(answer.id) {
                 return Poll::Ready(Ok(answer));
-            }
-        }
-    }
-
-    fn poll_any(&mut self, cx: &mut Context<'_>) -> Poll<Result<Arc<LiveAnswer>, Status>> {
-        loop {
-            match ready!(Pin::new(&mut self.answers).poll_next(cx)) {
-                Some(Some(answer)) => return Poll::Ready(answer),
-                Some(None) => {}
-                None => {
-                    return Poll::Ready(Err(Status::internal("a live query ended unannounced")));
-                }
             }
         }
     }

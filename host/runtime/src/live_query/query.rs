@@ -2,19 +2,16 @@
 
 use std::sync::{Arc, Weak};
 
-use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::live_query::answer::{AnswerRoom, LiveAnswer};
+use crate::live_query::broadcast::{Broadcast, BroadcastListener};
 use crate::live_query::{Inner, QueryKey};
 use crate::request::AnswerId;
 use stead_common::{Code, Status, backoff, clock, limits};
 
-/// None before the first answer. An error is the last.
-pub type NewestAnswer = Option<Result<Arc<LiveAnswer>, Status>>;
-
 pub struct LiveQuery {
-    answers: watch::Sender<NewestAnswer>,
+    answers: Arc<Broadcast>,
     key: QueryKey,
     inner: Weak<Inner>,
     this: Weak<Self>,
@@ -24,19 +21,19 @@ pub struct LiveQuery {
 impl LiveQuery {
     pub(super) fn start(inner: &Arc<Inner>, key: QueryKey) -> Arc<Self> {
         Arc::new_cyclic(|this: &Weak<Self>| {
-            let answers = watch::Sender::new(None);
+            let answers = Arc::<Broadcast>::default();
             let task = follow(inner.clone(), key.clone(), answers.clone(), this.clone());
             let _task = AbortOnDropHandle::new(tokio::spawn(task));
             Self { answers, key, inner: Arc::downgrade(inner), this: this.clone(), _task }
         })
     }
 
-    pub(super) fn subscribe(&self) -> watch::Receiver<NewestAnswer> {
-        self.answers.subscribe()
+    pub(super) fn listen(&self) -> BroadcastListener {
+        self.answers.listen()
     }
 
     pub(super) fn end(&self, status: Status) {
-        self.answers.send_replace(Some(Err(status)));
+        self.answers.send(Err(status));
     }
 }
 
@@ -48,12 +45,7 @@ impl Drop for LiveQuery {
     }
 }
 
-async fn follow(
-    inner: Arc<Inner>,
-    key: QueryKey,
-    answers: watch::Sender<NewestAnswer>,
-    query: Weak<LiveQuery>,
-) {
+async fn follow(inner: Arc<Inner>, key: QueryKey, answers: Arc<Broadcast>, query: Weak<LiveQuery>) {
     let room = AnswerRoom { budget: inner.answers.clone(), service: key.service.clone() };
     let mut seen = None;
     let (mut tries, mut failing_since) = (0, None);
@@ -63,7 +55,7 @@ async fn follow(
             if seen != Some(id) {
                 let answer = LiveAnswer::new(id, reply, &room)?;
                 inner.metrics.live_answers.inc();
-                answers.send_replace(Some(Ok(Arc::new(answer))));
+                inner.publisher.publish(&answers, answer);
             }
             (seen, tries, failing_since) = (Some(id), 0, None);
             Ok(())
@@ -76,7 +68,7 @@ async fn follow(
                 if !may_pass(&status) || since.elapsed() >= limits::LIVE_RETRIED_FOR {
                     // Who calls from now on begins anew.
                     inner.forget(&key, &query);
-                    answers.send_replace(Some(Err(status)));
+                    answers.send(Err(status));
                     return;
                 }
                 tries += 1;
