@@ -8,7 +8,7 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
-    cargo build --release --locked --package stead-host --bin stead \
+    cargo build --release --locked --package stead --bin stead \
     && install -D -m 0755 target/release/stead /out/bin/stead \
     && install -d -m 0700 /out/state/stead
 

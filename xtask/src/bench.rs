@@ -68,12 +68,12 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
                 "build",
                 "--release",
                 "--package",
-                "stead-host",
+                "stead",
                 "--package",
                 "stead-tests",
                 "--bins",
                 // Callgrind and perf need the names of functions.
-                "--config=profile.release.package.stead-host.strip=false",
+                "--config=profile.release.package.stead.strip=false",
             ]))
         },
     )?;

@@ -32,7 +32,7 @@ pub fn cargo(arguments: &[&str]) -> Command {
 /// Builds the `stead` binary in the development profile. Its dependencies are most of what the tests need too.
 pub fn build_host() -> anyhow::Result<PathBuf> {
     announce_first_build();
-    build(&mut cargo(&["build", "--package", "stead-host", "--bin", "stead"]))?;
+    build(&mut cargo(&["build", "--package", "stead", "--bin", "stead"]))?;
     Ok(host_binary("debug"))
 }
 

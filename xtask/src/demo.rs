@@ -17,12 +17,8 @@ const CUSTOMER: &str = "ada";
 /// Builds the host and the cart; returns the paths of both.
 fn build() -> anyhow::Result<(PathBuf, PathBuf)> {
     tools::ensure_toolchain()?;
-    let stead = steps::long(
-        "host",
-        "cargo build --package stead-host",
-        "the host is built",
-        cargo::build_host,
-    )?;
+    let stead =
+        steps::long("host", "cargo build --package stead", "the host is built", cargo::build_host)?;
     let cart = tools::root().join("examples/shopping-cart");
     let component = guests::build(&stead, &cart, "shopping-cart", None)?;
     Ok((stead, component))

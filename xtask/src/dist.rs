@@ -41,7 +41,7 @@ pub fn run(debug: bool, publish: bool) -> anyhow::Result<()> {
         if debug {
             return cargo::build_host();
         }
-        let arguments = ["build", "--release", "--package", "stead-host", "--bin", "stead"];
+        let arguments = ["build", "--release", "--package", "stead", "--bin", "stead"];
         cargo::build(&mut cargo::cargo(&arguments))?;
         Ok(cargo::host_binary("release"))
     })?;

@@ -1,5 +1,5 @@
 //! Measurements, run by hand:
-//! `CARGO_PROFILE_DEV_OPT_LEVEL=3 cargo test -p stead-host --lib measure -- --ignored --nocapture`
+//! `CARGO_PROFILE_DEV_OPT_LEVEL=3 cargo test -p stead-gateway --lib measure -- --ignored --nocapture`
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
