@@ -28,7 +28,7 @@ fn generated(wit: &Path) -> String {
 
 #[test]
 fn the_bindings_fit_the_contract() {
-    let wit = Path::new(env!("CARGO_MANIFEST_DIR")).join("../wit");
+    let wit = Path::new(env!("CARGO_MANIFEST_DIR")).join("wit");
     let bindings = wit.join("bindings.rs");
     let generated = generated(&wit);
     if std::env::var_os(WRITE).is_some() {

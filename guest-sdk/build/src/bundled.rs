@@ -4,17 +4,14 @@ use protox::Error;
 use protox::file::{File, FileResolver};
 
 const FILES: &[(&str, &str)] = &[
-    ("stead/options.proto", include_str!("../../../proto/stead/options.proto")),
-    ("stead/stream/v1/stream.proto", include_str!("../../../proto/stead/stream/v1/stream.proto")),
-    (
-        "stead/workflow/v1/workflow.proto",
-        include_str!("../../../proto/stead/workflow/v1/workflow.proto"),
-    ),
-    ("google/api/annotations.proto", include_str!("../../../proto/google/api/annotations.proto")),
-    ("google/api/http.proto", include_str!("../../../proto/google/api/http.proto")),
-    ("google/api/httpbody.proto", include_str!("../../../proto/google/api/httpbody.proto")),
-    ("cloudstate/entity_key.proto", include_str!("../../../proto/cloudstate/entity_key.proto")),
-    ("cloudstate/eventing.proto", include_str!("../../../proto/cloudstate/eventing.proto")),
+    ("stead/options.proto", include_str!("../proto/stead/options.proto")),
+    ("stead/stream/v1/stream.proto", include_str!("../proto/stead/stream/v1/stream.proto")),
+    ("stead/workflow/v1/workflow.proto", include_str!("../proto/stead/workflow/v1/workflow.proto")),
+    ("google/api/annotations.proto", include_str!("../proto/google/api/annotations.proto")),
+    ("google/api/http.proto", include_str!("../proto/google/api/http.proto")),
+    ("google/api/httpbody.proto", include_str!("../proto/google/api/httpbody.proto")),
+    ("cloudstate/entity_key.proto", include_str!("../proto/cloudstate/entity_key.proto")),
+    ("cloudstate/eventing.proto", include_str!("../proto/cloudstate/eventing.proto")),
 ];
 
 pub struct Bundled;

@@ -1,7 +1,7 @@
 //! Types and calls that wasmtime generates from `wit/function.wit`. Other crates do not see them.
 
 wasmtime::component::bindgen!({
-    path: "../../wit",
+    path: "wit",
     world: "all-functions",
     ownership: Borrowing { duplicate_if_necessary: true },
 });

@@ -35,7 +35,7 @@ impl Guest {
     }
 
     fn of(world: &'static str, wat: &str) -> Self {
-        let wit = concat!(env!("CARGO_MANIFEST_DIR"), "/../../wit/function.wit");
+        let wit = concat!(env!("CARGO_MANIFEST_DIR"), "/wit/function.wit");
         let wit = std::fs::read_to_string(wit).expect("the contract");
         Self { world, wat: wat.to_owned(), wit }
     }

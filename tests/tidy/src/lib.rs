@@ -44,7 +44,7 @@ pub fn all_sources() -> Vec<Source> {
         .collect()
 }
 
-/// Every Rust file below a directory of the repository.
+/// Every Rust file below a directory of the repository. Links are not followed.
 pub fn sources(dir: &str) -> Vec<Source> {
     let mut found = Vec::new();
     let mut dirs = vec![root().join(dir)];
@@ -52,6 +52,9 @@ pub fn sources(dir: &str) -> Vec<Source> {
         for entry in std::fs::read_dir(&dir).expect("a source directory").flatten() {
             let path = entry.path();
             let name = entry.file_name();
+            if path.is_symlink() {
+                continue;
+            }
             if path.is_dir() && name != "target" && name != "node_modules" {
                 dirs.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
