@@ -3,6 +3,7 @@
 //! All have the version of the workspace. The npm package `stead` and the Python wheel carry the host's binary.
 
 mod archive;
+mod crates;
 mod npm;
 mod platform;
 mod publish;
@@ -61,6 +62,7 @@ pub fn build(stead: &Path) -> anyhow::Result<()> {
     step("npm", || npm::host(&contents))?;
     step("npm", npm::sdk)?;
     step("python", || python::wheel(&contents))?;
+    step("crates", || crates::package(&contents))?;
     step("archive", || archive::tar(&contents))?;
     if tools::runs("dpkg-deb", "--version") {
         step("debian", || archive::deb(&contents))?;

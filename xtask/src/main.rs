@@ -65,12 +65,12 @@ enum Task {
     Bench(bench::BenchArgs),
     /// Build every example and test guest into target/guests
     Guests,
-    /// Make the packages for npm, PyPI and Debian in target/dist, for this machine's platform
+    /// Make the packages for npm, PyPI, crates.io and Debian in target/dist, for this machine's platform
     Dist {
         /// Pack the development build of the host, as tests do: it is made faster, and runs slower
         #[arg(long, conflicts_with = "publish")]
         debug: bool,
-        /// Upload them to npm and PyPI afterwards; needs the accounts
+        /// Upload them to crates.io, npm and PyPI afterwards; needs the accounts
         #[arg(long)]
         publish: bool,
     },

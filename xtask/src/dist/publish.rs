@@ -1,11 +1,14 @@
-//! Uploads the packages to npm and PyPI, with the accounts that `npm login` and twine know.
+//! Uploads the packages to crates.io, npm and PyPI, with the accounts that `cargo login`, `npm login` and twine know.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{clients, steps, tools};
+use crate::dist::{VERSION, crates};
+use crate::{cargo, clients, steps, tools};
 
 pub fn run(dir: &Path) -> anyhow::Result<()> {
+    // First, because cargo compiles the crates before it uploads one, and may find a fault.
+    upload_crates()?;
     let mut files: Vec<PathBuf> =
         std::fs::read_dir(dir)?.filter_map(|entry| Some(entry.ok()?.path())).collect();
     files.sort();
@@ -29,6 +32,27 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
         steps::long("publish", &name, &done, || tools::run(upload.arg(&file)))?;
     }
     Ok(())
+}
+
+/// Leaves out the crates that an earlier run has uploaded, here or on another platform.
+fn upload_crates() -> anyhow::Result<()> {
+    let (published, missing): (Vec<_>, Vec<_>) =
+        crates::names()?.into_iter().partition(|name| is_on_crates_io(name));
+    for name in published {
+        steps::detail(&format!("crates.io has {name} {VERSION} already"));
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let mut publish = cargo::cargo(&["publish", "--locked"]);
+    publish.args(missing.iter().flat_map(|name| ["--package", name]));
+    steps::long("publish", "the crates", "the crates are published", || tools::run(&mut publish))
+}
+
+fn is_on_crates_io(name: &str) -> bool {
+    let mut info = cargo::cargo(&["info", "--registry", "crates-io", &format!("{name}@{VERSION}")]);
+    // In the repository, cargo would describe the member of the workspace.
+    tools::output(info.current_dir(std::env::temp_dir())).is_ok()
 }
 
 /// A Python that can upload packages.

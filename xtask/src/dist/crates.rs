@@ -1,0 +1,38 @@
+//! The crates for crates.io: those of the host and of the Rust SDK.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Context;
+use serde_json::Value;
+
+use crate::dist::{Contents, VERSION, dir};
+use crate::{cargo, tools};
+
+/// The packages of the workspace that have `publish = true`.
+pub fn names() -> anyhow::Result<Vec<String>> {
+    let metadata =
+        tools::output(&mut cargo::cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
+    let metadata: Value = serde_json::from_str(&metadata)?;
+    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
+    let public = packages.iter().filter(|package| package["publish"].is_null());
+    Ok(public.filter_map(|package| package["name"].as_str()).map(str::to_owned).collect())
+}
+
+/// Writes each crate as a file and as a folder, because cargo cannot depend on the file. Returns the file of `stead`.
+pub fn package(contents: &Contents) -> anyhow::Result<PathBuf> {
+    let names = names()?;
+    let mut package = cargo::cargo(&["package", "--offline", "--no-verify", "--allow-dirty"]);
+    package.args(names.iter().flat_map(|name| ["--package", name]));
+    tools::output(package.arg("--target-dir").arg(&contents.work))?;
+    let crates = dir().join("crates");
+    fs::create_dir_all(&crates)?;
+    for name in names {
+        let file = format!("{name}-{VERSION}.crate");
+        fs::copy(contents.work.join("package").join(&file), crates.join(&file))?;
+        // All files of a crate have one fixed time. Without -m, cargo would not notice that they have changed.
+        tools::output(Command::new("tar").arg("-xzmf").arg(file).current_dir(&crates))?;
+    }
+    Ok(crates.join(format!("stead-{VERSION}.crate")))
+}
