@@ -1,5 +1,6 @@
 //! From `stead new` to a function that answers: what users do in their first minutes.
 
+mod crates;
 mod packages;
 
 use std::path::Path;
@@ -10,12 +11,12 @@ use stead_tests::dev::Dev;
 use stead_tests::{Host, files};
 use tokio::process::Command;
 
-/// Begins a Rust project that takes the SDK from this repository, and compiles into its target folder.
+/// Begins a Rust project that takes the SDK from the packaged crates.
 ///
 /// Each test has a name of its own, because cargo writes the components into one folder.
 async fn rust_project(parent: &Path, name: &str) -> std::path::PathBuf {
     let dir = parent.join(name);
-    let sdk = files::source("guest-sdk").display().to_string();
+    let sdk = files::packages().display().to_string();
     let name = dir.display().to_string();
     stead(&["new", &name, "--lang", "rust", "--packages", &sdk]).await.ok();
     // The versions that are compiled already.

@@ -29,8 +29,7 @@ impl SdkPackages {
             ))),
         };
         Ok(Self::InFolder(match language {
-            NewLanguage::Rust => {
-                found(dir.join("Cargo.toml"))?;
+            NewLanguage::Rust if dir.join("Cargo.toml").exists() => {
                 let sdk = dir.display().to_string();
                 vec![
                     ("stead-sdk = \"0.0.0\"", format!("stead-sdk = {{ path = {sdk:?} }}")),
@@ -38,6 +37,18 @@ impl SdkPackages {
                         "stead-build = \"0.0.0\"",
                         format!("stead-build = {{ path = {:?} }}", format!("{sdk}/build")),
                     ),
+                ]
+            }
+            // Packaged crates name each other by version, so a path alone would send cargo to crates.io.
+            NewLanguage::Rust => {
+                let mut patch = String::from("[patch.crates-io]");
+                for name in ["stead-build", "stead-sdk", "stead-sdk-macros"] {
+                    let path = found(dir.join(format!("crates/{name}-{VERSION}")))?;
+                    patch += &format!("\n{name} = {{ path = {path:?} }}");
+                }
+                vec![
+                    ("stead-sdk = \"0.0.0\"", format!("stead-sdk = \"{VERSION}\"")),
+                    ("stead-build = \"0.0.0\"", format!("stead-build = \"{VERSION}\"\n\n{patch}")),
                 ]
             }
             NewLanguage::Ts => {
@@ -91,5 +102,22 @@ mod tests {
             named.starts_with("\"stead @ file:///") && named.ends_with(&format!("{wheel}\"")),
             "{named}"
         );
+    }
+
+    #[test]
+    fn rust_takes_the_packaged_crates_or_the_sdk_of_a_clone() {
+        let dir = tempfile::tempdir().unwrap();
+        let named = || {
+            let packages = SdkPackages::of_folder(dir.path(), NewLanguage::Rust);
+            packages.map(|packages| packages.name_in("stead-build = \"0.0.0\""))
+        };
+        let missing = named().unwrap_err();
+        assert!(missing.message.ends_with("; `cargo xtask dist` makes it"), "{missing}");
+        for name in ["stead-build", "stead-sdk", "stead-sdk-macros"] {
+            fs::create_dir_all(dir.path().join(format!("crates/{name}-{VERSION}"))).unwrap();
+        }
+        assert!(named().unwrap().contains("\n[patch.crates-io]\nstead-build = { path = "));
+        fs::write(dir.path().join("Cargo.toml"), "").unwrap();
+        assert!(named().unwrap().starts_with("stead-build = { path = "));
     }
 }
