@@ -1,6 +1,7 @@
 """The models of the compatibility tests: each command lists the steps to take. `examples/tck-model` is the same in Rust."""
 
 from .action import Acting, Other, Passing
+from .context import Importing
 from .data import Article
 from .event_sourced import Configured, Model, Two
 from .reader import Consumer, Rows
@@ -13,6 +14,7 @@ __all__ = [
     "Configured",
     "ConfiguredText",
     "Consumer",
+    "Importing",
     "Model",
     "ModelText",
     "Other",
