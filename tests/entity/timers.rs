@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use stead_common::{Address, Seq, clock};
 use stead_journal::{EntityWrite, Fence, ShardChange, ShardWrite, Store, StoredTimer, TimerUpdate};
 
-use crate::node::{EVERY_KIND, MODEL, TestNode, becomes};
+use crate::node::{EVERY_KIND, MODEL, TestNode, becomes, eventually};
 
 fn model(id: &str) -> Address {
     Address::new("tck-model", id)
@@ -148,4 +148,35 @@ async fn a_timer_whose_command_crashes_fires_again_later() {
     assert_eq!(node.tell("m", json!([emit("well")])).await.unwrap(), "well");
     node.tell("m", json!([{"cancelTimer": {"name": "t"}}])).await.unwrap();
     assert_eq!(timers(&node, "m").await, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deployment_ends_the_pause_of_a_timer_whose_command_crashed() {
+    let node = TestNode::with(&[EVERY_KIND]).await;
+    let actions = json!([{"crash": {"unless": "go"}}, emit("rang")]);
+    node.tell("m", json!([set("t", 3_600_000, 0, actions)])).await.unwrap();
+    let row = async || node.entities.timers_of(&model("m"), 10).await.unwrap().remove(0);
+    // After so many crashes a pause takes minutes.
+    let crashed = row().await;
+    let change = ShardChange::TimerLater {
+        address: model("m"),
+        name: crashed.name,
+        token: crashed.timer.token,
+        due_ms: crashed.timer.due_ms,
+        tries: 20,
+        error: "crashed".into(),
+    };
+    let fence = Fence { shard: crashed.shard, ..Fence::default() };
+    node.journal.shard_write(ShardWrite { fence, change }).wait().await.unwrap();
+
+    // The timer waits only in the store.
+    node.deploy("value-cart", &[]).await;
+    becomes("another try", async || row().await.tries == 21).await;
+    eventually("it waits in memory", || node.metric("stead_timers_pending") == 1.0).await;
+    assert!(row().await.timer.due_ms > clock::unix_ms() + 60_000);
+
+    assert_eq!(node.tell("m", json!([emit("go")])).await.unwrap(), "go");
+    node.deploy("value-cart", b"new").await;
+    becomes("it fires", async || timers(&node, "m").await.is_empty()).await;
+    assert_eq!(node.tell("m", json!([])).await.unwrap(), "gorang");
 }
