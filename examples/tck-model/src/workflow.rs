@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stead_sdk::{Ctx, Rejection, Workflow};
+use stead_sdk::{Call, Ctx, Rejection, Workflow};
 
 use crate::api::{EventSourcedTwoClient, Flow, FlowModel, Request, Response};
 
@@ -21,12 +21,15 @@ impl Workflow for Steps {
     async fn run(ctx: Ctx, flow: Flow) -> Result<Response, Rejection> {
         let mut last = Response::default();
         for (number, step) in flow.steps.into_iter().enumerate() {
-            let two =
-                |actions| EventSourcedTwoClient::call(Request { id: step.id.clone(), actions });
+            let request = |actions| Request { id: step.id.clone(), actions };
+            let call = match step.target {
+                Some(to) => Call::new(to.service, to.method, &request(step.actions)),
+                None => EventSourcedTwoClient::call(request(step.actions)),
+            };
             last = ctx
-                .step(&format!("step {number}"), two(step.actions))
+                .step(&format!("step {number}"), call)
                 .retries(step.retries, PAUSE)
-                .compensate(two(step.undo))
+                .compensate(EventSourcedTwoClient::call(request(step.undo)))
                 .await?;
             if step.crash {
                 panic!("as told");

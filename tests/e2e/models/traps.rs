@@ -1,11 +1,12 @@
 //! Guests that trap where no caller waits: in a step of a workflow, in a workflow, in the command
-//! of a timer. `consumers` tests those of consumers.
+//! of a timer. `consumers` tests those of consumers. Also a step whose function is not deployed.
 
 use serde_json::{Value, json};
 use stead_tests::eventually::{becomes, eventually};
-use stead_tests::files;
 use stead_tests::host::Options;
 use stead_tests::model::{BESIDE_EVERY_KIND, Model, crash, crash_unless, emit, fail, values};
+use stead_tests::{cart, files};
+use tonic::Code;
 
 const FLOW: &str = "stead.tck.v1.FlowModel";
 const MODEL: &str = BESIDE_EVERY_KIND.model;
@@ -87,6 +88,30 @@ async fn a_workflow_goes_on_when_its_step_does_not_trap_any_more() {
     );
     assert_eq!(model.stored_by_two("a").await, values(&["1"]), "a finished step is not repeated");
     assert_eq!(model.stored_by_two("b").await, values(&["go", "2"]));
+}
+
+#[tokio::test]
+async fn a_workflow_goes_on_when_the_function_of_its_step_is_deployed() {
+    let model = model().await;
+    let mut early = step("ada", &[], 1_000);
+    early["target"] = json!({"service": cart::SERVICE, "method": "GetCart"});
+    start(&model, "flow", &[early, step("b", &[emit("1")], 0)]).await;
+    let retry = eventually("the step is tried again", async || {
+        let status = status(&model, "flow").await;
+        assert_eq!(status["state"], "RUNNING", "{status}");
+        match status["retrying"][0]["failed"].as_u64() {
+            Some(2..) => Ok(status["retrying"][0].clone()),
+            _ => Err(status.to_string()),
+        }
+    })
+    .await;
+    assert_eq!(retry["code"], Code::Unimplemented as i32, "{retry}");
+    model.host.deploy(cart::GUEST).await;
+    let status = ended(&model, "flow").await;
+    assert_eq!(
+        (&status["state"], &status["result"]["message"]),
+        (&json!("COMPLETED"), &json!("1"))
+    );
 }
 
 #[tokio::test]

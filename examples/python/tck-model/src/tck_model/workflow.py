@@ -11,9 +11,12 @@ class Steps(Workflow, api.FlowModel, journal="tck-flow"):
         """The reply of the last step."""
         last = model.Response()
         for number, step in enumerate(flow.steps):
+            call = two(step.id, step.actions)
+            if step.target is not None:
+                call = Call(step.target.service, step.target.method, call.request, call.reply)
             last = await ctx.step(
                 f"step {number}",
-                two(step.id, step.actions),
+                call,
                 retries=step.retries,
                 pause=0.05,
                 compensate=two(step.id, step.undo),
