@@ -100,6 +100,16 @@ async fn checkout_waits_for_its_approval_through_a_crash() {
     until(&host, "/orders/o-1", |status| status["state"] == "COMPLETED").await;
     let late = host.services.post("/orders/o-1/approval", &json!({"approved": true})).await;
     assert_eq!(late.refused(400, "failed_precondition"), "the workflow o-1 is over");
+
+    // Operators read the order, the approval and the replies of the steps as messages, not as base64.
+    let events = host.events("checkout", "o-1").await;
+    let last = |field: &str| {
+        let found = events.iter().rev().find_map(|event| event["json"].get(field));
+        found.unwrap_or_else(|| panic!("no event has {field}: {events:?}"))
+    };
+    assert_eq!(last("input")["address"], "here", "{events:?}");
+    assert_eq!(last("payload"), &json!({"orderId": "o-1", "approved": true}));
+    assert_eq!(last("reply"), &json!({"tracking": "parcel-o-1"}));
 }
 
 #[tokio::test]
