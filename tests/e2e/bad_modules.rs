@@ -1,15 +1,19 @@
 //! Modules that cannot work are refused with the reason, and deployed functions are not affected.
 
+use std::process::Stdio;
 use std::time::Duration;
 
 use http::Request;
 use http_body_util::Full;
+use stead_common::limits::{VALIDATE_CPU_SECONDS_MAX, VALIDATE_MEMORY_BYTES_MAX};
 use stead_proto::admin::v1::admin_client::AdminClient;
 use stead_proto::admin::v1::upload_module_request::Part;
 use stead_proto::admin::v1::{UploadModuleHeader, UploadModuleRequest};
 use stead_tests::cart::GUEST;
+use stead_tests::eventually::becomes;
 use stead_tests::{Host, files};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::Command;
 
 fn wat(text: &str) -> Vec<u8> {
     wat::parse_str(text).expect("valid text")
@@ -186,4 +190,22 @@ async fn a_description_that_is_garbage_is_refused() {
 async fn a_description_that_never_comes_is_refused() {
     refused_guest("describe-traps", &["describe"]).await;
     refused_guest("describe-loops", &["describe"]).await;
+}
+
+#[tokio::test]
+async fn the_validator_sets_its_limits_before_it_reads_a_module() {
+    let mut command = Command::new(files::binary());
+    command.arg("internal-validate").stdin(Stdio::piped()).stdout(Stdio::piped());
+    let validator = command.kill_on_drop(true).spawn().expect("it starts");
+    let path = format!("/proc/{}/limits", validator.id().expect("it runs"));
+    for (name, max) in [
+        ("Max cpu time", VALIDATE_CPU_SECONDS_MAX),
+        ("Max address space", VALIDATE_MEMORY_BYTES_MAX),
+    ] {
+        becomes(name, Some(max), async || {
+            let limits = std::fs::read_to_string(&path).expect("a process");
+            limits.split_once(name)?.1.split_whitespace().next()?.parse().ok()
+        })
+        .await;
+    }
 }

@@ -201,16 +201,24 @@ pub(crate) fn stopped(error: impl std::fmt::Display) -> ModuleError {
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
+    use std::path::PathBuf;
     use std::time::Duration;
 
+    use tempfile::TempDir;
+
     use super::*;
+
+    fn program_of(dir: &TempDir, script: &str) -> PathBuf {
+        let program = dir.path().join("stead");
+        std::fs::write(&program, format!("#!/bin/sh\n{script}\n")).expect("writes");
+        std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700)).expect("sets");
+        program
+    }
 
     /// The result of a compiler that is this shell script.
     async fn compile_with(script: &str, wall: Duration) -> Result<Compiled, ModuleError> {
         let dir = tempfile::tempdir().expect("a directory");
-        let program = dir.path().join("compiler");
-        std::fs::write(&program, format!("#!/bin/sh\n{script}\n")).expect("writes");
-        std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700)).expect("sets");
+        let program = program_of(&dir, script);
         let task = ChildTask { wall_max: wall, ..COMPILATION };
         compile_in_child(&task, &program, b"module", b"functions").await
     }
@@ -244,6 +252,17 @@ mod tests {
     async fn a_compiler_that_the_kernel_ends_went_over_a_limit() {
         let refused = compile_with("kill -XCPU $$", LONG).await.expect_err("refused");
         assert!(matches!(refused, ModuleError::CompileLimit { .. }), "{refused}");
+        assert!(refused.may_pass());
+    }
+
+    #[tokio::test]
+    async fn a_validator_that_the_kernel_ends_went_over_its_own_limit() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let program = program_of(&dir, "test $1 = internal-validate && kill -XCPU $$");
+        let refused = validate(Some(&program), "module".into()).await.expect_err("refused");
+        let seconds = limits::VALIDATE_CPU_SECONDS_MAX;
+        let sentence = format!("could not be validated within {seconds} seconds of CPU time");
+        assert!(refused.to_string().contains(&sentence), "{refused}");
         assert!(refused.may_pass());
     }
 
