@@ -44,5 +44,12 @@ await assert.rejects(cart.removeItem({ userId, productId: "milk" }), (error) => 
   return true;
 });
 
+// A live method answers now, and again after a change.
+const live = cart.watchCart({ userId }, { timeoutMs: 60_000 })[Symbol.asyncIterator]();
+const products = async () => (await live.next()).value.items.map((item) => item.productId);
+assert.deepEqual(await products(), ["kettle", "tea"]);
+await cart.removeItem({ userId, productId: "kettle" });
+assert.deepEqual(await products(), ["tea"]);
+
 console.log("ok");
 process.exit(0);

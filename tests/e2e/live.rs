@@ -4,6 +4,7 @@ mod faults;
 
 use std::time::Duration;
 
+use http::Method;
 use serde_json::{Value, json};
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, items};
@@ -42,6 +43,20 @@ async fn a_caller_hears_the_answer_now_and_after_each_change() {
     host.passivate("shopping-cart", "ada").await;
     host.add("ada", "tea", 1).await.ok();
     until(&mut ada, &[("rice", 2), ("tea", 2)]).await;
+}
+
+#[tokio::test]
+async fn a_caller_of_a_value_entity_hears_its_updates_and_its_deletion() {
+    let host = Host::with_guest("value-cart").await;
+    let mut ada = host.services.lines("/value-carts/ada/live", &[]).await;
+    assert_eq!(next(&mut ada).await, []);
+    let tea = json!({"productId": "tea", "quantity": 1});
+    for quantity in 1..=2 {
+        host.services.post("/value-carts/ada/items", &tea).await.ok();
+        assert_eq!(next(&mut ada).await, [("tea".to_owned(), quantity)]);
+    }
+    host.services.send(Method::DELETE, "/value-carts/ada", "application/json", "{}").await.ok();
+    assert_eq!(next(&mut ada).await, []);
 }
 
 #[tokio::test]
@@ -121,7 +136,7 @@ async fn a_thousand_callers_with_the_same_request_share_its_evaluations() {
 }
 
 #[tokio::test]
-async fn an_answer_that_holds_is_not_sent_again_and_never_outdated() {
+async fn an_answer_that_holds_is_neither_computed_nor_sent_again_and_never_outdated() {
     let host = Host::with_guest("chat").await;
     let path = "/chat/tea/messages";
     for round in 1..=50 {
@@ -135,6 +150,17 @@ async fn an_answer_that_holds_is_not_sent_again_and_never_outdated() {
         assert_eq!((again.status.as_u16(), again.body.len()), (304, 0));
         assert_eq!(again.header("etag"), Some(&*tag));
     }
+
+    // A call of the guest would load the room again.
+    let was_hot = async || host.passivate("chat.Room", "tea").await["wasHot"] == true;
+    let before = host.services.get(path).await.ok();
+    assert!(was_hot().await);
+    assert_eq!(host.services.get(path).await.ok(), before);
+    assert!(!was_hot().await, "the guest was asked for an answer that holds");
+    host.services.post(path, &json!({"author": "Ada", "text": "more"})).await.ok();
+    assert!(was_hot().await);
+    assert_ne!(host.services.get(path).await.ok(), before);
+    assert!(was_hot().await);
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{SHARDS, Setup};
+use stead_tests::live_carts::LiveCarts;
 
 use crate::cluster::until;
 
@@ -16,12 +17,25 @@ async fn ready(host: &Host) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn a_drained_node_holds_nothing_and_still_routes() {
+async fn a_drained_node_holds_nothing_and_still_routes_calls_and_live_streams() {
     let cluster = Setup::nodes(2).start(GUEST).await;
     let (first, second) = (cluster.host(0), cluster.host(1));
     first.add("ada", "kettle", 1).await.ok();
     let id = cluster.node_id(0);
     assert_eq!(ready(first).await.0, 200);
+    let users: Vec<_> = (0..20).map(|user| format!("user-{user}")).collect();
+    let add_to_each = async || {
+        for user in &users {
+            first.add(user, "tea", 1).await.ok();
+        }
+    };
+    let activations = first.metric("stead_activations_total").await;
+    add_to_each().await;
+    assert!(first.metric("stead_activations_total").await > activations, "it owns no cart");
+    let callers = [first, second].map(|host| LiveCarts::connect(host, &users));
+    for callers in &callers {
+        callers.all_see(1).await;
+    }
 
     // Any node accepts the command, and the first characters of an id suffice.
     let drained = second.stead(&["cluster", "drain", &id[..8], "--format", "json"]).await.ok();
@@ -32,8 +46,10 @@ async fn a_drained_node_holds_nothing_and_still_routes() {
     let (_, text) = until("not ready", TOLD_WITHIN, look, |(status, _)| *status == 503).await;
     assert!(text.contains("draining: the node owns 0 shards"), "{text}");
     assert_eq!(ready(second).await.0, 200);
-    for user in 0..20 {
-        first.add(&format!("user-{user}"), "tea", 1).await.ok();
+    add_to_each().await;
+    for callers in &callers {
+        callers.all_see(2).await;
+        assert_eq!(callers.messages(), 40, "a caller got an answer twice");
     }
     assert_eq!(first.cart("ada").await["kettle"], 1);
     assert_eq!(cluster.owned(0), 0);
@@ -46,7 +62,7 @@ async fn a_drained_node_holds_nothing_and_still_routes() {
     let cancelled = first.stead(&["cluster", "drain", &id, "--cancel"]).await.ok();
     assert!(cancelled.stderr.contains("takes shards again"), "{}", cancelled.stderr);
     until("ready", TOLD_WITHIN, look, |(status, _)| *status == 200).await;
-    assert_eq!(first.cart("user-7").await["tea"], 1);
+    assert_eq!(first.cart("user-7").await["tea"], 2);
 }
 
 #[tokio::test]
