@@ -55,6 +55,7 @@ fn config() -> ProptestConfig {
 fn clocks() -> impl Strategy<Value = Clock> {
     prop_oneof![
         Just(Clock::Time),
+        Just(Clock::ReverseTime),
         (0..4i64).prop_map(Clock::Custom),
         (0..4i64).prop_map(Clock::CustomOrNext),
     ]
