@@ -1,6 +1,7 @@
 //! The programs that the commands need. A missing one is installed, or the error names the command
 //! that installs it.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -50,7 +51,17 @@ pub fn ensure_toolchain() -> anyhow::Result<()> {
     )
 }
 
+/// Waits while another command of this checkout installs something: neither rustup nor apt can run twice at once.
+fn lock_installations() -> anyhow::Result<File> {
+    let dir = root().join("target");
+    std::fs::create_dir_all(&dir)?;
+    let file = File::create(dir.join("installations.lock"))?;
+    file.lock().context("cannot lock target/installations.lock")?;
+    Ok(file)
+}
+
 fn ensure_target(target: &str) -> anyhow::Result<()> {
+    let _lock = lock_installations()?;
     let sysroot = output(Command::new("rustc").args(["--print", "sysroot"]))?;
     if Path::new(sysroot.trim()).join("lib/rustlib").join(target).join("lib").exists() {
         return Ok(());
@@ -196,6 +207,7 @@ fn apt_install(packages: &[&str], what_for: &str) -> anyhow::Result<()> {
     if !runs("apt-get", "--version") || output(Command::new("id").arg("-u"))?.trim() != "0" {
         return Ok(());
     }
+    let _lock = lock_installations()?;
     let mut apt = Command::new("apt-get");
     apt.args(["install", "-y", "--no-install-recommends"]).args(packages);
     steps::detail(&format!("{}, {what_for}", show(&apt)));

@@ -50,7 +50,8 @@ pub fn install() -> anyhow::Result<()> {
     steps::short("typescript", |_| npm(&["run", "build"]), "compiled the TypeScript SDK")
 }
 
-/// Checks the engine, which is no member of the workspace. With `--release`, the build of the SDK finds QuickJS compiled.
+/// Checks the engine, which is no member of the workspace. With `--release` it shares the compiled QuickJS with the
+/// build of the SDK.
 pub fn check() -> anyhow::Result<()> {
     tools::ensure_clang()?;
     steps::long("typescript", "cargo fmt and clippy", "the engine's source is in order", || {
