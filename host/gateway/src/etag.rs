@@ -18,7 +18,9 @@ impl AnswerTag {
 
     pub fn of_hash(hash: u64) -> Option<Self> {
         // Weak, because the answer may be compressed.
-        HeaderValue::try_from(format!("W/\"{hash:016x}\"")).ok().map(Self)
+        let mut tag = *b"W/\"0123456789abcdef\"";
+        hex::encode_to_slice(hash.to_be_bytes(), &mut tag[3..19]).ok()?;
+        HeaderValue::from_bytes(&tag).ok().map(Self)
     }
 
     /// The answer for a client that has it already.

@@ -6,6 +6,7 @@ use http::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue};
 use http::request::Parts;
 use http::{HeaderMap, Method, Response};
 use prost::Message as _;
+use prost::encoding::string;
 use prost_reflect::{DynamicMessage, MessageDescriptor, Value};
 use stead_proto::google::api::HttpBody;
 
@@ -116,21 +117,21 @@ async fn reply<B: Backend>(
         true => None,
         false => Some(exchange.deadline()?),
     };
-    let mut message = match &binding.body {
+    let (payload, enums) = match &binding.body {
         RequestBody::None => {
             // Else HTTP/2 would keep what the client sends all the same.
             drop(body);
-            DynamicMessage::new(endpoint.input.clone())
+            read_url(exchange.parts, binding, segments)?
         }
         body_rule => {
             let bytes = exchange.read(body, false).await?;
             let bytes =
                 compression::decode(bytes, exchange.head.content_encoding, &mut exchange.held)?;
-            from_body(endpoint, body_rule, exchange, bytes)?
+            let mut message = from_body(endpoint, body_rule, exchange, bytes)?;
+            let enums = add_url(&mut message, exchange.parts, binding, segments)?;
+            (message.encode_to_vec().into(), enums)
         }
     };
-    let enums = add_url(&mut message, exchange.parts, binding, segments)?;
-    let payload = message.encode_to_vec().into();
     if endpoint.is_durable_stream() {
         return Ok(Box::pin(durable_stream::serve(exchange, endpoint, payload)).await);
     }
@@ -155,9 +156,27 @@ async fn reply<B: Backend>(
 
 /// The request of a method whose path and query say all.
 pub fn from_url(parts: &Parts, binding: &Binding, segments: &[&str]) -> Result<Bytes, Status> {
+    Ok(read_url(parts, binding, segments)?.0)
+}
+
+fn read_url(
+    parts: &Parts,
+    binding: &Binding,
+    segments: &[&str],
+) -> Result<(Bytes, EnumFormat), Status> {
+    // Most reads name only their entity, and need no dynamic message.
+    if let (Some(number), None) = (binding.only_string, parts.uri.query())
+        && let Ok(text) =
+            template::value(&binding.variables[0].0, segments, binding.verb.as_deref())
+        && !text.is_empty()
+    {
+        let mut payload = Vec::with_capacity(string::encoded_len(number, &text));
+        string::encode(number, &text, &mut payload);
+        return Ok((payload.into(), EnumFormat::Names));
+    }
     let mut message = DynamicMessage::new(binding.endpoint.input.clone());
-    add_url(&mut message, parts, binding, segments)?;
-    Ok(message.encode_to_vec().into())
+    let enums = add_url(&mut message, parts, binding, segments)?;
+    Ok((message.encode_to_vec().into(), enums))
 }
 
 /// Sets the fields that are in the path and the query.

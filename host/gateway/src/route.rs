@@ -130,6 +130,8 @@ pub struct Binding {
     /// Which one it is of those that the method has.
     pub number: usize,
     pub variables: Vec<(Variable, Vec<FieldDescriptor>)>,
+    /// The number of the field, if the only variable is a string of the request itself, as in `/carts/{user_id}`.
+    pub only_string: Option<u32>,
     pub verb: Option<Box<str>>,
     pub body: RequestBody,
     pub response_body: Option<FieldDescriptor>,
@@ -249,11 +251,18 @@ impl Routes {
                 format!("{what} names {name:?}, which {} does not have", message.full_name())
             })
         };
+        let only_string = match &variables[..] {
+            [(_, path)] if path.len() == 1 && !path[0].is_list() => {
+                (path[0].kind() == prost_reflect::Kind::String).then(|| path[0].number())
+            }
+            _ => None,
+        };
         let binding = Binding {
             path: path.as_str().into(),
             endpoint: endpoint.clone(),
             number,
             variables,
+            only_string,
             verb: template.verb.as_deref().map(Into::into),
             body: match rule.body.as_str() {
                 "" => RequestBody::None,
