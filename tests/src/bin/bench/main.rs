@@ -64,6 +64,9 @@ struct Arguments {
     /// Count the instructions of the development build, and fail if they are over their budgets
     #[arg(long)]
     budgets: bool,
+    /// Be the bare server that the host is compared with
+    #[arg(long, hide = true)]
+    hello: bool,
     /// Compare the hot path with that of these binaries instead
     #[arg(long)]
     against: Vec<PathBuf>,
@@ -120,6 +123,9 @@ impl Settings {
 
 fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
+    if arguments.hello {
+        return hello::run();
+    }
     if arguments.simulate {
         return simulated(arguments.quick, arguments.out.as_deref());
     }

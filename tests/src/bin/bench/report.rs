@@ -242,7 +242,7 @@ impl Report {
 The release build of the host and the load generator share the machine. There is no network between them, and
 each takes processor time from the other. The load generator is one thread. It writes prepared requests to
 keep-alive HTTP/1.1 connections (64 or 512), waits on each for the answer before it sends the next request,
-and stops with an error if an answer is not a 200. The bare hyper server answers `hello` to the same
+and stops with an error if an answer is not a 200. The bare hyper server, in a process of its own, answers `hello` to the same
 generator: no server on hyper can be faster here. A share of another row is the median of the shares in each round.
 
 | row | measures |

@@ -31,7 +31,7 @@ pub const LAYERS: [(&str, &[&str]); 10] = [
     ("the guest", &["0x0"]),
     ("journal", &["stead_journal::"]),
     ("SQLite (sqlx)", &["sqlx", "sqlite3"]),
-    ("allocator", &["__rust_alloc", "__rust_dealloc", "__rust_realloc"]),
+    ("allocator", &["__rust_alloc", "__rust_dealloc", "malloc", "realloc", "free"]),
     ("others", &[]),
 ];
 const OTHERS: usize = LAYERS.len() - 1;
