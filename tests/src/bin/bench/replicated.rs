@@ -257,7 +257,8 @@ The loads change {COUNTERS} durable [counters](replicated.md) at the consistency
 the load share the machine. Each node of a cluster gets an equal part of {UPDATES_PER_SECOND} updates a second, as far as it keeps up.
 
 - *hot read* and *local increment* are medians of {rounds} rounds of {seconds} s on one node, which measure both in turn.
-- *resident memory* is what a counter adds to VmRSS if there are as many counters already.
+- *resident memory* is what a counter adds to VmRSS if there are as many counters already. That includes the journal's
+  caches, which are bounded but still grow at this number.
 - *visible* is the time from sending an update until both other nodes answer with it. {PROBES} clients measure it beside the
   load, and ask every {look_ms} ms.
 - In the *partition*, relays hold back everything between the nodes, and all nodes go on taking updates. The time includes
