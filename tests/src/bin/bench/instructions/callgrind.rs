@@ -4,8 +4,9 @@
 
 use std::collections::HashMap;
 use std::process::Command;
+use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail};
 use stead_tests::Host;
 
 /// Runs the host, and counts nothing until it is told to.
@@ -37,6 +38,8 @@ pub const LAYERS: [(&str, &[&str]); 10] = [
 const OTHERS: usize = LAYERS.len() - 1;
 /// How many callers are looked at to find the layer of a function.
 const CALLERS_MAX: usize = 40;
+const COMMAND_TRIES: usize = 5;
+const COMMAND_PAUSE: Duration = Duration::from_millis(200);
 
 /// Instructions for each of [`LAYERS`].
 pub type Counts = [f64; LAYERS.len()];
@@ -46,9 +49,17 @@ pub fn tell(host: &Host, command: &str) -> anyhow::Result<()> {
     let mut vgdb = Command::new("vgdb");
     // The host never sleeps for long, so it need not be woken with ptrace.
     vgdb.arg(format!("--pid={}", host.pid())).arg("--max-invoke-ms=0").args(command.split(' '));
-    let done = vgdb.output().context("cannot start vgdb, which is a part of valgrind")?;
-    ensure!(done.status.success(), "vgdb failed: {}", String::from_utf8_lossy(&done.stderr));
-    Ok(())
+    let mut error = Vec::new();
+    // Callgrind may still be closing the connection of the command before. A repeated command does no harm.
+    for _ in 0..COMMAND_TRIES {
+        let done = vgdb.output().context("cannot start vgdb, which is a part of valgrind")?;
+        if done.status.success() {
+            return Ok(());
+        }
+        error = done.stderr;
+        std::thread::sleep(COMMAND_PAUSE);
+    }
+    bail!("vgdb failed: {}", String::from_utf8_lossy(&error))
 }
 
 /// The file that callgrind has written for each thread.
