@@ -80,7 +80,7 @@ fn step(name: &str, make: impl FnOnce() -> anyhow::Result<PathBuf>) -> anyhow::R
                 .with_context(|| format!("{} was not made", path.display()))?
                 .len();
             let file = path.file_name().unwrap_or_default().to_string_lossy();
-            *text = format!("{file}, {:.1} MiB", bytes as f64 / f64::from(1 << 20));
+            *text = format!("{file}, {} KiB", bytes.div_ceil(1024));
             Ok(())
         },
         "",
