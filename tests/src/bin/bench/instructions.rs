@@ -166,9 +166,11 @@ One client sends {CALLS} calls, one after the other, to a host with one worker t
 - A function of the standard library or of a small crate counts for the layer that calls it. So does inlined code.
 
 `cargo xtask test` counts the same calls in the development build, and fails if one is more than {spare} % over its budget.
+That build runs several times as many. The budgets are, in the order of the columns: {budgets}.
 ",
         origin = report::origin(),
         table = table(rows),
         spare = 100.0 * SPARE,
+        budgets = BUDGETS.map(thousands).join("; "),
     )
 }
