@@ -1,7 +1,5 @@
 //! The same entities, served by one language after the other.
 
-mod context;
-
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -10,7 +8,7 @@ use http::Method;
 use serde_json::{Value, json};
 use stead_common::limits::SHARED_INSTANCES_PER_PROCESSOR;
 use stead_tests::cart::{GUEST, SERVICE};
-use stead_tests::{Host, files, model};
+use stead_tests::{Host, files};
 use tokio::sync::Mutex;
 
 /// The endings of the guests: `shopping-cart-ts`. The cart in Rust is before and after each of them.
@@ -112,7 +110,7 @@ async fn replicated_data_are_handed_from_language_to_language() {
     let host = Host::start().await;
     // Each language begins every case on an entity of its own, and the next language ends it.
     for (round, ending) in ENDINGS.iter().chain(&ENDINGS[..1]).enumerate() {
-        model::deploy_in_language(&host, ending).await;
+        host.deploy(&format!("tck-model-{ending}")).await;
         for (name, commands) in &cases {
             for (index, (steps, expected)) in commands.iter().enumerate() {
                 let Some(begun) = round.checked_sub(index.min(1)) else { continue };

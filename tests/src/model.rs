@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use crate::client::Answer;
 use crate::eventually::becomes;
-use crate::files;
 use crate::host::{Host, Options};
 
 /// The guest with models of every kind.
@@ -115,11 +114,12 @@ pub fn through_an_action(mut action: Value) -> Value {
     action
 }
 
-/// Deploys the guest with this ending. It can send HTTP requests, so the host refuses it without an origin.
-pub async fn deploy_in_language(host: &Host, ending: &str) {
-    let digest = host.upload(&files::guest(&format!("tck-model-{ending}"))).await;
-    let request = json!({"modules": [digest], "allow": ["http=https://api.example.com"]});
-    host.admin.post("/v1/revisions", &request).await.ok();
+/// The guest with the models of a kind, in the language under test.
+fn guest(kind: Kind) -> String {
+    match std::env::var("STEAD_TEST_LANGUAGE") {
+        Ok(language) if !language.is_empty() => format!("tck-model-{language}"),
+        _ => kind.guest.to_owned(),
+    }
 }
 
 /// A host with the models of a kind.
@@ -141,10 +141,7 @@ impl Model {
 
     /// Deploys the models again, after something else was deployed.
     pub async fn deploy(&self) {
-        match std::env::var("STEAD_TEST_LANGUAGE") {
-            Ok(ending) if !ending.is_empty() => deploy_in_language(&self.host, &ending).await,
-            _ => _ = self.host.deploy(self.kind.guest).await,
-        }
+        self.host.deploy(&guest(self.kind)).await;
     }
 
     pub async fn kill_and_restart(self) -> Self {

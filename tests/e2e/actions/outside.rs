@@ -38,12 +38,7 @@ impl Outside {
                     while !head.ends_with(b"\r\n\r\n") {
                         head.push(stream.read_u8().await?);
                     }
-                    let text = String::from_utf8_lossy(&head);
-                    let length = text.lines().find_map(|it| it.strip_prefix("content-length: "));
-                    let mut body = vec![0; length.map_or(0, |it| it.parse().expect("a length"))];
-                    stream.read_exact(&mut body).await?;
-                    *kept.lock().expect("no panic") =
-                        (text + String::from_utf8_lossy(&body)).into();
+                    *kept.lock().expect("no panic") = String::from_utf8_lossy(&head).into_owned();
                     let answer: &[u8] = match head.starts_with(b"GET /away ") {
                         true => b"HTTP/1.1 302 Found\r\nlocation: /\r\ncontent-length: 0\r\n\r\n",
                         false => b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello",
@@ -55,7 +50,7 @@ impl Outside {
         Self { origin, asked, last }
     }
 
-    /// The head and the body of the last request.
+    /// The head of the last request.
     pub fn last_request(&self) -> String {
         self.last.lock().expect("no panic").clone()
     }

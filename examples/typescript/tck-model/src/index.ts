@@ -2,11 +2,9 @@
 
 import { action, eventSourced, replicated, value, view, workflow } from "@stead/sdk";
 import { Acting, Other, Passing } from "./action.js";
-import { Importing } from "./context.js";
 import { Article } from "./data.js";
 import { Configured, First, Two } from "./event-sourced.js";
 import { ActionModel, ActionTwo, Relay } from "./gen/stead/tck/v1/action.js";
-import { ContextModel } from "./gen/stead/tck/v1/context.js";
 import { DataModel } from "./gen/stead/tck/v1/data.js";
 import { EventSourcedConfigured, EventSourcedModel, EventSourcedTwo, Persisted, Response, State } from "./gen/stead/tck/v1/model.js";
 import { EventConsumer, ModelRow, ModelView } from "./gen/stead/tck/v1/reader.js";
@@ -29,7 +27,6 @@ export default [
   action(Acting, { service: ActionModel }),
   action(Other, { service: ActionTwo }),
   action(Passing, { service: Relay }),
-  action(Importing, { service: ContextModel }),
   workflow(Steps, { service: FlowModel, journal: "tck-flow", result: Response }),
   action(Consumer, { service: EventConsumer }),
   view({ service: ModelView, journal: "tck-model", events: [Persisted], row: ModelRow, update }),

@@ -1,7 +1,6 @@
 """The models of the compatibility tests: each command lists the steps to take. `examples/tck-model` is the same in Rust."""
 
 from .action import Acting, Other, Passing
-from .context import Importing
 from .data import Article
 from .event_sourced import Configured, Model, Two
 from .reader import Consumer, Rows
@@ -14,7 +13,6 @@ __all__ = [
     "Configured",
     "ConfiguredText",
     "Consumer",
-    "Importing",
     "Model",
     "ModelText",
     "Other",
