@@ -109,22 +109,24 @@ impl Backend for AdminBackend {
         self.routes.clone()
     }
 
-    async fn call(
-        &self,
-        endpoint: &Endpoint,
+    fn call<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
         payload: Bytes,
         context: CallContext,
-    ) -> Result<Bytes, Status> {
-        match &endpoint.callee {
-            Callee::Host => self.host.call(endpoint, payload),
-            Callee::Admin if &*endpoint.method == "CallMethod" => {
-                Box::pin(self.calls.call(&self.admin, payload, context)).await
+    ) -> BoxFuture<'a, Result<Bytes, Status>> {
+        Box::pin(async move {
+            match &endpoint.callee {
+                Callee::Host => self.host.call(endpoint, payload),
+                Callee::Admin if &*endpoint.method == "CallMethod" => {
+                    Box::pin(self.calls.call(&self.admin, payload, context)).await
+                }
+                Callee::Admin | Callee::Function { .. } => {
+                    let logged = LoggedCall::begin(endpoint, &payload, &context);
+                    logged.end(self.admin.call(&endpoint.method, payload).await)
+                }
             }
-            Callee::Admin | Callee::Function { .. } => {
-                let logged = LoggedCall::begin(endpoint, &payload, &context);
-                logged.end(self.admin.call(&endpoint.method, payload).await)
-            }
-        }
+        })
     }
 
     fn stream(
@@ -166,37 +168,39 @@ impl Backend for AdminBackend {
         true
     }
 
-    async fn intercept(
+    fn intercept(
         &self,
         mut request: Request<RequestContent>,
-    ) -> Result<Response<Body>, Request<RequestContent>> {
-        let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-        match request.uri().path() {
-            "/live" if reads => return Ok(probe::live()),
-            "/ready" if reads => return Ok(probe::ready(&self.admin)),
-            path if reads => {
-                if let Some(file) = console::file(path) {
-                    return Ok(file.answer(request.headers()));
+    ) -> BoxFuture<'_, Result<Response<Body>, Request<RequestContent>>> {
+        Box::pin(async move {
+            let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+            match request.uri().path() {
+                "/live" if reads => return Ok(probe::live()),
+                "/ready" if reads => return Ok(probe::ready(&self.admin)),
+                path if reads => {
+                    if let Some(file) = console::file(path) {
+                        return Ok(file.answer(request.headers()));
+                    }
                 }
+                _ => {}
             }
-            _ => {}
-        }
-        if let Err(status) = self.gate.admit(&request).await {
-            return Ok(dispatch::refused(request.headers().get(CONTENT_TYPE), &status));
-        }
-        match request.uri().path() {
-            "/metrics" if reads => Ok(probe::metrics(&self.admin.metrics)),
-            upload::PATH if request.method() == Method::PUT => {
-                Ok(self.uploads.put(request, &self.pool).await)
+            if let Err(status) = self.gate.admit(&request).await {
+                return Ok(dispatch::refused(request.headers().get(CONTENT_TYPE), &status));
             }
-            feed::PATH | output::PATH => {
-                // Also for clients that do not say so, like curl.
-                let events = HeaderValue::from_static("text/event-stream");
-                request.headers_mut().insert(ACCEPT, events);
-                Err(request)
+            match request.uri().path() {
+                "/metrics" if reads => Ok(probe::metrics(&self.admin.metrics)),
+                upload::PATH if request.method() == Method::PUT => {
+                    Ok(self.uploads.put(request, &self.pool).await)
+                }
+                feed::PATH | output::PATH => {
+                    // Also for clients that do not say so, like curl.
+                    let events = HeaderValue::from_static("text/event-stream");
+                    request.headers_mut().insert(ACCEPT, events);
+                    Err(request)
+                }
+                _ => Err(request),
             }
-            _ => Err(request),
-        }
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! The services behind a port.
 
-use std::future::{Future, ready};
+use std::future::ready;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -76,12 +76,12 @@ pub trait Backend: Send + Sync + 'static {
     fn routes(&self) -> Arc<Routes>;
 
     /// A unary call; request and response in protobuf's binary encoding.
-    fn call(
-        &self,
-        endpoint: &Endpoint,
+    fn call<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
         payload: Bytes,
         context: CallContext,
-    ) -> impl Future<Output = Result<Bytes, Status>> + Send;
+    ) -> BoxFuture<'a, Result<Bytes, Status>>;
 
     /// The reply goes to `call.replies`, if they are there; else it is returned. Dropping the future, or the
     /// receiving end of the replies, cancels the call.
@@ -129,7 +129,7 @@ pub trait Backend: Send + Sync + 'static {
     fn intercept(
         &self,
         request: Request<RequestContent>,
-    ) -> impl Future<Output = Result<Response<Body>, Request<RequestContent>>> + Send {
-        ready(Err(request))
+    ) -> BoxFuture<'_, Result<Response<Body>, Request<RequestContent>>> {
+        Box::pin(ready(Err(request)))
     }
 }

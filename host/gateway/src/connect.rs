@@ -7,7 +7,6 @@ use http::{HeaderName, Response};
 
 use prost::Message as _;
 
-use crate::backend::Backend;
 use crate::body::Body;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
@@ -23,8 +22,8 @@ use stead_common::{Status, limits};
 const QUERY: &str = "stead-query";
 const ACCEPT_ENCODING: HeaderName = HeaderName::from_static("accept-encoding");
 
-pub async fn post<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+pub async fn post(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     codec: Codec,
     body: RequestContent,
@@ -38,8 +37,8 @@ pub async fn post<B: Backend>(
     answer(result, codec, exchange.head.accept_encoding)
 }
 
-async fn called<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn called(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     codec: Codec,
     body: RequestContent,
@@ -54,8 +53,8 @@ async fn called<B: Backend>(
 }
 
 /// A plain POST of JSON to a method whose answer streams.
-async fn lines<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn lines(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     codec: Codec,
     body: RequestContent,
@@ -71,10 +70,7 @@ async fn lines<B: Backend>(
     stream::http(exchange, endpoint, payload).await
 }
 
-pub async fn get<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
-    endpoint: &Endpoint,
-) -> Response<Body> {
+pub async fn get(exchange: &mut Exchange<'_>, endpoint: &Endpoint) -> Response<Body> {
     let mut codec = Codec::Json;
     let mut tag = None;
     let result = async {

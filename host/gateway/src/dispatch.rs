@@ -7,7 +7,6 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use tracing::Instrument;
 
-use crate::backend::Backend;
 use crate::body::Body;
 use crate::connections::ConnectionNumber;
 use crate::cors::Cors;
@@ -27,8 +26,8 @@ const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 ///
 /// Each `async fn` on the way of a call copies its arguments and its result. So there are few of them, and
 /// everything that a plain unary call does not need is boxed.
-pub async fn handle<B: Backend>(
-    edge: &Edge<B>,
+pub async fn handle(
+    edge: &Edge,
     connection: ConnectionNumber,
     mut request: Request<RequestContent>,
 ) -> Response<Body> {
@@ -49,7 +48,7 @@ pub async fn handle<B: Backend>(
     let is_head = *request.method() == Method::HEAD;
     let mut response = 'answer: {
         if edge.backend.wants(request.uri().path()) {
-            match Box::pin(edge.backend.intercept(request).instrument(span.clone())).await {
+            match edge.backend.intercept(request).instrument(span.clone()).await {
                 Ok(response) => break 'answer response,
                 Err(returned) => request = returned,
             }
@@ -99,8 +98,8 @@ pub fn refused(content_type: Option<&HeaderValue>, status: &Status) -> Response<
     response
 }
 
-async fn unary<B: Backend>(
-    edge: &Edge<B>,
+async fn unary(
+    edge: &Edge,
     parts: &Parts,
     body: RequestContent,
     request_id: std::sync::Arc<str>,
@@ -147,8 +146,8 @@ async fn unary<B: Backend>(
     response
 }
 
-async fn answered_by<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn answered_by(
+    exchange: &mut Exchange<'_>,
     protocol: Protocol,
     body: RequestContent,
 ) -> Response<Body> {
@@ -183,8 +182,8 @@ async fn answered_by<B: Backend>(
     }
 }
 
-async fn by_short_name<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn by_short_name(
+    exchange: &mut Exchange<'_>,
     codec: Codec,
     body: RequestContent,
 ) -> Response<Body> {

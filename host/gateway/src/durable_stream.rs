@@ -17,7 +17,7 @@ use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use http_body_util::StreamBody;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::backend::{Backend, CallContext};
+use crate::backend::CallContext;
 use crate::body::Body;
 use crate::durable_stream::position::{ReadMode, ReadQuery, ReadStart, offset};
 use crate::durable_stream::reader::{StreamExtent, StreamReader};
@@ -30,8 +30,8 @@ use stead_common::{Address, Status, clock, limits};
 
 const TRUE: HeaderValue = HeaderValue::from_static("true");
 
-pub async fn serve<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+pub async fn serve(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     payload: Bytes,
 ) -> Response<Body> {
@@ -50,8 +50,8 @@ pub async fn serve<B: Backend>(
 }
 
 /// HEAD, or a write. The answer says where the stream ends.
-async fn command<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn command(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     payload: Bytes,
 ) -> Result<Response<Body>, Status> {
@@ -76,8 +76,8 @@ async fn command<B: Backend>(
     Ok(response)
 }
 
-async fn read<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn read(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     payload: Bytes,
 ) -> Result<Response<Body>, Status> {
@@ -129,8 +129,8 @@ async fn read<B: Backend>(
 }
 
 /// Asks the entity whether the caller may read, and how far.
-async fn open<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn open(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     payload: Bytes,
     start: ReadStart,

@@ -1,6 +1,6 @@
 //! A request that is being answered, and the steps that all protocols share.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,8 +22,8 @@ use stead_common::budget::{Budget, Reservation};
 use stead_common::clock::{self, Instant};
 use stead_common::{Code, Status, limits};
 
-pub struct Exchange<'a, B> {
-    pub backend: &'a B,
+pub struct Exchange<'a> {
+    pub backend: &'a dyn Backend,
     pub routes: &'a Routes,
     pub parts: &'a Parts,
     /// `https` if the port has TLS. Requests of HTTP/1.1 do not say that.
@@ -44,7 +44,7 @@ pub struct Exchange<'a, B> {
     pub answer_metadata: answer_metadata::Slot,
 }
 
-impl<B: Backend> Exchange<'_, B> {
+impl Exchange<'_> {
     /// Checks the headers, and returns until when the caller waits.
     pub fn deadline(&mut self) -> Result<Instant, Status> {
         match self.head.fault.take() {
@@ -110,8 +110,9 @@ impl<B: Backend> Exchange<'_, B> {
         deadline: Instant,
     ) -> Result<Bytes, Status> {
         let context = self.context(endpoint, deadline);
-        let answer =
-            clock::until(deadline, pin!(self.backend.call(endpoint, payload, context))).await;
+        let mut call = self.backend.call(endpoint, payload, context);
+        let answer = clock::until(deadline, Pin::new(&mut call)).await;
+        drop(call);
         let answer = answer.unwrap_or_else(|| {
             Err(Status::deadline_exceeded("the call took longer than its deadline allows"))
         });

@@ -9,7 +9,6 @@ use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, Response, Version};
 
-use crate::backend::Backend;
 use crate::body::Body;
 use crate::exchange::Exchange;
 use crate::frame::{GRPC_ENCODING, GZIP};
@@ -22,10 +21,7 @@ use stead_wasm::AnswerMetadata;
 /// Enough for the trailers of a success.
 const TRAILERS_ROOM: usize = 32;
 
-pub async fn serve<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
-    body: RequestContent,
-) -> Response<Body> {
+pub async fn serve(exchange: &mut Exchange<'_>, body: RequestContent) -> Response<Body> {
     if exchange.parts.version < Version::HTTP_2 {
         let sentence = "gRPC needs HTTP/2; over HTTP/1.1 use gRPC-Web, Connect or JSON";
         return error::json(&Status::unimplemented(sentence).with_http(505));
@@ -50,7 +46,7 @@ pub async fn serve<B: Backend>(
 }
 
 /// The only message of an answer, and its trailers.
-pub fn ended<B>(exchange: &Exchange<'_, B>, framed: Bytes) -> Body {
+pub fn ended(exchange: &Exchange<'_>, framed: Bytes) -> Body {
     let mut trailers = answer_metadata::trailers(&exchange.answer_metadata);
     if trailers.is_empty() {
         return Body::grpc_ok(framed);
@@ -59,8 +55,8 @@ pub fn ended<B>(exchange: &Exchange<'_, B>, framed: Bytes) -> Body {
     Body::grpc(Some(framed), trailers)
 }
 
-pub async fn serve_web<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+pub async fn serve_web(
+    exchange: &mut Exchange<'_>,
     body: RequestContent,
     text: bool,
 ) -> Response<Body> {
@@ -102,8 +98,8 @@ enum GrpcReply {
     Streamed(Response<Body>),
 }
 
-async fn reply<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn reply(
+    exchange: &mut Exchange<'_>,
     body: RequestContent,
     format: StreamFormat,
 ) -> Result<GrpcReply, Status> {
@@ -120,7 +116,7 @@ async fn reply<B: Backend>(
 }
 
 /// Refuses a request before its body is read.
-fn check<B>(exchange: &Exchange<'_, B>) -> Result<(), Status> {
+fn check(exchange: &Exchange<'_>) -> Result<(), Status> {
     if exchange.parts.method != Method::POST {
         return Err(Status::invalid_argument("a gRPC call is a POST").with_http(405));
     }

@@ -10,7 +10,6 @@ use prost::encoding::string;
 use prost_reflect::{DynamicMessage, MessageDescriptor, Value};
 use stead_proto::google::api::HttpBody;
 
-use crate::backend::Backend;
 use crate::body::Body;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
@@ -24,10 +23,7 @@ use stead_common::Status;
 
 pub const ACCEPT_POST: HeaderName = HeaderName::from_static("accept-post");
 
-pub async fn serve<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
-    body: RequestContent,
-) -> Response<Body> {
+pub async fn serve(exchange: &mut Exchange<'_>, body: RequestContent) -> Response<Body> {
     let path = exchange.parts.uri.path();
     let method = exchange.parts.method.as_str();
     let reads = is_read(&exchange.parts.method);
@@ -50,7 +46,7 @@ fn is_read(method: &Method) -> bool {
 }
 
 /// No template matches. Another HTTP method or the method's full name may.
-async fn refuse<B: Backend>(exchange: &mut Exchange<'_, B>, segments: &[&str]) -> Response<Body> {
+async fn refuse(exchange: &mut Exchange<'_>, segments: &[&str]) -> Response<Body> {
     let path = exchange.parts.uri.path();
     let routes = exchange.routes;
     let by_name = routes.by_path.get(path);
@@ -104,8 +100,8 @@ fn unacceptable(mut response: Response<Body>, status: &Status) -> Response<Body>
     response
 }
 
-async fn reply<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn reply(
+    exchange: &mut Exchange<'_>,
     binding: &Binding,
     segments: &[&str],
     body: RequestContent,
@@ -202,10 +198,10 @@ fn add_url(
     Ok(enums)
 }
 
-fn from_body<B>(
+fn from_body(
     endpoint: &Endpoint,
     rule: &RequestBody,
-    exchange: &Exchange<'_, B>,
+    exchange: &Exchange<'_>,
     bytes: Bytes,
 ) -> Result<DynamicMessage, Status> {
     let headers = &exchange.parts.headers;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use http::Request;
 use http::header::UPGRADE;
 use hyper::body::{Body as _, Incoming};
@@ -91,8 +92,8 @@ impl ServerOptions {
 }
 
 /// The state that all requests of a port share.
-pub struct Edge<B> {
-    pub backend: Arc<B>,
+pub struct Edge {
+    pub backend: Arc<dyn Backend>,
     pub options: ServerOptions,
     pub cors: Option<Cors>,
     pub bodies: Arc<Budget>,
@@ -104,9 +105,20 @@ pub struct Edge<B> {
 
 /// Serves until `shutdown` is cancelled. Then requests have `options.shutdown_max` to end; the function returns
 /// when all connections are closed.
-pub async fn serve<B: Backend>(
+///
+/// The future is boxed, so that the gateway's code is compiled here and not in each crate that polls it.
+pub fn serve(
     listener: TcpListener,
-    backend: Arc<B>,
+    backend: Arc<dyn Backend>,
+    options: ServerOptions,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(accept(listener, backend, options, shutdown))
+}
+
+async fn accept(
+    listener: TcpListener,
+    backend: Arc<dyn Backend>,
     options: ServerOptions,
     shutdown: CancellationToken,
 ) {
@@ -187,8 +199,8 @@ impl Drop for OpenConnection<'_> {
     }
 }
 
-async fn connection<B: Backend>(
-    edge: Arc<Edge<B>>,
+async fn connection(
+    edge: Arc<Edge>,
     stream: TcpStream,
     activity: Arc<Activity>,
     number: ConnectionNumber,
@@ -204,8 +216,8 @@ async fn connection<B: Backend>(
     }
 }
 
-async fn with_tls<B: Backend>(
-    edge: &Arc<Edge<B>>,
+async fn with_tls(
+    edge: &Arc<Edge>,
     tls: &Arc<rustls::ServerConfig>,
     mut stream: TcpStream,
     activity: Arc<Activity>,
@@ -230,13 +242,8 @@ async fn with_tls<B: Backend>(
 }
 
 /// Serves one connection. Its only timer is set again only when it has run out, or when something is due sooner.
-async fn watch<B, S>(
-    edge: &Arc<Edge<B>>,
-    stream: S,
-    activity: Arc<Activity>,
-    number: ConnectionNumber,
-) where
-    B: Backend,
+async fn watch<S>(edge: &Arc<Edge>, stream: S, activity: Arc<Activity>, number: ConnectionNumber)
+where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let options = &edge.options;

@@ -150,30 +150,33 @@ impl Backend for Services {
         known.routes.clone()
     }
 
-    async fn call(
-        &self,
-        endpoint: &Endpoint,
+    fn call<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
         payload: Bytes,
         context: CallContext,
-    ) -> Result<Bytes, Status> {
-        let Callee::Function { service, method } = &endpoint.callee else {
-            return self.host.call(endpoint, payload);
-        };
-        let logged = LoggedCall::begin(endpoint, &payload, &context);
-        let access = &endpoint.access;
-        if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
-            return logged.end(Err(status));
-        }
-        let answer = if service.kind == Kind::View {
-            Box::pin(self.views.call(service, method, &payload)).await
-        } else {
-            let request = request(endpoint, service, method, payload, context);
-            match service.kind {
-                Kind::Action => Box::pin(self.actions.call(request, None)).await,
-                _ => self.router.call(request).await,
+    ) -> BoxFuture<'a, Result<Bytes, Status>> {
+        Box::pin(async move {
+            let Callee::Function { service, method } = &endpoint.callee else {
+                return self.host.call(endpoint, payload);
+            };
+            let logged = LoggedCall::begin(endpoint, &payload, &context);
+            let access = &endpoint.access;
+            if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens)
+            {
+                return logged.end(Err(status));
             }
-        };
-        logged.end(answer)
+            let answer = if service.kind == Kind::View {
+                Box::pin(self.views.call(service, method, &payload)).await
+            } else {
+                let request = request(endpoint, service, method, payload, context);
+                match service.kind {
+                    Kind::Action => Box::pin(self.actions.call(request, None)).await,
+                    _ => self.router.call(request).await,
+                }
+            };
+            logged.end(answer)
+        })
     }
 
     fn live(
@@ -262,24 +265,26 @@ impl Backend for Services {
     }
 
     /// A function that has this path comes first.
-    async fn intercept(
+    fn intercept(
         &self,
         request: HttpRequest<RequestContent>,
-    ) -> Result<Response<Body>, HttpRequest<RequestContent>> {
-        // Before the routes: if a deployment comes between the two, the next request makes a new document.
-        let live = self.registry.live();
-        let routes = self.routes();
-        let is_taken = || routes.templates.find("GET", &[&openapi::PATH[1..]]).is_some();
-        match &self.openapi {
-            Some(openapi)
-                if matches!(*request.method(), HttpMethod::GET | HttpMethod::HEAD)
-                    && !is_taken() =>
-            {
-                Ok(openapi
-                    .answer(live, routes.clone(), self.checks_tokens, request.headers())
-                    .await)
+    ) -> BoxFuture<'_, Result<Response<Body>, HttpRequest<RequestContent>>> {
+        Box::pin(async move {
+            // Before the routes: if a deployment comes between the two, the next request makes a new document.
+            let live = self.registry.live();
+            let routes = self.routes();
+            let is_taken = || routes.templates.find("GET", &[&openapi::PATH[1..]]).is_some();
+            match &self.openapi {
+                Some(openapi)
+                    if matches!(*request.method(), HttpMethod::GET | HttpMethod::HEAD)
+                        && !is_taken() =>
+                {
+                    Ok(openapi
+                        .answer(live, routes.clone(), self.checks_tokens, request.headers())
+                        .await)
+                }
+                _ => Err(request),
             }
-            _ => Err(request),
-        }
+        })
     }
 }

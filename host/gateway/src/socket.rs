@@ -47,7 +47,7 @@ impl SocketSlot {
     }
 }
 
-pub async fn serve<B: Backend>(exchange: &mut Exchange<'_, B>, backend: Arc<B>) -> Response<Body> {
+pub async fn serve(exchange: &mut Exchange<'_>, backend: Arc<dyn Backend>) -> Response<Body> {
     accept(exchange, backend).unwrap_or_else(|status| {
         let mut response = error::json(&exchange.not_found(status));
         handshake::explain(response.headers_mut());
@@ -55,9 +55,9 @@ pub async fn serve<B: Backend>(exchange: &mut Exchange<'_, B>, backend: Arc<B>) 
     })
 }
 
-fn accept<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
-    backend: Arc<B>,
+fn accept(
+    exchange: &mut Exchange<'_>,
+    backend: Arc<dyn Backend>,
 ) -> Result<Response<Body>, Status> {
     let parts = exchange.parts;
     let handshake = Handshake::read(&parts.headers)?;
@@ -100,7 +100,7 @@ fn accept<B: Backend>(
 }
 
 /// The method, and its request if the URL has it.
-fn call<B: Backend>(exchange: &Exchange<'_, B>) -> Result<(Arc<Endpoint>, Option<Bytes>), Status> {
+fn call(exchange: &Exchange<'_>) -> Result<(Arc<Endpoint>, Option<Bytes>), Status> {
     let Parts { uri, .. } = exchange.parts;
     if let Some(endpoint) = exchange.routes.by_path.get(uri.path()) {
         return Ok((endpoint.clone(), None));

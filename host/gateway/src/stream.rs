@@ -24,7 +24,7 @@ use http::{HeaderName, HeaderValue, Response, Version};
 
 use prost_reflect::MessageDescriptor;
 
-use crate::backend::{Backend, Replies, Streamed};
+use crate::backend::{Replies, Streamed};
 use crate::body::Body;
 use crate::exchange::Exchange;
 use crate::frame::{self, GRPC_ENCODING, GZIP};
@@ -44,8 +44,8 @@ const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// gRPC or gRPC-Web, of a method that streams.
-pub async fn grpc<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+pub async fn grpc(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     format: StreamFormat,
     body: RequestContent,
@@ -92,8 +92,8 @@ pub async fn grpc<B: Backend>(
 }
 
 /// Connect's streaming form. Errors are in the last envelope, so the HTTP status is always 200.
-pub async fn connect<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+pub async fn connect(
+    exchange: &mut Exchange<'_>,
     codec: Codec,
     body: RequestContent,
 ) -> Response<Body> {
@@ -119,8 +119,8 @@ pub async fn connect<B: Backend>(
     response
 }
 
-async fn connected<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn connected(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     codec: Codec,
     body: RequestContent,
@@ -153,8 +153,8 @@ async fn connected<B: Backend>(
 
 /// HTTP/JSON: lines of JSON, or server-sent events if the client accepts them. An error before the first
 /// message is an ordinary response with its HTTP status.
-pub async fn http<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+pub async fn http(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     payload: Bytes,
 ) -> Result<Response<Body>, Status> {
@@ -181,8 +181,8 @@ pub async fn http<B: Backend>(
 }
 
 /// HTTP/JSON of a method whose answers are `google.api.HttpBody`: their bytes, one after the other.
-pub async fn raw<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+pub async fn raw(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     payload: Bytes,
 ) -> Result<Response<Body>, Status> {
@@ -219,8 +219,8 @@ impl ReceivedRequest {
     }
 
     /// `json` is the type of messages that are JSON.
-    fn stream<B>(
-        exchange: &Exchange<'_, B>,
+    fn stream(
+        exchange: &Exchange<'_>,
         body: RequestContent,
         encoding: Option<&str>,
         json: Option<MessageDescriptor>,
@@ -231,8 +231,8 @@ impl ReceivedRequest {
 }
 
 /// The one answer of a call whose request streams.
-async fn one<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn one(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     call: ReceivedRequest,
     deadline: Instant,
@@ -249,8 +249,8 @@ async fn one<B: Backend>(
 }
 
 /// Starts the call and waits until it is accepted.
-async fn start<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn start(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     format: StreamFormat,
     call: ReceivedRequest,
@@ -284,8 +284,8 @@ async fn start<B: Backend>(
 }
 
 /// Starts a live call and waits for its first answer. A browser that connects again says which it has.
-async fn start_live<B: Backend>(
-    exchange: &mut Exchange<'_, B>,
+async fn start_live(
+    exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     format: StreamFormat,
     payload: Bytes,

@@ -66,46 +66,50 @@ impl Backend for Scripted {
         self.routes.clone()
     }
 
-    async fn call(
-        &self,
-        endpoint: &Endpoint,
+    fn call<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
         payload: Bytes,
         context: CallContext,
-    ) -> Result<Bytes, Status> {
-        if matches!(endpoint.callee, Callee::Host) {
-            return self.host.call(endpoint, payload);
-        }
-        match &*endpoint.method {
-            "Fail" => {
-                let mut status = Status::new(Code::FailedPrecondition, "the cart is “closed”");
-                status.details.push(Message::new("edge.Nested", vec![10, 1, b'x']));
-                Err(status)
+    ) -> BoxFuture<'a, Result<Bytes, Status>> {
+        Box::pin(async move {
+            if matches!(endpoint.callee, Callee::Host) {
+                return self.host.call(endpoint, payload);
             }
-            "Metadata" => {
-                let mut tags: Vec<_> = context
-                    .metadata
-                    .iter()
-                    .map(|(name, value)| format!("{name}={value}"))
-                    .collect();
-                tags.sort();
-                let id = context.idempotency_key.unwrap_or_default();
-                Ok(all(serde_json::json!({ "tags": tags, "id": id, "text": &*context.request_id })))
+            match &*endpoint.method {
+                "Fail" => {
+                    let mut status = Status::new(Code::FailedPrecondition, "the cart is “closed”");
+                    status.details.push(Message::new("edge.Nested", vec![10, 1, b'x']));
+                    Err(status)
+                }
+                "Metadata" => {
+                    let mut tags: Vec<_> = context
+                        .metadata
+                        .iter()
+                        .map(|(name, value)| format!("{name}={value}"))
+                        .collect();
+                    tags.sort();
+                    let id = context.idempotency_key.unwrap_or_default();
+                    Ok(all(
+                        serde_json::json!({ "tags": tags, "id": id, "text": &*context.request_id }),
+                    ))
+                }
+                "Garbage" => Ok(Bytes::from_static(b"\xff\xff\xff")),
+                "Never" => std::future::pending().await,
+                "Show" => {
+                    let page = HttpBody {
+                        content_type: "text/html".into(),
+                        data: Bytes::from_static(b"<p>hello</p>").into(),
+                        extensions: Vec::new(),
+                    };
+                    // Field 1 of `edge.Page`.
+                    let mut reply = vec![10, page.encoded_len() as u8];
+                    reply.extend(page.encode_to_vec());
+                    Ok(reply.into())
+                }
+                _ => Ok(payload),
             }
-            "Garbage" => Ok(Bytes::from_static(b"\xff\xff\xff")),
-            "Never" => std::future::pending().await,
-            "Show" => {
-                let page = HttpBody {
-                    content_type: "text/html".into(),
-                    data: Bytes::from_static(b"<p>hello</p>").into(),
-                    extensions: Vec::new(),
-                };
-                // Field 1 of `edge.Page`.
-                let mut reply = vec![10, page.encoded_len() as u8];
-                reply.extend(page.encode_to_vec());
-                Ok(reply.into())
-            }
-            _ => Ok(payload),
-        }
+        })
     }
 
     fn stream(
@@ -121,18 +125,20 @@ impl Backend for Scripted {
         path.starts_with("/probe")
     }
 
-    async fn intercept(
+    fn intercept(
         &self,
         request: Request<RequestContent>,
-    ) -> Result<Response<Body>, Request<RequestContent>> {
-        match request.uri().path() {
-            "/probe" => Ok(Response::new(Body::full("alive"))),
-            "/probe/large" => Ok(Response::new(Body::full(vec![b'x'; LARGE_ANSWER_BYTES]))),
-            "/probe/endless" => Ok(Response::new(Body::new(http_body_util::StreamBody::new(
-                futures_util::stream::pending::<Result<http_body::Frame<Bytes>, Status>>(),
-            )))),
-            _ => Err(request),
-        }
+    ) -> BoxFuture<'_, Result<Response<Body>, Request<RequestContent>>> {
+        Box::pin(async move {
+            match request.uri().path() {
+                "/probe" => Ok(Response::new(Body::full("alive"))),
+                "/probe/large" => Ok(Response::new(Body::full(vec![b'x'; LARGE_ANSWER_BYTES]))),
+                "/probe/endless" => Ok(Response::new(Body::new(http_body_util::StreamBody::new(
+                    futures_util::stream::pending::<Result<http_body::Frame<Bytes>, Status>>(),
+                )))),
+                _ => Err(request),
+            }
+        })
     }
 }
 

@@ -16,11 +16,7 @@ pub struct ServingPort {
 }
 
 impl ServingPort {
-    pub fn serve(
-        listener: TcpListener,
-        backend: Arc<impl Backend>,
-        options: ServerOptions,
-    ) -> Self {
+    pub fn serve(listener: TcpListener, backend: Arc<dyn Backend>, options: ServerOptions) -> Self {
         let stop = CancellationToken::new();
         let serving = server::serve(listener, backend, options, stop.clone());
         Self { stop, serving: tokio::spawn(serving) }

@@ -25,8 +25,8 @@ use stead_common::budget::Budget;
 use stead_common::{Status, clock, limits};
 use stead_runtime::action::Messages;
 
-pub struct Conversation<B> {
-    pub backend: Arc<B>,
+pub struct Conversation {
+    pub backend: Arc<dyn Backend>,
     pub endpoint: Arc<Endpoint>,
     pub context: CallContext,
     /// None until the client's first frame tells.
@@ -54,7 +54,7 @@ enum Next {
     Ping,
 }
 
-impl<B: Backend> Conversation<B> {
+impl Conversation {
     /// The request is in the URL, or else in the first message.
     pub async fn run(self, upgrade: OnUpgrade, request: Option<Bytes>) {
         let Some((mut sink, socket, bytes)) = transport::open(upgrade, &self.bodies).await else {

@@ -38,11 +38,11 @@ pub struct StreamedAnswer {
 }
 
 impl StreamedAnswer {
-    pub fn new<B>(
+    pub fn new(
         format: StreamFormat,
         source: AnswerSource,
         endpoint: &Endpoint,
-        exchange: &Exchange<'_, B>,
+        exchange: &Exchange<'_>,
     ) -> Self {
         let comments = (format == StreamFormat::Events).then(|| {
             let first = clock::now() + limits::SSE_COMMENT_EVERY;
