@@ -68,6 +68,14 @@ impl Endpoint {
         matches!(&self.callee, Callee::Function { method, .. } if method.is_cacheable)
     }
 
+    /// Whether the method's own module may add headers and trailers to answers.
+    pub fn sets_answer_metadata(&self) -> bool {
+        match &self.callee {
+            Callee::Function { service, .. } => service.module.component.sets_answer_metadata(),
+            Callee::Admin | Callee::Host => false,
+        }
+    }
+
     /// Whether the HTTP routes of the method speak the Durable Streams protocol.
     pub fn is_durable_stream(&self) -> bool {
         matches!(&self.callee, Callee::Function { method, .. } if method.is_durable_stream)

@@ -275,7 +275,7 @@ async fn start(
     let answer = StreamedAnswer::new(format, source, endpoint, exchange);
     match opened.await {
         // The function may add headers until it sends its first message.
-        Ok(()) if exchange.answer_metadata.is_some() && !format.is_http() => {
+        Ok(()) if endpoint.sets_answer_metadata() && !format.is_http() => {
             answer.with_first(limits::STREAM_DEADLINE_MAX).await
         }
         Ok(()) => Ok(answer),
