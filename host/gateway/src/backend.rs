@@ -10,6 +10,7 @@ use http::{Request, Response};
 use tokio::sync::oneshot;
 
 use crate::body::Body;
+use crate::head::Head;
 use crate::incoming::RequestContent;
 use crate::journal_pages::JournalPages;
 use crate::route::{Endpoint, Routes};
@@ -19,6 +20,7 @@ use stead_common::trace::Trace;
 use stead_runtime::action::stream::{Answers, channel};
 use stead_runtime::action::{Input, Output};
 use stead_runtime::document::DocumentSession;
+use stead_runtime::entity::RememberedAnswer;
 use stead_runtime::live_query::LiveCaller;
 use stead_runtime::registry::DocumentMethod;
 use stead_runtime::request::{AnswerId, AnswerMetadataSlot, Consistency};
@@ -82,6 +84,17 @@ pub trait Backend: Send + Sync + 'static {
         payload: Bytes,
         context: CallContext,
     ) -> BoxFuture<'a, Result<Bytes, Status>>;
+
+    /// The answer of a cacheable method, if it is at hand. Otherwise `call` gives it, or the error.
+    fn remembered(
+        &self,
+        _endpoint: &Endpoint,
+        _payload: &[u8],
+        _head: &Head<'_>,
+        _arrived: Instant,
+    ) -> Option<Arc<RememberedAnswer>> {
+        None
+    }
 
     /// The reply goes to `call.replies`, if they are there; else it is returned. Dropping the future, or the
     /// receiving end of the replies, cancels the call.

@@ -40,9 +40,13 @@ struct CallEntry {
 }
 
 impl LoggedCall {
+    /// Whether any log wants calls.
+    pub fn is_wanted() -> bool {
+        access_log::is_on() || tracing::enabled!(target: TARGET, Level::DEBUG)
+    }
+
     pub fn begin(endpoint: &Endpoint, payload: &[u8], context: &CallContext) -> Self {
-        let is_recorded = access_log::is_on();
-        if !is_recorded && !tracing::enabled!(target: TARGET, Level::DEBUG) {
+        if !Self::is_wanted() {
             return Self(None);
         }
         let (entity, entity_id) = match &endpoint.callee {
@@ -57,7 +61,8 @@ impl LoggedCall {
             }
             Callee::Admin | Callee::Host => return Self(None),
         };
-        let access = is_recorded.then(|| AccessRecord::begin(&entity.unwrap_or_default(), context));
+        let access =
+            access_log::is_on().then(|| AccessRecord::begin(&entity.unwrap_or_default(), context));
         let (method, begin) = (endpoint.path.clone(), clock::now());
         Self(Some(Box::new(CallEntry { method, entity_id, begin, access })))
     }

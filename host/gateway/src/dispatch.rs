@@ -4,7 +4,7 @@ use std::pin::pin;
 
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ORIGIN, WWW_AUTHENTICATE};
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use tracing::Instrument;
 
 use crate::body::Body;
@@ -12,15 +12,13 @@ use crate::connections::ConnectionNumber;
 use crate::cors::Cors;
 use crate::edge_span::EdgeSpan;
 use crate::exchange::Exchange;
-use crate::head::{self, Head};
+use crate::head::{self, Head, X_REQUEST_ID};
 use crate::incoming::RequestContent;
 use crate::protocol::{Codec, Protocol};
 use crate::server::Edge;
 use crate::stream::format::StreamFormat;
 use crate::{answer_metadata, connect, error, grpc, http_json, pages, socket, stream};
 use stead_common::{Status, clock};
-
-const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 /// Answers any request. The future is dropped when the client disconnects.
 ///

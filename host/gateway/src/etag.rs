@@ -25,6 +25,9 @@ impl AnswerTag {
 
     /// The answer for a client that has it already.
     pub fn not_modified(&self, request: &HeaderMap) -> Option<Response<Body>> {
+        if !request.contains_key(IF_NONE_MATCH) {
+            return None;
+        }
         let known = request.get_all(IF_NONE_MATCH).into_iter();
         let mut known =
             known.filter_map(|tags| tags.to_str().ok()).flat_map(|tags| tags.split(','));
@@ -41,7 +44,7 @@ impl AnswerTag {
     pub fn describe(&self, response: &mut HeaderMap) {
         response.insert(ETAG, self.0.clone());
         // Caches ask each time whether the answer has changed.
-        response.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
+        response.insert(CACHE_CONTROL, const { HeaderValue::from_static("private, no-cache") });
     }
 }
 

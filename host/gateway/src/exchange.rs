@@ -21,6 +21,7 @@ use crate::{answer_metadata, frame};
 use stead_common::budget::{Budget, Reservation};
 use stead_common::clock::{self, Instant};
 use stead_common::{Code, Status, limits};
+use stead_runtime::entity::RememberedAnswer;
 
 pub struct Exchange<'a> {
     pub backend: &'a dyn Backend,
@@ -101,6 +102,12 @@ impl Exchange<'_> {
             status.code = Code::NotFound;
         }
         status
+    }
+
+    /// The answer of a cacheable method, if it can be had without a call.
+    pub fn remembered(&self, endpoint: &Endpoint, payload: &[u8]) -> Option<Arc<RememberedAnswer>> {
+        let is_plain = endpoint.is_cacheable() && !self.span.trace().is_recorded();
+        is_plain.then(|| self.backend.remembered(endpoint, payload, &self.head, self.arrived))?
     }
 
     pub async fn call(

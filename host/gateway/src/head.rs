@@ -5,10 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use http::header::HOST;
-use http::{HeaderMap, HeaderValue, Request, Version};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Version};
 
 use stead_common::{Status, limits};
 use stead_runtime::request::Consistency;
+
+pub const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 #[derive(Default)]
 pub struct Head<'a> {
@@ -245,7 +247,7 @@ pub fn request_id(headers: &HeaderMap) -> Arc<str> {
                 byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b':' | b'/')
             })
     };
-    match headers.get("x-request-id").and_then(|value| value.to_str().ok()) {
+    match headers.get(X_REQUEST_ID).and_then(|value| value.to_str().ok()) {
         Some(text) if sane(text) => text.into(),
         _ => new_request_id(),
     }

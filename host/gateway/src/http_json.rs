@@ -20,6 +20,7 @@ use crate::{
     compression, connect, durable_stream, error, query, raw_body, stream, template, transcode,
 };
 use stead_common::Status;
+use stead_runtime::entity::RememberedAnswer;
 
 pub const ACCEPT_POST: HeaderName = HeaderName::from_static("accept-post");
 
@@ -27,7 +28,7 @@ pub async fn serve(exchange: &mut Exchange<'_>, body: RequestContent) -> Respons
     let path = exchange.parts.uri.path();
     let method = exchange.parts.method.as_str();
     let reads = is_read(&exchange.parts.method);
-    let segments: Vec<&str> = path.strip_prefix('/').unwrap_or(path).split('/').collect();
+    let segments = template::segments(path);
     let routes = exchange.routes;
     let found = routes.templates.find(method, &segments);
     let found = found.or_else(|| routes.templates.find("GET", &segments).filter(|_| reads));
@@ -137,13 +138,17 @@ async fn reply(
             false => Box::pin(stream::http(exchange, endpoint, payload)).await,
         };
     };
-    let reply = exchange.call(endpoint, payload, deadline).await?;
+    let remembered = exchange.remembered(endpoint, &payload);
+    let reply = match &remembered {
+        Some(answer) => answer.reply.clone(),
+        None => exchange.call(endpoint, payload, deadline).await?,
+    };
     let tag = AnswerTag::of(endpoint, &reply).filter(|_| is_read(&exchange.parts.method));
     if let Some(known) = tag.as_ref().and_then(|tag| tag.not_modified(&exchange.parts.headers)) {
         return Ok(known);
     }
     let encoding = exchange.head.accept_encoding;
-    let mut response = to_response(endpoint, binding, reply, enums, encoding)?;
+    let mut response = to_response(binding, reply, remembered.as_deref(), enums, encoding)?;
     if let Some(tag) = tag {
         tag.describe(response.headers_mut());
     }
@@ -279,12 +284,13 @@ fn from_query(
 }
 
 fn to_response(
-    endpoint: &Endpoint,
     binding: &Binding,
     reply: Bytes,
+    remembered: Option<&RememberedAnswer>,
     enums: EnumFormat,
     accept_encoding: Option<&str>,
 ) -> Result<Response<Body>, Status> {
+    let endpoint = &binding.endpoint;
     let json = match &binding.response_body {
         Some(field) if is_http_body_field(field) => {
             let reply = transcode::decode(&endpoint.output, reply)?;
@@ -294,11 +300,14 @@ fn to_response(
             };
             return raw_response(inner.into());
         }
-        Some(field) => transcode::field_to_json(&endpoint.output, field, reply, enums)?,
+        Some(field) => transcode::field_to_json(&endpoint.output, field, reply, enums)?.into(),
         None if is_http_body(&endpoint.output) => return raw_response(reply),
-        None => endpoint.reply_to_json(reply, enums)?,
+        None => match remembered.filter(|_| enums == EnumFormat::Names) {
+            Some(answer) => answer.json(|reply| endpoint.reply_to_json(reply, enums))?,
+            None => endpoint.reply_to_json(reply, enums)?.into(),
+        },
     };
-    Ok(connect::ok(json.into(), error::JSON, accept_encoding))
+    Ok(connect::ok(json, error::JSON, accept_encoding))
 }
 
 fn raw_response(reply: Bytes) -> Result<Response<Body>, Status> {

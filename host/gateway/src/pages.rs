@@ -47,19 +47,17 @@ impl AllowedHosts {
 
 /// Without user and port.
 pub fn name_of(host: &str) -> &str {
-    let host = host.rsplit('@').next().unwrap_or(host);
-    let name = match host.strip_prefix('[') {
-        Some(address) => address.split(']').next(),
-        None => host.split(':').next(),
-    };
-    name.unwrap_or(host).trim_end_matches('.')
+    // For texts as short as these, a loop over bytes is several times faster than `split`.
+    let host = host.bytes().rposition(|byte| byte == b'@').map_or(host, |at| &host[at + 1..]);
+    let (name, end) = host.strip_prefix('[').map_or((host, b':'), |address| (address, b']'));
+    name.bytes().position(|byte| byte == end).map_or(name, |at| &name[..at]).trim_end_matches('.')
 }
 
 /// The name of a page on the Internet has a dot.
 fn is_own(name: &str) -> bool {
-    match name.rsplit_once('.') {
+    match name.bytes().rposition(|byte| byte == b'.').map(|dot| &name[dot + 1..]) {
         None => !name.is_empty(),
-        Some((_, last)) => last.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok(),
+        Some(last) => last.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok(),
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use foldhash::fast::RandomState;
 use prost::Message as _;
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
@@ -120,7 +121,7 @@ impl Endpoint {
 /// All endpoints of a port. Each revision has a new value.
 #[derive(Default)]
 pub struct Routes {
-    pub by_path: HashMap<Arc<str>, Arc<Endpoint>>,
+    pub by_path: HashMap<Arc<str>, Arc<Endpoint>, RandomState>,
     pub templates: Tree<Binding>,
     /// Whether any of the functions may add headers to its answers.
     pub with_answer_metadata: bool,

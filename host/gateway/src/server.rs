@@ -250,25 +250,28 @@ where
     let io = TokioIo::new(WatchedIo::new(stream, activity.clone()));
     let sockets = SocketSlot::default();
     let service = service_fn({
-        let (edge, activity) = (edge.clone(), activity.clone());
-        let unread = Arc::new(UnreadBody::default());
+        let activity = activity.clone();
+        // Each request takes a reference to this, which only its own connection counts.
+        let shared = Arc::new((edge.clone(), Arc::new(UnreadBody::default())));
         let sockets = sockets.clone();
         move |mut request: Request<Incoming>| {
             if request.headers().contains_key(UPGRADE) {
                 request.extensions_mut().insert(sockets.clone());
             }
             let busy = activity.begin(request.body().size_hint().exact());
-            let (edge, unread) = (edge.clone(), unread.clone());
+            let shared = shared.clone();
             // Hyper moves the future several times, and keeps room for one in each idle connection.
             Box::pin(async move {
-                let mut response = dispatch::handle(&edge, number, unread.begin(request)).await;
+                let (edge, unread) = &*shared;
+                let mut response = dispatch::handle(edge, number, unread.begin(request)).await;
                 unread.settle(&mut response, edge.options.body_read_timeout).await;
                 Ok::<_, Infallible>(response.map(|body| body.keeping(busy)))
             })
         }
     });
     let mut http = pin!(edge.http.serve_connection_with_upgrades(io, service));
-    let mut stop = pin!(edge.shutdown.cancelled());
+    // Polling a token locks it, so each connection has its own.
+    let mut stop = pin!(edge.shutdown.child_token().cancelled_owned());
     let mut due = clock::now() + options.header_read_timeout;
     let mut timer = pin!(tokio::time::sleep_until(due));
     let (mut is_closing, mut has_yielded) = (false, false);

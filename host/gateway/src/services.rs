@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use crate::backend::{Backend, CallContext, Replies, Streamed};
 use crate::body::Body;
 use crate::call_log::LoggedCall;
+use crate::head::Head;
 use crate::health::Health;
 use crate::host_services::HostServices;
 use crate::incoming::RequestContent;
@@ -19,14 +20,16 @@ use crate::journal_pages::JournalPages;
 use crate::openapi::{self, OpenApi};
 use crate::reflection::Reflection;
 use crate::route::{Callee, Endpoint, Routes};
+use stead_common::clock::Instant;
 use stead_common::{CallChain, Status};
 use stead_journal::Journal;
 use stead_runtime::action::Actions;
 use stead_runtime::consumer::Views;
 use stead_runtime::document::DocumentSession;
+use stead_runtime::entity::RememberedAnswer;
 use stead_runtime::live_query::{LiveCaller, LiveQueries};
 use stead_runtime::registry::{DocumentMethod, Kind, Live, Method, Registry, Service};
-use stead_runtime::request::{AnswerId, Request, SentBy};
+use stead_runtime::request::{AnswerId, Consistency, Request, SentBy};
 use stead_runtime::router::Router;
 
 pub struct Services {
@@ -177,6 +180,25 @@ impl Backend for Services {
             };
             logged.end(answer)
         })
+    }
+
+    fn remembered(
+        &self,
+        endpoint: &Endpoint,
+        payload: &[u8],
+        head: &Head<'_>,
+        arrived: Instant,
+    ) -> Option<Arc<RememberedAnswer>> {
+        let Callee::Function { service, method } = &endpoint.callee else { return None };
+        let consistency = head.consistency.or(endpoint.consistency).unwrap_or_default();
+        if consistency != Consistency::Leased
+            || head.idempotency_key.is_some()
+            || LoggedCall::is_wanted()
+        {
+            return None;
+        }
+        endpoint.access.check(&endpoint.path, &head.metadata, self.checks_tokens).ok()?;
+        self.router.entities().remembered(service, method, payload, arrived)
     }
 
     fn live(

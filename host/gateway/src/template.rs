@@ -6,12 +6,16 @@
 
 use std::collections::HashMap;
 
+use foldhash::fast::RandomState;
+use smallvec::SmallVec;
+
 pub use stead_runtime::registry::http_template::{PathSegment, Template, Variable};
 
 /// Templates and their values.
 #[derive(Debug)]
 pub struct Tree<T> {
-    literals: HashMap<Box<str>, Tree<T>>,
+    /// No caller chooses a key, so a fast hash is safe.
+    literals: HashMap<Box<str>, Tree<T>, RandomState>,
     one: Option<Box<Tree<T>>>,
     rest: Vec<Leaf<T>>,
     ends: Vec<Leaf<T>>,
@@ -27,7 +31,7 @@ struct Leaf<T> {
 
 impl<T> Default for Tree<T> {
     fn default() -> Self {
-        Self { literals: HashMap::new(), one: None, rest: Vec::new(), ends: Vec::new() }
+        Self { literals: HashMap::default(), one: None, rest: Vec::new(), ends: Vec::new() }
     }
 }
 
@@ -155,6 +159,18 @@ impl<T> Tree<T> {
         }
         leaves(&self.rest, take)
     }
+}
+
+/// Splits a path at its slashes.
+pub fn segments(path: &str) -> SmallVec<[&str; 8]> {
+    let path = path.strip_prefix('/').unwrap_or(path);
+    let (mut segments, mut start) = (SmallVec::new(), 0);
+    for slash in memchr::memchr_iter(b'/', path.as_bytes()) {
+        segments.push(&path[start..slash]);
+        start = slash + 1;
+    }
+    segments.push(&path[start..]);
+    segments
 }
 
 /// The value of a variable in a path that its template matched.

@@ -83,6 +83,7 @@ pub use entities::{Entities, WeakEntities};
 pub use heavy::{HeavyEntity, TurnCosts};
 pub use inspect::StateAt;
 pub use operate::{PendingCounts, WorkflowEnd};
+pub use remembered::RememberedAnswer;
 pub use trial::{Trial, TrialEnd};
 
 #[derive(Clone, Debug)]

@@ -116,6 +116,11 @@ impl Router {
         let _ = self.replicated.set(replicated);
     }
 
+    /// The entities of this node.
+    pub fn entities(&self) -> &Entities {
+        &self.entities
+    }
+
     pub(crate) fn replicated(&self) -> Result<&Replicated, Status> {
         let starting = || Status::unavailable("the node is starting; a retry is safe");
         self.replicated.get().ok_or_else(starting)

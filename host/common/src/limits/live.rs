@@ -37,6 +37,9 @@ pub const SOCKET_FRAGMENT_BYTES: usize = 16 * KIB;
 pub const REMEMBERED_BYTES_MAX: usize = 64 * MIB;
 pub const REMEMBERED_ANSWER_BYTES_MAX: usize = 64 * KIB;
 pub const REMEMBERED_ANSWER_OVERHEAD: usize = 512;
+/// A remembered answer has room for its JSON: this many times the size of its reply, counted as at least the minimum.
+pub const REMEMBERED_JSON_FACTOR: usize = 3;
+pub const REMEMBERED_REPLY_BYTES_MIN: usize = 64;
 /// How long a node tries to evaluate a live method again before its callers get the error, and the pauses
 /// between the tries.
 pub const LIVE_RETRIED_FOR: Duration = Duration::from_secs(30);

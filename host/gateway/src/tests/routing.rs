@@ -14,7 +14,7 @@ fn tree(templates: &[&'static str]) -> Tree<&'static str> {
 
 /// What matches, and the values of its variables.
 fn find(tree: &Tree<&'static str>, path: &str) -> Option<(&'static str, Vec<String>)> {
-    let segments: Vec<&str> = path[1..].split('/').collect();
+    let segments = crate::template::segments(path);
     let text = *tree.find("GET", &segments)?;
     let found = Template::parse(text).unwrap();
     let values = found
@@ -126,7 +126,7 @@ proptest! {
     #[test]
     fn no_path_makes_matching_panic(path in "[/a-c:%{}*.\\PC]{0,40}") {
         let tree = tree(&["/a/{b}", "/a/{b=c/*}:a", "/{x=**}", "/{x=**}:b", "/a/b/c", "/*/*:c"]);
-        let segments: Vec<&str> = path.strip_prefix('/').unwrap_or(&path).split('/').collect();
+        let segments = crate::template::segments(&path);
         if let Some(text) = tree.find("GET", &segments) {
             let found = Template::parse(text).unwrap();
             for variable in &found.variables {

@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 use crate::entity::actor::{Offer, Task, TurnResult};
 use crate::entity::admission::{Admission, AdmissionPermit};
 use crate::entity::keys::{forward_key, own_key};
-use crate::entity::remembered::RememberedAnswers;
+use crate::entity::remembered::{RememberedAnswer, RememberedAnswers};
 use crate::entity::residents::Residents;
 use crate::entity::runner::Runner;
 use crate::kind::call::KEY;
-use crate::registry::Live;
+use crate::registry::{Live, Method, Service};
 use crate::request::{CallError, Caller, Consistency, ReplyFuture, Request, SentBy};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
@@ -65,14 +65,28 @@ impl Commands {
         let result = match RememberedAnswers::concerns(request) {
             true => {
                 let revision = self.runner.registry.generation();
-                match self.remembered.find(request, revision) {
-                    Some(reply) => Ok(reply),
+                match self.remembered.find(&request.method, &request.payload, revision) {
+                    Some(answer) => Ok(answer.reply.clone()),
                     None => Box::pin(self.run_and_remember(request, address, revision)).await,
                 }
             }
             false => self.run(request, address).await,
         };
         self.counted(request, started, result)
+    }
+
+    /// Answers a client from memory, and counts the command.
+    pub(super) fn remembered(
+        &self,
+        service: &Service,
+        method: &Method,
+        payload: &[u8],
+        arrived: Instant,
+    ) -> Option<Arc<RememberedAnswer>> {
+        let answer = self.remembered.find(method, payload, self.runner.registry.generation())?;
+        let counters = method.metrics_of(&service.name, &self.runner.metrics);
+        counters.answered(Code::Ok, clock::now() - arrived);
+        Some(answer)
     }
 
     async fn run_and_remember(

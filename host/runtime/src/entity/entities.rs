@@ -16,12 +16,12 @@ use crate::entity::heavy::HeavyEntity;
 use crate::entity::load::Loader;
 use crate::entity::memory::MemoryBudget;
 use crate::entity::outbox::{self, Outbox};
-use crate::entity::remembered::RememberedAnswers;
+use crate::entity::remembered::{RememberedAnswer, RememberedAnswers};
 use crate::entity::residents::{self, Residents};
 use crate::entity::runner::Runner;
 use crate::entity::timers::Timers;
 use crate::entity::{EntitiesConfig, HotEntity};
-use crate::registry::Registry;
+use crate::registry::{Method, Registry, Service};
 use crate::request::{CallError, Caller, Request};
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, FairPermits, JournalName, PoolSizes, Revision, clock, limits};
@@ -141,6 +141,18 @@ impl Entities {
             Some(_) => Box::pin(self.live_read(request, address)).await,
             None => self.inner.commands.deliver(request, address).await,
         }
+    }
+
+    /// The answer that [`Self::call`] would give from memory to a client without an idempotency key, with leased
+    /// consistency. It counts as a command that began at `arrived`.
+    pub fn remembered(
+        &self,
+        service: &Service,
+        method: &Method,
+        payload: &[u8],
+        arrived: clock::Instant,
+    ) -> Option<Arc<RememberedAnswer>> {
+        self.inner.commands.remembered(service, method, payload, arrived)
     }
 
     /// The entities that took most in the last minute, the heaviest first.

@@ -46,8 +46,9 @@ impl Entities {
     /// The id of the last answer to this read, if the entity has not changed since.
     fn last_answer(&self, request: &Request) -> Option<AnswerId> {
         let revision = self.inner.commands.runner.registry.live().generation;
-        let id = self.inner.live_answer_ids.find(&with_claims(request), revision)?;
-        Some(AnswerId(u64::from_le_bytes(*id.first_chunk()?)))
+        let asked = with_claims(request);
+        let id = self.inner.live_answer_ids.find(&asked.method, &asked.payload, revision)?;
+        Some(AnswerId(u64::from_le_bytes(*id.reply.first_chunk()?)))
     }
 
     async fn read_live(

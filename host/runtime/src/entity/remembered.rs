@@ -5,14 +5,16 @@
 //! becomes the older one, and what was in that is forgotten. An answer that is used moves to the younger.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher as _, RandomState};
-use std::sync::Arc;
+use std::hash::BuildHasher as _;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use foldhash::quality::RandomState;
 use parking_lot::Mutex;
 
+use crate::registry::Method;
 use crate::request::{Consistency, Request, SentBy};
-use stead_common::{Address, Fence, limits};
+use stead_common::{Address, Fence, Status, limits};
 use stead_journal::{ChangeWatch, ChangeWatchers, OwnedShards};
 
 const PARTS: usize = 64;
@@ -20,6 +22,7 @@ const PARTS: usize = 64;
 pub(super) struct RememberedAnswers {
     owned_shards: OwnedShards,
     changes: ChangeWatchers,
+    /// Need not withstand attacks: a collision only replaces an answer, and a part has some hundred at most.
     hasher: RandomState,
     /// Divided by the hash of the request, so that few wait for the same lock.
     parts: [Mutex<AnswerGenerations>; PARTS],
@@ -27,15 +30,18 @@ pub(super) struct RememberedAnswers {
 
 #[derive(Default)]
 struct AnswerGenerations {
-    young: HashMap<u64, Arc<RememberedAnswer>>,
+    young: HashMap<u64, Arc<RememberedAnswer>, RandomState>,
     young_bytes: usize,
-    old: HashMap<u64, Arc<RememberedAnswer>>,
+    old: HashMap<u64, Arc<RememberedAnswer>, RandomState>,
 }
 
-struct RememberedAnswer {
+/// The reply of a cacheable method to one request.
+pub struct RememberedAnswer {
     method: Arc<str>,
     payload: Bytes,
-    reply: Bytes,
+    /// In protobuf's binary encoding.
+    pub reply: Bytes,
+    json: OnceLock<Bytes>,
     /// What must not have changed since.
     seen: SeenState,
 }
@@ -51,7 +57,7 @@ pub(super) struct SeenState {
 impl RememberedAnswers {
     pub(super) fn new(owned_shards: OwnedShards, changes: ChangeWatchers) -> Self {
         let parts = std::array::from_fn(|_| Mutex::default());
-        Self { owned_shards, changes, hasher: RandomState::new(), parts }
+        Self { owned_shards, changes, hasher: RandomState::default(), parts }
     }
 
     /// Whether the answer to a request may come from here, and go here.
@@ -64,9 +70,14 @@ impl RememberedAnswers {
     }
 
     /// The answer, if it holds. `revision` is the generation of the live modules.
-    pub(super) fn find(&self, request: &Request, revision: u64) -> Option<Bytes> {
-        let (method, payload) = (&request.method.path, &request.payload);
-        let hash = self.hasher.hash_one((method, payload));
+    pub(super) fn find(
+        &self,
+        method: &Method,
+        payload: &[u8],
+        revision: u64,
+    ) -> Option<Arc<RememberedAnswer>> {
+        let method = &method.path;
+        let hash = self.hash(method, payload);
         let mut part = self.parts[hash as usize % PARTS].lock();
         let answer = match part.young.get(&hash) {
             Some(answer) => answer.clone(),
@@ -77,8 +88,12 @@ impl RememberedAnswers {
             }
         };
         drop(part);
-        let is_same = answer.method == *method && answer.payload == *payload;
-        (is_same && self.holds(&answer.seen, revision)).then(|| answer.reply.clone())
+        let is_same = answer.method == *method && answer.payload == payload;
+        (is_same && self.holds(&answer.seen, revision)).then_some(answer)
+    }
+
+    fn hash(&self, method: &str, payload: &[u8]) -> u64 {
+        self.hasher.hash_one((method, payload))
     }
 
     /// Call it before the method runs. None if the node does not serve the entity.
@@ -96,10 +111,11 @@ impl RememberedAnswers {
         {
             return;
         }
-        let hash = self.hasher.hash_one((&method, payload));
+        let hash = self.hash(&method, payload);
         // A clone would keep the whole buffer of the connection.
         let payload = Bytes::copy_from_slice(payload);
-        let answer = RememberedAnswer { method, payload, reply: reply.clone(), seen };
+        let (reply, json) = (reply.clone(), OnceLock::new());
+        let answer = RememberedAnswer { method, payload, reply, json, seen };
         self.parts[hash as usize % PARTS].lock().insert(hash, Arc::new(answer));
     }
 
@@ -126,7 +142,27 @@ impl AnswerGenerations {
 }
 
 impl RememberedAnswer {
+    /// The reply as JSON. The result of `convert` is kept, unless it is unusually large.
+    pub fn json(
+        &self,
+        convert: impl FnOnce(Bytes) -> Result<Vec<u8>, Status>,
+    ) -> Result<Bytes, Status> {
+        if let Some(json) = self.json.get() {
+            return Ok(json.clone());
+        }
+        let json = convert(self.reply.clone())?;
+        Ok(match json.len() <= self.json_bytes_max() {
+            true => self.json.get_or_init(|| json.into_boxed_slice().into()).clone(),
+            false => json.into(),
+        })
+    }
+
+    fn json_bytes_max(&self) -> usize {
+        limits::REMEMBERED_JSON_FACTOR * self.reply.len().max(limits::REMEMBERED_REPLY_BYTES_MIN)
+    }
+
     fn bytes(&self) -> usize {
-        limits::REMEMBERED_ANSWER_OVERHEAD + self.payload.len() + self.reply.len()
+        let messages = self.payload.len() + self.reply.len() + self.json_bytes_max();
+        limits::REMEMBERED_ANSWER_OVERHEAD + messages
     }
 }

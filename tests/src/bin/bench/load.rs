@@ -152,7 +152,7 @@ pub async fn read_response(stream: &mut TcpStream, buffer: &mut [u8]) -> anyhow:
         }
         filled += read;
         let got = &buffer[..filled];
-        let Some(head) = got.windows(4).position(|window| window == b"\r\n\r\n") else {
+        let Some(head) = memchr::memmem::find(got, b"\r\n\r\n") else {
             continue;
         };
         let length = content_length(&got[..head]).context("an answer without content-length")?;
