@@ -7,6 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use indexmap::IndexMap;
 use parking_lot::Mutex;
 use stead_crdt::{Data, Replica};
 use tokio::sync::watch;
@@ -27,7 +28,8 @@ pub struct Copies {
 
 #[derive(Default)]
 struct Part {
-    entities: HashMap<Address, ReplicaCopy>,
+    /// Dense. Up to half of the large slots of a `HashMap` would be empty.
+    entities: IndexMap<Address, ReplicaCopy>,
     /// None after a change.
     hash: Option<u64>,
     /// Who wants to know of changes. The number counts them.
@@ -50,11 +52,13 @@ pub struct ReplicaCopy {
     pub is_durable: bool,
     /// It has what the journal had when this node, or the one that sent it, looked.
     pub is_whole: bool,
-    pub stored: Option<StoredAt>,
+    /// An `Option` would take eight bytes more.
+    is_stored: bool,
+    stored: StoredAt,
 }
 
 /// Up to where the journal has an entity, as the owner of the entity's shard knows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredAt {
     /// The owner knew this under that epoch.
     pub epoch: Epoch,
@@ -180,7 +184,7 @@ impl Copies {
     /// The entity in memory, new if it has to be.
     fn copy_of<'a>(
         &self,
-        entities: &'a mut HashMap<Address, ReplicaCopy>,
+        entities: &'a mut IndexMap<Address, ReplicaCopy>,
         address: &Address,
         now_ms: u64,
     ) -> &'a mut ReplicaCopy {
@@ -205,12 +209,12 @@ impl Copies {
         copy.is_whole = true;
         // A write may have been faster.
         let newest = |at: &StoredAt| (at.epoch, at.seq);
-        copy.stored = copy.stored.into_iter().chain(stored).max_by_key(newest);
+        copy.set_stored(copy.stored().into_iter().chain(stored).max_by_key(newest));
     }
 
     pub fn note_stored(&self, address: &Address, stored: Option<StoredAt>) {
         if let Some(copy) = self.part(address).lock().entities.get_mut(address) {
-            copy.stored = stored;
+            copy.set_stored(stored);
         }
     }
 
@@ -333,8 +337,17 @@ impl ReplicaCopy {
             changed_ms: now_ms,
             is_durable: false,
             is_whole: false,
-            stored: None,
+            is_stored: false,
+            stored: StoredAt::default(),
         }
+    }
+
+    pub fn stored(&self) -> Option<StoredAt> {
+        self.is_stored.then_some(self.stored)
+    }
+
+    fn set_stored(&mut self, stored: Option<StoredAt>) {
+        (self.is_stored, self.stored) = (stored.is_some(), stored.unwrap_or_default());
     }
 
     pub fn memory_bytes(&self) -> usize {

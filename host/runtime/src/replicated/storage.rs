@@ -131,7 +131,7 @@ impl ReplicaStorage {
                 let copy = self.replication().and_then(|all| all.copies.get(address));
                 let is_stored = |at: StoredAt| at.epoch == fence.epoch;
                 if copy.is_none_or(|copy| {
-                    copy.knowledge.is_empty() || copy.stored.is_some_and(is_stored)
+                    copy.knowledge.is_empty() || copy.stored().is_some_and(is_stored)
                 }) {
                     return Ok(());
                 }
@@ -178,7 +178,7 @@ impl ReplicaStorage {
             return Ok(false);
         };
         let copy = replication.copies.get(address);
-        let known = copy.and_then(|copy| copy.stored).filter(|at| at.epoch == fence.epoch);
+        let known = copy.and_then(|copy| copy.stored()).filter(|at| at.epoch == fence.epoch);
         let at = match known {
             Some(at) => at,
             None => {
@@ -312,7 +312,7 @@ impl ReplicaStorage {
         until: Option<Seq>,
     ) -> Result<(Knowledge, StoredAt), StoreError> {
         let mut knowledge = Knowledge::default();
-        let mut at = StoredAt { epoch: Default::default(), seq: Seq::ZERO, events: 0, bytes: 0 };
+        let mut at = StoredAt::default();
         loop {
             let from = at.seq.plus(1);
             let page =

@@ -52,7 +52,7 @@ impl Replicated {
         HotEntity {
             journal: address.journal.clone(),
             id: address.id.clone(),
-            seq: copy.stored.map_or(Seq::ZERO, |stored| stored.seq),
+            seq: copy.stored().map_or(Seq::ZERO, |stored| stored.seq),
             memory_bytes: copy.memory_bytes(),
             idle: Duration::from_millis(idle_ms),
             queued: 0,
