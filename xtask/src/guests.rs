@@ -23,7 +23,7 @@ const CART: &str = "shopping-cart";
 /// The same cart for benchmarks.
 const MANY_CARTS: &str = "tests/guests/many-carts";
 /// Built only for WASI: it imports `wasi:http`.
-const WASI_HTTP: &str = "wasi-http-guest";
+const WASI_HTTP: &str = "tests/guests/wasi-http";
 
 pub fn dir() -> PathBuf {
     tools::target_dir().join("guests")
@@ -51,7 +51,7 @@ pub fn build_all(stead: &Path) -> anyhow::Result<()> {
     for name in ["every-kind", "next-view"] {
         build(stead, &tools::root().join(TCK), &format!("tck-{name}"), Some(name))?;
     }
-    build_wasip2(WASI_HTTP, "wasi-http")?;
+    build(stead, &tools::root().join(WASI_HTTP), "wasi-http", None)?;
     build_wasip2(CART, &format!("{CART}-wasip2"))?;
     build(stead, &tools::root().join(INTEROP), "interop", None)?;
     build(stead, &tools::root().join(CHATTY), "chatty", None)?;
@@ -165,6 +165,10 @@ fn build_wasip2(package: &str, name: &str) -> anyhow::Result<()> {
     const TARGET: &str = "wasm32-wasip2";
     let mut command = cargo::cargo(&["build", "--release", "--lib", "--target", TARGET]);
     command.args(["--package", package]);
+    // With other settings than those of `stead build`, cargo would compile all build dependencies again.
+    for (name, value) in [("PANIC", "abort"), ("STRIP", "debuginfo"), ("CODEGEN_UNITS", "1")] {
+        command.env(format!("CARGO_PROFILE_RELEASE_{name}"), value);
+    }
     let typed = tools::show(&command);
     steps::short(
         "guest",
