@@ -35,6 +35,16 @@ async fn each_message_is_answered_while_the_request_goes_on() {
 }
 
 #[tokio::test]
+async fn the_head_of_a_stream_does_not_wait_for_another_module_that_adds_headers() {
+    let mut model = Model::start().await;
+    model.host.deploy("durable-streams").await;
+    let (_requests, receiver) = mpsc::channel(1);
+    let opened = model.client.process_streamed(ReceiverStream::new(receiver));
+    let opened = tokio::time::timeout(Duration::from_secs(30), opened).await;
+    opened.expect("the head comes before the first message").expect("opens");
+}
+
+#[tokio::test]
 async fn a_failure_mid_stream_cancels_the_clients_input() {
     let mut model = Model::start().await;
     let (requests, receiver) = mpsc::channel(1);
