@@ -55,7 +55,7 @@ async fn the_conformance_suite_passes() {
     let vitest = "../node_modules/vitest/vitest.mjs run --pool=threads --testTimeout=60000 --retry=3 --maxConcurrency=20";
     let vitest: Vec<_> = vitest.split(' ').collect();
     let ended = node("durable_streams.test.mjs", &vitest, host.services.base()).await;
-    assert!(ended.stdout.contains("Tests  247 passed | 91 skipped (338)"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("Tests  332 passed | 6 skipped (338)"), "{}", ended.stdout);
 }
 
 #[tokio::test]
@@ -123,6 +123,32 @@ async fn tokens_and_the_entity_decide_who_reads_which_events() {
     let history = ada.get("/v1/history/notes").await.ok();
     let types: Vec<_> = history.as_array().expect("a list").iter().map(|it| &it["type"]).collect();
     assert_eq!(types, ["streams.Created", "streams.Deleted", "streams.Created"]);
+}
+
+#[tokio::test]
+async fn a_fork_needs_access_to_its_source_and_outlives_it() {
+    let keys = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(keys.path(), SECRET).expect("it can be written");
+    let keys = format!("--jwt-keys={}", keys.path().display());
+    let host = Options::default().argument(&keys).start().await;
+    host.deploy(GUEST).await;
+    let caller =
+        |host: &Host, token| host.services.with_header("authorization", &format!("Bearer {token}"));
+    let fork = async |token| {
+        let forking = caller(&host, token).with_header("stream-forked-from", STREAM);
+        forking.send(Method::PUT, "/v1/stream/copy", "text/plain", " and more".to_owned()).await
+    };
+    let offset = write(&caller(&host, ADA), Method::PUT, "of Ada").await;
+    fork(EVE).await.refused(403, "permission_denied");
+    assert_eq!(fork(ADA).await.status, 201);
+    write(&caller(&host, ADA), Method::DELETE, "").await;
+
+    let host = host.kill_and_restart().await;
+    let ada = caller(&host, ADA);
+    ada.get(STREAM).await.refused(410, "out_of_range");
+    assert_eq!(ada.get("/v1/stream/copy").await.text(), "of Ada and more");
+    assert_eq!(ada.get(&format!("/v1/stream/copy?offset={offset}")).await.text(), " and more");
+    caller(&host, EVE).get("/v1/stream/copy").await.refused(403, "permission_denied");
 }
 
 #[tokio::test]

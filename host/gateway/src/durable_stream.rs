@@ -4,6 +4,7 @@
 //! names the newest event, which is durable by then. This node reads the events up to it from the store.
 
 mod events;
+mod extent;
 mod position;
 mod reader;
 
@@ -19,8 +20,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::backend::CallContext;
 use crate::body::Body;
+use crate::durable_stream::extent::StreamExtent;
 use crate::durable_stream::position::{ReadMode, ReadQuery, ReadStart, offset};
-use crate::durable_stream::reader::{StreamExtent, StreamReader};
+use crate::durable_stream::reader::StreamReader;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
 use crate::route::{Callee, Endpoint};
@@ -28,6 +30,8 @@ use crate::{connect, error};
 use stead_common::trace::Trace;
 use stead_common::{Address, Status, clock, limits};
 
+/// The metadata by which a function tells the first call of a GET from HEAD, and from the calls for a reader that waits.
+const READ: &str = "stead-stream-read";
 const TRUE: HeaderValue = HeaderValue::from_static("true");
 
 pub async fn serve(
@@ -56,7 +60,7 @@ async fn command(
     payload: Bytes,
 ) -> Result<Response<Body>, Status> {
     let deadline = exchange.deadline()?;
-    let extent = StreamExtent::of(exchange.call(endpoint, payload, deadline).await?)?;
+    let extent = StreamExtent::of(exchange.call(endpoint, payload, deadline).await)?;
     let mut response = Response::new(Body::empty());
     match exchange.parts.method {
         // With an empty body the answer would say that GET has no bytes.
@@ -146,7 +150,8 @@ async fn open(
         answer_metadata: None,
         consistency: exchange.head.consistency,
     };
-    let extent = StreamExtent::of(exchange.call(endpoint, payload.clone(), deadline).await?)?;
+    exchange.head.metadata.push((READ.to_owned(), "true".to_owned()));
+    let extent = StreamExtent::of(exchange.call(endpoint, payload.clone(), deadline).await)?;
     // A reader that waits must not keep the permit for large replies.
     exchange.converting = None;
     let Some((pages, address)) = exchange.backend.journal_pages().zip(address(endpoint, &payload))

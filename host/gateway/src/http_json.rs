@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue};
 use http::request::Parts;
-use http::{HeaderMap, Method, Response};
+use http::{Method, Response};
 use prost::Message as _;
 use prost::encoding::string;
 use prost_reflect::{DynamicMessage, MessageDescriptor, Value};
@@ -209,13 +209,19 @@ fn from_body(
     exchange: &Exchange<'_>,
     bytes: Bytes,
 ) -> Result<DynamicMessage, Status> {
-    let headers = &exchange.parts.headers;
+    // With all of its parameters: a form cannot be read without its boundary.
+    let content_type = exchange.parts.headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
+    // To the Durable Streams protocol, a missing type has a meaning.
+    let unnamed = if endpoint.is_durable_stream() { "" } else { "application/octet-stream" };
+    let content_type = content_type.unwrap_or(unnamed);
     match rule {
-        RequestBody::Whole if is_http_body(&endpoint.input) => raw(&endpoint.input, headers, bytes),
+        RequestBody::Whole if is_http_body(&endpoint.input) => {
+            raw(&endpoint.input, content_type, bytes)
+        }
         RequestBody::Field(field) if is_http_body_field(field) => {
             let mut message = DynamicMessage::new(endpoint.input.clone());
             if let prost_reflect::Kind::Message(inner) = field.kind() {
-                message.set_field(field, Value::Message(raw(&inner, headers, bytes)?));
+                message.set_field(field, Value::Message(raw(&inner, content_type, bytes)?));
             }
             Ok(message)
         }
@@ -243,18 +249,13 @@ fn from_body(
     }
 }
 
-/// The content type with all of its parameters: a form cannot be read without its boundary.
 fn raw(
     message: &MessageDescriptor,
-    headers: &HeaderMap,
+    content_type: &str,
     data: Bytes,
 ) -> Result<DynamicMessage, Status> {
-    let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    let body = HttpBody {
-        content_type: content_type.unwrap_or("application/octet-stream").into(),
-        data: data.into(),
-        extensions: Vec::new(),
-    };
+    let body =
+        HttpBody { content_type: content_type.into(), data: data.into(), extensions: Vec::new() };
     transcode::decode(message, body.encode_to_vec().into())
 }
 

@@ -1,6 +1,7 @@
 //! Reads journals for clients, a page at a time. Clients that want the same page at the same time share one read, as all
 //! readers of an entity do after each of its events.
 
+use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message as _;
 use prost_reflect::DescriptorPool;
-use serde_json::Value;
+use serde::de::IgnoredAny;
+use serde_json::{Deserializer, Value};
 use stead_proto::stream::v1::Chunk;
 use stead_proto::time;
 use tokio::sync::{Semaphore, watch};
@@ -42,6 +44,8 @@ pub struct WantedPage {
     pub address: Address,
     pub after: u64,
     pub last: u64,
+    /// If not 0, the bytes or JSON values that the page has of the chunk `last`.
+    pub cut: u32,
     pub format: PageFormat,
 }
 
@@ -67,6 +71,42 @@ pub struct JournalPage {
 impl PageFormat {
     pub fn is_json(&self) -> bool {
         matches!(self, Self::Events(_) | Self::Json)
+    }
+
+    /// Makes one page of several.
+    pub fn concat(&self, mut pages: Vec<Bytes>) -> Option<Bytes> {
+        if pages.len() <= 1 {
+            return pages.pop();
+        }
+        let brackets = usize::from(self.is_json());
+        let parts: Vec<_> =
+            pages.iter().map(|page| &page[brackets..page.len() - brackets]).collect();
+        Some(self.page_of(&parts))
+    }
+
+    fn page_of(&self, parts: &[impl Borrow<[u8]>]) -> Bytes {
+        match self.is_json() {
+            true => [&b"["[..], &parts.join(&b','), b"]"].concat().into(),
+            false => parts.concat().into(),
+        }
+    }
+
+    /// How long the first `count` bytes or JSON values of a chunk are.
+    fn bytes_of_first(&self, count: usize, data: &[u8]) -> usize {
+        match self {
+            Self::Text | Self::Binary => count,
+            Self::Events(_) => data.len(),
+            Self::Json => {
+                let after_next = |start: usize| {
+                    let rest = data.get(start..)?.trim_ascii_start();
+                    let rest = rest.strip_prefix(b",").unwrap_or(rest);
+                    let mut values = Deserializer::from_slice(rest).into_iter::<IgnoredAny>();
+                    values.next()?.ok()?;
+                    Some(data.len() - rest.len() + values.byte_offset())
+                };
+                (0..count).try_fold(0, |start, _| after_next(start)).unwrap_or(data.len())
+            }
+        }
     }
 }
 
@@ -112,7 +152,7 @@ impl JournalPages {
 
 impl Inner {
     async fn read(&self, wanted: &WantedPage) -> Result<JournalPage, Status> {
-        let WantedPage { address, after, last, format } = wanted;
+        let WantedPage { address, after, last, cut, format } = wanted;
         let _permit = self.reads.acquire().await;
         let from = Seq(after + 1);
         let count = (last - after).min(limits::DURABLE_STREAM_PAGE_EVENTS as u64) as usize;
@@ -127,12 +167,15 @@ impl Inner {
         }
         let live = self.registry.live();
         let pool = live.of_entity(address).map(|service| &service.module.pool);
-        let parts: Vec<_> =
-            page.events.iter().filter_map(|stored| part(stored, format, pool)).collect();
-        let data = (!parts.is_empty()).then(|| match format.is_json() {
-            true => [&b"["[..], &parts.join(&b','), b"]"].concat().into(),
-            false => parts.concat().into(),
+        let parts = page.events.iter().filter_map(|stored| {
+            let mut part = part(stored, format, pool)?;
+            if *cut > 0 && stored.seq == Seq(*last) {
+                part.truncate(format.bytes_of_first(*cut as usize, &part));
+            }
+            Some(part)
         });
+        let parts: Vec<_> = parts.collect();
+        let data = (!parts.is_empty()).then(|| format.page_of(&parts));
         Ok(JournalPage { data, end: after + page.events.len() as u64 })
     }
 }
@@ -163,5 +206,18 @@ fn event_json(stored: &StoredEvent, pool: Option<&DescriptorPool>) -> Vec<u8> {
     match descriptor.and_then(|descriptor| transcode::to_json(&descriptor, data.clone()).ok()) {
         Some(json) => [head.as_bytes(), br#""json":"#, &json, b"}"].concat(),
         None => format!(r#"{head}"data":"{}"}}"#, STANDARD.encode(data)).into_bytes(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chunk_of_json_is_cut_between_its_values() {
+        let data = r#"1, "a,b" ,[2,3],null"#;
+        let first = |count| &data[..PageFormat::Json.bytes_of_first(count, data.as_bytes())];
+        assert_eq!([1, 2, 3].map(first), ["1", r#"1, "a,b""#, r#"1, "a,b" ,[2,3]"#]);
+        assert_eq!([4, 5].map(first), [data, data]);
     }
 }

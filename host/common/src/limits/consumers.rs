@@ -56,6 +56,8 @@ pub const DURABLE_STREAM_PAGE_BYTES: usize = MIB / 4;
 /// wait for that.
 pub const DURABLE_STREAM_READS_MAX: usize = 2;
 pub const DURABLE_STREAM_PAGES_WAITING_MAX: usize = 4_096;
+/// The parts of other journals with which a stream may begin.
+pub const DURABLE_STREAM_INHERITED_MAX: usize = 32;
 pub const DURABLE_STREAM_LONG_POLL_MAX: Duration = Duration::from_secs(20);
 /// After this time a reader of server-sent events connects again, and shows its token again. Many proxies end a
 /// connection that is quiet for a minute.

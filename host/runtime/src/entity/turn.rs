@@ -109,7 +109,7 @@ impl Turn<'_> {
             return malformed(reason);
         }
         if self.request.method.is_durable_stream
-            && let Err(reason) = decision.name_newest_event()
+            && let Err(reason) = decision.name_newest_event(self.request.method.grants_journal)
         {
             return malformed(reason.into());
         }

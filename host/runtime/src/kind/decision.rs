@@ -74,13 +74,17 @@ pub(super) struct Journaled {
 
 impl Decision {
     /// Sets `newest_event` in a reply that is a `stead.stream.v1.Stream`. Functions do not know the
-    /// numbers of their events. A forward is refused, because its target could name any number.
-    pub fn name_newest_event(&mut self) -> Result<(), &'static str> {
+    /// numbers of their events. A method that grants the journal cannot forward, because
+    /// the target could name any events.
+    pub fn name_newest_event(&mut self, grants_journal: bool) -> Result<(), &'static str> {
         const NEWEST_EVENT: u32 = 15;
         let mut reply = match &self.answer {
             Answer::Reply(reply) => reply.to_vec(),
             Answer::None => Vec::new(),
-            Answer::Forward(_) => return Err("it forwarded a call of a durable stream"),
+            Answer::Forward(_) if grants_journal => {
+                return Err("it forwarded a call of a method that grants a durable stream");
+            }
+            Answer::Forward(_) => return Ok(()),
         };
         // Of two values of a field, the last one counts.
         prost::encoding::uint64::encode(NEWEST_EVENT, &self.seq.0, &mut reply);

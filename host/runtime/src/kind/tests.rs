@@ -226,8 +226,10 @@ proptest! {
 }
 
 #[test]
-fn a_durable_stream_cannot_forward() {
+fn only_a_write_to_a_durable_stream_can_forward() {
     let mut forward = Decision { answer: Answer::Forward(call(&[])), ..Decision::nothing(Seq(3)) };
-    assert!(forward.name_newest_event().is_err());
-    assert!(Decision::nothing(Seq(3)).name_newest_event().is_ok());
+    assert!(forward.name_newest_event(true).is_err());
+    assert!(forward.name_newest_event(false).is_ok());
+    assert!(matches!(forward.answer, Answer::Forward(_)));
+    assert!(Decision::nothing(Seq(3)).name_newest_event(true).is_ok());
 }

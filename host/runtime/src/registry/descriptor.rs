@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use prost::{DecodeError, Message};
 use prost_reflect::{DescriptorPool, FieldDescriptor, MethodDescriptor, ServiceDescriptor};
 use stead_proto::google::api::HttpRule;
+use stead_proto::google::api::http_rule::Pattern;
 
 use crate::registry::wire::{self, WireValue};
 use stead_common::limits::{DESCRIPTOR_SET_BYTES_MAX, FAULT_BYTES_MAX};
@@ -98,6 +99,13 @@ fn has_option(method: &MethodDescriptor, number: u32, wanted: u64) -> bool {
 /// The method's `google.api.http`; none if it cannot be read.
 pub fn http_rule(method: &MethodDescriptor) -> Option<HttpRule> {
     try_http_rule(method).ok().flatten()
+}
+
+/// Whether the method has a route for GET, or a custom one, which may be for any HTTP method.
+pub(super) fn may_serve_get(method: &MethodDescriptor) -> bool {
+    let Some(rule) = http_rule(method) else { return false };
+    let mut rules = std::iter::once(&rule).chain(&rule.additional_bindings);
+    rules.any(|rule| matches!(rule.pattern, Some(Pattern::Get(_) | Pattern::Custom(_))))
 }
 
 pub(super) fn try_http_rule(method: &MethodDescriptor) -> Result<Option<HttpRule>, DecodeError> {

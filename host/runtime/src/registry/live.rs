@@ -212,6 +212,8 @@ pub struct Method {
     pub is_streamed_command: bool,
     /// The reply is a `stead.stream.v1.Stream`, which lets the caller read the journal.
     pub is_durable_stream: bool,
+    /// It is a durable stream, and one of its routes lets clients read.
+    pub grants_journal: bool,
     /// The journal whose events an action consumes.
     pub consume: Option<Consume>,
     pub request: MessageSchema,
@@ -243,6 +245,7 @@ impl Method {
             is_cacheable: false,
             is_streamed_command: false,
             is_durable_stream: false,
+            grants_journal: false,
             request: other.request.clone(),
             response: other.response.clone(),
             metrics: OnceLock::new(),

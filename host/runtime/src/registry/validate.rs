@@ -409,6 +409,7 @@ fn check_method(
         is_cacheable,
         is_streamed_command,
         is_durable_stream,
+        grants_journal: is_durable_stream && descriptor::may_serve_get(&descriptor),
         consume,
         request: schemas.schema(&descriptor.input())?,
         response: schemas.schema(&descriptor.output())?,
