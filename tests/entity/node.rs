@@ -82,7 +82,8 @@ impl TestNode {
     ) -> Self {
         let metrics = Metrics::default();
         let journal = Journal::start(store.clone(), owned_shards, metrics.clone());
-        let config = EngineConfig { instances_max: 1_000, ..EngineConfig::default() };
+        let cache_dir = Some(stead_tests::files::cache());
+        let config = EngineConfig { cache_dir, compiler: None, instances_max: 1_000 };
         let engine = Engine::new(config).expect("an engine");
         let registry = Registry::open(engine, journal.clone()).await.expect("a registry");
         let config = EntitiesConfig {
