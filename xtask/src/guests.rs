@@ -33,21 +33,23 @@ pub fn run() -> anyhow::Result<()> {
     steps::title("Guests of Stead");
     tools::ensure_toolchain()?;
     let stead = steps::long("host", "building the host", "the host is built", cargo::build_host)?;
-    build_all(&stead)
+    steps::both(|| build_in_rust(&stead), || build_in_other_languages(&stead))
 }
 
-/// Builds all guests with the given `stead` binary.
-pub fn build_all(stead: &Path) -> anyhow::Result<()> {
-    for (name, example) in examples(EXAMPLES, "Cargo.toml")? {
-        build(stead, &example, &name, None)?;
-    }
+pub fn build_in_other_languages(stead: &Path) -> anyhow::Result<()> {
     for language in LANGUAGES {
         (language.install)()?;
         for (name, example) in examples(&format!("{EXAMPLES}/{}", language.folder), "proto")? {
             build_script(stead, language, &name, &example)?;
         }
     }
-    without_sdk::build_carts()?;
+    without_sdk::build_carts()
+}
+
+pub fn build_in_rust(stead: &Path) -> anyhow::Result<()> {
+    for (name, example) in examples(EXAMPLES, "Cargo.toml")? {
+        build(stead, &example, &name, None)?;
+    }
     for name in ["every-kind", "next-view"] {
         build(stead, &tools::root().join(TCK), &format!("tck-{name}"), Some(name))?;
     }

@@ -30,6 +30,18 @@ pub fn long<T>(
     result
 }
 
+/// Runs two series of steps at the same time, for those that wait for the network or use only one processor.
+pub fn both(
+    first: impl FnOnce() -> anyhow::Result<()>,
+    second: impl FnOnce() -> anyhow::Result<()> + Send,
+) -> anyhow::Result<()> {
+    std::thread::scope(|scope| {
+        let second = scope.spawn(second);
+        let first = first();
+        first.and(second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}
+
 /// Lists what took how long.
 pub fn summary() {
     let long = LONG.lock().unwrap_or_else(PoisonError::into_inner);

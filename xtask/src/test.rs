@@ -23,17 +23,28 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
     if HAS_BUDGETS {
         tools::ensure_valgrind()?;
     }
-    clients::install()?;
-    steps::long("build", "building the host and all tests", "host and tests are built", || {
-        cargo::announce_first_build();
-        cargo::build(&mut build())
-    })?;
+    let compile = || {
+        steps::long("build", "building the host and all tests", "host and tests are built", || {
+            cargo::announce_first_build();
+            cargo::build(&mut build())
+        })
+    };
+    // A missing tool is told before the long build.
+    tools::ensure_python()?;
+    tools::ensure_node()?;
+    steps::both(compile, clients::install)?;
     let stead = cargo::host_binary("debug");
-    guests::build_all(&stead)?;
-    // Only the tests of new projects install packages.
-    if filter.is_none_or(|filter| filter.contains("project")) {
-        dist::build(&stead)?;
-    }
+    let others = || {
+        guests::build_in_other_languages(&stead)?;
+        // Only the tests of new projects install packages.
+        match filter.is_none_or(|filter| filter.contains("project")) {
+            true => dist::build(&stead),
+            false => Ok(()),
+        }
+    };
+    steps::long("guests", "building guests and packages", "guests and packages are built", || {
+        steps::both(|| guests::build_in_rust(&stead), others)
+    })?;
     steps::long("test", "cargo test", "all tests passed", || {
         let mut test = cargo::cargo(&["test", "--workspace", "--no-fail-fast"]);
         tools::run(with_parts(test.args(EXCLUDED).args(filter), &stead))
