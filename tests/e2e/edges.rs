@@ -158,6 +158,14 @@ async fn a_page_cannot_call_a_local_host_by_a_name_of_its_own() {
 
 /// Of "ada", valid until 2100, signed with [`SECRET`].
 pub const TOKEN: &str = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJhZGEiLCJleHAiOjQxMDI0NDQ4MDB9.WlXhMywctNciXHyKhXzjlxB99mTy1bjEo4gA-ZF5zq4";
+
+/// A host that accepts tokens signed with [`SECRET`], and the file from which it reads that.
+pub async fn host_checking_tokens() -> (Host, tempfile::NamedTempFile) {
+    let keys = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&keys, SECRET).expect("it can be written");
+    let option = format!("--jwt-keys={}", keys.path().display());
+    (Options::default().argument(&option).start().await, keys)
+}
 pub const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 #[tokio::test]

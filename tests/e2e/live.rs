@@ -10,11 +10,10 @@ use stead_tests::Host;
 use stead_tests::cart::{GUEST, items};
 use stead_tests::eventually::becomes;
 use stead_tests::files::another_version;
-use stead_tests::host::Options;
 use stead_tests::streamed::StreamedLines;
 
 use crate::durable_streams::EVE;
-use crate::edges::{SECRET, TOKEN as ADA};
+use crate::edges::{TOKEN as ADA, host_checking_tokens};
 
 const QUIET: Duration = Duration::from_millis(500);
 
@@ -142,10 +141,7 @@ async fn a_thousand_callers_with_the_same_request_share_its_evaluations() {
 
 #[tokio::test]
 async fn callers_with_different_tokens_share_only_answers_that_cannot_depend_on_them() {
-    let keys = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(&keys, SECRET).expect("is written");
-    let keys = format!("--jwt-keys={}", keys.path().display());
-    let host = Options::default().argument(&keys).start().await;
+    let (host, _keys) = host_checking_tokens().await;
     let mut streams = Vec::new();
     for (guest, path, evaluations) in
         [("chat", "/chat/tea/live", 1.0), (GUEST, "/carts/ada/live", 2.0)]
@@ -190,6 +186,21 @@ async fn an_answer_that_holds_is_neither_computed_nor_sent_again_and_never_outda
     assert!(was_hot().await);
     assert_ne!(host.services.get(path).await.ok(), before);
     assert!(was_hot().await);
+}
+
+#[tokio::test]
+async fn a_remembered_answer_needs_a_token_and_counts_as_a_command() {
+    let (host, _keys) = host_checking_tokens().await;
+    host.deploy("chat").await;
+    let ada = host.services.with_header("authorization", &format!("Bearer {ADA}"));
+    let path = "/chat/tea/messages";
+    ada.post(path, &json!({"author": "Ada", "text": "Tea?"})).await.ok();
+    // From the guest, from the remembered reply, and from its remembered JSON.
+    for _ in 0..3 {
+        assert_eq!(ada.get(path).await.ok()["messages"][0]["text"], "Tea?");
+    }
+    assert_eq!(host.metric("stead_commands_total").await, 4.0);
+    host.services.get(path).await.refused(401, "unauthenticated");
 }
 
 #[tokio::test]
