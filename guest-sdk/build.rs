@@ -1,6 +1,6 @@
 fn main() -> Result<(), stead_build::Error> {
-    // The files are bundled, so nothing else tells cargo when to run this. It would do so after every change in this
-    // folder, also when the SDKs of other languages are built.
+    // Without this line, cargo runs the script again after any change in this folder, such as a build of the SDK for
+    // TypeScript.
     println!("cargo::rerun-if-changed=build.rs");
     stead_build::Config::new()
         .file("stead/stream/v1/stream.proto")

@@ -643,8 +643,6 @@ pub const PENDING_SHOWN_MAX: usize = 100;
 pub const ENTITY_TYPES_TOLD_MAX: usize = 20;
 /// Readers of the feed from outside at the same time.
 pub const FEED_READERS_MAX: usize = 64;
-/// A reader of server-sent events gets at least a comment this often.
-pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// How often a reset of a group is repeated for shards that no node reads at the moment.
 pub const CONSUMER_RESET_TRIES: usize = 10;
 pub const CONSUMER_RESET_AGAIN_AFTER: Duration = Duration::from_millis(500);

@@ -86,11 +86,13 @@ pub trait Backend: Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Bytes, Status>>;
 
     /// The answer of a cacheable method, if it is at hand. Otherwise `call` gives it, or the error.
+    /// `generation` is that of the endpoint's [`Routes`].
     fn remembered(
         &self,
         _endpoint: &Endpoint,
         _payload: &[u8],
         _head: &Head<'_>,
+        _generation: u64,
         _arrived: Instant,
     ) -> Option<Arc<RememberedAnswer>> {
         None

@@ -107,7 +107,9 @@ impl Exchange<'_> {
     /// The answer of a cacheable method, if it can be had without a call.
     pub fn remembered(&self, endpoint: &Endpoint, payload: &[u8]) -> Option<Arc<RememberedAnswer>> {
         let is_plain = endpoint.is_cacheable() && !self.span.trace().is_recorded();
-        is_plain.then(|| self.backend.remembered(endpoint, payload, &self.head, self.arrived))?
+        let Self { backend, head, routes, arrived, .. } = self;
+        is_plain
+            .then(|| backend.remembered(endpoint, payload, head, routes.generation, *arrived))?
     }
 
     pub async fn call(

@@ -123,6 +123,8 @@ impl Endpoint {
 pub struct Routes {
     pub by_path: HashMap<Arc<str>, Arc<Endpoint>, RandomState>,
     pub templates: Tree<Binding>,
+    /// That of the live modules from which the routes were made.
+    pub generation: u64,
     /// Whether any of the functions may add headers to its answers.
     pub with_answer_metadata: bool,
     services: BTreeMap<Arc<str>, Vec<Arc<str>>>,

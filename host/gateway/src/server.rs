@@ -251,7 +251,7 @@ where
     let sockets = SocketSlot::default();
     let service = service_fn({
         let activity = activity.clone();
-        // Each request takes a reference to this, which only its own connection counts.
+        // One `Arc` for each connection, so that requests do not contend for the port's reference count.
         let shared = Arc::new((edge.clone(), Arc::new(UnreadBody::default())));
         let sockets = sockets.clone();
         move |mut request: Request<Incoming>| {

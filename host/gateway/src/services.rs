@@ -41,15 +41,10 @@ pub struct Services {
     draining: watch::Receiver<bool>,
     journal_pages: JournalPages,
     host: HostServices,
-    routes: ArcSwap<LiveRoutes>,
+    /// Those of the live revision, or of the one before while they are being replaced.
+    routes: ArcSwap<Routes>,
     checks_tokens: bool,
     openapi: Option<Arc<OpenApi>>,
-}
-
-/// The routes of the live revision, or of the one before while they are being replaced.
-struct LiveRoutes {
-    generation: u64,
-    routes: Arc<Routes>,
 }
 
 impl Services {
@@ -63,7 +58,7 @@ impl Services {
         journal: Journal,
         draining: watch::Receiver<bool>,
     ) -> Self {
-        let routes = ArcSwap::from_pointee(LiveRoutes::of(&registry.live()));
+        let routes = ArcSwap::from_pointee(routes_of(&registry.live()));
         let host = HostServices {
             health: Health::new(registry.clone(), draining.clone()),
             reflection: Reflection::live(registry.clone()),
@@ -94,24 +89,23 @@ impl Services {
     }
 }
 
-impl LiveRoutes {
-    fn of(live: &Live) -> Self {
-        let endpoints = live.services.values().flat_map(|service| {
-            service.methods.values().map(|method| {
-                let (service, method) = (service.clone(), method.clone());
-                let descriptor = method.descriptor.clone();
-                Endpoint::new(descriptor, Callee::Function { service, method })
-            })
-        });
-        let endpoints = endpoints.filter(|endpoint| !endpoint.access.is_internal);
-        let mut routes = Routes::new(endpoints.chain(HostServices::endpoints()));
-        routes.with_answer_metadata =
-            live.modules.iter().any(|module| module.component.sets_answer_metadata());
-        for fault in routes.faults() {
-            tracing::warn!(revision = %live.revision, "not served by HTTP template: {fault}");
-        }
-        Self { generation: live.generation, routes: Arc::new(routes) }
+fn routes_of(live: &Live) -> Routes {
+    let endpoints = live.services.values().flat_map(|service| {
+        service.methods.values().map(|method| {
+            let (service, method) = (service.clone(), method.clone());
+            let descriptor = method.descriptor.clone();
+            Endpoint::new(descriptor, Callee::Function { service, method })
+        })
+    });
+    let endpoints = endpoints.filter(|endpoint| !endpoint.access.is_internal);
+    let mut routes = Routes::new(endpoints.chain(HostServices::endpoints()));
+    routes.with_answer_metadata =
+        live.modules.iter().any(|module| module.component.sets_answer_metadata());
+    for fault in routes.faults() {
+        tracing::warn!(revision = %live.revision, "not served by HTTP template: {fault}");
     }
+    routes.generation = live.generation;
+    routes
 }
 
 fn request(
@@ -142,15 +136,15 @@ fn request(
 
 impl Backend for Services {
     fn routes(&self) -> Arc<Routes> {
-        let known = self.routes.load();
+        let known = self.routes.load_full();
         if known.generation == self.registry.generation() {
-            return known.routes.clone();
+            return known;
         }
         // After a deployment several requests may build the routes at the same time. If an older value is stored
         // last, the next request replaces it.
-        let known = Arc::new(LiveRoutes::of(&self.registry.live()));
+        let known = Arc::new(routes_of(&self.registry.live()));
         self.routes.store(known.clone());
-        known.routes.clone()
+        known
     }
 
     fn call<'a>(
@@ -187,6 +181,7 @@ impl Backend for Services {
         endpoint: &Endpoint,
         payload: &[u8],
         head: &Head<'_>,
+        generation: u64,
         arrived: Instant,
     ) -> Option<Arc<RememberedAnswer>> {
         let Callee::Function { service, method } = &endpoint.callee else { return None };
@@ -198,7 +193,7 @@ impl Backend for Services {
             return None;
         }
         endpoint.access.check(&endpoint.path, &head.metadata, self.checks_tokens).ok()?;
-        self.router.entities().remembered(service, method, payload, arrived)
+        self.router.entities().remembered(service, method, payload, generation, arrived)
     }
 
     fn live(

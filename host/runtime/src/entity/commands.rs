@@ -81,9 +81,13 @@ impl Commands {
         service: &Service,
         method: &Method,
         payload: &[u8],
+        generation: u64,
         arrived: Instant,
     ) -> Option<Arc<RememberedAnswer>> {
-        let answer = self.remembered.find(method, payload, self.runner.registry.generation())?;
+        if generation != self.runner.registry.generation() {
+            return None;
+        }
+        let answer = self.remembered.find(method, payload, generation)?;
         let counters = method.metrics_of(&service.name, &self.runner.metrics);
         counters.answered(Code::Ok, clock::now() - arrived);
         Some(answer)

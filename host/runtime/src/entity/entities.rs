@@ -144,15 +144,17 @@ impl Entities {
     }
 
     /// The answer that [`Self::call`] would give from memory to a client without an idempotency key, with leased
-    /// consistency. It counts as a command that began at `arrived`.
+    /// consistency. It counts as a command that began at `arrived`. None if `method` is from an earlier `generation` of
+    /// the live modules: the caller would convert the answer by an old schema.
     pub fn remembered(
         &self,
         service: &Service,
         method: &Method,
         payload: &[u8],
+        generation: u64,
         arrived: clock::Instant,
     ) -> Option<Arc<RememberedAnswer>> {
-        self.inner.commands.remembered(service, method, payload, arrived)
+        self.inner.commands.remembered(service, method, payload, generation, arrived)
     }
 
     /// The entities that took most in the last minute, the heaviest first.

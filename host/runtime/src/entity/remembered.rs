@@ -130,13 +130,13 @@ impl RememberedAnswers {
 
 impl AnswerGenerations {
     fn insert(&mut self, hash: u64, answer: Arc<RememberedAnswer>) {
+        if self.young_bytes + answer.bytes() > limits::REMEMBERED_BYTES_MAX / PARTS / 2 {
+            self.old = std::mem::take(&mut self.young);
+            self.young_bytes = 0;
+        }
         self.young_bytes += answer.bytes();
         if let Some(replaced) = self.young.insert(hash, answer) {
             self.young_bytes -= replaced.bytes();
-        }
-        if self.young_bytes > limits::REMEMBERED_BYTES_MAX / PARTS / 2 {
-            self.old = std::mem::take(&mut self.young);
-            self.young_bytes = 0;
         }
     }
 }
