@@ -273,9 +273,14 @@ async fn start(
     });
     let source = AnswerSource::call(answers, running);
     let answer = StreamedAnswer::new(format, source, endpoint, exchange);
+    // The function may add headers until it sends its first message, and so may the target of a forward. But a client
+    // that streams may wait for the head before it sends anything.
+    let may_add_headers = match endpoint.client_streams {
+        true => endpoint.sets_answer_metadata(),
+        false => exchange.answer_metadata.is_some(),
+    };
     match opened.await {
-        // The function may add headers until it sends its first message.
-        Ok(()) if endpoint.sets_answer_metadata() && !format.is_http() => {
+        Ok(()) if may_add_headers && !format.is_http() => {
             answer.with_first(limits::STREAM_DEADLINE_MAX).await
         }
         Ok(()) => Ok(answer),
