@@ -6,13 +6,13 @@ use http::Method;
 use serde_json::{Value, json};
 use stead_tests::cli::{Ended, run};
 use stead_tests::cluster::Setup;
-use stead_tests::eventually::eventually;
+use stead_tests::eventually::{becomes, eventually};
 use stead_tests::host::Options;
 use stead_tests::streamed::StreamedLines;
 use stead_tests::{Client, Host, files};
 use tokio::process::Command;
 
-use crate::edges::{SECRET, TOKEN as ADA};
+use crate::edges::{TOKEN as ADA, host_checking_tokens};
 
 const GUEST: &str = "durable-streams";
 pub const EVE: &str = "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiJldmUiLCJleHAiOjQxMDI0NDQ4MDB9.VSJwYMBMbVpd-3PkQTTMAe78YjruwCh_BJ3ne8AgtHs";
@@ -95,10 +95,7 @@ async fn every_node_serves_a_journal_also_after_its_owner_was_killed() {
 
 #[tokio::test]
 async fn tokens_and_the_entity_decide_who_reads_which_events() {
-    let keys = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(keys.path(), SECRET).expect("it can be written");
-    let keys = format!("--jwt-keys={}", keys.path().display());
-    let host = Options::default().argument(&keys).start().await;
+    let (host, _keys) = host_checking_tokens().await;
     host.deploy(GUEST).await;
     let bearer = |token| format!("Bearer {token}");
     let [ada, eve] =
@@ -127,10 +124,7 @@ async fn tokens_and_the_entity_decide_who_reads_which_events() {
 
 #[tokio::test]
 async fn a_fork_needs_access_to_its_source_and_outlives_it() {
-    let keys = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(keys.path(), SECRET).expect("it can be written");
-    let keys = format!("--jwt-keys={}", keys.path().display());
-    let host = Options::default().argument(&keys).start().await;
+    let (host, _keys) = host_checking_tokens().await;
     host.deploy(GUEST).await;
     let caller =
         |host: &Host, token| host.services.with_header("authorization", &format!("Bearer {token}"));
@@ -149,6 +143,24 @@ async fn a_fork_needs_access_to_its_source_and_outlives_it() {
     assert_eq!(ada.get("/v1/stream/copy").await.text(), "of Ada and more");
     assert_eq!(ada.get(&format!("/v1/stream/copy?offset={offset}")).await.text(), " and more");
     caller(&host, EVE).get("/v1/stream/copy").await.refused(403, "permission_denied");
+}
+
+#[tokio::test]
+async fn the_name_of_a_deleted_stream_is_free_when_a_long_chain_of_its_forks_is_gone() {
+    let host = Host::with_guest(GUEST).await;
+    let paths: Vec<_> = (0..20).map(|depth| format!("{STREAM}/{depth}")).collect();
+    let mut client = host.services.clone();
+    for path in &paths {
+        assert_eq!(client.send(Method::PUT, path, "text/plain", "x".to_owned()).await.status, 201);
+        client = host.services.with_header("stream-forked-from", path);
+    }
+    assert_eq!(host.services.get(&paths[19]).await.text(), "x".repeat(20));
+    for path in &paths {
+        let deleted = host.services.send(Method::DELETE, path, "text/plain", String::new()).await;
+        assert_eq!(deleted.status, 204);
+    }
+    let first = async || host.services.get(&paths[0]).await.status.as_u16();
+    becomes("the status of the first stream", 404, first).await;
 }
 
 #[tokio::test]

@@ -8,21 +8,25 @@ use std::time::Duration;
 use stead_sdk::durable_stream::{Inherited, Stream};
 use stead_sdk::{Context, Outcome, Rejection, reject};
 
-use crate::streams::{Created, Fork, Lent, Loan, Name, Released, StreamsClient};
+use crate::streams::{Audit, Created, Fork, Lent, Loan, Name, Released, StreamsClient};
 use crate::{Log, request};
 
 /// The host's limit.
 const PARTS_MAX: usize = 32;
+/// Later than the deadline of any forward.
+const AUDIT_AFTER: Duration = Duration::from_secs(3_600);
 const EXPIRY_CHECKED_EVERY: Duration = Duration::from_secs(24 * 3_600);
 
 impl Log {
     /// At the source, or at the stream from which the source has inherited the offset.
     pub fn lend_to(&self, ctx: &mut Context<Self>, mut fork: Fork) -> Outcome<Self, Stream> {
         let mut created = fork.created.take().unwrap_or_default();
-        if fork.bound.is_none() {
-            self.pass_settings_on(ctx, &mut created)?;
-            request::chunk(&created.content_type, &fork.data)?;
+        match &fork.bound {
+            None => self.pass_settings_on(ctx, &mut created)?,
+            Some(part) if part.first_event == self.first_event => {}
+            Some(_) => reject!(Aborted, "the source has ended"),
         }
+        request::chunk(&created.content_type, &fork.data)?;
         let mut parts = self.created.clone().unwrap_or_default().inherited;
         let (entity_id, first_event) = (ctx.entity_id().into(), self.first_event);
         parts.push(Inherited { entity_id, first_event, last_event: self.last_chunk, cut: 0 });
@@ -48,10 +52,13 @@ impl Log {
             0 => event,
             cut => self.chunk_to_cut(event, cut, fork.bound.take())?,
         };
-        let id = created.loan.take().unwrap_or_default().id;
-        ctx.emit(Lent { id: id.clone() });
-        let created =
-            Created { inherited: parts, loan: Some(Loan { name: fork.name, id }), ..created };
+        let loan = Loan { name: fork.name.clone(), ..created.loan.take().unwrap_or_default() };
+        ctx.emit(Lent { id: loan.id.clone() });
+        // The forward is lost if the host is killed.
+        let audit = Audit { name: fork.name, fork: fork.fork.clone(), loan: Some(loan.clone()) };
+        let timer = ctx.timer(format!("audit-{}", self.events));
+        timer.after(AUDIT_AFTER).command(StreamsClient::audit_loan(audit));
+        let created = Created { inherited: parts, loan: Some(loan), ..created };
         let name = fork.fork.clone();
         ctx.forward(StreamsClient::adopt(Fork { name, created: Some(created), ..fork }))
     }
@@ -99,10 +106,25 @@ impl Log {
         Ok(())
     }
 
+    /// The id of the loan with which this stream can begin now. A later stream of this name has another, so neither a late
+    /// release nor a late forward can mix the two up.
+    pub fn next_loan_id(&self, ctx: &Context<Self>) -> String {
+        format!("{}@{}", ctx.entity_id(), self.events)
+    }
+
+    /// Releases a loan that this stream does not hold.
+    pub fn decline(&self, ctx: &mut Context<Self>, loan: Option<Loan>) {
+        let own = self.created.as_ref().and_then(|own| own.loan.as_ref());
+        if let Some(loan) = loan.filter(|loan| Some(loan) != own) {
+            ctx.effect(StreamsClient::release(loan));
+        }
+    }
+
     pub fn take_back(&self, ctx: &mut Context<Self>, id: String) {
         if self.loans.contains(&id) {
             if self.loans.len() == 1 && self.unexpired(ctx).is_none() {
-                self.release_source(ctx);
+                // A timer begins a new chain of calls. Effects alone would reach only 16 ancestors.
+                watch_expiry(ctx, 0);
             }
             ctx.emit(Released { id });
         }
@@ -116,15 +138,15 @@ impl Log {
     }
 }
 
-/// Has a fork look at its source again when it expires.
+/// Sets a timer that releases the fork's loan when the fork has ended.
 pub fn watch_expiry(ctx: &mut Context<Log>, end_ms: u64) {
     let left = Duration::from_millis(end_ms.saturating_sub(ctx.now_ms()));
     let expire = StreamsClient::expire(Name { name: ctx.entity_id().into() });
     ctx.timer("expiry").after(left.min(EXPIRY_CHECKED_EVERY)).command(expire);
 }
 
-/// The part that has the events after an offset, and the number of the event before them. 0 is the beginning, and no
-/// offset is the end.
+/// The part that has the events after an offset, and the number of the event before them. 0 means the beginning, and
+/// `None` the end.
 fn place_of(offset: Option<u64>, parts: &[Inherited]) -> Option<(usize, u64)> {
     let Some(offset) = offset else { return Some((parts.len() - 1, parts.last()?.last_event)) };
     let mut skipped = if offset == 0 { 0 } else { offset.checked_sub(parts[0].first_event - 1)? };

@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use stead_sdk::durable_stream::{Chunk, Stream};
 use stead_sdk::{Context, EventSourced, Events, Outcome, Rejection, reject};
 use streams::{
-    Created, Deleted, Fork, Lent, Loan, Name, Producer, Released, Streams, StreamsClient, Touched,
-    Write, Written,
+    Audit, Created, Deleted, Fork, Lent, Loan, Name, Producer, Released, Streams, StreamsClient,
+    Touched, Write, Written,
 };
 
 /// Short, because the conformance suite waits for the end of several long-polls.
@@ -72,9 +72,7 @@ impl Streams for Log {
         let Some(name) = created.origin.as_ref().map(|origin| origin.source.clone()) else {
             return self.begin(ctx, created, written, &body.data);
         };
-        // A later fork of this name has another id, so a late release cannot end its loan.
-        let id = format!("{}@{}", write.name, self.events);
-        created.loan = Some(Loan { id, ..Loan::default() });
+        created.loan = Some(Loan { id: self.next_loan_id(ctx), ..Loan::default() });
         let (created, written, data) = (Some(created), Some(written), body.data);
         ctx.forward(StreamsClient::lend(Fork {
             name,
@@ -167,14 +165,11 @@ impl Streams for Log {
     fn adopt(&self, ctx: &mut Context<Self>, fork: Fork) -> Outcome<Self, Stream> {
         let (created, written) =
             (fork.created.unwrap_or_default(), fork.written.unwrap_or_default());
-        if self.unexpired(ctx).is_none() && self.loans.is_empty() {
+        if created.loan.as_ref().is_some_and(|loan| loan.id == self.next_loan_id(ctx)) {
             return self.begin(ctx, created, written, &fork.data);
         }
         // Another PUT was faster. If it forked the same stream, both have one loan.
-        let own = self.created.as_ref().and_then(|own| own.loan.as_ref());
-        if let Some(loan) = created.loan.clone().filter(|loan| Some(loan) != own) {
-            ctx.effect(StreamsClient::release(loan));
-        }
+        self.decline(ctx, created.loan.clone());
         match self.is_as_asked(ctx, &created, &written) {
             Ok(true) => answer(ctx, 200),
             // A rejection would drop the effect.
@@ -184,6 +179,16 @@ impl Streams for Log {
 
     fn release(&self, ctx: &mut Context<Self>, loan: Loan) -> Outcome<Self, ()> {
         self.take_back(ctx, loan.id);
+        ctx.reply(())
+    }
+
+    fn audit_loan(&self, ctx: &mut Context<Self>, audit: Audit) -> Outcome<Self, ()> {
+        match audit.name == audit.fork {
+            true => self.decline(ctx, audit.loan),
+            false => {
+                ctx.effect(StreamsClient::audit_loan(Audit { name: audit.fork.clone(), ..audit }))
+            }
+        }
         ctx.reply(())
     }
 

@@ -29,6 +29,7 @@ use crate::route::{Callee, Endpoint};
 use crate::{connect, error};
 use stead_common::trace::Trace;
 use stead_common::{Address, Status, clock, limits};
+use stead_runtime::request::Consistency;
 
 /// The metadata by which a function tells the first call of a GET from HEAD, and from the calls for a reader that waits.
 const READ: &str = "stead-stream-read";
@@ -150,7 +151,10 @@ async fn open(
         answer_metadata: None,
         consistency: exchange.head.consistency,
     };
-    exchange.head.metadata.push((READ.to_owned(), "true".to_owned()));
+    // A stale read cannot store anything.
+    if exchange.head.consistency.or(endpoint.consistency) != Some(Consistency::Stale) {
+        exchange.head.metadata.push((READ.to_owned(), "true".to_owned()));
+    }
     let extent = StreamExtent::of(exchange.call(endpoint, payload.clone(), deadline).await)?;
     // A reader that waits must not keep the permit for large replies.
     exchange.converting = None;

@@ -13,7 +13,7 @@ const CURSOR_INTERVAL_MS: u64 = 20_000;
 pub enum ReadStart {
     Beginning,
     Now,
-    /// After the event with this number.
+    /// After this offset.
     After(u64),
 }
 
@@ -30,7 +30,7 @@ pub struct ReadQuery {
     cursor: u64,
 }
 
-/// The offset after an event. Offsets sort as texts.
+/// Offsets sort as texts. Unless the stream is a fork, the offset after an event is its number.
 pub fn offset(seq: u64) -> String {
     format!("{seq:0OFFSET_DIGITS$}")
 }

@@ -80,7 +80,9 @@ impl StreamReader {
             bytes += page.data.as_ref().map_or(0, Bytes::len);
             pieces.extend(page.data);
             // A page that has room left goes on in the next part of a fork.
-            let is_full = page.end < last || bytes >= limits::DURABLE_STREAM_PAGE_BYTES;
+            let is_full = page.end < last
+                || bytes >= limits::DURABLE_STREAM_PAGE_BYTES
+                || position - self.position >= limits::DURABLE_STREAM_PAGE_EVENTS as u64;
             if is_full || position == self.extent.last {
                 self.position = position;
                 return Ok(self.extent.format.concat(pieces));
