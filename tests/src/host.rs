@@ -347,6 +347,14 @@ impl Host {
 
 impl Drop for Host {
     fn drop(&mut self) {
+        // A host that is built for profile-guided optimisation writes its counters when it ends by itself.
+        if std::env::var_os("LLVM_PROFILE_FILE").is_some() && self.running() {
+            self.signal(libc::SIGTERM);
+            let until = std::time::Instant::now() + stead_common::limits::SHUTDOWN_MAX;
+            while self.running() && std::time::Instant::now() < until {
+                std::thread::sleep(Duration::from_millis(20));
+            }
+        }
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use clap::Args;
 
-use crate::{cargo, clients, dist, guests, steps, test, tools};
+use crate::{cargo, clients, dist, guests, pgo, steps, test, tools};
 
 #[derive(Args)]
 pub struct BenchArgs {
@@ -45,6 +45,9 @@ pub struct BenchArgs {
     /// Compare the hot path with that of other builds of `stead` instead; write no report
     #[arg(long, group = "part", value_name = "BINARY")]
     against: Vec<PathBuf>,
+    /// Measure the host as `dist` builds it, with profile-guided optimisation; that adds about an hour
+    #[arg(long, conflicts_with = "simulate")]
+    pgo: bool,
     /// File to write the report to
     #[arg(long, default_value = "docs/benchmarks.md")]
     out: PathBuf,
@@ -77,7 +80,8 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ]))
         },
     )?;
-    let stead = cargo::host_binary("release");
+    let plain = cargo::host_binary("release");
+    let stead = if args.pgo { pgo::build_host()? } else { plain.clone() };
     if args.languages {
         guests::build_carts(&stead)?;
         // For new projects.
@@ -89,7 +93,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         clients::install()?;
     }
     steps::long("bench", "measuring", "all measured", || {
-        let mut bench = Command::new(stead.with_file_name("bench"));
+        let mut bench = Command::new(plain.with_file_name("bench"));
         test::with_parts(&mut bench, &stead);
         for (flag, is_given) in [
             ("--quick", args.quick),

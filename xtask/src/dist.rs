@@ -16,7 +16,7 @@ use std::process::Command;
 use anyhow::Context;
 
 use crate::dist::platform::Platform;
-use crate::{cargo, steps, tools};
+use crate::{cargo, pgo, steps, tools};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -38,14 +38,10 @@ pub fn run(debug: bool, publish: bool) -> anyhow::Result<()> {
     tools::ensure_toolchain()?;
     tools::ensure_python()?;
     tools::ensure_node()?;
-    let host = steps::long("host", "building the host", "the host is built", || {
-        if debug {
-            return cargo::build_host();
-        }
-        let arguments = ["build", "--release", "--package", "stead", "--bin", "stead"];
-        cargo::build(&mut cargo::cargo(&arguments))?;
-        Ok(cargo::host_binary("release"))
-    })?;
+    let host = match debug {
+        true => steps::long("host", "building the host", "the host is built", cargo::build_host)?,
+        false => pgo::build_host()?,
+    };
     build(&host)?;
     if publish { publish::run(&dir()) } else { Ok(()) }
 }

@@ -27,6 +27,8 @@ mod bench;
 
 mod dist;
 
+mod pgo;
+
 mod checks;
 
 use std::process::ExitCode;

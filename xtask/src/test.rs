@@ -78,7 +78,7 @@ fn check_budgets(stead: &Path) -> anyhow::Result<()> {
 }
 
 /// Selects the same packages as the test run: another selection would compile some twice.
-fn build() -> Command {
+pub fn build() -> Command {
     let mut build = cargo::cargo(&["build", "--workspace", "--all-targets"]);
     build.args(EXCLUDED);
     build
