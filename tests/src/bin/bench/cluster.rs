@@ -165,7 +165,7 @@ async fn killed(
     let shop = Shop::open(survivors);
     tokio::time::sleep(Duration::from_secs(3)).await;
     let from = Instant::now();
-    drop(nodes.pop());
+    nodes.remove(2).kill();
     tokio::time::sleep(Duration::from_secs(15)).await;
     let mut gaps = shop.close().await?.gaps(from);
     gaps.retain(|gap| *gap >= MOVED_AFTER.as_secs_f64() * 1_000.0);
