@@ -21,26 +21,24 @@ pub fn build_host() -> anyhow::Result<PathBuf> {
     let (counts, profile) = (dir.join("raw"), dir.join("stead.profdata"));
     let counting =
         steps::long("counters", "building the host with counters", "it is built", || {
-            // This host need not be fast. The profile stays the same, because the names of functions depend on it.
-            let flag = format!("-Cprofile-generate={}", counts.display());
-            build(&dir, &flag, &["-Clto=thin", "-Copt-level=1"])
+            build(&dir, &format!("-Cprofile-generate={}", counts.display()))
         })?;
     steps::long("training", "running the short benchmarks", "the profile is made", || {
         train(&counting, &counts)?;
         tools::run(Command::new(profdata).args(["merge", "-o"]).arg(&profile).arg(&counts))
     })?;
     steps::long("host", "building the host with the profile", "the host is built", || {
-        build(&dir.join("optimised"), &format!("-Cprofile-use={}", profile.display()), &[])
+        build(&dir.join("optimised"), &format!("-Cprofile-use={}", profile.display()))
     })
 }
 
-/// `flag` is for all crates, `last` only for the binary.
-fn build(dir: &Path, flag: &str, last: &[&str]) -> anyhow::Result<PathBuf> {
+/// Both builds must differ in nothing but `flag`, or the counts do not fit the functions.
+fn build(dir: &Path, flag: &str) -> anyhow::Result<PathBuf> {
     // With a named target, build scripts are compiled without the flag.
     let target = rustc("host-tuple")?;
-    let mut build = cargo::cargo(&["rustc", "--release", "--package", "stead", "--bin", "stead"]);
+    let mut build = cargo::cargo(&["build", "--release", "--package", "stead", "--bin", "stead"]);
     build.args(["--target", &target, "--config=profile.release.package.stead.strip=false"]);
-    build.arg("--").args(last).env("CARGO_TARGET_DIR", dir).env("CARGO_ENCODED_RUSTFLAGS", flag);
+    build.env("CARGO_TARGET_DIR", dir).env("CARGO_ENCODED_RUSTFLAGS", flag);
     cargo::build(&mut build)?;
     Ok(dir.join(target).join("release/stead"))
 }
