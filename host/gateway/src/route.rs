@@ -123,7 +123,7 @@ impl Endpoint {
 pub struct Routes {
     pub by_path: HashMap<Arc<str>, Arc<Endpoint>, RandomState>,
     pub templates: Tree<Binding>,
-    /// That of the live modules from which the routes were made.
+    /// The generation of the live modules from which the routes were made.
     pub generation: u64,
     /// Whether any of the functions may add headers to its answers.
     pub with_answer_metadata: bool,

@@ -41,7 +41,7 @@ pub struct Services {
     draining: watch::Receiver<bool>,
     journal_pages: JournalPages,
     host: HostServices,
-    /// Those of the live revision, or of the one before while they are being replaced.
+    /// The routes of the live revision. The first request after a deployment replaces them.
     routes: ArcSwap<Routes>,
     checks_tokens: bool,
     openapi: Option<Arc<OpenApi>>,

@@ -1,4 +1,4 @@
-//! What an entity says about its stream, and which event an offset stands for.
+//! Checks an entity's `Stream` reply, and maps the offsets of its stream to events in journals.
 
 use std::time::Duration;
 

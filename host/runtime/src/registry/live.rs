@@ -212,7 +212,7 @@ pub struct Method {
     pub is_streamed_command: bool,
     /// The reply is a `stead.stream.v1.Stream`, which lets the caller read the journal.
     pub is_durable_stream: bool,
-    /// It is a durable stream, and one of its routes lets clients read.
+    /// The method is a durable stream, and one of its routes lets clients read.
     pub grants_journal: bool,
     /// The journal whose events an action consumes.
     pub consume: Option<Consume>,
