@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::marker::PhantomData;
 use std::rc::Rc;
+use std::sync::Once;
 
 use crate::call::Metadata;
 use crate::context::Invocation;
@@ -23,10 +24,27 @@ pub const SDK_BYTES: [u8; SDK.len()] = match SDK.as_bytes().first_chunk() {
     None => [0; SDK.len()],
 };
 
+/// Every way to the user's code begins here.
+///
+/// The bindings could run the static constructors, but their flag would lie behind the allocator's pool, on a page
+/// of its own.
+fn entity_types<M: Module>() -> Vec<EntityType> {
+    unsafe extern "C" {
+        /// Made by the linker. If nothing calls it, the linker calls it before every export.
+        fn __wasm_call_ctors();
+    }
+    static STARTED: Once = Once::new();
+    STARTED.call_once(|| {
+        output::report_panics();
+        // SAFETY: no code that relies on the constructors has run yet.
+        unsafe { __wasm_call_ctors() };
+    });
+    M::entity_types()
+}
+
 impl<M: Module> discovery::Guest for M {
     fn describe() -> types::Description {
-        output::report_panics();
-        let entity_types = M::entity_types();
+        let entity_types = entity_types::<M>();
         types::Description {
             file_descriptor_set: descriptors::merge(entity_types.iter().map(|t| t.descriptors)),
             entity_types: entity_types.into_iter().map(described).collect(),
@@ -52,8 +70,7 @@ fn described(entity_type: EntityType) -> types::EntityType {
 
 /// Runs before any function of an instance does.
 fn code<M: Module>(service: &str) -> Option<FunctionCode> {
-    output::report_panics();
-    let found = M::entity_types().into_iter().find(|entity_type| entity_type.service == service);
+    let found = entity_types::<M>().into_iter().find(|entity_type| entity_type.service == service);
     found.map(|entity_type| entity_type.code)
 }
 

@@ -43,6 +43,11 @@ pub mod workflow;
 #[cfg(target_arch = "wasm32")]
 mod guest;
 
+// Last, so that the linker puts its pool behind the other static data, with which it shares a page.
+#[cfg(any(target_arch = "wasm32", test))]
+#[cfg(not(any(feature = "custom-allocator", target_feature = "atomics")))]
+mod allocator;
+
 pub use action::{Action, Requests, Responses};
 pub use call::{Call, Metadata};
 pub use context::{Context, Outcome, Reply};

@@ -92,7 +92,6 @@ pub(crate) use host::report_panics;
 mod host {
     use std::borrow::Cow;
     use std::fmt::Arguments;
-    use std::sync::Once;
 
     use crate::contract::bindings::stead::function::output;
 
@@ -117,10 +116,7 @@ mod host {
 
     /// Tells the host the message and the place of a panic, which would only be a trap to it.
     pub(crate) fn report_panics() {
-        static INSTALLED: Once = Once::new();
-        INSTALLED.call_once(|| {
-            std::panic::set_hook(Box::new(|panic| print_error(format_args!("{panic}\n"))));
-        });
+        std::panic::set_hook(Box::new(|panic| print_error(format_args!("{panic}\n"))));
     }
 }
 

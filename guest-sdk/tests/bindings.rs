@@ -18,6 +18,8 @@ fn generated(wit: &Path) -> String {
         pub_export_macro: true,
         export_macro_name: Some("__export_function".to_owned()),
         default_bindings_module: Some("stead_sdk::__private::bindings".to_owned()),
+        // `guest.rs` runs the constructors.
+        disable_run_ctors_once_workaround: true,
         ..Opts::default()
     };
     let mut files = Files::default();
