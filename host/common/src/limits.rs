@@ -278,7 +278,8 @@ pub const GUEST_RANDOM_BYTES_PER_CALL_MAX: usize = 64 * KIB;
 pub const GUEST_OUTPUT_BYTES_MAX: usize = 16 * KIB;
 /// The end of the text that says why a function crashed.
 pub const GUEST_CRASH_TEXT_BYTES_MAX: usize = 4 * KIB;
-/// A linear memory of the arena can grow to this size in place. One page of a page table spans it.
+/// The two sizes of slots in the arena. A linear memory grows in place until it fills its slot.
+pub const GUEST_SMALL_SLOT_BYTES: usize = 256 * KIB;
 pub const GUEST_SLOT_BYTES: usize = 2 * MIB;
 /// Slots beyond the entities in memory: for those that are being activated, and for instances with
 /// several memories.

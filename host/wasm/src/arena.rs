@@ -1,9 +1,10 @@
 //! Allocates the linear memories of instances.
 //!
 //! A process may have 65,530 mappings on Linux, but the host needs 100,000 instances and more. So
-//! their memories share one big mapping, which is divided into slots of 2 MiB (what one page of the
-//! page table spans). A memory that outgrows its slot moves to a mapping of its own. There are no
-//! guard pages: compiled code checks every access against the length of the memory.
+//! their memories share two big mappings, which are divided into slots: of 256 KiB, and of 2 MiB.
+//! Neighbours in small slots share a page of the page table. A memory that outgrows its slot moves to
+//! a large one, and then to a mapping of its own. There are no guard pages: compiled code checks
+//! every access against the length of the memory.
 //!
 //! A slot that is freed goes back to the kernel at once, so it reads as zeros for its next
 //! instance.
@@ -15,6 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rustix::mm::{
     Advice, MapFlags, MremapFlags, ProtFlags, madvise, mmap_anonymous, mremap, munmap,
 };
+use rustix::param::page_size;
 use wasmtime::{LinearMemory, MemoryCreator, MemoryType};
 
 use crate::resident::{self, Extent};
@@ -24,6 +26,7 @@ use stead_common::limits;
 /// guest's fault.
 pub const NO_ROOM: &str = "no room for a linear memory";
 
+const SMALL_SLOT_BYTES: usize = limits::GUEST_SMALL_SLOT_BYTES;
 const SLOT_BYTES: usize = limits::GUEST_SLOT_BYTES;
 
 /// A range of anonymous private memory, unmapped when dropped.
@@ -75,14 +78,18 @@ impl Drop for Mapping {
 
 /// All instances of an engine share it.
 pub struct Arena {
-    slots: Slots,
+    /// The small ones first.
+    slots: [Arc<Slots>; 2],
     mappings: AtomicUsize,
     mappings_max: usize,
 }
 
+/// Slots of one size.
 struct Slots {
     mapping: Mapping,
-    first: usize,
+    slot_bytes: usize,
+    /// From the start of a slot to that of the next one.
+    stride: usize,
     count: usize,
     free: Mutex<Free>,
 }
@@ -96,10 +103,12 @@ struct Free {
     fresh: usize,
 }
 
-impl Arena {
-    pub fn new(slots_max: usize, mappings_max: usize) -> anyhow::Result<Arc<Self>> {
-        let count = slots_max.clamp(1, u32::MAX as usize);
-        let bytes = (count + 1).saturating_mul(SLOT_BYTES);
+impl Slots {
+    fn new(slot_bytes: usize, count: usize) -> anyhow::Result<Arc<Self>> {
+        // Instances of a module use the same pages of their slots. At a power of two apart, these
+        // would compete for a few entries of the processor's cache of addresses (TLB).
+        let stride = slot_bytes + page_size();
+        let bytes = count.saturating_mul(stride);
         let mapping = Mapping::new(bytes).map_err(|error| {
             anyhow::anyhow!(
                 "cannot reserve {} GiB of address space for {count} instances ({error}); lower \
@@ -107,7 +116,7 @@ impl Arena {
                 bytes >> 30
             )
         })?;
-        // A huge page would make the whole slot resident. Kernels without huge pages refuse the
+        // A huge page would make whole slots resident. Kernels without huge pages refuse the
         // advice and do not need it. SAFETY: advice about a range that `mapping` owns; it changes
         // no contents.
         let advised = unsafe {
@@ -116,24 +125,38 @@ impl Arena {
         if let Err(error) = advised {
             tracing::debug!(%error, "the kernel does not take advice on huge pages");
         }
-        let first = mapping.base.as_ptr().align_offset(SLOT_BYTES);
-        let slots = Slots { mapping, first, count, free: Mutex::default() };
-        Ok(Arc::new(Self { slots, mappings: AtomicUsize::new(0), mappings_max }))
+        Ok(Arc::new(Self { mapping, slot_bytes, stride, count, free: Mutex::default() }))
     }
 
-    fn take_slot(self: &Arc<Self>) -> Result<ArenaSlot, String> {
-        let mut free = self.slots.free.lock().unwrap_or_else(PoisonError::into_inner);
+    fn take(self: &Arc<Self>, used_bytes: usize) -> Result<ArenaSlot, String> {
+        let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
         let index = match free.returned.pop() {
             Some(index) => index,
-            None if free.fresh < self.slots.count => {
+            None if free.fresh < self.count => {
                 free.fresh += 1;
                 (free.fresh - 1) as u32
             }
-            None => {
-                return Err(format!("{NO_ROOM}: all {} slots are taken", self.slots.count));
-            }
+            None => return Err(format!("{NO_ROOM}: all {} slots are taken", self.count)),
         };
-        Ok(ArenaSlot { arena: self.clone(), index, used_bytes: 0 })
+        Ok(ArenaSlot { slots: self.clone(), index, used_bytes })
+    }
+}
+
+impl Arena {
+    /// It has `slots_max` slots of each size.
+    pub fn new(slots_max: usize, mappings_max: usize) -> anyhow::Result<Arc<Self>> {
+        let count = slots_max.clamp(1, u32::MAX as usize);
+        let large = Slots::new(SLOT_BYTES, count)?;
+        let slots = [Slots::new(SMALL_SLOT_BYTES, count)?, large];
+        Ok(Arc::new(Self { slots, mappings: AtomicUsize::new(0), mappings_max }))
+    }
+
+    /// A place for so many bytes. If it is a mapping, it has `mapping_bytes`.
+    fn take(self: &Arc<Self>, bytes: usize, mapping_bytes: usize) -> Result<Location, String> {
+        match self.slots.iter().find(|slots| bytes <= slots.slot_bytes) {
+            Some(slots) => slots.take(bytes).map(Location::Slot),
+            None => self.take_mapping(mapping_bytes).map(Location::Own),
+        }
     }
 
     fn take_mapping(self: &Arc<Self>, bytes: usize) -> Result<OwnMapping, String> {
@@ -159,7 +182,7 @@ impl Arena {
 
 /// A slot in use. Dropping it zeroes and frees it.
 struct ArenaSlot {
-    arena: Arc<Arena>,
+    slots: Arc<Slots>,
     index: u32,
     /// Nothing beyond this was ever written.
     used_bytes: usize,
@@ -167,11 +190,8 @@ struct ArenaSlot {
 
 impl ArenaSlot {
     fn base(&self) -> *mut u8 {
-        let slots = &self.arena.slots;
-        let offset = slots.first + self.index as usize * SLOT_BYTES;
-        // SAFETY: `index < count`, and the mapping has room for `count` slots after `first`, which
-        // is less than a slot.
-        unsafe { slots.mapping.base.as_ptr().add(offset) }
+        // SAFETY: `index < count`, and the mapping has room for `count` slots.
+        unsafe { self.slots.mapping.base.as_ptr().add(self.index as usize * self.slots.stride) }
     }
 }
 
@@ -188,7 +208,7 @@ impl Drop for ArenaSlot {
                 return;
             }
         }
-        let mut free = self.arena.slots.free.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free = self.slots.free.lock().unwrap_or_else(PoisonError::into_inner);
         free.returned.push(self.index);
     }
 }
@@ -210,7 +230,17 @@ enum Location {
     Own(OwnMapping),
 }
 
+impl Location {
+    fn base(&self) -> *mut u8 {
+        match self {
+            Self::Slot(slot) => slot.base(),
+            Self::Own(own) => own.mapping.base.as_ptr(),
+        }
+    }
+}
+
 struct Memory {
+    arena: Arc<Arena>,
     location: Location,
     bytes: usize,
     bytes_max: usize,
@@ -219,14 +249,8 @@ struct Memory {
 
 impl Memory {
     fn new(arena: &Arc<Arena>, bytes: usize, bytes_max: usize) -> Result<Self, String> {
-        let location = if bytes <= SLOT_BYTES {
-            let mut slot = arena.take_slot()?;
-            slot.used_bytes = bytes;
-            Location::Slot(slot)
-        } else {
-            Location::Own(arena.take_mapping(bytes)?)
-        };
-        let memory = Self { location, bytes, bytes_max, extent: Arc::default() };
+        let (arena, location) = (arena.clone(), arena.take(bytes, bytes)?);
+        let memory = Self { arena, location, bytes, bytes_max, extent: Arc::default() };
         memory.extent.set(memory.as_ptr(), bytes);
         Ok(memory)
     }
@@ -240,21 +264,19 @@ impl Memory {
     fn grow(&mut self, bytes: usize) -> Result<(), String> {
         let roomy = self.roomy(bytes);
         match &mut self.location {
-            Location::Slot(slot) if bytes <= SLOT_BYTES => {
+            Location::Slot(slot) if bytes <= slot.slots.slot_bytes => {
                 slot.used_bytes = slot.used_bytes.max(bytes)
             }
             Location::Slot(slot) => {
-                let own = slot.arena.take_mapping(roomy)?;
+                let larger = self.arena.take(bytes, roomy)?;
                 // SAFETY: this memory owns both ranges and they do not overlap. `self.bytes` fits
-                // into the slot, which holds them now, and the mapping is larger than the slot.
-                unsafe {
-                    std::ptr::copy_nonoverlapping(
-                        slot.base(),
-                        own.mapping.base.as_ptr(),
-                        self.bytes,
-                    );
-                }
-                self.location = Location::Own(own);
+                // into the slot, which holds them now, and the new place is larger than the slot.
+                let (from, to) = unsafe {
+                    let from = std::slice::from_raw_parts(slot.base(), self.bytes);
+                    (from, std::slice::from_raw_parts_mut(larger.base(), self.bytes))
+                };
+                copy_without_zeros(from, to);
+                self.location = larger;
             }
             Location::Own(own) if bytes <= own.mapping.bytes => {}
             Location::Own(own) => {
@@ -267,6 +289,16 @@ impl Memory {
     }
 }
 
+/// Copies into new memory. Pages that are left out stay untouched, and so cost nothing.
+fn copy_without_zeros(from: &[u8], to: &mut [u8]) {
+    const ZEROS: [u8; 4096] = [0; 4096];
+    for (from, to) in from.chunks(ZEROS.len()).zip(to.chunks_mut(ZEROS.len())) {
+        if from != ZEROS {
+            to.copy_from_slice(from);
+        }
+    }
+}
+
 // SAFETY: `as_ptr` is the start of at least `byte_capacity` readable and writable bytes that belong
 // to this memory alone and were zero at first; growth keeps the contents.
 unsafe impl LinearMemory for Memory {
@@ -276,7 +308,7 @@ unsafe impl LinearMemory for Memory {
 
     fn byte_capacity(&self) -> usize {
         match &self.location {
-            Location::Slot(_) => SLOT_BYTES,
+            Location::Slot(slot) => slot.slots.slot_bytes,
             Location::Own(own) => own.mapping.bytes,
         }
     }
@@ -286,10 +318,7 @@ unsafe impl LinearMemory for Memory {
     }
 
     fn as_ptr(&self) -> *mut u8 {
-        match &self.location {
-            Location::Slot(slot) => slot.base(),
-            Location::Own(own) => own.mapping.base.as_ptr(),
-        }
+        self.location.base()
     }
 }
 
@@ -349,23 +378,46 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_that_was_left_for_a_mapping_reads_as_zeros_too() {
+    fn a_slot_that_was_outgrown_reads_as_zeros_too() {
+        for size in [SMALL_SLOT_BYTES, SLOT_BYTES] {
+            let arena = Arena::new(1, 1).expect("an arena");
+            let mut grown = Memory::new(&arena, size, usize::MAX).expect("room");
+            bytes(&mut grown).fill(0xaa);
+            grown.grow(size + 1).expect("grows");
+            let mut memory = Memory::new(&arena, size, usize::MAX).expect("the slot is free again");
+            assert!(are_all(bytes(&mut memory), 0));
+            assert!(are_all(&bytes(&mut grown)[..size], 0xaa));
+        }
+    }
+
+    #[test]
+    fn a_memory_that_moves_takes_no_more_pages_than_before() {
         let arena = Arena::new(1, 1).expect("an arena");
-        let mut grown = Memory::new(&arena, SLOT_BYTES, usize::MAX).expect("room");
-        bytes(&mut grown).fill(0xaa);
-        grown.grow(SLOT_BYTES + 1).expect("grows");
-        let mut memory =
-            Memory::new(&arena, SLOT_BYTES, usize::MAX).expect("the slot is free again");
-        assert!(are_all(bytes(&mut memory), 0));
-        assert!(are_all(&bytes(&mut grown)[..SLOT_BYTES], 0xaa));
+        let mut memory = Memory::new(&arena, SMALL_SLOT_BYTES, usize::MAX).expect("room");
+        bytes(&mut memory)[100_000] = 7;
+        memory.grow(MIB).expect("grows");
+        assert_eq!(memory.extent.resident_bytes(), page_size());
+        assert_eq!(bytes(&mut memory)[100_000], 7);
+    }
+
+    #[test]
+    fn a_memory_that_finds_no_larger_slot_stays_as_it_is() {
+        let arena = Arena::new(1, 1).expect("an arena");
+        let _large = Memory::new(&arena, MIB, usize::MAX).expect("room");
+        let mut memory = Memory::new(&arena, SMALL_SLOT_BYTES, usize::MAX).expect("room");
+        bytes(&mut memory).fill(7);
+        let refused = memory.grow(MIB).expect_err("refused");
+        assert!(refused.starts_with(NO_ROOM), "{refused}");
+        assert_eq!(memory.byte_size(), SMALL_SLOT_BYTES);
+        assert!(are_all(bytes(&mut memory), 7));
     }
 
     #[test]
     fn growth_keeps_contents_and_adds_zeros() {
         let arena = Arena::new(1, 1).expect("an arena");
-        let mut memory = Memory::new(&arena, MIB, 64 * MIB).expect("room");
+        let mut memory = Memory::new(&arena, 65_536, 64 * MIB).expect("room");
         let mut written = 0;
-        for size in [MIB, SLOT_BYTES, SLOT_BYTES + 65_536, 5 * MIB, 40 * MIB] {
+        for size in [SMALL_SLOT_BYTES, MIB, SLOT_BYTES, SLOT_BYTES + 65_536, 5 * MIB, 40 * MIB] {
             memory.grow(size).expect("grows");
             assert!(memory.byte_capacity() >= size);
             let bytes = bytes(&mut memory);
@@ -467,7 +519,7 @@ mod tests {
     fn accesses_out_of_bounds_trap_in_slots_and_in_grown_memories() {
         let component = prober().load(&engine());
         let pages: u32 = 2;
-        for grown_pages in [0, 1, 40, 700] {
+        for grown_pages in [0, 1, 2, 3, 40, 700] {
             let end = (pages + grown_pages) * 65_536;
             let start = || {
                 let mut instance =
