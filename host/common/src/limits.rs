@@ -133,6 +133,8 @@ pub const PACK_AT_CLOSE_MAX: Duration = Duration::from_secs(3);
 /// A file up to this size is checked as a whole when it is opened.
 pub const QUICK_CHECK_BYTES_MAX: u64 = 8 * MIB as u64;
 pub const JOURNAL_READERS: u32 = 4;
+/// Activations that share one statement. Their pages are read from the disk one after the other.
+pub const JOURNAL_LOOKUPS_AT_ONCE_MAX: usize = 16;
 /// Readers only for lists: a long scan must not delay the activation of an entity.
 pub const JOURNAL_LIST_READERS: u32 = 2;
 pub const JOURNAL_READER_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -15,6 +15,7 @@ mod feed;
 mod files;
 mod index;
 mod inner;
+mod lookup;
 mod lost_files;
 mod open;
 mod open_to_read;

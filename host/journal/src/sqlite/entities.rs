@@ -11,6 +11,7 @@ use crate::error::StoreError;
 use crate::sqlite::fault::{self, damaged};
 use crate::sqlite::index::{EntityHead, IndexVersion, TailRow, type_and_data};
 use crate::sqlite::inner::{Inner, SqliteStore};
+use crate::sqlite::lookup::head;
 use crate::sqlite::readers::{SqliteQuery, address, get};
 use crate::sqlite::segment::{EventSegment, PackedEvent, unseal};
 use crate::sqlite::snapshot_files::in_file;
@@ -18,32 +19,14 @@ use crate::store::{
     EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity, Receipt,
     Snapshot, StoredEvent,
 };
-use stead_common::limits::{
-    LIST_PAGE_MAX, SEGMENTS_READ_FIRST, SEGMENTS_READ_NEXT, SNAPSHOTS_KEPT,
-};
+use stead_common::limits::{LIST_PAGE_MAX, SEGMENTS_READ_NEXT};
 use stead_common::{Address, JournalName, Seq};
 
 /// Greater than every id: no UTF-8 text has this byte.
 const AFTER_ALL_IDS: u8 = 0xff;
 
-/// The number of entity `e`, and the number of its newest event in a segment.
-macro_rules! head {
-    () => {
-        "e.no, coalesce((SELECT seq_last FROM segment WHERE entity = e.no \
-         ORDER BY seq_first DESC LIMIT 1), 0)"
-    };
-}
-
 const RESOLVE: &str =
     concat!("SELECT ", head!(), " FROM entity e WHERE e.journal = ? AND e.id = ?");
-
-/// One statement for all that an activation needs.
-const LOAD: &str = concat!(
-    "SELECT ",
-    head!(),
-    ", s.seq, s.type, s.data FROM entity e LEFT JOIN snapshot s ON s.entity = e.no AND s.seq <= ?3 \
-     WHERE e.journal = ?1 AND e.id = ?2 ORDER BY s.seq DESC LIMIT ?4 + 0",
-);
 
 /// The number of an entity and of its newest event.
 pub async fn resolve(inner: &Inner, address: &Address) -> Result<EntityHead, StoreError> {
@@ -102,12 +85,8 @@ impl EntityStore for SqliteStore {
         if before.as_ref().is_ok_and(|known| known.is_absent()) {
             return Ok(LoadedEntity::default());
         }
-        let query = sqlx::query(LOAD)
-            .bind(address.journal.as_str())
-            .bind(address.id.as_str().as_bytes())
-            .bind(at.map_or(i64::MAX, |at| at.0.min(i64::MAX as u64) as i64))
-            .bind(SNAPSHOTS_KEPT as i64);
-        let rows = self.0.readers.all(query).await?;
+        let at = at.map_or(i64::MAX, |at| at.0.min(i64::MAX as u64) as i64);
+        let rows = self.0.lookups.head(address, at).await?;
         let known = match before {
             Ok(known) => known,
             Err(version) => {
@@ -309,6 +288,15 @@ async fn first_kept(inner: &Inner, no: i64, missing: u64) -> Result<Option<u64>,
     Ok(kept.filter(|kept| *kept <= before))
 }
 
+fn more_segments(no: i64, from: i64) -> SqliteQuery<'static> {
+    let query = sqlx::query(
+        "SELECT seq_first, seq_last, data FROM segment WHERE entity = ?1 AND seq_first >= \
+         coalesce((SELECT max(seq_first) FROM segment WHERE entity = ?1 AND seq_first <= ?2), ?2) \
+         ORDER BY seq_first LIMIT ?3 + 0",
+    );
+    query.bind(no).bind(from).bind(SEGMENTS_READ_NEXT)
+}
+
 /// Collects the events of a page.
 struct EventCollector {
     next: u64,
@@ -334,17 +322,12 @@ impl EventCollector {
         no: i64,
         address: &Address,
     ) -> Result<(), StoreError> {
-        let mut segments = SEGMENTS_READ_FIRST;
+        let first = self.next;
         while !self.is_full() {
-            let query = sqlx::query(
-                "SELECT seq_first, seq_last, data FROM segment WHERE entity = ?1 AND seq_first >= \
-                 coalesce((SELECT max(seq_first) FROM segment WHERE entity = ?1 AND seq_first <= ?2), ?2) \
-                 ORDER BY seq_first LIMIT ?3 + 0",
-            )
-            .bind(no)
-            .bind(self.next as i64)
-            .bind(std::mem::replace(&mut segments, SEGMENTS_READ_NEXT));
-            let rows = inner.readers.all(query).await?;
+            let rows = match self.next == first {
+                true => inner.lookups.segments(no, first as i64).await?,
+                false => inner.readers.all(more_segments(no, self.next as i64)).await?,
+            };
             let before = self.next;
             for row in rows {
                 let segment = EventSegment {

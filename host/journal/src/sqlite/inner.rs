@@ -14,6 +14,7 @@ use crate::error::StoreError;
 use crate::sqlite::fault::damaged;
 use crate::sqlite::files::DatabaseFiles;
 use crate::sqlite::index::{TailIndex, Types, UNNUMBERED, named};
+use crate::sqlite::lookup::EntityLookups;
 use crate::sqlite::readers::Readers;
 use crate::sqlite::rows::Statements;
 use crate::sqlite::snapshot_files::SnapshotFiles;
@@ -58,7 +59,8 @@ pub struct Inner {
     pub options: SqliteOptions,
     pub writer: Mutex<Writer>,
     /// For activations and commands.
-    pub readers: Readers,
+    pub readers: Arc<Readers>,
+    pub lookups: EntityLookups,
     /// For lists and consumers, which must not keep an entity from being activated.
     pub listers: Readers,
     index: SyncMutex<TailIndex>,
@@ -99,8 +101,10 @@ impl Inner {
         types: Types,
         (files, snapshot_files, lock): (Option<DatabaseFiles>, SnapshotFiles, DirectoryLock),
     ) -> Self {
+        let readers = Arc::new(readers);
         Self {
             options,
+            lookups: EntityLookups::new(&readers),
             writer: Mutex::new(writer),
             readers,
             listers,
