@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
 use stead_tests::cli::{Ended, run};
@@ -143,6 +144,28 @@ async fn a_fork_needs_access_to_its_source_and_outlives_it() {
     assert_eq!(ada.get("/v1/stream/copy").await.text(), "of Ada and more");
     assert_eq!(ada.get(&format!("/v1/stream/copy?offset={offset}")).await.text(), " and more");
     caller(&host, EVE).get("/v1/stream/copy").await.refused(403, "permission_denied");
+}
+
+#[tokio::test]
+async fn racing_requests_for_one_fork_make_it_once_and_leave_no_hold_on_its_source() {
+    let host = Host::with_guest(GUEST).await;
+    write(&host.services, Method::PUT, "first").await;
+    let (forking, copy) =
+        (host.services.with_header("stream-forked-from", STREAM), "/v1/stream/copy");
+    let fork = || forking.send(Method::PUT, copy, "text/plain", String::new());
+    let answers = join_all((0..8).map(|_| fork())).await;
+    let mut statuses: Vec<_> = answers.iter().map(|answer| answer.status.as_u16()).collect();
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 200, 200, 200, 200, 200, 200, 201]);
+
+    write(&host.services, Method::DELETE, "").await;
+    assert_eq!(host.services.get(copy).await.text(), "first");
+    assert_eq!(
+        host.services.send(Method::DELETE, copy, "text/plain", String::new()).await.status,
+        204
+    );
+    becomes("the source's status", 404, async || host.services.get(STREAM).await.status.as_u16())
+        .await;
 }
 
 #[tokio::test]

@@ -189,6 +189,23 @@ async fn an_answer_that_holds_is_neither_computed_nor_sent_again_and_never_outda
 }
 
 #[tokio::test]
+async fn an_answer_of_the_code_before_a_deployment_is_not_remembered() {
+    let host = Host::with_guest("chat").await;
+    let path = "/chat/tea/messages";
+    host.services.post(path, &json!({"author": "Ada", "text": "Tea?"})).await.ok();
+    let before = host.services.get(path).await.ok();
+    let newer = host.upload_bytes(another_version("chat", 2)).await.ok();
+    host.deploy_digest(newer["digest"].as_str().expect("a digest"), false).await.ok();
+    host.passivate("chat.Room", "tea").await;
+    assert_eq!(host.services.get(path).await.ok(), before);
+    assert_eq!(
+        host.passivate("chat.Room", "tea").await["wasHot"],
+        true,
+        "the new code was not asked"
+    );
+}
+
+#[tokio::test]
 async fn a_remembered_answer_needs_a_token_and_counts_as_a_command() {
     let (host, _keys) = host_checking_tokens().await;
     host.deploy("chat").await;
