@@ -62,24 +62,17 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     if args.instructions {
         tools::ensure_valgrind()?;
     }
-    steps::long(
-        "build",
-        "building the host and the benchmark (release)",
-        "host and benchmark are built",
-        || {
-            tools::run(&mut cargo::cargo(&[
-                "build",
-                "--release",
-                "--package",
-                "stead",
-                "--package",
-                "stead-tests",
-                "--bins",
-                // Callgrind and perf need the names of functions.
-                "--config=profile.release.package.stead.strip=false",
-            ]))
-        },
-    )?;
+    let (doing, done) = match args.pgo {
+        true => ("building the benchmark (release)", "the benchmark is built"),
+        false => ("building the host and the benchmark (release)", "host and benchmark are built"),
+    };
+    steps::long("build", doing, done, || {
+        let packages = ["--package", "stead", "--package", "stead-tests"];
+        let mut build = cargo::cargo(&["build", "--release", "--bin", "bench"]);
+        build.args(packages).args((!args.pgo).then_some("--bin=stead"));
+        // Callgrind and perf need the names of functions.
+        tools::run(build.arg("--config=profile.release.package.stead.strip=false"))
+    })?;
     let plain = cargo::host_binary("release");
     let stead = if args.pgo { pgo::build_host()? } else { plain.clone() };
     if args.languages {
@@ -94,7 +87,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     }
     steps::long("bench", "measuring", "all measured", || {
         let mut bench = Command::new(plain.with_file_name("bench"));
-        test::with_parts(&mut bench, &stead);
+        test::with_parts(&mut bench, &stead).envs(args.pgo.then_some(("STEAD_BENCH_PGO", "1")));
         for (flag, is_given) in [
             ("--quick", args.quick),
             ("--functions", args.functions),

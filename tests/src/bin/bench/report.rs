@@ -276,7 +276,7 @@ generator: no server on hyper can be faster here. A share of another row is the 
 pub fn origin() -> String {
     let date = output("date", &["-u", "+%Y-%m-%d %H:%M UTC"]);
     let commit = output("git", &["rev-parse", "--short", "HEAD"]);
-    let is_guided = std::env::var("STEAD_TEST_BINARY").is_ok_and(|path| path.contains("/pgo/"));
+    let is_guided = std::env::var_os("STEAD_BENCH_PGO").is_some();
     let build = if is_guided { ", with `--pgo`" } else { "" };
     format!("- machine: {}\n- date: {date}, commit {commit}{build}\n", process::machine())
 }
