@@ -26,6 +26,13 @@ pub struct Measured {
 }
 
 impl Measured {
+    /// Of calls that have ended just now.
+    pub fn of(mut latencies_us: Vec<u32>, start: Instant) -> Self {
+        let seconds = start.elapsed().as_secs_f64();
+        latencies_us.sort_unstable();
+        Self { calls: latencies_us.len() as u64, seconds, latencies_us }
+    }
+
     pub fn per_second(&self) -> f64 {
         self.calls as f64 / self.seconds
     }
@@ -94,14 +101,11 @@ async fn drive(
             tokio::task::spawn_local(connection(stream, requests.clone(), part, start, until))
         })
         .collect();
-    let mut measured = Measured::default();
+    let mut latencies_us = Vec::new();
     for task in tasks {
-        measured.latencies_us.extend(task.await??);
+        latencies_us.extend(task.await??);
     }
-    measured.seconds = start.elapsed().as_secs_f64();
-    measured.calls = measured.latencies_us.len() as u64;
-    measured.latencies_us.sort_unstable();
-    Ok(measured)
+    Ok(Measured::of(latencies_us, start))
 }
 
 /// Sends a connection's part of the requests.

@@ -4,6 +4,7 @@ mod cluster;
 mod compare;
 mod deploys;
 mod functions;
+mod grpc_load;
 mod hello;
 mod instructions;
 mod languages;

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use prost::Message;
 use stead_tests::cart::{self, SERVICE};
 use stead_tests::host::Options;
-use stead_tests::{Host, proto};
+use stead_tests::{Host, grpc, proto};
 
 use crate::load::{self, Measured, Until};
 use crate::report::{self, Goal, Result, Unit};
-use crate::{Settings, cluster, functions, hello, process, sqlite};
+use crate::{Settings, cluster, functions, grpc_load, hello, process, sqlite};
 
 const PROTO: &str = "application/proto";
 const JSON: &str = "application/json";
@@ -43,6 +43,8 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let add: Vec<_> = users.iter().map(|user| add(user, 1)).collect();
     let get: Vec<_> = users.iter().map(|user| get(user)).collect();
     let get_json: Vec<_> = users.iter().map(|user| get_json(user)).collect();
+    let get_url = format!("{}/{SERVICE}/GetCart", host.services.base());
+    let get_grpc: Vec<_> = users.iter().map(|user| grpc::frame(&cart_of(user)).into()).collect();
     let large: Vec<_> = (0..settings.carts).map(|n| format!("large-{n}")).collect();
     let get_large: Vec<_> = large.iter().map(|user| self::get_json(user)).collect();
     let fill = |n| large.iter().map(move |user| add_product(user, &format!("product-{n}"), 1));
@@ -81,6 +83,8 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
             Goal::ShareOf(11, 0.85, "one cart's"),
         ),
         Result::new("the same at half that rate", Unit::PerSecond, Goal::P99(2.0)),
+        Result::new("bare hyper at the same rate", Unit::PerSecond, Goal::None),
+        Result::new("read, gRPC, 64", Unit::PerSecond, Goal::None),
     ];
     call(host.services.address(), &fill, LOADERS, Until::Sent).await?;
     call(host.services.address(), &add, LOADERS, Until::Sent).await?;
@@ -96,6 +100,8 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         rows[12].measured(reads);
         rows[11].measured(call(services, &get[..1], 64, until).await?);
         rows[13].measured(call(services, &get, 64, half).await?);
+        rows[14].measured(call(&hello, &hello_request, 64, half).await?);
+        rows[15].measured(grpc_load::run(&get_url, &get_grpc, settings.time).await?);
         rows[10].measured(call(services, &get_large, 64, until).await?);
         rows[2].measured(call(services, &get_json, 64, until).await?);
         rows[3].value(sqlite::single_row_commits(host.dir(), settings.time).await?);
@@ -252,6 +258,9 @@ pub fn get_json(user: &str) -> Bytes {
 }
 
 pub fn get(user: &str) -> Bytes {
-    let cart = proto::GetShoppingCart { user_id: user.into() };
-    load::request("POST", &format!("/{SERVICE}/GetCart"), PROTO, &cart.encode_to_vec())
+    load::request("POST", &format!("/{SERVICE}/GetCart"), PROTO, &cart_of(user))
+}
+
+fn cart_of(user: &str) -> Vec<u8> {
+    proto::GetShoppingCart { user_id: user.into() }.encode_to_vec()
 }
