@@ -139,7 +139,7 @@ impl JournalPages {
         all.insert(wanted.clone(), sender);
         let inner = self.0.clone();
         // On a task of its own, because a client that stops reading must not keep the permit.
-        tokio::spawn(async move {
+        stead_common::spawn(async move {
             let page = inner.read(&wanted).await;
             let sender = inner.wanted.lock().remove(&wanted);
             if let Some(sender) = sender {

@@ -10,6 +10,7 @@ mod metrics;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -66,15 +67,15 @@ impl OtlpExport {
         };
         if let Some((target, batches, sampling)) = &config.traces {
             let (tracer, spans) = Tracer::new(*sampling, batches.queued_max, metrics.clone());
-            tasks.spawn(exporter(target)?.send_queue(spans, *batches, stop.clone()));
+            tasks.spawn(exporter(target)?.send_queue(spans, *batches, stop.clone()).boxed());
             trace::start(tracer);
         }
         if let Some((target, every)) = &config.metrics {
-            tasks.spawn(exporter(target)?.send_metrics(*every, stop.clone()));
+            tasks.spawn(exporter(target)?.send_metrics(*every, stop.clone()).boxed());
         }
         if let Some((target, batches)) = &config.access_log {
             let records = access_log::start(batches.queued_max, metrics.clone());
-            tasks.spawn(exporter(target)?.send_queue(records, *batches, stop.clone()));
+            tasks.spawn(exporter(target)?.send_queue(records, *batches, stop.clone()).boxed());
         }
         Ok(Self { stop, tasks })
     }

@@ -77,12 +77,12 @@ fn accept(
     let task = match document {
         Some((method, request)) => {
             let session = backend.document(&endpoint, method, request, context)?;
-            tokio::spawn(editor::run(session, upgrade.clone(), bodies))
+            stead_common::spawn(editor::run(session, upgrade.clone(), bodies))
         }
         None => {
             let codec = handshake.codec;
             let conversation = Conversation { backend, codec, context, endpoint, bodies };
-            tokio::spawn(conversation.run(upgrade.clone(), request))
+            stead_common::spawn(conversation.run(upgrade.clone(), request))
         }
     };
     *slot.0.lock() = Some(task);

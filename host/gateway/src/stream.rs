@@ -266,7 +266,7 @@ async fn start(
     // The call goes on after the head of its answer.
     let mut span = std::mem::take(&mut exchange.span);
     let call = exchange.backend.stream(endpoint, call, context);
-    let running = tokio::spawn(async move {
+    let running = stead_common::spawn(async move {
         let result = call.await;
         span.answered(&result);
         result

@@ -136,7 +136,7 @@ impl Journal {
                 feed_notifier: feed_notifier.clone(),
                 change_watchers: change_watchers.clone(),
             };
-            tokio::spawn(committer.run());
+            stead_common::spawn(committer.run());
             CommitQueue { jobs, stalled }
         });
         let queues = queues.collect();

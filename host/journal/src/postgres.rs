@@ -77,8 +77,8 @@ impl PgStore {
         let readers = database.pool(STORE_READERS);
         let listers = database.pool(STORE_LIST_READERS);
         let feeders = database.pool(STORE_FEED_READERS);
-        tokio::spawn(fenced::answer(readers.clone(), asked));
-        tokio::spawn(sweep::keep(listers.clone(), owned_shards.clone(), pruned));
+        stead_common::spawn(fenced::answer(readers.clone(), asked));
+        stead_common::spawn(sweep::keep(listers.clone(), owned_shards.clone(), pruned));
         let inner = Arc::new(Inner {
             database,
             owned_shards,
@@ -91,7 +91,7 @@ impl PgStore {
             superfluous,
             closed: AtomicBool::new(false),
         });
-        tokio::spawn(loss::watch(Arc::downgrade(&inner)));
+        stead_common::spawn(loss::watch(Arc::downgrade(&inner)));
         Ok(Self(inner))
     }
 

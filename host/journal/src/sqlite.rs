@@ -64,7 +64,7 @@ impl SqliteStore {
 
     pub async fn open_with(data_dir: &Path, options: SqliteOptions) -> Result<Self, OpenError> {
         let inner = Arc::new(open::open(data_dir, options).await?);
-        tokio::spawn(housekeep(Arc::downgrade(&inner), inner.wake.clone()));
+        stead_common::spawn(housekeep(Arc::downgrade(&inner), inner.wake.clone()));
         if inner.index().rows() >= inner.options.tail_rows_max {
             inner.wake.notify_one();
         }

@@ -91,8 +91,8 @@ impl Consumers {
             views,
             groups: Mutex::default(),
         });
-        tokio::spawn(follow(Arc::downgrade(&inner), inner.registry.watch()));
-        tokio::spawn(Rebuild::new(&inner).run());
+        stead_common::spawn(follow(Arc::downgrade(&inner), inner.registry.watch()));
+        stead_common::spawn(Rebuild::new(&inner).run());
         Self { inner }
     }
 
@@ -187,7 +187,7 @@ impl Inner {
             metrics: self.metrics.clone(),
             operator_requests: received,
         };
-        RunningGroup { subscription, operator_requests, task: tokio::spawn(group.run()) }
+        RunningGroup { subscription, operator_requests, task: stead_common::spawn(group.run()) }
     }
 }
 

@@ -111,15 +111,15 @@ impl Replicated {
         let (sender, joined) =
             watch::channel(if network.is_none() { Joined::ForAll } else { Joined::Not });
         let mut tasks = vec![
-            AbortOnDropHandle::new(tokio::spawn(storage.clone().follow_shards())),
-            AbortOnDropHandle::new(tokio::spawn(upkeep::keep_small(
+            AbortOnDropHandle::new(stead_common::spawn(storage.clone().follow_shards())),
+            AbortOnDropHandle::new(stead_common::spawn(upkeep::keep_small(
                 replication.clone(),
                 owned_shards,
             ))),
         ];
         if let Some(network) = network {
             let follow = membership::follow(replication.clone(), network, sender);
-            tasks.push(AbortOnDropHandle::new(tokio::spawn(follow)));
+            tasks.push(AbortOnDropHandle::new(stead_common::spawn(follow)));
         }
         let turns = (0..REPLICATED_TURNS).map(|_| Mutex::default()).collect();
         let inner = Inner {

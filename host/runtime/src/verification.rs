@@ -218,7 +218,7 @@ impl Verifier {
         };
         let verifier = self.clone();
         // From here on it takes place, even if the caller goes away.
-        let switched = tokio::spawn(async move {
+        let switched = stead_common::spawn(async move {
             let before = verifier.0.registry.live().revision;
             let switched = match switch.await {
                 Ok(plan) => verifier.check_end(&readers, &ends, before, plan).await,

@@ -151,7 +151,7 @@ impl RunningNode {
             Verifier::new(registry.clone(), journal.clone(), shadow, metrics.clone(), nodes);
         let cluster = member.as_ref().map(|member| member.cluster.clone());
         let nodes = move || cluster.as_ref().map_or(1, |it| it.status().members.len());
-        let rollout = tokio::spawn(rollout::run(registry.clone(), verifier.clone(), nodes));
+        let rollout = stead_common::spawn(rollout::run(registry.clone(), verifier.clone(), nodes));
         let admin = Admin {
             registry: registry.clone(),
             verifier,
@@ -205,8 +205,8 @@ impl RunningNode {
         }
         if let Some(member) = &member {
             admin.readiness.starting(Some("the cluster's store has not told who owns what"));
-            tokio::spawn(ready_once_routed(member.cluster.clone(), admin.readiness.clone()));
-            tokio::spawn(secrets.follow());
+            stead_common::spawn(ready_once_routed(member.cluster.clone(), admin.readiness.clone()));
+            stead_common::spawn(secrets.follow());
         }
         let member = member.map(|member| member.serve(&admin));
         let names = &config.allowed_hosts[..];
@@ -245,8 +245,8 @@ impl RunningNode {
 
         banner::print(config, &ports.addresses, &admin, &store_name);
         phases.total();
-        let usage = tokio::spawn(admin.clone().follow_usage());
-        let load = tokio::spawn(admin.clone().sample_load());
+        let usage = stead_common::spawn(admin.clone().follow_usage());
+        let load = stead_common::spawn(admin.clone().sample_load());
         let _tasks = [rollout, usage, load].map(AbortOnDropHandle::new);
         Ok(Self {
             admin,

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -43,12 +44,12 @@ impl Gossip {
     ) -> std::io::Result<Self> {
         let members = Members::start(setup)?;
         let mut tasks = JoinSet::new();
-        tasks.spawn(suspect(members.downs(), senders.suspicions));
-        tasks.spawn(report(members.watch(), senders.liveness));
-        tasks.spawn(know(members.clone(), cluster.clone()));
-        tasks.spawn(renew(members.clone(), cluster.clone()));
-        tasks.spawn(tell_revisions(members.clone(), registry.clone()));
-        tasks.spawn(hear_revisions(members.hints(), registry.clone()));
+        tasks.spawn(suspect(members.downs(), senders.suspicions).boxed());
+        tasks.spawn(report(members.watch(), senders.liveness).boxed());
+        tasks.spawn(know(members.clone(), cluster.clone()).boxed());
+        tasks.spawn(renew(members.clone(), cluster.clone()).boxed());
+        tasks.spawn(tell_revisions(members.clone(), registry.clone()).boxed());
+        tasks.spawn(hear_revisions(members.hints(), registry.clone()).boxed());
         Ok(Self { members, _tasks: tasks })
     }
 

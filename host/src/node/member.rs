@@ -204,11 +204,14 @@ impl ClusterMember {
             }
         });
         let stop = CancellationToken::new();
-        let following =
-            tokio::spawn(follow_the_store(self.cluster.clone(), registry, self.peers.clone()));
+        let following = stead_common::spawn(follow_the_store(
+            self.cluster.clone(),
+            registry,
+            self.peers.clone(),
+        ));
         let service =
             PeerService { router: self.router, peers: self.peers, follow, take, admin: answer };
-        let serving = tokio::spawn(router::serve(self.listener, service, stop.clone()));
+        let serving = stead_common::spawn(router::serve(self.listener, service, stop.clone()));
         ServingMember {
             cluster: self.cluster,
             gossip: self.gossip,
@@ -295,7 +298,7 @@ fn serving(registry: &Registry) -> watch::Receiver<(Revision, Option<String>)> {
     let mut revision = registry.watch();
     let (sender, receiver) = watch::channel(of(&registry.live()));
     let registry = registry.clone();
-    tokio::spawn(async move {
+    stead_common::spawn(async move {
         while revision.changed().await.is_ok() && !sender.is_closed() {
             sender.send_replace(of(&registry.live()));
         }

@@ -19,7 +19,7 @@ impl ServingPort {
     pub fn serve(listener: TcpListener, backend: Arc<dyn Backend>, options: ServerOptions) -> Self {
         let stop = CancellationToken::new();
         let serving = server::serve(listener, backend, options, stop.clone());
-        Self { stop, serving: tokio::spawn(serving) }
+        Self { stop, serving: stead_common::spawn(serving) }
     }
 
     /// Waits until the port ends although nobody has stopped it, and returns the reason.

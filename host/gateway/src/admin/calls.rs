@@ -118,7 +118,7 @@ impl OperatorCalls {
             call.replies = Some(replies);
             AnswerSource::call(
                 answers,
-                tokio::spawn(self.services.stream(&endpoint, call, context)),
+                stead_common::spawn(self.services.stream(&endpoint, call, context)),
             )
         } else {
             let reply = self.services.stream(&endpoint, call, context).await?;

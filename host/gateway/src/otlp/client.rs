@@ -177,14 +177,14 @@ where
         OtlpProtocol::Http => {
             let (client, connection) =
                 http1::handshake(io).await.map_err(CollectorFault::passing)?;
-            tokio::spawn(connection);
+            stead_common::spawn(connection);
             Ok(CollectorConnection::Http1(client))
         }
         OtlpProtocol::Grpc => {
             let (client, connection) = http2::handshake(TokioExecutor::new(), io)
                 .await
                 .map_err(CollectorFault::passing)?;
-            tokio::spawn(connection);
+            stead_common::spawn(connection);
             Ok(CollectorConnection::Http2(client))
         }
     }

@@ -101,7 +101,7 @@ impl Conversation {
             let (replies, _opened, answers) = Replies::new();
             let replies = endpoint.server_streams.then_some(replies);
             let running = backend.stream(&endpoint, Streamed { payload, input, replies }, context);
-            AnswerSource::call(answers, tokio::spawn(running))
+            AnswerSource::call(answers, stead_common::spawn(running))
         };
         let mut sender = endpoint.client_streams.then_some(to_function);
         let mut pings = tokio::time::interval(limits::SOCKET_PING_EVERY);

@@ -49,7 +49,7 @@ impl ReadAhead {
             has_arrived: Notify::new(),
             has_room: Notify::new(),
         });
-        let reader = tokio::spawn(shared.clone().read(body));
+        let reader = stead_common::spawn(shared.clone().read(body));
         Self { shared, reader }
     }
 

@@ -56,7 +56,7 @@ where
         .body(Empty::<Bytes>::new())
         .map_err(|error| error.to_string())?;
     // It ends with the client, or with an error that the answer has too.
-    tokio::spawn(connection);
+    stead_common::spawn(connection);
     let response = client.send_request(request).await.map_err(text)?;
     if response.status() != StatusCode::OK {
         return Err(format!("the server answered {}", response.status()));

@@ -34,7 +34,7 @@ impl TokenKeys {
         };
         let known = ArcSwap::from_pointee(known);
         let keys = Arc::new(Self { source: source.clone(), known, read: Mutex::default() });
-        tokio::spawn(read_for_ever(Arc::downgrade(&keys)));
+        stead_common::spawn(read_for_ever(Arc::downgrade(&keys)));
         Ok(keys)
     }
 

@@ -31,7 +31,7 @@ impl Claim {
         let Some(shards) = take(&mut connection, &node).await.map_err(failed)? else {
             return Err(OpenError::StoreInUse { store: database.name });
         };
-        let renewal = tokio::spawn(renew(database.clone(), connection, node));
+        let renewal = stead_common::spawn(renew(database.clone(), connection, node));
         Ok(Self { database, node, shards, _renewal: AbortOnDropHandle::new(renewal) })
     }
 

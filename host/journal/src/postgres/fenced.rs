@@ -48,7 +48,7 @@ pub async fn answer(readers: PgPool, mut asked: mpsc::Receiver<FenceQuestion>) {
         }
         let readers = readers.clone();
         // Later questions do not wait for this answer.
-        tokio::spawn(async move {
+        stead_common::spawn(async move {
             let all: HashSet<Fence> = questions.iter().flat_map(|q| q.fences.clone()).collect();
             let present = present(&readers, all).await;
             for FenceQuestion { fences, answer } in questions {

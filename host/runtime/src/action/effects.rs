@@ -32,7 +32,7 @@ impl Inner {
             };
             let (actions, request) = (self.clone(), request.clone());
             let guest = self.in_flight.enter();
-            tokio::spawn(async move {
+            stead_common::spawn(async move {
                 let (_permit, _guest) = (permit, guest);
                 actions.effect(&request, call).await;
             });

@@ -101,7 +101,7 @@ pub(super) async fn take(this: &ThisNode, handed: Vec<HandedShard>) -> bool {
     let held = epochs.iter().filter(|(s, epoch)| this.owned_shards.epoch(*s) == Some(*epoch));
     let all = held.count() == shards.len();
     let entities = this.entities.clone();
-    tokio::spawn(async move {
+    stead_common::spawn(async move {
         for handed in ours {
             let recent = handed.recent.into_iter().take(HANDOFF_WARM_MAX).collect();
             entities.warm(recent).await;

@@ -118,7 +118,7 @@ impl Cluster {
             let _told = cluster.leave().await;
             return Err(StartError::Thread { reason: error.to_string() });
         }
-        tokio::spawn(reconciler::run(this));
+        stead_common::spawn(reconciler::run(this));
         Ok(cluster)
     }
 

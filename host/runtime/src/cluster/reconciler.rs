@@ -263,7 +263,12 @@ impl OwnershipReconciler {
             };
             if this.grants.begin_move(next.shard) {
                 begun += 1;
-                tokio::spawn(hand_off::hand_off(this.clone(), next.shard, epoch, (next.to, *to)));
+                stead_common::spawn(hand_off::hand_off(
+                    this.clone(),
+                    next.shard,
+                    epoch,
+                    (next.to, *to),
+                ));
             }
         }
         begun

@@ -92,11 +92,11 @@ impl Entities {
         follow_writes(&runner, &outbox, &timers);
         let mut tasks: Vec<_> = outbox_tasks.into();
         tasks.push(timer_task);
-        tasks.push(AbortOnDropHandle::new(tokio::spawn(residents::passivate_idle(
+        tasks.push(AbortOnDropHandle::new(stead_common::spawn(residents::passivate_idle(
             residents.clone(),
         ))));
         let follow = follow_deployments(registry, residents.clone(), revisions);
-        tasks.push(AbortOnDropHandle::new(tokio::spawn(follow)));
+        tasks.push(AbortOnDropHandle::new(stead_common::spawn(follow)));
         let inner = Inner {
             commands,
             residents,

@@ -50,7 +50,7 @@ impl Entities {
             if owned_shards.epoch(owned_shards.shard_of(&address)).is_some()
                 && let Some(guard) = self.inner.residents.actor(&address).load()
             {
-                loads.push(tokio::spawn(runner.clone().warm(guard)));
+                loads.push(stead_common::spawn(runner.clone().warm(guard)));
             }
         }
         for load in loads {

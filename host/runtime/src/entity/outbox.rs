@@ -36,9 +36,9 @@ pub(super) fn start(
     let outbox = Arc::new(Outbox::new(commands.clone(), config));
     let shards = commands.runner.owned_shards.follow();
     let tasks = [
-        tokio::spawn(load::run(outbox.clone(), shards)),
-        tokio::spawn(lanes::retry(outbox.clone())),
-        tokio::spawn(delivered::run(outbox.clone())),
+        stead_common::spawn(load::run(outbox.clone(), shards)),
+        stead_common::spawn(lanes::retry(outbox.clone())),
+        stead_common::spawn(delivered::run(outbox.clone())),
     ];
     (outbox, tasks.map(AbortOnDropHandle::new))
 }

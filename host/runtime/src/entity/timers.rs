@@ -38,7 +38,7 @@ impl Timers {
         let timers = Arc::new(Self { commands: commands.clone(), queue });
         let shards = commands.runner.owned_shards.follow();
         let revisions = commands.runner.registry.watch();
-        let task = tokio::spawn(run(timers.clone(), shards, revisions));
+        let task = stead_common::spawn(run(timers.clone(), shards, revisions));
         (timers, AbortOnDropHandle::new(task))
     }
 
@@ -100,7 +100,7 @@ async fn run(
         }
         scans.scan(&timers).await;
         for journal in timers.queue.line_up() {
-            tokio::spawn(fire_due(timers.clone(), journal));
+            stead_common::spawn(fire_due(timers.clone(), journal));
         }
         if timers.queue.take_overflowed() {
             scans.scan_soon();

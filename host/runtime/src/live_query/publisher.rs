@@ -21,7 +21,7 @@ impl Publisher {
     /// A pause follows each round. So on a quiet node an answer leaves at once.
     pub(super) fn start(pause: Duration) -> Self {
         let (sender, mut queue) = mpsc::unbounded_channel();
-        tokio::spawn(async move {
+        stead_common::spawn(async move {
             let mut round = Vec::<Publication>::new();
             while queue.recv_many(&mut round, usize::MAX).await > 0 {
                 round.drain(..).for_each(|(answers, answer)| answers.send(Ok(answer)));

@@ -23,7 +23,7 @@ impl LiveQuery {
         Arc::new_cyclic(|this: &Weak<Self>| {
             let answers = Arc::<Broadcast>::default();
             let task = follow(inner.clone(), key.clone(), answers.clone(), this.clone());
-            let _task = AbortOnDropHandle::new(tokio::spawn(task));
+            let _task = AbortOnDropHandle::new(stead_common::spawn(task));
             Self { answers, key, inner: Arc::downgrade(inner), this: this.clone(), _task }
         })
     }

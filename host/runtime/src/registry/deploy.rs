@@ -58,7 +58,7 @@ impl Registry {
         let (live, changed) = (Arc::clone(&deployer.live), deployer.changed.subscribe());
         let (deploys, queued) = mpsc::channel(DEPLOYMENTS_QUEUED_MAX);
         let (followers, waiting) = mpsc::channel(REVISION_FOLLOWERS_QUEUED_MAX);
-        tokio::spawn(deployer.run(queued, waiting));
+        stead_common::spawn(deployer.run(queued, waiting));
         Ok(Self { live, changed, deploys, followers, modules, journal })
     }
 
@@ -104,7 +104,7 @@ impl Registry {
         let uploaded_at_ms = clock::unix_ms();
         let new = ModuleRecord { digest, name: name.to_owned(), bytes: size, uploaded_at_ms };
         // A write to the store is not abandoned half way.
-        let storing = tokio::spawn(store_module(self.journal.clone(), new, bytes));
+        let storing = stead_common::spawn(store_module(self.journal.clone(), new, bytes));
         let (record, already_present) =
             storing.await.unwrap_or_else(|_| Err(DeployError::stopped()))?;
         Ok(Upload {

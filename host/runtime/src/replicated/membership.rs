@@ -91,7 +91,7 @@ pub fn meet(replication: &Arc<Replication>, node: NodeId) {
     let mut others = replication.others.write();
     others.entry(node).or_insert_with(|| {
         let feed = Arc::new(ReplicaFeed::default());
-        let feeding = tokio::spawn(feed_node(replication.clone(), node, feed.clone()));
+        let feeding = stead_common::spawn(feed_node(replication.clone(), node, feed.clone()));
         let _feeding = AbortOnDropHandle::new(feeding);
         OtherNode { feed, writer: None, met: clock::now(), compared: None, _feeding }
     });

@@ -113,7 +113,7 @@ impl ReplicaStorage {
         storing.insert(address.clone(), entity);
         drop(storing);
         let (storage, address) = (self.clone(), address.clone());
-        tokio::spawn(async move { storage.store_all(&address, &hurry).await });
+        stead_common::spawn(async move { storage.store_all(&address, &hurry).await });
         result
     }
 

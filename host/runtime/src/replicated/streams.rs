@@ -49,7 +49,7 @@ impl Replicated {
         }
         let _cancels = cancelled.clone().drop_guard();
         let (replicated, (sender, ended)) = (self.clone(), oneshot::channel());
-        tokio::spawn(async move {
+        stead_common::spawn(async move {
             let _open = open;
             match StreamedCommand::new(&replicated, request) {
                 Ok(command) => command.run(output, &cancelled, sender).await,

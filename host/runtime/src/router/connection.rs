@@ -81,7 +81,7 @@ impl Connection {
                 limits::PEER_ANSWER_BYTES_MAX,
             ),
         }));
-        tokio::spawn(read(client, answers, pending.clone(), outgoing.clone()));
+        stead_common::spawn(read(client, answers, pending.clone(), outgoing.clone()));
         Ok((Self { outgoing, pending }, hello))
     }
 

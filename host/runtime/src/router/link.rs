@@ -122,7 +122,7 @@ impl Link {
                 if let Some(failures) = failures {
                     *state = State::Connecting { failures };
                     // On a task of its own, because this caller may give up early.
-                    tokio::spawn(connect(Attempt(self.clone())));
+                    stead_common::spawn(connect(Attempt(self.clone())));
                 }
             }
             if tokio::time::timeout(limits::PEER_READY_WAIT_MAX, changed).await.is_err() {
@@ -198,7 +198,7 @@ async fn open(link: &Link, client: &TlsClient) -> Result<Connection, NotConnecte
         .await
         .map_err(|error| with_causes(&error))?;
     let metrics = link.metrics.clone();
-    tokio::spawn(async move {
+    stead_common::spawn(async move {
         let open = metrics.peer_connections.get_or_create_owned(&PeerLabels { direction: "out" });
         open.inc();
         // After an error the answers end, too, so callers learn of it.

@@ -203,7 +203,9 @@ impl Peer for Greeter {
         let arriving = Arriving::new(port.bodies.clone(), 0, limits::PEER_REQUEST_BYTES_MAX);
         let (shutdown, unread) = (port.shutdown.clone(), port.unread.clone());
         let run = move |request| answer(port.clone(), request);
-        tokio::spawn(Requests::new(answers, unread).serve(requests, arriving, shutdown, run));
+        stead_common::spawn(
+            Requests::new(answers, unread).serve(requests, arriving, shutdown, run),
+        );
         Ok(tonic::Response::new(stream))
     }
 }

@@ -246,7 +246,7 @@ impl Agent {
         if !self.resolving && !self.seeds.is_empty() {
             self.resolving = true;
             let (seeds, resolved) = (self.seeds.clone(), self.resolved.0.clone());
-            tokio::spawn(async move {
+            stead_common::spawn(async move {
                 let mut addresses = Vec::new();
                 for seed in seeds {
                     if let Ok(found) = tokio::net::lookup_host(seed.as_str()).await {
