@@ -44,7 +44,8 @@ pub mod workflow;
 mod guest;
 
 // Last, so that the linker puts its pool behind the other static data, with which it shares a page.
-#[cfg(any(target_arch = "wasm32", test))]
+// Not for WASI, whose C library calls `free` for lists that the host has had Rust allocate.
+#[cfg(any(all(target_arch = "wasm32", target_os = "unknown"), test))]
 #[cfg(not(any(feature = "custom-allocator", target_feature = "atomics")))]
 mod allocator;
 

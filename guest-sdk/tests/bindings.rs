@@ -18,7 +18,7 @@ fn generated(wit: &Path) -> String {
         pub_export_macro: true,
         export_macro_name: Some("__export_function".to_owned()),
         default_bindings_module: Some("stead_sdk::__private::bindings".to_owned()),
-        // `guest.rs` runs the constructors.
+        // `guest.rs` runs the static constructors, and so does the engine for TypeScript.
         disable_run_ctors_once_workaround: true,
         ..Opts::default()
     };

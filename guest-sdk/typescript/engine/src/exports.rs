@@ -22,6 +22,8 @@ thread_local! {
 /// The script was allocated with `cabi_realloc`.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn load(script: *mut u8, length: usize) -> bool {
+    // Otherwise the linker would run static constructors before every export.
+    wit_bindgen::rt::run_ctors_once();
     let script = unsafe { Vec::from_raw_parts(script, length, length) };
     js::start();
     let loaded = js::evaluate(script).and_then(|main| {
