@@ -286,7 +286,7 @@ pub const GUEST_SLOT_BYTES: usize = 2 * MIB;
 /// Slots beyond the entities in memory: for those that are being activated, and for instances with
 /// several memories.
 pub const GUEST_SLOTS_HEADROOM: usize = 2_048;
-/// Linear memories that outgrew their slot, each in a mapping of its own. The kernel allows a
+/// Linear memories that outgrew a large slot, each in a mapping of its own. The kernel allows a
 /// process 65,530 mappings.
 pub const GUEST_MAPPINGS_MAX: usize = 32_768;
 pub const GUEST_BACKTRACE_BYTES_MAX: usize = 4 * KIB;

@@ -5,7 +5,7 @@
 //! those that have come meanwhile.
 
 use std::cmp::Reverse;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use sqlx::Row as _;
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use crate::error::StoreError;
 use crate::sqlite::fault::damaged;
-use crate::sqlite::readers::{Readers, get, json_list};
+use crate::sqlite::readers::{ReaderGuard, Readers, all_rows, get, json_list};
 use stead_common::Address;
 use stead_common::limits::{JOURNAL_LOOKUPS_AT_ONCE_MAX, SEGMENTS_READ_FIRST, SNAPSHOTS_KEPT};
 
@@ -61,7 +61,7 @@ impl EntityLookups {
 
     /// The entity's head, in one row for each of its newest snapshots up to event `at`, the newest first. It has one row if
     /// it has no snapshot, and none if it does not exist.
-    pub async fn head(&self, address: &Address, at: i64) -> Result<Vec<SqliteRow>, StoreError> {
+    pub async fn head(&self, address: &Address, at: i64) -> FoundRows {
         let (journal, id) =
             (hex::encode(address.journal.as_str()), hex::encode(address.id.as_str()));
         let mut rows = self.heads.rows(format!(r#"["{journal}","{id}",{at}]"#)).await?;
@@ -70,7 +70,7 @@ impl EntityLookups {
     }
 
     /// The first segments of entity `no` from event `from` on, in order.
-    pub async fn segments(&self, no: i64, from: i64) -> Result<Vec<SqliteRow>, StoreError> {
+    pub async fn segments(&self, no: i64, from: i64) -> FoundRows {
         let mut rows = self.segments.rows(format!("[{no},{from}]")).await?;
         rows.sort_by_key(|row| get::<i64>(row, 0).ok());
         Ok(rows)
@@ -80,14 +80,22 @@ impl EntityLookups {
 struct BatchedLookup {
     query: LookupQuery,
     /// The newest batch. It takes lookups until it is full, or until its task has taken them out.
-    open: Mutex<Arc<LookupBatch>>,
+    open: Mutex<Weak<LookupBatch>>,
 }
 
+type FoundRows = Result<Vec<SqliteRow>, StoreError>;
 type LookupBatch = Mutex<Vec<Lookup>>;
 
 struct Lookup {
     key: String,
-    rows: oneshot::Sender<Result<Vec<SqliteRow>, StoreError>>,
+    rows: oneshot::Sender<FoundRows>,
+}
+
+impl Lookup {
+    fn answer(self, rows: FoundRows) {
+        // A caller that went away wants no answer.
+        let _ = self.rows.send(rows);
+    }
 }
 
 impl BatchedLookup {
@@ -98,7 +106,7 @@ impl BatchedLookup {
     }
 
     /// The rows for a key, which is JSON, in no particular order. The statement begins after this call.
-    async fn rows(&self, key: String) -> Result<Vec<SqliteRow>, StoreError> {
+    async fn rows(&self, key: String) -> FoundRows {
         let (rows, found) = oneshot::channel();
         self.add(Lookup { key, rows });
         found.await.unwrap_or_else(|_| Err(StoreError::Read { reason: "the node stops".into() }))
@@ -106,13 +114,15 @@ impl BatchedLookup {
 
     fn add(&self, lookup: Lookup) {
         let mut open = self.open.lock();
-        let mut waiting = open.lock();
-        if (1..JOURNAL_LOOKUPS_AT_ONCE_MAX).contains(&waiting.len()) {
+        if let Some(batch) = open.upgrade()
+            && let mut waiting = batch.lock()
+            && (1..JOURNAL_LOOKUPS_AT_ONCE_MAX).contains(&waiting.len())
+        {
             return waiting.push(lookup);
         }
-        drop(waiting);
-        *open = Arc::new(Mutex::new(vec![lookup]));
-        tokio::spawn(self.query.clone().answer(open.clone()));
+        let batch = Arc::new(Mutex::new(vec![lookup]));
+        *open = Arc::downgrade(&batch);
+        tokio::spawn(self.query.clone().answer(batch));
     }
 }
 
@@ -126,35 +136,41 @@ struct LookupQuery {
 impl LookupQuery {
     async fn answer(self, batch: Arc<LookupBatch>) {
         tokio::task::yield_now().await;
-        let lookups = std::mem::take(&mut *batch.lock());
-        // Here and below, a caller that went away wants no answer.
-        match self.run(&lookups).await {
-            Ok(found) => {
-                for (lookup, rows) in lookups.into_iter().zip(found) {
-                    let _ = lookup.rows.send(Ok(rows));
-                }
-            }
-            // A damaged page must fail only the entities that are on it.
-            Err(StoreError::Corrupt { .. }) if lookups.len() > 1 => {
+        let reader = self.readers.get().await;
+        let mut lookups = std::mem::take(&mut *batch.lock());
+        lookups.retain(|lookup| !lookup.rows.is_closed());
+        let reader = match reader {
+            Ok(reader) => reader,
+            Err(error) => return lookups.into_iter().for_each(|it| it.answer(Err(error.clone()))),
+        };
+        match self.run(reader, &lookups).await {
+            Ok(found) => lookups.into_iter().zip(found).for_each(|(it, rows)| it.answer(Ok(rows))),
+            Err(error) if lookups.len() == 1 => lookups.swap_remove(0).answer(Err(error)),
+            // A page that cannot be read must fail only the entities that are on it.
+            Err(_) => {
                 for lookup in lookups {
-                    let found = self.run(std::slice::from_ref(&lookup)).await;
-                    let _ = lookup.rows.send(found.map(|mut found| found.swap_remove(0)));
-                }
-            }
-            Err(error) => {
-                for lookup in lookups {
-                    let _ = lookup.rows.send(Err(error.clone()));
+                    let rows = self.run_alone(&lookup).await;
+                    lookup.answer(rows);
                 }
             }
         }
     }
 
+    async fn run_alone(&self, lookup: &Lookup) -> FoundRows {
+        let reader = self.readers.get().await?;
+        Ok(self.run(reader, std::slice::from_ref(lookup)).await?.swap_remove(0))
+    }
+
     /// The rows of each lookup.
-    async fn run(&self, lookups: &[Lookup]) -> Result<Vec<Vec<SqliteRow>>, StoreError> {
+    async fn run(
+        &self,
+        reader: ReaderGuard,
+        lookups: &[Lookup],
+    ) -> Result<Vec<Vec<SqliteRow>>, StoreError> {
         let keys = json_list(lookups.iter().map(|lookup| &lookup.key));
         let query = sqlx::query(self.statement).bind(keys).bind(self.rows_max);
         let mut found: Vec<_> = lookups.iter().map(|_| Vec::new()).collect();
-        for row in self.readers.all(query).await? {
+        for row in all_rows(reader, query).await? {
             let rows = found.get_mut(get::<u32>(&row, row.len() - 1)? as usize);
             rows.ok_or_else(|| damaged("a row for no key"))?.push(row);
         }
@@ -203,6 +219,17 @@ mod tests {
             );
         };
         join_all(ids.iter().zip(1..).map(check)).await;
+    }
+
+    #[tokio::test]
+    async fn a_lookup_that_fails_spares_those_that_came_with_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let readers = open(dir.path()).await.0.readers.clone();
+        let statement = "SELECT json(value), key FROM json_each(?1) LIMIT ?2";
+        let lookup = BatchedLookup::new(readers, statement, 3);
+        let found = join_all(["1", r#""no JSON""#, "3"].map(|key| lookup.rows(key.into()))).await;
+        let values = found.into_iter().map(|rows| get::<String>(&rows.ok()?[0], 0).ok());
+        assert!(values.eq([Some("1".into()), None, Some("3".into())]));
     }
 
     #[tokio::test]

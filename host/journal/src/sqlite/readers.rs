@@ -58,6 +58,16 @@ pub fn give_back(reader: ReaderGuard) {
     idle.lock().unwrap_or_else(PoisonError::into_inner).push(connection);
 }
 
+/// Gives the reader back, unless the query fails.
+pub async fn all_rows(
+    mut reader: ReaderGuard,
+    query: SqliteQuery<'_>,
+) -> Result<Vec<SqliteRow>, StoreError> {
+    let rows = query.fetch_all(&mut reader.connection).await.map_err(fault::read)?;
+    give_back(reader);
+    Ok(rows)
+}
+
 impl Readers {
     pub fn new(settings: SqliteConnectOptions, count: u32) -> Self {
         let free = Arc::new(Semaphore::new(count as usize));
@@ -83,10 +93,7 @@ impl Readers {
     }
 
     pub async fn all(&self, query: SqliteQuery<'_>) -> Result<Vec<SqliteRow>, StoreError> {
-        let mut reader = self.get().await?;
-        let rows = query.fetch_all(&mut reader.connection).await.map_err(fault::read)?;
-        give_back(reader);
-        Ok(rows)
+        all_rows(self.get().await?, query).await
     }
 
     pub async fn optional(&self, query: SqliteQuery<'_>) -> Result<Option<SqliteRow>, StoreError> {
@@ -148,10 +155,10 @@ pub fn address(row: &SqliteRow, column: usize) -> Result<Address, StoreError> {
     Ok(Address::new(get::<String>(row, column)?, id))
 }
 
-/// A list of numbers as JSON. The statement takes it apart with `json_each`.
-pub fn json_list(numbers: impl IntoIterator<Item = impl ToString>) -> String {
-    let numbers: Vec<String> = numbers.into_iter().map(|number| number.to_string()).collect();
-    format!("[{}]", numbers.join(","))
+/// A list of numbers, or of other values that are JSON already. The statement takes it apart with `json_each`.
+pub fn json_list(values: impl IntoIterator<Item = impl ToString>) -> String {
+    let values: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
+    format!("[{}]", values.join(","))
 }
 
 pub fn get<'r, T>(row: &'r SqliteRow, column: usize) -> Result<T, StoreError>
