@@ -225,7 +225,7 @@ mod tests {
     async fn a_lookup_that_fails_spares_those_that_came_with_it() {
         let dir = tempfile::tempdir().unwrap();
         let readers = open(dir.path()).await.0.readers.clone();
-        let statement = "SELECT json(value), key FROM json_each(?1) LIMIT ?2";
+        let statement = "SELECT json(value), key FROM json_each(?1) LIMIT ?2 + 0";
         let lookup = BatchedLookup::new(readers, statement, 3);
         let found = join_all(["1", r#""no JSON""#, "3"].map(|key| lookup.rows(key.into()))).await;
         let values = found.into_iter().map(|rows| get::<String>(&rows.ok()?[0], 0).ok());
