@@ -10,6 +10,7 @@ use http::{Request, Response};
 use tokio::sync::oneshot;
 
 use crate::body::Body;
+use crate::connections::ConnectionNumber;
 use crate::head::Head;
 use crate::incoming::RequestContent;
 use crate::journal_pages::JournalPages;
@@ -40,6 +41,7 @@ pub struct CallContext {
     pub answer_metadata: Option<Arc<AnswerMetadataSlot>>,
     /// As the caller asks for it; none leaves it to the method.
     pub consistency: Option<Consistency>,
+    pub connection: ConnectionNumber,
 }
 
 /// A call whose request, answer or both are streams.

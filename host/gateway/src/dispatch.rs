@@ -52,7 +52,7 @@ pub async fn handle(
             }
         }
         let (parts, body) = request.into_parts();
-        pin!(unary(edge, &parts, body, request_id)).instrument(span).await
+        pin!(unary(edge, connection, &parts, body, request_id)).instrument(span).await
     };
     if response.status() == StatusCode::UNAUTHORIZED {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
@@ -98,6 +98,7 @@ pub fn refused(content_type: Option<&HeaderValue>, status: &Status) -> Response<
 
 async fn unary(
     edge: &Edge,
+    connection: ConnectionNumber,
     parts: &Parts,
     body: RequestContent,
     request_id: std::sync::Arc<str>,
@@ -122,6 +123,7 @@ async fn unary(
         routes: &routes,
         parts,
         scheme,
+        connection,
         head,
         request_id,
         span,

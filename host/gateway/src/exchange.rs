@@ -12,6 +12,7 @@ use http_body_util::BodyExt;
 use tokio::sync::SemaphorePermit;
 
 use crate::backend::{Backend, CallContext};
+use crate::connections::ConnectionNumber;
 use crate::conversions::Conversions;
 use crate::edge_span::EdgeSpan;
 use crate::head::Head;
@@ -29,6 +30,7 @@ pub struct Exchange<'a> {
     pub parts: &'a Parts,
     /// `https` if the port has TLS. Requests of HTTP/1.1 do not say that.
     pub scheme: &'static str,
+    pub connection: ConnectionNumber,
     pub head: Head<'a>,
     pub request_id: Arc<str>,
     pub span: EdgeSpan,
@@ -158,6 +160,7 @@ impl Exchange<'_> {
             has_timeout: self.head.has_timeout(),
             answer_metadata: self.answer_metadata.clone(),
             consistency: self.head.consistency,
+            connection: self.connection,
         }
     }
 

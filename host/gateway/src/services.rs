@@ -215,9 +215,10 @@ impl Backend for Services {
         if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
             return Box::pin(ready(logged.end(Err(status))));
         }
+        let connection = context.connection;
         let request = request(endpoint, service, method, payload, context);
         let live_queries = self.live_queries.clone();
-        Box::pin(async move { logged.end(live_queries.call(&request, seen).await) })
+        Box::pin(async move { logged.end(live_queries.call(&request, seen, connection).await) })
     }
 
     fn document(

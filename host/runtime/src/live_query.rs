@@ -77,7 +77,7 @@ impl LiveQueries {
             views,
             metrics,
             every,
-            publisher: Publisher::start(every.min(limits::LIVE_SEND_PAUSE_MAX)),
+            publisher: Publisher::start(every.min(limits::LIVE_SEND_EVERY_MAX)),
             queries: Mutex::default(),
             answers: Arc::new(FairBudget::new(limits::LIVE_ANSWERS_BYTES_MAX)),
             callers: Arc::new(FairBudget::new(limits::LIVE_CALLERS_MAX)),
@@ -86,11 +86,12 @@ impl LiveQueries {
     }
 
     /// Begins to answer a call of a live method, once there is a first answer. An answer that the caller
-    /// has `seen` is not sent again.
+    /// has `seen` is not sent again. Callers with the same number of a `connection` are woken together.
     pub async fn call(
         &self,
         request: &Request,
         seen: Option<AnswerId>,
+        connection: u64,
     ) -> Result<LiveCaller, Status> {
         // Each look at a stale state would replay the entity.
         let consistency = match request.consistency {
@@ -109,7 +110,7 @@ impl LiveQueries {
             claims: (sees_claims || claims.is_empty()).then_some(claims),
             consistency,
         };
-        let mut caller = LiveCaller::new(&self.0, key, seen)?;
+        let mut caller = LiveCaller::new(&self.0, key, seen, connection)?;
         match tokio::time::timeout_at(request.deadline, caller.ready()).await {
             Ok(ready) => ready.map(|()| caller),
             Err(_) => Err(Status::deadline_exceeded("the deadline passed before the first answer")),

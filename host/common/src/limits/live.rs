@@ -7,8 +7,10 @@ use super::{KIB, MIB};
 /// How often a live method is evaluated at most while its entity changes.
 pub const LIVE_EVERY_DEFAULT: Duration = Duration::from_millis(20);
 pub const LIVE_EVERY_MAX: Duration = Duration::from_secs(60);
-/// The pause after each round in which new answers are handed to their callers.
-pub const LIVE_SEND_PAUSE_MAX: Duration = Duration::from_millis(20);
+/// From one round in which the callers with new answers are woken to the next.
+pub const LIVE_SEND_EVERY_MAX: Duration = Duration::from_millis(20);
+/// A round wakes at least this many callers before other tasks run, and never splits a connection.
+pub const LIVE_WOKEN_TOGETHER_MIN: usize = 16;
 /// How often a node of a cluster looks for rows of a view that other nodes have stored, for each live call.
 pub const LIVE_VIEW_LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Evaluations at the same time on a node, those of one entity type, and those that it may have in any case.

@@ -106,7 +106,7 @@ impl Commands {
         let has_metadata =
             request.answer_metadata.as_ref().is_some_and(|slot| slot.get() != Default::default());
         if let Some(seen) = seen.filter(|_| !has_metadata) {
-            self.remembered.remember(&request, seen, &reply);
+            self.remembered.remember(&request.method, &request.payload, seen, &reply);
         }
         Ok(reply)
     }

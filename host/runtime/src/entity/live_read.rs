@@ -45,9 +45,9 @@ impl Entities {
 
     /// The id of the last answer to this read, if the entity has not changed since.
     fn last_answer(&self, request: &Request) -> Option<AnswerId> {
-        let revision = self.inner.commands.runner.registry.live().generation;
+        let revision = self.inner.commands.runner.registry.generation();
         let asked = with_claims(request);
-        let id = self.inner.live_answer_ids.find(&asked.method, &asked.payload, revision)?;
+        let id = self.inner.live_answer_ids.find(&request.method, &asked, revision)?;
         Some(AnswerId(u64::from_le_bytes(*id.reply.first_chunk()?)))
     }
 
@@ -59,24 +59,27 @@ impl Entities {
         // After a restart, or for a new revision, all callers come at once.
         let _permit = self.inner.live_reads.acquire(&address.journal).await;
         let (commands, ids) = (&self.inner.commands, &self.inner.live_answer_ids);
-        let state = ids.look(address, commands.runner.registry.live().generation);
+        let state = ids.look(address, commands.runner.registry.generation());
         let deadline = clock::now() + limits::CALL_DEADLINE_DEFAULT;
         let request = Request { deadline, ..request.clone() };
         let reply = commands.deliver(&request, address).await?;
         let id = AnswerId::of(&request.method, &reply);
         if let Some(state) = state {
-            ids.remember(
-                &with_claims(&request),
-                state,
-                &Bytes::copy_from_slice(&id.0.to_le_bytes()),
-            );
+            let id = Bytes::copy_from_slice(&id.0.to_le_bytes());
+            ids.remember(&request.method, &with_claims(&request), state, &id);
         }
         Ok((id, reply))
     }
 }
 
 /// Answers are remembered by method and payload, but those of live methods depend on the caller's claims too.
-fn with_claims(request: &Request) -> Request {
-    let claims = format!("{:?}", request.metadata);
-    Request { payload: [claims.as_bytes(), &request.payload].concat().into(), ..request.clone() }
+fn with_claims(request: &Request) -> Vec<u8> {
+    let mut asked = Vec::with_capacity(size_of::<usize>() + request.payload.len());
+    asked.extend(request.metadata.len().to_le_bytes());
+    for text in request.metadata.iter().flat_map(|(name, value)| [name, value]) {
+        asked.extend(text.len().to_le_bytes());
+        asked.extend(text.as_bytes());
+    }
+    asked.extend(&request.payload[..]);
+    asked
 }

@@ -104,8 +104,8 @@ impl RememberedAnswers {
         Some(SeenState { count: changes.count(), changes, fence, revision })
     }
 
-    pub(super) fn remember(&self, request: &Request, seen: SeenState, reply: &Bytes) {
-        let (method, payload) = (request.method.path.clone(), &request.payload);
+    pub(super) fn remember(&self, method: &Method, payload: &[u8], seen: SeenState, reply: &Bytes) {
+        let method = method.path.clone();
         if payload.len() + reply.len() > limits::REMEMBERED_ANSWER_BYTES_MAX
             || !self.holds(&seen, seen.revision)
         {

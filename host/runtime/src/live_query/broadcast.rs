@@ -1,7 +1,4 @@
 //! The newest answer of a query, and the callers who wait for the next.
-//!
-//! Callers are woken in the order in which they came, so the streams of one connection run one after the other and
-//! share a write. Tokio's `watch` wakes them in a random order.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -23,36 +20,49 @@ struct State {
     newest: Option<NewestAnswer>,
     /// Counts the answers.
     version: u64,
-    listeners: Slab<Option<Waker>>,
+    listeners: Slab<Option<WaitingCaller>>,
+}
+
+pub(super) struct WaitingCaller {
+    /// The number of its connection.
+    pub(super) connection: u64,
+    pub(super) waker: Waker,
 }
 
 pub(super) struct BroadcastListener {
     broadcast: Arc<Broadcast>,
     key: usize,
     version: u64,
+    connection: u64,
 }
 
 impl Broadcast {
-    pub(super) fn listen(self: &Arc<Self>) -> BroadcastListener {
+    pub(super) fn listen(self: &Arc<Self>, connection: u64) -> BroadcastListener {
         let key = self.0.lock().listeners.insert(None);
-        BroadcastListener { broadcast: self.clone(), key, version: 0 }
+        BroadcastListener { broadcast: self.clone(), key, version: 0, connection }
     }
 
     pub(super) fn has_answered(&self) -> bool {
         self.0.lock().newest.is_some()
     }
 
-    /// Does nothing after an error.
-    pub(super) fn send(&self, answer: NewestAnswer) {
+    /// Replaces the newest answer, and returns the callers to be woken. Does nothing after an error.
+    #[must_use]
+    pub(super) fn replace(&self, answer: NewestAnswer) -> Vec<WaitingCaller> {
         let mut state = self.0.lock();
         if matches!(state.newest, Some(Err(_))) {
-            return;
+            return Vec::new();
         }
         state.newest = Some(answer);
         state.version += 1;
-        let waiting: Vec<_> = state.listeners.iter_mut().filter_map(|(_, it)| it.take()).collect();
-        drop(state);
-        waiting.into_iter().for_each(Waker::wake);
+        let mut waiting = Vec::with_capacity(state.listeners.len());
+        waiting.extend(state.listeners.iter_mut().filter_map(|(_, caller)| caller.take()));
+        waiting
+    }
+
+    /// Replaces the newest answer, and wakes the callers who do not wait for a round already.
+    pub(super) fn send(&self, answer: NewestAnswer) {
+        self.replace(answer).into_iter().for_each(|caller| caller.waker.wake());
     }
 }
 
@@ -66,7 +76,8 @@ impl BroadcastListener {
                 Poll::Ready(newest.clone())
             }
             Some(_) | None => {
-                state.listeners[self.key] = Some(cx.waker().clone());
+                let (connection, waker) = (self.connection, cx.waker().clone());
+                state.listeners[self.key] = Some(WaitingCaller { connection, waker });
                 Poll::Pending
             }
         }
@@ -75,6 +86,6 @@ impl BroadcastListener {
 
 impl Drop for BroadcastListener {
     fn drop(&mut self) {
-        let _waker = self.broadcast.0.lock().listeners.remove(self.key);
+        let _caller = self.broadcast.0.lock().listeners.remove(self.key);
     }
 }

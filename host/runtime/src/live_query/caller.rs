@@ -51,6 +51,7 @@ impl LiveCaller {
         inner: &Arc<Inner>,
         key: QueryKey,
         seen: Option<AnswerId>,
+        connection: u64,
     ) -> Result<Self, Status> {
         let counted = CountedCaller::new(inner, &key.service)?;
         let query = inner.query(key);
@@ -58,7 +59,7 @@ impl LiveCaller {
         if inner.is_stopping.load(Ordering::SeqCst) {
             return Err(stopping());
         }
-        let answers = query.listen();
+        let answers = query.listen(connection);
         Ok(Self { answers, first: None, seen, _query: query, _counted: counted })
     }
 

@@ -28,8 +28,8 @@ impl LiveQuery {
         })
     }
 
-    pub(super) fn listen(&self) -> BroadcastListener {
-        self.answers.listen()
+    pub(super) fn listen(&self, connection: u64) -> BroadcastListener {
+        self.answers.listen(connection)
     }
 
     pub(super) fn end(&self, status: Status) {
