@@ -125,7 +125,8 @@ async fn hot_cart(settings: &Settings) -> anyhow::Result<Result> {
 
 async fn many_carts(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     eprintln!("  many carts");
-    let Settings { carts, time, .. } = *settings;
+    // The share of durable commands differs much from round to round, so there are more and shorter ones.
+    let (carts, rounds, time) = (settings.carts, settings.rounds * 3, settings.time / 2);
     let host = with_carts(carts).await?;
     let services = host.services.address();
     let (watched, others) = (additions("cart", carts), additions("other", carts));
@@ -146,7 +147,7 @@ async fn many_carts(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         row("durable on the same carts, no callers", Goal::None),
         row("durable on the same carts, with callers", Goal::ShareOf(4, 0.7, "that without")),
     ];
-    for _ in 0..settings.rounds {
+    for _ in 0..rounds {
         becomes("callers", 0.0, async || host.metric("stead_live_callers").await).await;
         rows[2].measured(beside().await?);
         rows[4].measured(fast(&watched).await?);

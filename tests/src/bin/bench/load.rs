@@ -12,7 +12,10 @@ use anyhow::{Context, bail};
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio::task::LocalSet;
+
+use crate::pace;
 
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
@@ -92,15 +95,19 @@ async fn drive(
     }
     // There may be a million, so the connections have no copies.
     let requests: Rc<[Bytes]> = requests.into();
+    let turns: Rc<[Semaphore]> = (0..connections).map(|_| Semaphore::new(0)).collect();
     let start = Instant::now();
     let tasks: Vec<_> = streams
         .into_iter()
         .enumerate()
         .map(|(number, stream)| {
-            let part = (number, connections);
+            let part = (number, turns.clone());
             tokio::task::spawn_local(connection(stream, requests.clone(), part, start, until))
         })
         .collect();
+    if let Until::Paced(time, per_second) = until {
+        pace::run(&turns, time, per_second).await.context("the timer of the load failed")?;
+    }
     let mut latencies_us = Vec::new();
     for task in tasks {
         latencies_us.extend(task.await??);
@@ -108,14 +115,15 @@ async fn drive(
     Ok(Measured::of(latencies_us, start))
 }
 
-/// Sends a connection's part of the requests.
+/// Sends a connection's part of the requests. In a paced load each needs a permit of its `turns`.
 async fn connection(
     mut stream: TcpStream,
     requests: Rc<[Bytes]>,
-    (number, connections): (usize, usize),
+    (number, turns): (usize, Rc<[Semaphore]>),
     start: Instant,
     until: Until,
 ) -> anyhow::Result<Vec<u32>> {
+    let connections = turns.len();
     let mine: Box<dyn Iterator<Item = &Bytes>> = match until {
         Until::Sent => Box::new(requests.iter().skip(number).step_by(connections)),
         // Each connection starts at another place of the same list.
@@ -128,15 +136,12 @@ async fn connection(
     let mut buffer = vec![0; RESPONSE_BYTES_MAX];
     for request in mine {
         match until {
-            Until::Elapsed(time) | Until::Paced(time, _) if start.elapsed() >= time => break,
+            Until::Elapsed(time) if start.elapsed() >= time => break,
             Until::Set(flag) if flag.load(Ordering::Relaxed) => break,
-            Until::Paced(_, per_second) => {
-                let place = latencies_us.len() * connections + number;
-                let due = start + Duration::from_secs(place as u64) / per_second;
-                if due > Instant::now() {
-                    tokio::time::sleep_until(due.into()).await;
-                }
-            }
+            Until::Paced(..) => match turns[number].acquire().await {
+                Ok(turn) => turn.forget(),
+                Err(_) => break,
+            },
             Until::Elapsed(_) | Until::Set(_) | Until::Sent => {}
         }
         let sent = Instant::now();

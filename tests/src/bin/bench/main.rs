@@ -13,6 +13,7 @@ mod load;
 mod measures;
 mod neighbours;
 mod observability;
+mod pace;
 mod page;
 mod process;
 mod replicated;
@@ -114,11 +115,13 @@ const QUICK: Settings = Settings {
     live_callers: 10_000,
 };
 
+/// A machine's speed changes within seconds. So rows that are compared take so many turns in the time of one round.
+const TURNS: usize = 5;
+
 impl Settings {
-    /// The same time in five times as many rounds. A machine's speed changes within seconds, so rows that are compared
-    /// have to take turns quickly.
+    /// The same time in [`TURNS`] times as many rounds.
     fn interleaved(&self) -> Self {
-        Self { rounds: self.rounds * 5, time: self.time / 5, ..self.clone() }
+        Self { rounds: self.rounds * TURNS, time: self.time / TURNS as u32, ..self.clone() }
     }
 }
 

@@ -11,7 +11,7 @@ use stead_tests::{Host, grpc, proto};
 
 use crate::load::{self, Measured, Until};
 use crate::report::{self, Goal, Result, Unit};
-use crate::{Settings, cluster, functions, grpc_load, hello, process, sqlite};
+use crate::{Settings, TURNS, cluster, functions, grpc_load, hello, process, sqlite};
 
 const PROTO: &str = "application/proto";
 const JSON: &str = "application/json";
@@ -93,17 +93,21 @@ async fn throughput(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         eprintln!("  round {} of {}", round + 1, settings.rounds);
         let services = host.services.address();
         let until = Until::Elapsed(settings.time);
-        rows[0].measured(call(&hello, &hello_request, 64, until).await?);
-        let reads = call(services, &get, 64, until).await?;
-        let half = Until::Paced(settings.time, reads.per_second() as u32 / 2);
-        rows[1].measured(reads.clone());
-        rows[12].measured(reads);
-        rows[11].measured(call(services, &get[..1], 64, until).await?);
+        let (short, mut mean) = (Until::Elapsed(settings.time / TURNS as u32), 0);
+        for _ in 0..TURNS {
+            rows[0].measured(call(&hello, &hello_request, 64, short).await?);
+            rows[2].measured(call(services, &get_json, 64, short).await?);
+            let reads = call(services, &get, 64, short).await?;
+            mean += reads.per_second() as u32 / TURNS as u32;
+            rows[1].measured(reads.clone());
+            rows[12].measured(reads);
+            rows[11].measured(call(services, &get[..1], 64, short).await?);
+        }
+        let half = Until::Paced(settings.time, mean / 2);
         rows[13].measured(call(services, &get, 64, half).await?);
         rows[14].measured(call(&hello, &hello_request, 64, half).await?);
         rows[15].measured(grpc_load::run(&get_url, &get_grpc, settings.time).await?);
         rows[10].measured(call(services, &get_large, 64, until).await?);
-        rows[2].measured(call(services, &get_json, 64, until).await?);
         rows[3].value(sqlite::single_row_commits(host.dir(), settings.time).await?);
         let (measured, bytes) = durable(&host, &add, 64, until).await?;
         rows[4].measured(measured);

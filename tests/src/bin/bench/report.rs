@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::process::Command;
 
 use crate::load::Measured;
-use crate::{Settings, process};
+use crate::{Settings, TURNS, process};
 
 /// One row.
 pub struct Result {
@@ -247,9 +247,9 @@ generator: no server on hyper can be faster here. A share of another row is the 
 
 | row | measures |
 |---|---|
-| throughput | The median of {rounds} rounds of {seconds} s. Each round measures all rows in turn, so that a slow minute affects all of them. There are {carts} carts in memory. |
+| throughput | The median of {rounds} rounds of {seconds} s. Each round measures all rows in turn, so that a slow minute affects all of them. Bare hyper and the reads of small carts over Connect and JSON take {TURNS} short turns in each round. There are {carts} carts in memory. |
 | read | `GetCart`, of a cart with one item unless the row says otherwise |
-| at half that rate | Each connection sends by a schedule. The latency runs from the sending of a request to its answer. |
+| at half that rate | Four requests leave at each tick of a precise timer. The latency runs from the sending of a request to its answer. |
 | gRPC | Unary calls on 4 connections with 16 streams each. The client is hyper's, which takes much more processor time than the load generator. |
 | durable | `AddItem`: one event, answered when it is on disk (WAL, synchronous=FULL) |
 | SQLite alone | Commits of one row of 100 bytes, in another file on the same disk with the same settings |
