@@ -34,20 +34,25 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
     tools::ensure_node()?;
     steps::both(compile, clients::install)?;
     let stead = cargo::host_binary("debug");
+    let mut sdk_tests = Ok(());
     let others = || {
         guests::build_in_other_languages(&stead)?;
         // Only the tests of new projects install packages.
-        match filter.is_none_or(|filter| filter.contains("project")) {
-            true => dist::build(&stead),
-            false => Ok(()),
+        if filter.is_none_or(|filter| filter.contains("project")) {
+            dist::build(&stead)?;
         }
+        // The guests in Rust take longer, and leave a processor idle. A failure does not stop the other tests.
+        if filter.is_none() {
+            sdk_tests = LANGUAGES.iter().try_for_each(|language| (language.test)());
+        }
+        Ok(())
     };
     steps::long("guests", "building guests and packages", "guests and packages are built", || {
         steps::both(|| guests::build_in_rust(&stead), others)
     })?;
     steps::long("test", "cargo test", "all tests passed", || {
         let mut test = cargo::cargo(&["test", "--workspace", "--no-fail-fast"]);
-        tools::run(with_parts(test.args(EXCLUDED).args(filter), &stead))
+        tools::run(with_parts(with_threads(&mut test).args(EXCLUDED).args(filter), &stead))
     })?;
     if filter.is_none_or(|filter| filter == "budgets") {
         check_budgets(&stead)?;
@@ -59,11 +64,8 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
     let end_to_end = end_to_end_tests()?;
     for language in LANGUAGES {
         test_models(language, &end_to_end, &stead, filter)?;
-        if filter.is_none() {
-            (language.test)()?;
-        }
     }
-    Ok(())
+    sdk_tests
 }
 
 fn check_budgets(stead: &Path) -> anyhow::Result<()> {
@@ -92,6 +94,13 @@ pub fn with_parts<'a>(test: &'a mut Command, stead: &Path) -> &'a mut Command {
         .env("STEAD_TEST_PACKAGES", dist::dir())
 }
 
+/// Tests wait a lot, so one more runs than there are processors, unless the user has chosen a number.
+fn with_threads(test: &mut Command) -> &mut Command {
+    const NAME: &str = "RUST_TEST_THREADS";
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    test.env(NAME, std::env::var(NAME).unwrap_or_else(|_| (processors + 1).to_string()))
+}
+
 /// The program with the end-to-end tests. Cargo names it in a build, which has nothing to compile anymore.
 fn end_to_end_tests() -> anyhow::Result<PathBuf> {
     let built = tools::output(build().args(["--message-format", "json"]))?;
@@ -115,7 +124,7 @@ fn test_models(
     steps::long(language.ending, &doing, &done, || {
         let mut test = Command::new(end_to_end);
         test.current_dir(tools::root().join("tests")).env("STEAD_TEST_LANGUAGE", language.ending);
-        with_parts(&mut test, stead);
+        with_parts(with_threads(&mut test), stead);
         tools::run(test.arg(filter.unwrap_or("models::")))
     })
 }

@@ -61,7 +61,7 @@ pub fn check() -> anyhow::Result<()> {
 }
 
 pub fn test() -> anyhow::Result<()> {
-    steps::long("python", "pytest", "all tests of the Python SDK passed", || {
+    let test = |_: &mut String| {
         const PYTEST: [&str; 3] = ["--quiet", "-p", "no:cacheprovider"];
         tool("pytest", &PYTEST, &tools::root().join(SDK))?;
         for entry in std::fs::read_dir(tools::root().join(EXAMPLES))? {
@@ -72,5 +72,6 @@ pub fn test() -> anyhow::Result<()> {
             }
         }
         Ok(())
-    })
+    };
+    steps::short("test", test, "all tests of the Python SDK passed")
 }
