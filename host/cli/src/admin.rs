@@ -14,9 +14,11 @@ use crate::remote::{self, Remote};
 use stead_common::names;
 use stead_common::{Code, limits};
 
+pub type AdminApi = api::admin_client::AdminClient<InterceptedService<Channel, AdminToken>>;
+
 pub struct AdminConnection {
-    pub client: api::admin_client::AdminClient<InterceptedService<Channel, AdminToken>>,
-    pub remote: Remote,
+    pub client: AdminApi,
+    remote: Remote,
     has_token: bool,
 }
 
@@ -61,9 +63,19 @@ impl AdminConnection {
         let token = given.map(remote::bearer).transpose()?;
         let remote = Remote::admin(port).await?;
         let channel = InterceptedService::new(remote.channel.clone(), AdminToken(token));
-        let client = api::admin_client::AdminClient::new(channel)
-            .max_decoding_message_size(limits::CLIENT_ANSWER_BYTES_MAX);
+        let client =
+            AdminApi::new(channel).max_decoding_message_size(limits::CLIENT_ANSWER_BYTES_MAX);
         Ok(Self { client, remote, has_token: given.is_some() })
+    }
+
+    /// Calls a method, such as `AdminApi::get_node`.
+    pub async fn call<Q, A>(
+        &mut self,
+        method: impl AsyncFnOnce(&mut AdminApi, Q) -> tonic::Result<tonic::Response<A>>,
+        request: Q,
+    ) -> Result<A, Failed> {
+        let answer = method(&mut self.client, request).await;
+        answer.map(tonic::Response::into_inner).map_err(|status| self.failed(status))
     }
 
     pub fn failed(&self, status: tonic::Status) -> Failed {
@@ -93,8 +105,7 @@ impl AdminConnection {
     }
 
     pub async fn services(&mut self) -> Result<api::ListServicesResponse, Failed> {
-        let answer = self.client.list_services(api::ListServicesRequest {}).await;
-        answer.map(tonic::Response::into_inner).map_err(|status| self.failed(status))
+        self.call(AdminApi::list_services, api::ListServicesRequest {}).await
     }
 
     /// An entity type as typed: a journal, a service, or the end of a service's name. Other names are passed

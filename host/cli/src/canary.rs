@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{AdminPort, DeployArgs};
 use crate::failed::Failed;
 use crate::output::Printer;
@@ -27,8 +27,8 @@ pub fn show(canary: &api::Canary, out: &Printer) {
 
 pub async fn next(port: &AdminPort, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(port).await?;
-    let answer = admin.client.take_canary_step(api::TakeCanaryStepRequest {}).await;
-    let revision = answer.map_err(|status| admin.failed(status))?.into_inner().revision;
+    let revision =
+        admin.call(AdminApi::take_canary_step, api::TakeCanaryStepRequest {}).await?.revision;
     if out.is_json() {
         out.json(&json!({ "revision": revision }));
         return Ok(());
@@ -79,8 +79,7 @@ async fn ended(
     out: &Printer,
 ) -> Result<(), Failed> {
     let request = api::ListRevisionsRequest { page_size: 1, ..Default::default() };
-    let answer = admin.client.list_revisions(request).await;
-    let revisions = answer.map_err(|status| admin.failed(status))?.into_inner().revisions;
+    let revisions = admin.call(AdminApi::list_revisions, request).await?.revisions;
     let Some(live) = revisions.into_iter().next() else {
         return Err(Failed::refused("the host has no revision any more"));
     };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{ClusterCommand, ClusterDrainArgs, ClusterStatusArgs};
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
@@ -20,14 +20,9 @@ pub async fn run(command: ClusterCommand, out: &Printer) -> Result<(), Failed> {
     }
 }
 
-async fn cluster(admin: &mut AdminConnection) -> Result<api::Cluster, Failed> {
-    let answer = admin.client.get_cluster(api::GetClusterRequest {}).await;
-    answer.map(tonic::Response::into_inner).map_err(|status| admin.failed(status))
-}
-
 async fn status(args: ClusterStatusArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
-    let cluster = cluster(&mut admin).await?;
+    let cluster = admin.call(AdminApi::get_cluster, api::GetClusterRequest {}).await?;
     if out.is_json() {
         out.json(&render::cluster(&cluster));
         return Ok(());
@@ -97,8 +92,7 @@ fn short(node_id: &str) -> &str {
 async fn drain(args: ClusterDrainArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let request = api::DrainNodeRequest { node: args.node, cancel: args.cancel };
-    let answer = admin.client.drain_node(request).await;
-    let answer = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let answer = admin.call(AdminApi::drain_node, request).await?;
     let node = short(&answer.node_id).to_owned();
     let left = if args.cancel {
         out.say(&format!("node {node} takes shards again"));
@@ -133,7 +127,7 @@ async fn drained(
     out.say(&format!("node {node} owns {left} shards"));
     while left > 0 {
         tokio::time::sleep(limits::CLIENT_DRAIN_LOOKS_EVERY).await;
-        let cluster = cluster(admin).await?;
+        let cluster = admin.call(AdminApi::get_cluster, api::GetClusterRequest {}).await?;
         let member = cluster.members.iter().find(|member| member.node_id == answer.node_id);
         let is_active = member.is_some_and(|member| member.state == "active");
         was_draining |= !is_active;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{
     ConsumeFrom, ConsumersCommand, ConsumersDeleteArgs, ConsumersListArgs, ConsumersResetArgs,
     ConsumersSkipArgs,
@@ -26,8 +26,8 @@ pub async fn run(command: ConsumersCommand, out: &Printer) -> Result<(), Failed>
 
 async fn list(args: ConsumersListArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
-    let answer = admin.client.list_consumers(api::ListConsumersRequest {}).await;
-    let consumers = answer.map_err(|status| admin.failed(status))?.into_inner().consumers;
+    let consumers =
+        admin.call(AdminApi::list_consumers, api::ListConsumersRequest {}).await?.consumers;
     if out.is_json() {
         let consumers: Value = consumers.iter().map(consumer).collect();
         out.json(&json!({ "consumers": consumers }));
@@ -110,7 +110,7 @@ async fn reset(args: ConsumersResetArgs, out: &Printer) -> Result<(), Failed> {
     };
     let request =
         api::ResetConsumerRequest { group: args.group.clone(), to: to.into(), shards: Vec::new() };
-    admin.client.reset_consumer(request).await.map_err(|status| admin.failed(status))?;
+    admin.call(AdminApi::reset_consumer, request).await?;
     match out.is_json() {
         true => out.json(&json!({ "group": args.group, "from": from })),
         false => out.say(&format!("{} starts again from {from}", args.group)),
@@ -125,7 +125,7 @@ async fn skip(args: ConsumersSkipArgs, out: &Printer) -> Result<(), Failed> {
     }
     let mut admin = AdminConnection::connect(&port).await?;
     let request = api::SkipEventRequest { group: group.clone(), entity_id: entity_id.clone(), seq };
-    admin.client.skip_event(request).await.map_err(|status| admin.failed(status))?;
+    admin.call(AdminApi::skip_event, request).await?;
     match out.is_json() {
         true => out.json(&json!({ "group": group, "entity_id": entity_id, "seq": seq })),
         false => out.say(&format!("{group} skips event {seq} of {entity_id}")),
@@ -140,7 +140,7 @@ async fn delete(args: ConsumersDeleteArgs, out: &Printer) -> Result<(), Failed> 
     }
     let mut admin = AdminConnection::connect(&port).await?;
     let request = api::DeleteConsumerRequest { group: group.clone() };
-    admin.client.delete_consumer(request).await.map_err(|status| admin.failed(status))?;
+    admin.call(AdminApi::delete_consumer, request).await?;
     match out.is_json() {
         true => out.json(&json!({ "group": group })),
         false => out.say(&format!("deleted {group}")),

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::{AdminConnection, pages};
+use crate::admin::{AdminApi, AdminConnection, pages};
 use crate::args::{DeadLetterArgs, DeadLettersCommand, DeadLettersListArgs};
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
@@ -21,8 +21,7 @@ async fn list(args: DeadLettersListArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let page = async |page_size, page_token| {
         let request = api::ListDeadLettersRequest { page_size, page_token };
-        let answer = admin.client.list_dead_letters(request).await;
-        let page = answer.map_err(|status| admin.failed(status))?.into_inner();
+        let page = admin.call(AdminApi::list_dead_letters, request).await?;
         Ok((page.dead_letters, page.next_page_token))
     };
     let (letters, page_token) = pages(args.limit, args.page_token, page).await?;
@@ -57,7 +56,7 @@ fn row(letter: &api::Effect) -> [String; 6] {
 async fn retry(args: DeadLetterArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let request = api::RetryDeadLetterRequest { id: args.id.clone() };
-    admin.client.retry_dead_letter(request).await.map_err(|status| admin.failed(status))?;
+    admin.call(AdminApi::retry_dead_letter, request).await?;
     done(&args.id, "will be tried again now", out);
     Ok(())
 }
@@ -65,7 +64,7 @@ async fn retry(args: DeadLetterArgs, out: &Printer) -> Result<(), Failed> {
 async fn drop_one(args: DeadLetterArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let request = api::DropDeadLetterRequest { id: args.id.clone() };
-    admin.client.drop_dead_letter(request).await.map_err(|status| admin.failed(status))?;
+    admin.call(AdminApi::drop_dead_letter, request).await?;
     done(&args.id, "was dropped", out);
     Ok(())
 }

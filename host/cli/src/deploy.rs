@@ -9,7 +9,7 @@ use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::upload_module_request::Part;
 use stead_proto::admin::v1::verify_modules_request::Scope;
 
-use crate::admin::{AdminConnection, pages};
+use crate::admin::{AdminApi, AdminConnection, pages};
 use crate::args::{DeployArgs, RevisionsArgs, RollbackArgs, Verify};
 use crate::build::{self, BuildOptions};
 use crate::confirm::confirm;
@@ -48,7 +48,7 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
     };
     let before = admin.services().await?.services;
     let digests = request.modules.clone();
-    let mut answer = deploy(&mut admin, request.clone()).await?;
+    let mut answer = admin.call(AdminApi::deploy, request.clone()).await?;
     if !args.plan {
         confirm_removals(&answer.changes, args.yes)?;
         if args.verify != Verify::None {
@@ -62,7 +62,8 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
         shadow::print(&compared.await?, out)?;
     }
     if !args.plan {
-        answer = deploy(&mut admin, api::DeployRequest { plan: false, ..request }).await?;
+        answer =
+            admin.call(AdminApi::deploy, api::DeployRequest { plan: false, ..request }).await?;
     }
     let live = admin.services().await?.services;
     let (added, removed) = (methods_without(&live, &before), methods_without(&before, &live));
@@ -228,14 +229,6 @@ pub async fn upload(
     Ok(answer?.into_inner())
 }
 
-async fn deploy(
-    admin: &mut AdminConnection,
-    request: api::DeployRequest,
-) -> Result<api::DeployResponse, Failed> {
-    let answer = admin.client.deploy(request).await;
-    answer.map(tonic::Response::into_inner).map_err(|status| admin.failed(status))
-}
-
 fn confirm_removals(changes: &[api::Change], yes: bool) -> Result<(), Failed> {
     let removed: Vec<&str> = changes
         .iter()
@@ -291,8 +284,7 @@ pub async fn revisions(args: RevisionsArgs, out: &Printer) -> Result<(), Failed>
     let mut admin = AdminConnection::connect(&args.port).await?;
     let page = async |page_size, page_token| {
         let request = api::ListRevisionsRequest { page_size, page_token };
-        let answer = admin.client.list_revisions(request).await;
-        let page = answer.map_err(|status| admin.failed(status))?.into_inner();
+        let page = admin.call(AdminApi::list_revisions, request).await?;
         Ok((page.revisions, page.next_page_token))
     };
     let (revisions, _) = pages(args.limit, String::new(), page).await?;

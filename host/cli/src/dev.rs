@@ -16,7 +16,7 @@ use indicatif::ProgressBar;
 use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::verify_modules_request::Scope;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{AdminPort, DevArgs};
 use crate::build::{self, BuildOptions, StandbyBuilder};
 use crate::dev::host::DevHost;
@@ -155,8 +155,7 @@ impl DevSession<'_> {
             verify: Scope::None.into(),
             asked_by: String::new(),
         };
-        let answer = admin.client.deploy(request).await;
-        let changes = answer.map_err(|status| admin.failed(status))?.into_inner().changes;
+        let changes = admin.call(AdminApi::deploy, request).await?.changes;
         self.live = Some(module.digest);
         let took = begin.elapsed().as_secs_f64();
         out.say(&format!("{name} is live at {}, after {took:.1} s", self.services));

@@ -9,7 +9,7 @@ mod states;
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::{AdminConnection, pages};
+use crate::admin::{AdminApi, AdminConnection, pages};
 use crate::args::{
     EndWorkflowArgs, EntityArgs, EntityCommand, EntityEventsArgs, EntityListArgs, EntityStateArgs,
 };
@@ -57,8 +57,7 @@ async fn list(args: EntityListArgs, out: &Printer) -> Result<(), Failed> {
             page_size,
             page_token,
         };
-        let answer = admin.client.list_entities(request).await;
-        let page = answer.map_err(|status| admin.failed(status))?.into_inner();
+        let page = admin.call(AdminApi::list_entities, request).await?;
         Ok((page.entities, page.next_page_token))
     };
     let (entities, page_token) = pages(args.limit, args.page_token, page).await?;
@@ -101,8 +100,8 @@ fn idle(duration: Option<&prost_types::Duration>) -> String {
 async fn get(args: EntityArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let (entity_type, id) = address(&mut admin, args.name).await?;
-    let answer = admin.client.get_entity(api::GetEntityRequest { entity_type, id }).await;
-    let entity = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let entity =
+        admin.call(AdminApi::get_entity, api::GetEntityRequest { entity_type, id }).await?;
     if out.is_json() {
         out.json(&render::entity(&entity));
         return Ok(());
@@ -197,8 +196,7 @@ async fn events(args: EntityEventsArgs, out: &Printer) -> Result<(), Failed> {
             from,
             page_size: (limit - events.len()).min(limits::LIST_PAGE_MAX) as i32,
         };
-        let answer = admin.client.list_events(request).await;
-        let page = answer.map_err(|status| admin.failed(status))?.into_inner();
+        let page = admin.call(AdminApi::list_events, request).await?;
         let nothing_new = page.events.is_empty();
         events.extend(page.events);
         from = page.next_from;
@@ -226,8 +224,7 @@ async fn state(args: EntityStateArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let (entity_type, id) = address(&mut admin, args.name).await?;
     let request = api::GetStateRequest { entity_type, id, at: args.at, ..Default::default() };
-    let answer = admin.client.get_state(request).await;
-    let state = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let state = admin.call(AdminApi::get_state, request).await?;
     if out.is_json() {
         out.json(&render::state(&state));
         return Ok(());
@@ -247,8 +244,8 @@ async fn state(args: EntityStateArgs, out: &Printer) -> Result<(), Failed> {
 async fn passivate(args: EntityArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let (entity_type, id) = address(&mut admin, args.name).await?;
-    let answer = admin.client.passivate(api::PassivateRequest { entity_type, id }).await;
-    let was_hot = answer.map_err(|status| admin.failed(status))?.into_inner().was_hot;
+    let was_hot =
+        admin.call(AdminApi::passivate, api::PassivateRequest { entity_type, id }).await?.was_hot;
     if out.is_json() {
         out.json(&json!({ "was_hot": was_hot }));
     } else if was_hot {
@@ -263,7 +260,7 @@ async fn cancel(args: EndWorkflowArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let (entity_type, id) = address(&mut admin, args.name).await?;
     let request = api::EndWorkflowRequest { entity_type, id, reason: args.reason };
-    admin.client.cancel_workflow(request).await.map_err(|status| admin.failed(status))?;
+    admin.call(AdminApi::cancel_workflow, request).await?;
     ended(out, "cancelled; its steps are being undone");
     Ok(())
 }
@@ -272,7 +269,7 @@ async fn terminate(args: EndWorkflowArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let (entity_type, id) = address(&mut admin, args.name).await?;
     let request = api::EndWorkflowRequest { entity_type, id, reason: args.reason };
-    admin.client.terminate_workflow(request).await.map_err(|status| admin.failed(status))?;
+    admin.call(AdminApi::terminate_workflow, request).await?;
     ended(out, "terminated; nothing is undone");
     Ok(())
 }

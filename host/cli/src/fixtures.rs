@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::FixturesArgs;
 use crate::failed::Failed;
 use crate::output::Printer;
@@ -22,8 +22,7 @@ pub async fn run(args: FixturesArgs, out: &Printer) -> Result<(), Failed> {
     let entity_type = admin.entity_type(&args.entity_type).await?;
     let (count, blank_strings) = (args.entities, args.blank_strings);
     let request = api::ExportHistoriesRequest { entity_type, count, blank_strings };
-    let answer = admin.client.export_histories(request).await;
-    let mut messages = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let mut messages = admin.call(AdminApi::export_histories, request).await?;
     std::fs::create_dir_all(&args.out).map_err(|error| unwritable(&args.out, &error))?;
     let (mut events, mut files, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
     while let Some(message) = messages.message().await.map_err(|status| admin.failed(status))? {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::LogsArgs;
 use crate::failed::Failed;
 use crate::output::{Printer, Tone, printable};
@@ -22,8 +22,7 @@ pub async fn run(args: LogsArgs, out: &Printer) -> Result<(), Failed> {
         newest: Some(args.newest),
         follow: args.follow,
     };
-    let answer = admin.client.watch_output(request).await;
-    let mut entries = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let mut entries = admin.call(AdminApi::watch_output, request).await?;
     let mut is_empty = true;
     while let Some(entry) = entries.message().await.map_err(|status| admin.failed(status))? {
         is_empty = false;

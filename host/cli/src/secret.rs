@@ -6,7 +6,7 @@ use rustix::termios::{self, LocalModes, OptionalActions};
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{SecretCommand, SecretDeleteArgs, SecretListArgs, SecretSetArgs};
 use crate::failed::Failed;
 use crate::output::Printer;
@@ -31,8 +31,7 @@ async fn set(args: SecretSetArgs, out: &Printer) -> Result<(), Failed> {
         return Err(Failed::usage("the value is empty; nothing was changed"));
     }
     let request = api::SetSecretRequest { name: args.name.clone(), value };
-    let answer = admin.client.set_secret(request).await;
-    let not_told = answer.map_err(|status| admin.failed(status))?.into_inner().not_told;
+    let not_told = admin.call(AdminApi::set_secret, request).await?.not_told;
     changed(
         &args.name,
         "is stored; grant it to a module with `stead deploy --secret`",
@@ -76,8 +75,7 @@ fn without_line_end(mut value: String) -> String {
 
 async fn list(args: SecretListArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
-    let answer = admin.client.list_secrets(api::ListSecretsRequest {}).await;
-    let secrets = answer.map_err(|status| admin.failed(status))?.into_inner().secrets;
+    let secrets = admin.call(AdminApi::list_secrets, api::ListSecretsRequest {}).await?.secrets;
     let time = |secret: &api::Secret| render::time(secret.change_time.as_ref());
     if out.is_json() {
         let secret = |secret: &api::Secret| json!({ "name": secret.name, "change_time": time(secret), "fault": secret.fault });
@@ -100,8 +98,7 @@ async fn list(args: SecretListArgs, out: &Printer) -> Result<(), Failed> {
 async fn delete(args: SecretDeleteArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let request = api::DeleteSecretRequest { name: args.name.clone() };
-    let answer = admin.client.delete_secret(request).await;
-    let not_told = answer.map_err(|status| admin.failed(status))?.into_inner().not_told;
+    let not_told = admin.call(AdminApi::delete_secret, request).await?.not_told;
     changed(&args.name, "is deleted", not_told, out);
     Ok(())
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::ShadowLength;
 use crate::failed::Failed;
 use crate::json_diff;
@@ -30,8 +30,7 @@ pub async fn compare(
         commands_max,
         ignore: ignore.to_vec(),
     };
-    let answer = admin.client.shadow_modules(request).await;
-    let mut messages = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let mut messages = admin.call(AdminApi::shadow_modules, request).await?;
     let bar = out.progress(
         0,
         "{spinner} comparing: {msg} {elapsed}",

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::AdminPort;
 use crate::failed::Failed;
 use crate::output::Printer;
@@ -13,8 +13,10 @@ use crate::{canary, render, verification};
 pub async fn run(port: &AdminPort, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(port).await?;
     let canary = canary::running(&mut admin).await?;
-    let answer = admin.client.list_verifications(api::ListVerificationsRequest {}).await;
-    let listed = answer.map_err(|status| admin.failed(status))?.into_inner().verifications;
+    let listed = admin
+        .call(AdminApi::list_verifications, api::ListVerificationsRequest {})
+        .await?
+        .verifications;
     let (running, ended): (Vec<_>, Vec<_>) =
         listed.into_iter().partition(|verification| verification.state == "running");
     if running.is_empty() && canary.is_none() {

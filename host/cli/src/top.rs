@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{TopArgs, TopOrder};
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
@@ -20,8 +20,7 @@ pub async fn run(args: TopArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     loop {
         let request = api::GetUsageRequest { entities: args.limit as i32 };
-        let usage = admin.client.get_usage(request).await;
-        let usage = usage.map_err(|status| admin.failed(status))?.into_inner();
+        let usage = admin.call(AdminApi::get_usage, request).await?;
         if out.is_json() {
             out.json(&in_json(&usage));
             return Ok(());

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::try_command_response::End;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::TryArgs;
 use crate::failed::Failed;
 use crate::output::Printer;
@@ -23,8 +23,7 @@ pub async fn run(args: TryArgs, out: &Printer) -> Result<(), Failed> {
     }
     let (id, method, at) = (args.id, args.method, args.at);
     let request = api::TryCommandRequest { entity_type, id, module, method, request_json, at };
-    let answer = admin.client.try_command(request).await;
-    let tried = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let tried = admin.call(AdminApi::try_command, request).await?;
     let mut result = results(&tried);
     if !out.is_json()
         && let Some(fields) = result.as_object_mut()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::Verify;
 use crate::failed::Failed;
 use crate::output::Printer;
@@ -39,8 +39,7 @@ pub async fn verify(
     request: api::VerifyModulesRequest,
     out: &Printer,
 ) -> Result<VerifyReport, Failed> {
-    let answer = admin.client.verify_modules(request).await;
-    let mut messages = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let mut messages = admin.call(AdminApi::verify_modules, request).await?;
     let bar = out.progress(
         0,
         "{spinner} verifying: {msg} {elapsed}",

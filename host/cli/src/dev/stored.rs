@@ -7,7 +7,7 @@ use std::path::Path;
 
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::failed::Failed;
 use crate::module_file::ModuleFile;
 use crate::output::Printer;
@@ -50,8 +50,7 @@ impl StoredEntities {
             page_size: limits::ENTITIES_RELOADED_MAX as i32,
             ..Default::default()
         };
-        let listed = admin.client.list_entities(request).await;
-        let entities = listed.map_err(|status| admin.failed(status))?.into_inner().entities;
+        let entities = admin.call(AdminApi::list_entities, request).await?.entities;
         if entities.is_empty() {
             return Ok(true);
         }
@@ -95,15 +94,13 @@ async fn stored(
     let (entity_type, id) = (entity.journal.clone(), entity.id.clone());
     if kind == Kind::Value {
         let request = api::GetStateRequest { entity_type, id, ..Default::default() };
-        let state = admin.client.get_state(request).await;
-        let state = state.map_err(|status| admin.failed(status))?.into_inner();
+        let state = admin.call(AdminApi::get_state, request).await?;
         let state = (!state.r#type.is_empty()).then(|| Message::new(&*state.r#type, state.data));
         return Ok(state.into_iter().collect());
     }
     let page_size = limits::LIST_PAGE_MAX as i32;
     let request = api::ListEventsRequest { entity_type, id, from: 0, page_size };
-    let events = admin.client.list_events(request).await;
-    let events = events.map_err(|status| admin.failed(status))?.into_inner().events;
+    let events = admin.call(AdminApi::list_events, request).await?.events;
     Ok(events.into_iter().map(|event| Message::new(&*event.r#type, event.data)).collect())
 }
 

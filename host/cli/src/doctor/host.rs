@@ -4,7 +4,7 @@ use tokio::net::TcpStream;
 
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::DoctorArgs;
 use crate::doctor::Check;
 use crate::failed::Exit;
@@ -50,8 +50,7 @@ async fn ask(args: &DoctorArgs) -> Vec<Check> {
     let url = &args.port.admin_url;
     let asked = async {
         let mut admin = AdminConnection::connect(&args.port).await?;
-        let node = admin.client.get_node(api::GetNodeRequest {}).await;
-        let node = node.map_err(|status| admin.failed(status))?.into_inner();
+        let node = admin.call(AdminApi::get_node, api::GetNodeRequest {}).await?;
         let broken = admin.services().await?.broken_modules;
         Ok::<_, crate::failed::Failed>((node, broken))
     };

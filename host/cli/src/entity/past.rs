@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{EntityForkArgs, EntityRestoreArgs};
 use crate::entity::name::address;
 use crate::failed::Failed;
@@ -16,8 +16,7 @@ pub async fn fork(args: EntityForkArgs, out: &Printer) -> Result<(), Failed> {
     let entity_type = admin.entity_type(&args.entity_type).await?;
     let (id, new_id, at) = (args.id.clone(), args.new_id.clone(), args.at);
     let request = api::ForkEntityRequest { entity_type, id, new_id, at };
-    let answer = admin.client.fork_entity(request).await;
-    let seq = answer.map_err(|status| admin.failed(status))?.into_inner().seq;
+    let seq = admin.call(AdminApi::fork_entity, request).await?.seq;
     if out.is_json() {
         out.json(&json!({ "id": args.new_id, "seq": seq }));
         return Ok(());
@@ -33,8 +32,7 @@ pub async fn restore(args: EntityRestoreArgs, out: &Printer) -> Result<(), Faile
     let mut admin = AdminConnection::connect(&args.port).await?;
     let (entity_type, id) = address(&mut admin, args.name).await?;
     let request = api::RestoreEntityRequest { entity_type, id, at: Some(args.at) };
-    let answer = admin.client.restore_entity(request).await;
-    let restored = answer.map_err(|status| admin.failed(status))?.into_inner();
+    let restored = admin.call(AdminApi::restore_entity, request).await?;
     if out.is_json() {
         out.json(&json!({
             "seq": restored.seq,

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::failed::Failed;
 use crate::json_diff::{self, JsonChange};
 use crate::output::{Printer, Tone};
@@ -29,8 +29,7 @@ impl EntityStates<'_> {
             at,
             module: module.unwrap_or_default().to_owned(),
         };
-        let answer = self.admin.client.get_state(request).await;
-        let state = answer.map_err(|status| self.admin.failed(status))?.into_inner();
+        let state = self.admin.call(AdminApi::get_state, request).await?;
         match &state.json {
             Some(json) => Ok((state.seq, render::to_json(json))),
             None => Err(Failed::refused(format!(
@@ -44,8 +43,7 @@ impl EntityStates<'_> {
     pub async fn event(&mut self, from: u64) -> Result<api::Event, Failed> {
         let (entity_type, id) = (self.entity_type.clone(), self.id.clone());
         let request = api::ListEventsRequest { entity_type, id, from, page_size: 1 };
-        let answer = self.admin.client.list_events(request).await;
-        let page = answer.map_err(|status| self.admin.failed(status))?.into_inner();
+        let page = self.admin.call(AdminApi::list_events, request).await?;
         let found = page.events.into_iter().next();
         found.ok_or_else(|| Failed::refused(format!("the entity has no event {from}")))
     }

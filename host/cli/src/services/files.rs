@@ -10,7 +10,7 @@ use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescr
 use serde_json::json;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminApi, AdminConnection};
 use crate::args::ServicesArgs;
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
@@ -33,8 +33,10 @@ pub async fn write(
         (Some(_), [service]) => service.name.clone(),
         _ => String::new(),
     };
-    let answer = admin.client.get_descriptors(api::GetDescriptorsRequest { service }).await;
-    let modules = answer.map_err(|status| admin.failed(status))?.into_inner().modules;
+    let modules = admin
+        .call(AdminApi::get_descriptors, api::GetDescriptorsRequest { service })
+        .await?
+        .modules;
     let ProtoFiles { texts: files, conflict } = files(&modules, services)?;
     if let Some(file) = conflict {
         let file = printable(&file);
