@@ -1,6 +1,6 @@
 //! `stead cluster ..`: the nodes of a cluster, and draining one.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use stead_proto::admin::v1 as api;
 
 use crate::admin::{AdminApi, AdminConnection};
@@ -103,14 +103,8 @@ async fn drain(args: ClusterDrainArgs, out: &Printer) -> Result<(), Failed> {
     } else {
         drained(&mut admin, &answer, out).await?
     };
-    if out.is_json() {
-        out.json(&drained_json(&answer.node_id, args.cancel, left));
-    }
+    out.json(&json!({ "node_id": answer.node_id, "draining": !args.cancel, "shards": left }));
     Ok(())
-}
-
-fn drained_json(node_id: &str, cancel: bool, left: u32) -> Value {
-    json!({ "node_id": node_id, "draining": !cancel, "shards": left })
 }
 
 /// Reports progress until the node owns no shard.

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
+use stead_proto::admin::v1::reset_consumer_request::To;
 
 use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{
@@ -92,29 +93,21 @@ fn consumer(consumer: &api::Consumer) -> Value {
 }
 
 async fn reset(args: ConsumersResetArgs, out: &Printer) -> Result<(), Failed> {
-    let from = match args.from {
-        ConsumeFrom::Beginning => "beginning",
-        ConsumeFrom::Now => "now",
+    let (to, from, what) = match args.from {
+        ConsumeFrom::Beginning => {
+            (To::Beginning, "beginning", "every event will be consumed again")
+        }
+        ConsumeFrom::Now => (To::Now, "now", "events that are not consumed yet never will be"),
     };
     if !args.yes {
-        let what = match args.from {
-            ConsumeFrom::Beginning => "every event will be consumed again",
-            ConsumeFrom::Now => "events that are not consumed yet never will be",
-        };
         confirm(&format!("{} starts again: {what}", args.group), LIST)?;
     }
     let mut admin = AdminConnection::connect(&args.port).await?;
-    let to = match args.from {
-        ConsumeFrom::Beginning => api::reset_consumer_request::To::Beginning,
-        ConsumeFrom::Now => api::reset_consumer_request::To::Now,
-    };
     let request =
         api::ResetConsumerRequest { group: args.group.clone(), to: to.into(), shards: Vec::new() };
     admin.call(AdminApi::reset_consumer, request).await?;
-    match out.is_json() {
-        true => out.json(&json!({ "group": args.group, "from": from })),
-        false => out.say(&format!("{} starts again from {from}", args.group)),
-    }
+    out.json(&json!({ "group": args.group, "from": from }));
+    out.say(&format!("{} starts again from {from}", args.group));
     Ok(())
 }
 
@@ -126,10 +119,8 @@ async fn skip(args: ConsumersSkipArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&port).await?;
     let request = api::SkipEventRequest { group: group.clone(), entity_id: entity_id.clone(), seq };
     admin.call(AdminApi::skip_event, request).await?;
-    match out.is_json() {
-        true => out.json(&json!({ "group": group, "entity_id": entity_id, "seq": seq })),
-        false => out.say(&format!("{group} skips event {seq} of {entity_id}")),
-    }
+    out.json(&json!({ "group": group, "entity_id": entity_id, "seq": seq }));
+    out.say(&format!("{group} skips event {seq} of {entity_id}"));
     Ok(())
 }
 
@@ -141,9 +132,7 @@ async fn delete(args: ConsumersDeleteArgs, out: &Printer) -> Result<(), Failed> 
     let mut admin = AdminConnection::connect(&port).await?;
     let request = api::DeleteConsumerRequest { group: group.clone() };
     admin.call(AdminApi::delete_consumer, request).await?;
-    match out.is_json() {
-        true => out.json(&json!({ "group": group })),
-        false => out.say(&format!("deleted {group}")),
-    }
+    out.json(&json!({ "group": group }));
+    out.say(&format!("deleted {group}"));
     Ok(())
 }

@@ -57,7 +57,8 @@ async fn retry(args: DeadLetterArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let request = api::RetryDeadLetterRequest { id: args.id.clone() };
     admin.call(AdminApi::retry_dead_letter, request).await?;
-    done(&args.id, "will be tried again now", out);
+    out.json(&json!({ "id": args.id }));
+    out.say(&format!("dead letter {} will be tried again now", args.id));
     Ok(())
 }
 
@@ -65,13 +66,7 @@ async fn drop_one(args: DeadLetterArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let request = api::DropDeadLetterRequest { id: args.id.clone() };
     admin.call(AdminApi::drop_dead_letter, request).await?;
-    done(&args.id, "was dropped", out);
+    out.json(&json!({ "id": args.id }));
+    out.say(&format!("dead letter {} was dropped", args.id));
     Ok(())
-}
-
-fn done(id: &str, what: &str, out: &Printer) {
-    match out.is_json() {
-        true => out.json(&json!({ "id": id })),
-        false => out.say(&format!("dead letter {id} {what}")),
-    }
 }

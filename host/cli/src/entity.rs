@@ -246,9 +246,8 @@ async fn passivate(args: EntityArgs, out: &Printer) -> Result<(), Failed> {
     let (entity_type, id) = address(&mut admin, args.name).await?;
     let was_hot =
         admin.call(AdminApi::passivate, api::PassivateRequest { entity_type, id }).await?.was_hot;
-    if out.is_json() {
-        out.json(&json!({ "was_hot": was_hot }));
-    } else if was_hot {
+    out.json(&json!({ "was_hot": was_hot }));
+    if was_hot {
         out.say("passivated; its next command loads it again");
     } else {
         out.say("the entity was not in memory");
@@ -261,7 +260,8 @@ async fn cancel(args: EndWorkflowArgs, out: &Printer) -> Result<(), Failed> {
     let (entity_type, id) = address(&mut admin, args.name).await?;
     let request = api::EndWorkflowRequest { entity_type, id, reason: args.reason };
     admin.call(AdminApi::cancel_workflow, request).await?;
-    ended(out, "cancelled; its steps are being undone");
+    out.json(&json!({}));
+    out.say("cancelled; its steps are being undone");
     Ok(())
 }
 
@@ -270,15 +270,9 @@ async fn terminate(args: EndWorkflowArgs, out: &Printer) -> Result<(), Failed> {
     let (entity_type, id) = address(&mut admin, args.name).await?;
     let request = api::EndWorkflowRequest { entity_type, id, reason: args.reason };
     admin.call(AdminApi::terminate_workflow, request).await?;
-    ended(out, "terminated; nothing is undone");
+    out.json(&json!({}));
+    out.say("terminated; nothing is undone");
     Ok(())
-}
-
-fn ended(out: &Printer, text: &str) {
-    if out.is_json() {
-        out.json(&json!({}));
-    }
-    out.say(text);
 }
 
 #[cfg(test)]

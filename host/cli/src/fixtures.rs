@@ -41,10 +41,7 @@ pub async fn run(args: FixturesArgs, out: &Printer) -> Result<(), Failed> {
         files.push(name);
     }
     let dir = args.out.display().to_string();
-    if out.is_json() {
-        out.json(&json!({ "dir": dir, "files": files, "left_out": left_out }));
-        return Ok(());
-    }
+    out.json(&json!({ "dir": dir, "files": files, "left_out": left_out }));
     let histories = match files.len() {
         1 => "1 history".to_owned(),
         more => format!("{more} histories"),

@@ -82,8 +82,11 @@ impl Printer {
         }
     }
 
-    /// Prints data as JSON: indented on a terminal, else on one line.
+    /// Prints data as JSON: indented on a terminal, else on one line. Nothing without `--format json`.
     pub fn json(&self, value: &serde_json::Value) {
+        if !self.is_json() {
+            return;
+        }
         let text =
             if io::stdout().is_terminal() { format!("{value:#}") } else { value.to_string() };
         self.text(&printable_json(&text));

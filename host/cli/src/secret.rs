@@ -104,10 +104,7 @@ async fn delete(args: SecretDeleteArgs, out: &Printer) -> Result<(), Failed> {
 }
 
 fn changed(name: &str, how: &str, not_told: Vec<String>, out: &Printer) {
-    if out.is_json() {
-        out.json(&json!({ "name": name, "not_told": not_told }));
-        return;
-    }
+    out.json(&json!({ "name": name, "not_told": not_told }));
     out.say(&format!("the secret {name} {how}"));
     if !not_told.is_empty() {
         let seconds = limits::SECRETS_READ_EVERY.as_secs();

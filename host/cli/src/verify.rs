@@ -26,15 +26,13 @@ pub async fn run(args: VerifyArgs, out: &Printer) -> Result<(), Failed> {
             verification::verify(&mut admin, request, out).await?
         }
     };
-    if out.is_json() {
-        out.json(&json!({
-            "journals": report.journals,
-            "events": report.events,
-            "complete": report.is_complete,
-            "unreadable_count": report.unreadable_count,
-            "unreadable": report.unreadable.iter().map(render).collect::<Value>(),
-        }));
-    }
+    out.json(&json!({
+        "journals": report.journals,
+        "events": report.events,
+        "complete": report.is_complete,
+        "unreadable_count": report.unreadable_count,
+        "unreadable": report.unreadable.iter().map(render).collect::<Value>(),
+    }));
     verification::readable(&report)
 }
 

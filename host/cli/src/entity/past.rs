@@ -17,10 +17,7 @@ pub async fn fork(args: EntityForkArgs, out: &Printer) -> Result<(), Failed> {
     let (id, new_id, at) = (args.id.clone(), args.new_id.clone(), args.at);
     let request = api::ForkEntityRequest { entity_type, id, new_id, at };
     let seq = admin.call(AdminApi::fork_entity, request).await?.seq;
-    if out.is_json() {
-        out.json(&json!({ "id": args.new_id, "seq": seq }));
-        return Ok(());
-    }
+    out.json(&json!({ "id": args.new_id, "seq": seq }));
     out.say(&format!(
         "{} begins as {} was after event {seq}, without its effects and timers",
         args.new_id, args.id
@@ -33,14 +30,11 @@ pub async fn restore(args: EntityRestoreArgs, out: &Printer) -> Result<(), Faile
     let (entity_type, id) = address(&mut admin, args.name).await?;
     let request = api::RestoreEntityRequest { entity_type, id, at: Some(args.at) };
     let restored = admin.call(AdminApi::restore_entity, request).await?;
-    if out.is_json() {
-        out.json(&json!({
-            "seq": restored.seq,
-            "effects": restored.effects.iter().map(render::effect).collect::<Value>(),
-            "timers": restored.timers.iter().map(render::timer).collect::<Value>(),
-        }));
-        return Ok(());
-    }
+    out.json(&json!({
+        "seq": restored.seq,
+        "effects": restored.effects.iter().map(render::effect).collect::<Value>(),
+        "timers": restored.timers.iter().map(render::timer).collect::<Value>(),
+    }));
     out.say(&format!(
         "event {} brings the entity back to its state after event {}; to undo that, go back to event {}",
         restored.seq,
