@@ -371,18 +371,12 @@ impl Header {
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// List the nodes with their state and their shards.
-    Status(ClusterStatusArgs),
+    #[command(
+        after_help = "JSON: {cluster_id, node_id, revision, shards: {total, owned, free, halted, moving}, lease_remaining_ms, read_ago_ms, store_silent, members: [{node_id, address, zone, capacity, version, state, gossip, incarnation, shards, lease_age_ms, revision, broken, start_time}], disagreements}"
+    )]
+    Status(AdminPort),
     /// Move all shards of a node to other nodes, before you stop it.
     Drain(ClusterDrainArgs),
-}
-
-#[derive(Debug, Args)]
-#[command(
-    after_help = "JSON: {cluster_id, node_id, revision, shards: {total, owned, free, halted, moving}, lease_remaining_ms, read_ago_ms, store_silent, members: [{node_id, address, zone, capacity, version, state, gossip, incarnation, shards, lease_age_ms, revision, broken, start_time}], disagreements}"
-)]
-pub struct ClusterStatusArgs {
-    #[command(flatten)]
-    pub port: AdminPort,
 }
 
 #[derive(Debug, Args)]
@@ -422,12 +416,12 @@ pub use entity::{
     EntityForkArgs, EntityListArgs, EntityName, EntityRestoreArgs, EntityStateArgs,
 };
 pub use functions::{
-    ConsumeFrom, ConsumersCommand, ConsumersDeleteArgs, ConsumersListArgs, ConsumersResetArgs,
-    ConsumersSkipArgs, DeadLetterArgs, DeadLettersCommand, DeadLettersListArgs,
+    ConsumeFrom, ConsumersCommand, ConsumersDeleteArgs, ConsumersResetArgs, ConsumersSkipArgs,
+    DeadLetterArgs, DeadLettersCommand, DeadLettersListArgs,
 };
 pub use logs::LogsArgs;
 pub use project::{BuildArgs, DevArgs, GenerateArgs, NewArgs, NewLanguage};
-pub use secret::{SecretCommand, SecretDeleteArgs, SecretListArgs, SecretSetArgs};
+pub use secret::{SecretCommand, SecretDeleteArgs, SecretSetArgs};
 pub use top::{TopArgs, TopOrder};
 pub use trial::{FixturesArgs, TryArgs};
 pub use verify::{Verify, VerifyArgs};

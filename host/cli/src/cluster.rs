@@ -4,7 +4,7 @@ use serde_json::json;
 use stead_proto::admin::v1 as api;
 
 use crate::admin::{AdminApi, AdminConnection};
-use crate::args::{ClusterCommand, ClusterDrainArgs, ClusterStatusArgs};
+use crate::args::{AdminPort, ClusterCommand, ClusterDrainArgs};
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
 use crate::render;
@@ -15,13 +15,13 @@ const ID_CHARS: usize = 8;
 
 pub async fn run(command: ClusterCommand, out: &Printer) -> Result<(), Failed> {
     match command {
-        ClusterCommand::Status(args) => status(args, out).await,
+        ClusterCommand::Status(port) => status(port, out).await,
         ClusterCommand::Drain(args) => drain(args, out).await,
     }
 }
 
-async fn status(args: ClusterStatusArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
+async fn status(port: AdminPort, out: &Printer) -> Result<(), Failed> {
+    let mut admin = AdminConnection::connect(&port).await?;
     let cluster = admin.call(AdminApi::get_cluster, api::GetClusterRequest {}).await?;
     if out.is_json() {
         out.json(&render::cluster(&cluster));

@@ -6,7 +6,7 @@ use stead_proto::admin::v1::reset_consumer_request::To;
 
 use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{
-    ConsumeFrom, ConsumersCommand, ConsumersDeleteArgs, ConsumersListArgs, ConsumersResetArgs,
+    AdminPort, ConsumeFrom, ConsumersCommand, ConsumersDeleteArgs, ConsumersResetArgs,
     ConsumersSkipArgs,
 };
 use crate::confirm::confirm;
@@ -18,15 +18,15 @@ const LIST: &str = "see `stead consumers list`";
 
 pub async fn run(command: ConsumersCommand, out: &Printer) -> Result<(), Failed> {
     match command {
-        ConsumersCommand::List(args) => list(args, out).await,
+        ConsumersCommand::List(port) => list(port, out).await,
         ConsumersCommand::Reset(args) => reset(args, out).await,
         ConsumersCommand::Skip(args) => skip(args, out).await,
         ConsumersCommand::Delete(args) => delete(args, out).await,
     }
 }
 
-async fn list(args: ConsumersListArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
+async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
+    let mut admin = AdminConnection::connect(&port).await?;
     let consumers =
         admin.call(AdminApi::list_consumers, api::ListConsumersRequest {}).await?.consumers;
     if out.is_json() {

@@ -13,7 +13,7 @@ use crate::admin::{AdminApi, AdminConnection, pages};
 use crate::args::{
     EndWorkflowArgs, EntityArgs, EntityCommand, EntityEventsArgs, EntityListArgs, EntityStateArgs,
 };
-use crate::entity::name::address;
+use crate::entity::name::connect;
 use crate::entity::states::event_row;
 use crate::failed::Failed;
 use crate::output::{Printer, Tone, printable};
@@ -98,8 +98,7 @@ fn idle(duration: Option<&prost_types::Duration>) -> String {
 }
 
 async fn get(args: EntityArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (entity_type, id) = address(&mut admin, args.name).await?;
+    let (mut admin, entity_type, id) = connect(args).await?;
     let entity =
         admin.call(AdminApi::get_entity, api::GetEntityRequest { entity_type, id }).await?;
     if out.is_json() {
@@ -184,8 +183,7 @@ fn if_any(text: &str, otherwise: &str) -> String {
 }
 
 async fn events(args: EntityEventsArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (entity_type, id) = address(&mut admin, args.name).await?;
+    let (mut admin, entity_type, id) = connect(args.entity).await?;
     let limit = args.limit as usize;
     let mut events = Vec::new();
     let mut from = args.from;
@@ -221,8 +219,7 @@ async fn events(args: EntityEventsArgs, out: &Printer) -> Result<(), Failed> {
 }
 
 async fn state(args: EntityStateArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (entity_type, id) = address(&mut admin, args.name).await?;
+    let (mut admin, entity_type, id) = connect(args.entity).await?;
     let request = api::GetStateRequest { entity_type, id, at: args.at, ..Default::default() };
     let state = admin.call(AdminApi::get_state, request).await?;
     if out.is_json() {
@@ -242,8 +239,7 @@ async fn state(args: EntityStateArgs, out: &Printer) -> Result<(), Failed> {
 }
 
 async fn passivate(args: EntityArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (entity_type, id) = address(&mut admin, args.name).await?;
+    let (mut admin, entity_type, id) = connect(args).await?;
     let was_hot =
         admin.call(AdminApi::passivate, api::PassivateRequest { entity_type, id }).await?.was_hot;
     out.json(&json!({ "was_hot": was_hot }));
@@ -256,8 +252,7 @@ async fn passivate(args: EntityArgs, out: &Printer) -> Result<(), Failed> {
 }
 
 async fn cancel(args: EndWorkflowArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (entity_type, id) = address(&mut admin, args.name).await?;
+    let (mut admin, entity_type, id) = connect(args.entity).await?;
     let request = api::EndWorkflowRequest { entity_type, id, reason: args.reason };
     admin.call(AdminApi::cancel_workflow, request).await?;
     out.json(&json!({}));
@@ -266,8 +261,7 @@ async fn cancel(args: EndWorkflowArgs, out: &Printer) -> Result<(), Failed> {
 }
 
 async fn terminate(args: EndWorkflowArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (entity_type, id) = address(&mut admin, args.name).await?;
+    let (mut admin, entity_type, id) = connect(args.entity).await?;
     let request = api::EndWorkflowRequest { entity_type, id, reason: args.reason };
     admin.call(AdminApi::terminate_workflow, request).await?;
     out.json(&json!({}));

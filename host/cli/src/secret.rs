@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
 use crate::admin::{AdminApi, AdminConnection};
-use crate::args::{SecretCommand, SecretDeleteArgs, SecretListArgs, SecretSetArgs};
+use crate::args::{AdminPort, SecretCommand, SecretDeleteArgs, SecretSetArgs};
 use crate::failed::Failed;
 use crate::output::Printer;
 use crate::render;
@@ -16,7 +16,7 @@ use stead_common::{check_secret_name, limits};
 pub async fn run(command: SecretCommand, out: &Printer) -> Result<(), Failed> {
     match command {
         SecretCommand::Set(args) => set(args, out).await,
-        SecretCommand::List(args) => list(args, out).await,
+        SecretCommand::List(port) => list(port, out).await,
         SecretCommand::Delete(args) => delete(args, out).await,
     }
 }
@@ -73,8 +73,8 @@ fn without_line_end(mut value: String) -> String {
     value
 }
 
-async fn list(args: SecretListArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
+async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
+    let mut admin = AdminConnection::connect(&port).await?;
     let secrets = admin.call(AdminApi::list_secrets, api::ListSecretsRequest {}).await?.secrets;
     let time = |secret: &api::Secret| render::time(secret.change_time.as_ref());
     if out.is_json() {

@@ -41,14 +41,11 @@ pub enum EntityCommand {
 #[derive(Debug, Args)]
 pub struct EndWorkflowArgs {
     #[command(flatten)]
-    pub name: EntityName,
+    pub entity: EntityArgs,
 
     /// Text that the workflow's status shows.
     #[arg(long, value_name = "TEXT", default_value = "ended by an operator")]
     pub reason: String,
-
-    #[command(flatten)]
-    pub port: AdminPort,
 }
 
 #[derive(Debug, Args)]
@@ -119,7 +116,7 @@ Example:
 #[command(after_help = EVENTS_HELP)]
 pub struct EntityEventsArgs {
     #[command(flatten)]
-    pub name: EntityName,
+    pub entity: EntityArgs,
 
     /// Number of the first event to print.
     #[arg(long, value_name = "SEQ", default_value_t = 1)]
@@ -128,9 +125,6 @@ pub struct EntityEventsArgs {
     /// Maximum number of events to print.
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     pub limit: u32,
-
-    #[command(flatten)]
-    pub port: AdminPort,
 }
 
 const STATE_HELP: &str = "\
@@ -144,14 +138,11 @@ Example:
 #[command(after_help = STATE_HELP)]
 pub struct EntityStateArgs {
     #[command(flatten)]
-    pub name: EntityName,
+    pub entity: EntityArgs,
 
     /// Show the state after the event with this number; 0 is the state before the first event.
     #[arg(long, value_name = "SEQ")]
     pub at: Option<u64>,
-
-    #[command(flatten)]
-    pub port: AdminPort,
 }
 
 const DIFF_HELP: &str = "\
@@ -168,7 +159,7 @@ Examples:
 #[command(after_help = DIFF_HELP)]
 pub struct EntityDiffArgs {
     #[command(flatten)]
-    pub name: EntityName,
+    pub entity: EntityArgs,
 
     /// Compare the state after the event with this number; 0 is the state before the first event.
     #[arg(long, value_name = "SEQ", required_unless_present = "module")]
@@ -181,9 +172,6 @@ pub struct EntityDiffArgs {
     /// Component made by `stead build`, or folder of a project; give it twice to compare two.
     #[arg(long, value_name = "FILE", conflicts_with = "from")]
     pub module: Vec<PathBuf>,
-
-    #[command(flatten)]
-    pub port: AdminPort,
 }
 
 const FORK_HELP: &str = "\
@@ -231,14 +219,11 @@ Example:
 #[command(after_help = RESTORE_HELP)]
 pub struct EntityRestoreArgs {
     #[command(flatten)]
-    pub name: EntityName,
+    pub entity: EntityArgs,
 
     /// Go back to the state after the event with this number; 0 is the state before the first event.
     #[arg(long, value_name = "SEQ")]
     pub at: u64,
-
-    #[command(flatten)]
-    pub port: AdminPort,
 }
 
 const BISECT_HELP: &str = "\

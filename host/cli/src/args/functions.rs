@@ -7,22 +7,16 @@ use super::AdminPort;
 #[derive(Debug, Subcommand)]
 pub enum ConsumersCommand {
     /// Show the progress of each consumer group and view, and the events that fail.
-    List(ConsumersListArgs),
+    #[command(
+        after_help = "JSON: {consumers: [{group, journal, service, view, serving, behind, laggards: [{entity_id, seq, tries, error, next_try_time}], more_laggards}]}"
+    )]
+    List(AdminPort),
     /// Move a group to the beginning of its journal, or to the end.
     Reset(ConsumersResetArgs),
     /// Have a group skip an event that it cannot consume. The host logs it.
     Skip(ConsumersSkipArgs),
     /// Delete the position of a retired group, or the rows of a retired view.
     Delete(ConsumersDeleteArgs),
-}
-
-#[derive(Debug, Args)]
-#[command(
-    after_help = "JSON: {consumers: [{group, journal, service, view, serving, behind, laggards: [{entity_id, seq, tries, error, next_try_time}], more_laggards}]}"
-)]
-pub struct ConsumersListArgs {
-    #[command(flatten)]
-    pub port: AdminPort,
 }
 
 #[derive(Debug, Args)]

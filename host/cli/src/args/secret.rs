@@ -10,7 +10,7 @@ pub enum SecretCommand {
     Set(SecretSetArgs),
     /// List the names of the secrets. Their values are never shown.
     #[command(after_help = "JSON: {secrets: [{name, change_time, fault}]}")]
-    List(SecretListArgs),
+    List(AdminPort),
     /// Delete a secret. Functions that ask for it get an error.
     #[command(after_help = "JSON: {name, not_told}")]
     Delete(SecretDeleteArgs),
@@ -34,12 +34,6 @@ pub struct SecretSetArgs {
     #[arg(value_name = "NAME")]
     pub name: String,
 
-    #[command(flatten)]
-    pub port: AdminPort,
-}
-
-#[derive(Debug, Args)]
-pub struct SecretListArgs {
     #[command(flatten)]
     pub port: AdminPort,
 }

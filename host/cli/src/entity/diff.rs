@@ -2,10 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::admin::AdminConnection;
 use crate::args::EntityDiffArgs;
 use crate::deploy;
-use crate::entity::name::address;
+use crate::entity::name::connect;
 use crate::entity::states::{EntityStates, print_changes};
 use crate::failed::Failed;
 use crate::json_diff::{self, JsonChange};
@@ -17,8 +16,7 @@ pub async fn run(args: EntityDiffArgs, out: &Printer) -> Result<(), Failed> {
         return Err(Failed::usage("two modules can be compared; give --module once or twice"));
     }
     let files = deploy::modules(&args.module, out).await?;
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (entity_type, id) = address(&mut admin, args.name).await?;
+    let (mut admin, entity_type, id) = connect(args.entity).await?;
     let mut modules = Vec::new();
     for file in &files {
         modules.push(deploy::upload_shown(&mut admin, file, out).await?.digest);

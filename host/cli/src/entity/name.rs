@@ -1,16 +1,15 @@
 //! Entities as they are named on the command line.
 
 use crate::admin::AdminConnection;
-use crate::args::EntityName;
+use crate::args::{EntityArgs, EntityName};
 use crate::failed::Failed;
 
-/// The full name of the type, and the id.
-pub async fn address(
-    admin: &mut AdminConnection,
-    name: EntityName,
-) -> Result<(String, String), Failed> {
-    let (typed, id) = split(name)?;
-    Ok((admin.entity_type(&typed).await?, id))
+/// A connection to the host, the full name of the type, and the id.
+pub async fn connect(entity: EntityArgs) -> Result<(AdminConnection, String, String), Failed> {
+    let mut admin = AdminConnection::connect(&entity.port).await?;
+    let (typed, id) = split(entity.name)?;
+    let entity_type = admin.entity_type(&typed).await?;
+    Ok((admin, entity_type, id))
 }
 
 /// Splits `TYPE/ID` at the first slash, because only ids may have one.

@@ -5,7 +5,7 @@ use stead_proto::admin::v1 as api;
 
 use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{EntityForkArgs, EntityRestoreArgs};
-use crate::entity::name::address;
+use crate::entity::name::connect;
 use crate::failed::Failed;
 use crate::output::Printer;
 use crate::render;
@@ -26,8 +26,7 @@ pub async fn fork(args: EntityForkArgs, out: &Printer) -> Result<(), Failed> {
 }
 
 pub async fn restore(args: EntityRestoreArgs, out: &Printer) -> Result<(), Failed> {
-    let mut admin = AdminConnection::connect(&args.port).await?;
-    let (entity_type, id) = address(&mut admin, args.name).await?;
+    let (mut admin, entity_type, id) = connect(args.entity).await?;
     let request = api::RestoreEntityRequest { entity_type, id, at: Some(args.at) };
     let restored = admin.call(AdminApi::restore_entity, request).await?;
     out.json(&json!({
