@@ -420,7 +420,7 @@ pub use functions::{
     DeadLetterArgs, DeadLettersCommand, DeadLettersListArgs,
 };
 pub use logs::LogsArgs;
-pub use project::{BuildArgs, DevArgs, GenerateArgs, NewArgs, NewLanguage};
+pub use project::{BuildArgs, DevArgs, GenerateArgs, NewArgs};
 pub use secret::{SecretCommand, SecretDeleteArgs, SecretSetArgs};
 pub use top::{TopArgs, TopOrder};
 pub use trial::{FixturesArgs, TryArgs};

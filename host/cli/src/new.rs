@@ -56,10 +56,10 @@ fn write(path: &Path, text: &str) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::NewLanguage;
     use crate::output::Format;
+    use crate::project::Language;
 
-    fn create(dir: &Path, lang: NewLanguage) -> Result<(), Failed> {
+    fn create(dir: &Path, lang: Language) -> Result<(), Failed> {
         let args = NewArgs { name: dir.into(), lang: Some(lang), packages: None };
         run(&args, &Printer::new(Format::Text))
     }
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn a_project_has_its_own_name_everywhere() {
         let parent = tempfile::tempdir().unwrap();
-        for lang in [NewLanguage::Ts, NewLanguage::Python, NewLanguage::Rust] {
+        for lang in [Language::TypeScript, Language::Python, Language::Rust] {
             let dir = parent.path().join(format!("tea-shop-{lang:?}").to_lowercase());
             create(&dir, lang).unwrap();
             let mut folders = vec![dir.clone()];
@@ -92,7 +92,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let project = dir.path().join("cart");
         fs::create_dir(&project).unwrap();
-        let failed = create(&project, NewLanguage::Rust).unwrap_err();
+        let failed = create(&project, Language::Rust).unwrap_err();
         assert!(failed.message.ends_with("exists already; choose another name"), "{failed}");
         assert_eq!(fs::read_dir(&project).unwrap().count(), 0);
     }

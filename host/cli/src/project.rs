@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use serde_json::Value;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Language {
-    Rust,
-    /// JavaScript too.
+    #[value(name = "ts", alias = "typescript", alias = "js", alias = "javascript")]
     TypeScript,
+    #[value(alias = "py")]
     Python,
+    #[value(alias = "rs")]
+    Rust,
 }
 
 const LANGUAGES: [Language; 3] = [Language::Rust, Language::TypeScript, Language::Python];

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+
+use crate::project::Language;
 
 const NEW_HELP: &str = "\
 The project holds a .proto with its API, one entity, a test and a README. The last part of NAME becomes the name \
@@ -20,22 +22,12 @@ pub struct NewArgs {
 
     /// Language: ts, python or rust. Without it, a terminal is asked.
     #[arg(long, value_enum, value_name = "LANGUAGE", hide_possible_values = true)]
-    pub lang: Option<NewLanguage>,
+    pub lang: Option<Language>,
 
     /// Take the SDK from this folder instead of the public registry: `target/dist` after `cargo xtask dist`, or
     /// `guest-sdk` of a clone.
     #[arg(long, value_name = "DIR", env = "STEAD_PACKAGES")]
     pub packages: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum NewLanguage {
-    #[value(alias = "typescript", alias = "js", alias = "javascript")]
-    Ts,
-    #[value(alias = "py")]
-    Python,
-    #[value(alias = "rs")]
-    Rust,
 }
 
 const DEV_HELP: &str = "\

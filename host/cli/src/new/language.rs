@@ -2,10 +2,10 @@
 
 use std::io::{BufRead, IsTerminal, Write};
 
-use crate::args::NewLanguage;
 use crate::failed::Failed;
+use crate::project::Language;
 
-pub fn ask() -> Result<NewLanguage, Failed> {
+pub fn ask() -> Result<Language, Failed> {
     if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
         return Err(Failed::usage("which language? pass --lang ts, --lang python or --lang rust"));
     }
@@ -23,11 +23,11 @@ pub fn ask() -> Result<NewLanguage, Failed> {
     }
 }
 
-fn answered(typed: &str) -> Option<NewLanguage> {
+fn answered(typed: &str) -> Option<Language> {
     match typed.trim().to_lowercase().as_str() {
-        "" | "t" | "ts" | "typescript" | "js" | "javascript" => Some(NewLanguage::Ts),
-        "p" | "py" | "python" => Some(NewLanguage::Python),
-        "r" | "rs" | "rust" => Some(NewLanguage::Rust),
+        "" | "t" | "ts" | "typescript" | "js" | "javascript" => Some(Language::TypeScript),
+        "p" | "py" | "python" => Some(Language::Python),
+        "r" | "rs" | "rust" => Some(Language::Rust),
         _ => None,
     }
 }
@@ -38,9 +38,9 @@ mod tests {
 
     #[test]
     fn an_answer_may_be_short_or_absent() {
-        assert_eq!(answered("\n"), Some(NewLanguage::Ts));
-        assert_eq!(answered("Python\n"), Some(NewLanguage::Python));
-        assert_eq!(answered("r"), Some(NewLanguage::Rust));
+        assert_eq!(answered("\n"), Some(Language::TypeScript));
+        assert_eq!(answered("Python\n"), Some(Language::Python));
+        assert_eq!(answered("r"), Some(Language::Rust));
         assert_eq!(answered("cobol"), None);
     }
 }

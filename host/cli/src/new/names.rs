@@ -1,6 +1,6 @@
 //! The names in a project, made from the one that the user chose.
 
-use crate::args::NewLanguage;
+use crate::project::Language;
 use stead_common::limits;
 
 /// Keywords of a language, and modules or packages that such a name would hide.
@@ -46,7 +46,7 @@ pub struct ProjectNames {
 
 impl ProjectNames {
     /// The error is a sentence for the user.
-    pub fn of(name: &str, language: Option<NewLanguage>) -> Result<Self, String> {
+    pub fn of(name: &str, language: Option<Language>) -> Result<Self, String> {
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         let words: Vec<&str> = name.split('-').collect();
         let begins_well = |word: &&str| word.starts_with(|c: char| c.is_ascii_lowercase());
@@ -63,7 +63,7 @@ impl ProjectNames {
             return Err(format!("{name} has a meaning of its own in code; choose another name"));
         }
         let is_module = || PYTHON_MODULES.split(' ').any(|module| module == name);
-        if language == Some(NewLanguage::Python) && is_module() {
+        if language == Some(Language::Python) && is_module() {
             return Err(format!("{name} is a module of Python itself; choose another name"));
         }
         let capital = |word: &&str| format!("{}{}", word[..1].to_ascii_uppercase(), &word[1..]);
@@ -103,7 +103,7 @@ mod tests {
         assert!(ProjectNames::of("class", None).err().unwrap().contains("meaning of its own"));
         assert!(ProjectNames::of(&"a".repeat(51), None).err().unwrap().ends_with("it may have 50"));
         assert!(TAKEN.is_sorted());
-        let python = |name| ProjectNames::of(name, Some(NewLanguage::Python)).err();
+        let python = |name| ProjectNames::of(name, Some(Language::Python)).err();
         assert!(python("queue").unwrap().contains("module of Python") && python("cart").is_none());
     }
 }

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::args::NewLanguage;
 use crate::failed::Failed;
+use crate::project::Language;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -17,7 +17,7 @@ pub enum SdkPackages {
 
 impl SdkPackages {
     /// Finds the SDK of a language in a folder.
-    pub fn of_folder(dir: &Path, language: NewLanguage) -> Result<Self, Failed> {
+    pub fn of_folder(dir: &Path, language: Language) -> Result<Self, Failed> {
         let dir = fs::canonicalize(dir).map_err(|error| {
             Failed::usage(format!("the packages in {} cannot be read: {error}", dir.display()))
         })?;
@@ -29,7 +29,7 @@ impl SdkPackages {
             ))),
         };
         Ok(Self::InFolder(match language {
-            NewLanguage::Rust if dir.join("Cargo.toml").exists() => {
+            Language::Rust if dir.join("Cargo.toml").exists() => {
                 let sdk = dir.display().to_string();
                 vec![
                     ("stead-sdk = \"0.0.0\"", format!("stead-sdk = {{ path = {sdk:?} }}")),
@@ -40,7 +40,7 @@ impl SdkPackages {
                 ]
             }
             // Packaged crates name each other by version, so a path alone would send cargo to crates.io.
-            NewLanguage::Rust => {
+            Language::Rust => {
                 let mut patch = String::from("[patch.crates-io]");
                 for name in ["stead-build", "stead-sdk", "stead-sdk-macros"] {
                     let path = found(dir.join(format!("crates/{name}-{VERSION}")))?;
@@ -51,11 +51,11 @@ impl SdkPackages {
                     ("stead-build = \"0.0.0\"", format!("stead-build = \"{VERSION}\"\n\n{patch}")),
                 ]
             }
-            NewLanguage::Ts => {
+            Language::TypeScript => {
                 let sdk = found(dir.join(format!("stead-sdk-{VERSION}.tgz")))?;
                 vec![("\"@stead/sdk\": \"0.0.0\"", format!("\"@stead/sdk\": \"file:{sdk}\""))]
             }
-            NewLanguage::Python => {
+            Language::Python => {
                 let start = format!("stead-{VERSION}-");
                 let is_wheel = |name: &str| name.starts_with(&start) && name.ends_with(".whl");
                 let names = fs::read_dir(&dir).into_iter().flatten().flatten();
@@ -92,11 +92,11 @@ mod tests {
     #[test]
     fn packages_in_a_folder_are_named_by_their_files() {
         let dir = tempfile::tempdir().unwrap();
-        let missing = SdkPackages::of_folder(dir.path(), NewLanguage::Python).err().unwrap();
+        let missing = SdkPackages::of_folder(dir.path(), Language::Python).err().unwrap();
         assert!(missing.message.ends_with(".whl; `cargo xtask dist` makes it"), "{missing}");
         let wheel = format!("stead-{VERSION}-py3-none-any.whl");
         fs::write(dir.path().join(&wheel), "").unwrap();
-        let packages = SdkPackages::of_folder(dir.path(), NewLanguage::Python).unwrap();
+        let packages = SdkPackages::of_folder(dir.path(), Language::Python).unwrap();
         let named = packages.name_in("\"stead==0.0.0\"");
         assert!(
             named.starts_with("\"stead @ file:///") && named.ends_with(&format!("{wheel}\"")),
@@ -108,7 +108,7 @@ mod tests {
     fn rust_takes_the_packaged_crates_or_the_sdk_of_a_clone() {
         let dir = tempfile::tempdir().unwrap();
         let named = || {
-            let packages = SdkPackages::of_folder(dir.path(), NewLanguage::Rust);
+            let packages = SdkPackages::of_folder(dir.path(), Language::Rust);
             packages.map(|packages| packages.name_in("stead-build = \"0.0.0\""))
         };
         let missing = named().unwrap_err();

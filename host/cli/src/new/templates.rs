@@ -1,7 +1,7 @@
 //! The files of new projects. Their source is in `host/cli/templates`, where names that begin with `_` keep tools from taking
 //! a template for a project.
 
-use crate::args::NewLanguage;
+use crate::project::Language;
 
 macro_rules! template {
     ($folder:literal: $($path:literal from $source:literal),+ $(,)?) => {
@@ -45,10 +45,10 @@ const PYTHON: Files = template!("python":
 );
 
 /// Paths and texts.
-pub fn files(language: NewLanguage) -> Files {
+pub fn files(language: Language) -> Files {
     match language {
-        NewLanguage::Rust => RUST,
-        NewLanguage::Ts => TYPESCRIPT,
-        NewLanguage::Python => PYTHON,
+        Language::Rust => RUST,
+        Language::TypeScript => TYPESCRIPT,
+        Language::Python => PYTHON,
     }
 }
