@@ -1,5 +1,7 @@
 //! `stead check`: validates a module as a host would, without one.
 
+use std::path::PathBuf;
+
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
@@ -50,18 +52,17 @@ pub async fn run(args: CheckArgs, out: &Printer) -> Result<(), Failed> {
 
 /// Fails if a host would refuse the module.
 pub async fn inspect(file: &ModuleFile) -> Result<Contents, Failed> {
-    let LoadedModule { module, services, .. } = load(&engine()?, file).await?;
+    let LoadedModule { module, services, .. } = load(&engine(None)?, file).await?;
     Ok(Contents {
         sdk: module.sdk.clone(),
         services: services.iter().map(|service| describe_service(service)).collect(),
     })
 }
 
-/// The engine of a command that loads modules without a host.
-pub fn engine() -> Result<Engine, Failed> {
-    let config =
-        EngineConfig { cache_dir: None, compiler: std::env::current_exe().ok(), instances_max: 1 };
-    Ok(Engine::new(config)?)
+/// The engine of a command that loads modules without a host. `cache_dir` has modules that a host has compiled.
+pub fn engine(cache_dir: Option<PathBuf>) -> Result<Engine, Failed> {
+    let compiler = std::env::current_exe().ok();
+    Ok(Engine::new(EngineConfig { cache_dir, compiler, instances_max: 1 })?)
 }
 
 /// Compiles a module and has it describe itself.

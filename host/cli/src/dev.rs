@@ -22,14 +22,14 @@ use crate::build::{self, BuildOptions, StandbyBuilder};
 use crate::dev::host::DevHost;
 use crate::dev::packages::Packages;
 use crate::dev::source::SourceFiles;
-use crate::dev::stored::StoredEntities;
 use crate::failed::Failed;
 use crate::module_file::ModuleFile;
 use crate::output::Printer;
 use crate::project::Project;
-use crate::{deploy, examples};
+use crate::{check, deploy, examples};
 use stead_common::clock;
 use stead_common::signals::Signals;
+use stead_wasm::Engine;
 
 pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
     if out.is_json() {
@@ -50,7 +50,7 @@ pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
             services: host.services.clone(),
             allow: deploy::allowed(&args.allow, &args.secret),
             packages: Packages::default(),
-            stored: StoredEntities::open(&cache)?,
+            engine: check::engine(Some(cache.clone()))?,
             live: None,
             reads_stored: true,
             out,
@@ -95,7 +95,8 @@ struct DevSession<'a> {
     services: String,
     allow: Vec<String>,
     packages: Packages,
-    stored: StoredEntities,
+    /// Loads the modules that the host has compiled.
+    engine: Engine,
     /// The digest of the module that was deployed last.
     live: Option<String>,
     /// Whether that module can read what is stored.
@@ -146,14 +147,11 @@ impl DevSession<'_> {
         }
         let request = api::DeployRequest {
             modules: vec![module.digest.clone()],
-            canary: None,
-            plan: false,
             force: true,
-            note: String::new(),
             allow: self.allow.clone(),
             // What it cannot read is shown below, and may be deleted.
             verify: Scope::None.into(),
-            asked_by: String::new(),
+            ..Default::default()
         };
         let changes = admin.call(AdminApi::deploy, request).await?.changes;
         self.live = Some(module.digest);
@@ -165,7 +163,7 @@ impl DevSession<'_> {
         if is_first || changes.iter().any(is_changed) {
             self.show_calls(&mut admin).await?;
         }
-        self.reads_stored = self.stored.check(&file, &mut admin, out).await?;
+        self.reads_stored = stored::check(&self.engine, &file, &mut admin, out).await?;
         Ok(())
     }
 

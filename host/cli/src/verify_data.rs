@@ -43,7 +43,7 @@ async fn read(
     scope: Verify,
     out: &Printer,
 ) -> Result<VerifyReport, Failed> {
-    let engine = check::engine()?;
+    let engine = check::engine(None)?;
     let mut services = Vec::new();
     for file in files {
         services.extend(check::load(&engine, file).await?.services);

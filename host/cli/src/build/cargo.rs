@@ -46,7 +46,7 @@ pub async fn build(
     require_target(&project.dir, package.target).await?;
 
     progress(&format!("compiling {} for {}", package.name, package.target));
-    let module = compile(&package, options).await?;
+    let module = compile(&project.dir, &package, options).await?;
     progress("encoding the component");
     let bytes =
         fs::read(&module).with_context(|| format!("{} cannot be read", module.display()))?;
@@ -99,10 +99,6 @@ impl Package {
         Ok(Self { name, manifest, target, target_dir })
     }
 
-    fn dir(&self) -> &Path {
-        self.manifest.parent().unwrap_or(Path::new("."))
-    }
-
     fn default_out(&self) -> PathBuf {
         self.target_dir.join("stead").join(format!("{}.wasm", self.name))
     }
@@ -133,8 +129,8 @@ async fn require_target(dir: &Path, target: &str) -> anyhow::Result<()> {
 }
 
 /// Returns the file of the core module, or for WASI of the component.
-async fn compile(package: &Package, options: &BuildOptions) -> anyhow::Result<PathBuf> {
-    let mut cargo = tool(package.dir(), "cargo");
+async fn compile(dir: &Path, package: &Package, options: &BuildOptions) -> anyhow::Result<PathBuf> {
+    let mut cargo = tool(dir, "cargo");
     // `cargo rustc` passes the last arguments to this package only, so dependencies are not compiled again. A
     // cdylib without other crate types can be optimised as a whole.
     cargo.args(["rustc", "--lib", "--crate-type", "cdylib", "--release"]);

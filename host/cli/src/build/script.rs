@@ -4,7 +4,6 @@
 //! them beside the source, and writes the component.
 
 use std::env;
-use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -23,12 +22,12 @@ const DESCRIPTORS: &str = "descriptors.binpb";
 
 /// Generates the types only.
 pub async fn generate(project: &Project, messages: ToolMessages) -> anyhow::Result<()> {
-    SdkBuilder::find(project).await?.run("generate", None, messages).await
+    run(project, "generate", None, messages).await
 }
 
 /// Generates the types, and writes the component to `out`.
 pub async fn build(project: &Project, out: &Path, messages: ToolMessages) -> anyhow::Result<()> {
-    SdkBuilder::find(project).await?.run("build", Some(out), messages).await?;
+    run(project, "build", Some(out), messages).await?;
     add_comments(project, out).with_context(|| format!("{} cannot be written", out.display()))
 }
 
@@ -48,8 +47,7 @@ impl StandbyBuilder {
         }
         let manifest = std::fs::read(project.manifest()).ok()?;
         let out = project.private_dir().ok()?.join(format!("{}.wasm", project.name()));
-        let mut command =
-            SdkBuilder::find(project).await.ok()?.command("build", Some(&out)).ok()?;
+        let mut command = builder(project, "build", Some(&out)).await.ok()?;
         let process = command.arg("--standby").stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
         Some(Self { process: process.ok()?, manifest, out })
     }
@@ -98,61 +96,49 @@ pub async fn has_sdk(project: &Project) -> bool {
     }
 }
 
-struct SdkBuilder<'a> {
-    project: &'a Project,
-    program: PathBuf,
-    arguments: Vec<OsString>,
+/// The command that has the SDK's builder do a task.
+async fn builder(project: &Project, task: &str, out: Option<&Path>) -> anyhow::Result<Command> {
+    let (program, arguments) = match project.language {
+        Language::Python => (python(project).await?, vec!["-m".into(), "stead.build".into()]),
+        _ => ("node".into(), vec![node_builder(project)?.into_os_string()]),
+    };
+    let descriptors = project.private_dir()?.join(DESCRIPTORS);
+    let mut command = tool(&project.dir, program);
+    command.args(arguments).arg(task).arg("--descriptors").arg(descriptors);
+    if let Some(out) = out {
+        command.arg("--out").arg(out);
+    }
+    Ok(command)
 }
 
-impl<'a> SdkBuilder<'a> {
-    async fn find(project: &'a Project) -> anyhow::Result<Self> {
-        let (program, arguments) = match project.language {
-            Language::Python => (python(project).await?, vec!["-m".into(), "stead.build".into()]),
-            _ => ("node".into(), vec![node_builder(project)?.into()]),
-        };
-        Ok(Self { project, program, arguments })
+async fn run(
+    project: &Project,
+    task: &str,
+    out: Option<&Path>,
+    messages: ToolMessages,
+) -> anyhow::Result<()> {
+    let mut command = builder(project, task, out).await?;
+    write_descriptors(project)?;
+    let done = tools::run(&mut command, messages, || match messages {
+        ToolMessages::Shown => not_built(project),
+        ToolMessages::Kept => format!("{} was not built", project.name()),
+    });
+    let Err(error) = done.await else { return Ok(()) };
+    match old_node(project).await {
+        Some(version) => Err(error.context(format!(
+            "node {version} is too old: the SDK needs {NODE_MAJOR_MIN} or newer, from https://nodejs.org"
+        ))),
+        None => Err(error),
     }
+}
 
-    fn command(&self, task: &str, out: Option<&Path>) -> anyhow::Result<Command> {
-        let descriptors = self.project.private_dir()?.join(DESCRIPTORS);
-        let mut command = tool(&self.project.dir, &self.program);
-        command.args(&self.arguments).arg(task).arg("--descriptors").arg(&descriptors);
-        if let Some(out) = out {
-            command.arg("--out").arg(out);
-        }
-        Ok(command)
+/// Only asked after a failure, because it takes time.
+async fn old_node(project: &Project) -> Option<String> {
+    if project.language == Language::Python {
+        return None;
     }
-
-    async fn run(
-        &self,
-        task: &str,
-        out: Option<&Path>,
-        messages: ToolMessages,
-    ) -> anyhow::Result<()> {
-        let project = self.project;
-        write_descriptors(project)?;
-        let mut command = self.command(task, out)?;
-        let done = tools::run(&mut command, messages, || match messages {
-            ToolMessages::Shown => not_built(project),
-            ToolMessages::Kept => format!("{} was not built", project.name()),
-        });
-        let Err(error) = done.await else { return Ok(()) };
-        match self.old_node().await {
-            Some(version) => Err(error.context(format!(
-                "node {version} is too old: the SDK needs {NODE_MAJOR_MIN} or newer, from https://nodejs.org"
-            ))),
-            None => Err(error),
-        }
-    }
-
-    /// Only asked after a failure, because it takes time.
-    async fn old_node(&self) -> Option<String> {
-        if self.project.language == Language::Python {
-            return None;
-        }
-        let version = tools::output(tool(&self.project.dir, "node").arg("--version")).await.ok()?;
-        is_old_node(&version).then(|| version.trim().trim_start_matches('v').to_owned())
-    }
+    let version = tools::output(tool(&project.dir, "node").arg("--version")).await.ok()?;
+    is_old_node(&version).then(|| version.trim().trim_start_matches('v').to_owned())
 }
 
 fn is_old_node(version: &str) -> bool {

@@ -3,8 +3,6 @@
 //! This process loads the module itself, from the host's cache, and folds the events of each entity twice in one
 //! instance. A state that follows from the events alone is the same both times.
 
-use std::path::Path;
-
 use stead_proto::admin::v1 as api;
 
 use crate::admin::{AdminApi, AdminConnection};
@@ -15,12 +13,7 @@ use stead_common::{Digest, Message, limits};
 use stead_runtime::history;
 use stead_runtime::output::OutputLog;
 use stead_runtime::registry::{Kind, LoadedModule, Service};
-use stead_wasm::engine::EngineConfig;
 use stead_wasm::{Engine, Failure, Instance, SharedInstance};
-
-pub struct StoredEntities {
-    engine: Engine,
-}
 
 /// What is wrong with new code.
 #[derive(Default)]
@@ -31,58 +24,48 @@ struct Findings {
     unsteady: Vec<String>,
 }
 
-impl StoredEntities {
-    /// `cache` has the modules that the host has compiled.
-    pub fn open(cache: &Path) -> Result<Self, Failed> {
-        let cache_dir = Some(cache.to_owned());
-        let compiler = std::env::current_exe().ok();
-        Ok(Self { engine: Engine::new(EngineConfig { cache_dir, compiler, instances_max: 1 })? })
+/// Loads entities with the code that was just deployed, and says what is wrong with it. False if it cannot read some.
+pub async fn check(
+    engine: &Engine,
+    file: &ModuleFile,
+    admin: &mut AdminConnection,
+    out: &Printer,
+) -> Result<bool, Failed> {
+    let request = api::ListEntitiesRequest {
+        page_size: limits::ENTITIES_RELOADED_MAX as i32,
+        ..Default::default()
+    };
+    let entities = admin.call(AdminApi::list_entities, request).await?.entities;
+    if entities.is_empty() {
+        return Ok(true);
     }
-
-    /// Loads entities with the code that was just deployed, and says what is wrong with it. False if it cannot read some.
-    pub async fn check(
-        &self,
-        file: &ModuleFile,
-        admin: &mut AdminConnection,
-        out: &Printer,
-    ) -> Result<bool, Failed> {
-        let request = api::ListEntitiesRequest {
-            page_size: limits::ENTITIES_RELOADED_MAX as i32,
-            ..Default::default()
+    let cannot = |reason: String| Failed::local(format!("cannot check what is stored: {reason}"));
+    let digest = Digest::of(&file.bytes);
+    let component = engine.load(digest, file.bytes.clone()).await;
+    let component = component.map_err(|error| cannot(error.to_string()))?;
+    let module = LoadedModule::of(digest, &file.name, component, &OutputLog::default())
+        .map_err(|error| cannot(error.to_string()))?;
+    let mut findings = Findings::default();
+    for entity in entities {
+        let mut services = module.services.iter();
+        let is_its = |service: &&std::sync::Arc<Service>| {
+            service.kind.folds_journals() && service.journal.as_str() == entity.journal
         };
-        let entities = admin.call(AdminApi::list_entities, request).await?.entities;
-        if entities.is_empty() {
-            return Ok(true);
+        let Some(service) = services.find(is_its) else { continue };
+        let name = format!("{}/{}", entity.journal, entity.id);
+        let stored = stored(admin, service.kind, &entity).await?;
+        // Only the host knows which events count.
+        if stored.iter().any(history::is_of_host) {
+            continue;
         }
-        let cannot =
-            |reason: String| Failed::local(format!("cannot check what is stored: {reason}"));
-        let digest = Digest::of(&file.bytes);
-        let component = self.engine.load(digest, file.bytes.clone()).await;
-        let component = component.map_err(|error| cannot(error.to_string()))?;
-        let module = LoadedModule::of(digest, &file.name, component, &OutputLog::default())
-            .map_err(|error| cannot(error.to_string()))?;
-        let mut findings = Findings::default();
-        for entity in entities {
-            let mut services = module.services.iter();
-            let is_its = |service: &&std::sync::Arc<Service>| {
-                service.kind.folds_journals() && service.journal.as_str() == entity.journal
-            };
-            let Some(service) = services.find(is_its) else { continue };
-            let name = format!("{}/{}", entity.journal, entity.id);
-            let stored = stored(admin, service.kind, &entity).await?;
-            // Only the host knows which events count.
-            if stored.iter().any(history::is_of_host) {
-                continue;
-            }
-            match fold_twice(service, &entity.id, &stored).await {
-                Ok(true) => {}
-                Ok(false) => findings.unsteady.push(name),
-                Err(failure) => findings.unreadable.push(format!("{name}: {failure}")),
-            }
+        match fold_twice(service, &entity.id, &stored).await {
+            Ok(true) => {}
+            Ok(false) => findings.unsteady.push(name),
+            Err(failure) => findings.unreadable.push(format!("{name}: {failure}")),
         }
-        findings.tell(out);
-        Ok(findings.unreadable.is_empty())
     }
+    findings.tell(out);
+    Ok(findings.unreadable.is_empty())
 }
 
 /// The events of an entity, but not more than one page of them; or the state of a value entity.
