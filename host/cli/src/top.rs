@@ -69,47 +69,35 @@ fn show(usage: &api::Usage, args: &TopArgs, out: &Printer) {
         rows
     };
     let rate = |count: u64| number(count as f64 / seconds);
-    let written = |bytes: u64| units::size((bytes as f64 / seconds) as u64);
-    let time = |nanos: u64| format!("{} %", number(nanos as f64 / seconds / 1e7));
+    let name = |row: &Consumer| row.name.clone();
+    let calls: UsageColumn = ("CALLS/S", &|row| rate(row.calls));
+    let errors: UsageColumn = ("ERRORS/S", &|row| rate(row.errors));
+    let time: UsageColumn =
+        ("TIME", &|row| format!("{} %", number(row.nanos as f64 / seconds / 1e7)));
+    let memory: UsageColumn = ("MEMORY", &|row| units::size(row.memory_bytes));
+    let written: UsageColumn =
+        ("WRITTEN/S", &|row| units::size((row.written_bytes as f64 / seconds) as u64));
+
+    let rows = sorted(services(usage));
+    table([("SERVICE", &name), calls, errors, time, memory, written], &rows, out);
+    let rows = sorted(methods(usage));
+    if !rows.is_empty() {
+        table([("METHOD", &name), calls, errors, time, written], &rows, out);
+    }
+    let rows = sorted(entities(usage));
+    if !rows.is_empty() {
+        table([("ENTITY", &name), calls, time, memory, written], &rows, out);
+    }
+}
+
+/// A heading, and the cell below it for each row.
+type UsageColumn<'a> = (&'a str, &'a dyn Fn(&Consumer) -> String);
+
+fn table<const N: usize>(columns: [UsageColumn; N], rows: &[Consumer], out: &Printer) {
+    let head = columns.map(|(heading, _)| heading);
+    let rows = rows.iter().map(|row| columns.map(|(_, cell)| cell(row)));
     out.text("");
-    let rows = sorted(services(usage)).into_iter().map(|row| {
-        let memory = units::size(row.memory_bytes);
-        [
-            row.name,
-            rate(row.calls),
-            rate(row.errors),
-            time(row.nanos),
-            memory,
-            written(row.written_bytes),
-        ]
-    });
-    let head = ["SERVICE", "CALLS/S", "ERRORS/S", "TIME", "MEMORY", "WRITTEN/S"];
     out.table(head, aligned(head, rows.collect()));
-    let found = sorted(methods(usage));
-    if !found.is_empty() {
-        out.text("");
-        let rows = found.into_iter().map(|row| {
-            [
-                row.name,
-                rate(row.calls),
-                rate(row.errors),
-                time(row.nanos),
-                written(row.written_bytes),
-            ]
-        });
-        let head = ["METHOD", "CALLS/S", "ERRORS/S", "TIME", "WRITTEN/S"];
-        out.table(head, aligned(head, rows.collect()));
-    }
-    let found = sorted(entities(usage));
-    if !found.is_empty() {
-        out.text("");
-        let rows = found.into_iter().map(|row| {
-            let memory = units::size(row.memory_bytes);
-            [row.name, rate(row.calls), time(row.nanos), memory, written(row.written_bytes)]
-        });
-        let head = ["ENTITY", "CALLS/S", "TIME", "MEMORY", "WRITTEN/S"];
-        out.table(head, aligned(head, rows.collect()));
-    }
 }
 
 fn summary(usage: &api::Usage) -> String {
