@@ -78,9 +78,7 @@ fn row(member: &api::Member, cluster: &api::Cluster) -> [String; 10] {
         member.state.clone(),
         member.gossip.clone(),
         member.shards.to_string(),
-        render::millis(member.lease_age.as_ref())
-            .map(|ms| format!("{:.1}s", ms as f64 / 1_000.0))
-            .unwrap_or_default(),
+        render::seconds(member.lease_age.as_ref()),
         member.revision.to_string(),
     ]
 }

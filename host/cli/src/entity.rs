@@ -87,14 +87,10 @@ fn summary_row(entity: &api::EntitySummary) -> [String; 6] {
         false => entity.journal.clone(),
     };
     let (hot, memory, idle) = match entity.hot {
-        true => ("yes", units::size(entity.memory_bytes), idle(entity.idle.as_ref())),
+        true => ("yes", units::size(entity.memory_bytes), render::seconds(entity.idle.as_ref())),
         false => ("no", String::new(), String::new()),
     };
     [journal, entity.id.clone(), entity.seq.to_string(), hot.into(), memory, idle]
-}
-
-fn idle(duration: Option<&prost_types::Duration>) -> String {
-    render::millis(duration).map(|ms| format!("{:.1}s", ms as f64 / 1_000.0)).unwrap_or_default()
 }
 
 async fn get(args: EntityArgs, out: &Printer) -> Result<(), Failed> {
@@ -122,7 +118,7 @@ fn described(entity: &api::Entity, out: &Printer) -> String {
         true => format!(
             "hot, {}, idle for {}, {} queued",
             units::size(entity.memory_bytes),
-            idle(entity.idle.as_ref()),
+            render::seconds(entity.idle.as_ref()),
             entity.queued
         ),
         false => "cold".into(),

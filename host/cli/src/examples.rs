@@ -5,6 +5,8 @@ use serde_json::{Map, Value, json};
 use stead_proto::admin::v1 as api;
 use stead_runtime::registry::descriptor::is_entity_key;
 
+use crate::services::camel_case;
+
 const SERVICES_SHOWN_MAX: usize = 3;
 
 /// One call of each service with `stead call`, and the same with curl if the method has an HTTP path.
@@ -91,21 +93,9 @@ fn request(method: &api::Method) -> String {
     let Some(binding) = method.http.first() else { return "{}".into() };
     let fields: Vec<String> = variables(&binding.path)
         .filter(|name| !name.contains('.'))
-        .map(|name| format!("\"{}\":\"ada\"", json_name(name)))
+        .map(|name| format!("\"{}\":\"ada\"", camel_case(name)))
         .collect();
     format!("{{{}}}", fields.join(","))
-}
-
-/// `userId` of `user_id`.
-fn json_name(name: &str) -> String {
-    let mut parts = name.split('_');
-    let first = parts.next().unwrap_or_default().to_string();
-    parts.fold(first, |mut name, part| {
-        let mut letters = part.chars();
-        name.extend(letters.next().map(|letter| letter.to_ascii_uppercase()));
-        name.push_str(letters.as_str());
-        name
-    })
 }
 
 /// The body is `{}` without the type of the request.

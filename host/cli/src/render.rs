@@ -39,6 +39,11 @@ pub fn millis(duration: Option<&Duration>) -> Option<u64> {
     Some(seconds.saturating_mul(1_000).saturating_add(nanos / 1_000_000))
 }
 
+/// `1.5s`, for people.
+pub fn seconds(duration: Option<&Duration>) -> String {
+    millis(duration).map(|ms| format!("{:.1}s", ms as f64 / 1_000.0)).unwrap_or_default()
+}
+
 pub fn action(change: &api::Change) -> &'static str {
     use api::change::Action;
     match change.action() {

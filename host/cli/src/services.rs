@@ -14,6 +14,8 @@ use crate::render;
 use crate::units::short;
 use stead_common::names;
 
+pub use proto_text::camel_case;
+
 pub async fn run(args: ServicesArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let mut answer = admin.services().await?;

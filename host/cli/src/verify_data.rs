@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use stead_proto::admin::v1::verify_modules_request::Scope;
-
 use crate::args::Verify;
 use crate::failed::Failed;
 use crate::module_file::ModuleFile;
@@ -62,8 +60,8 @@ async fn read(
             ((now.journals, now.expected), (now.events, now.events_per_second()));
         bar.set_message(verification::progress(journals, events, now.time_left()));
     };
-    let scope = match Scope::from(scope) {
-        Scope::All => VerifyScope::All,
+    let scope = match scope {
+        Verify::All => VerifyScope::All,
         _ => VerifyScope::Newest,
     };
     let report = verify_store(&journal, services, scope, told).await;
