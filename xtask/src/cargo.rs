@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use serde_json::Value;
 
 use crate::{steps, tools};
 
@@ -27,6 +28,13 @@ pub fn cargo(arguments: &[&str]) -> Command {
         }
     }
     command
+}
+
+/// The packages of the workspace, as `cargo metadata` describes them.
+pub fn packages() -> anyhow::Result<Vec<Value>> {
+    let metadata = tools::output(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
+    let metadata: Value = serde_json::from_str(&metadata)?;
+    metadata["packages"].as_array().cloned().context("cargo metadata lists no packages")
 }
 
 /// Builds the `stead` binary in the development profile. Its dependencies are most of what the tests need too.

@@ -22,21 +22,17 @@ pub fn install() -> anyhow::Result<()> {
     let package = source.join("package.json");
     once("clients", "installed Connect, buf and Playwright from npm", &package, &dir(), || {
         std::fs::copy(&package, dir().join("package.json"))?;
-        // No lock file: it would name buf's packages for every platform, and `npm ci` fails if a
-        // registry lacks one of them. The versions in package.json are exact.
-        tools::output(
-            Command::new("npm")
-                .args([
-                    "install",
-                    "--no-package-lock",
-                    "--no-audit",
-                    "--no-fund",
-                    "--loglevel=error",
-                ])
-                .current_dir(dir()),
-        )?;
-        Ok(())
+        npm_install(&dir())
     })
+}
+
+/// Installs the packages that the package.json in `dir` lists.
+pub fn npm_install(dir: &Path) -> anyhow::Result<()> {
+    let mut npm = Command::new("npm");
+    // No lock file: it would name buf's packages for every platform, and `npm ci` fails if a
+    // registry lacks one of them. The versions in package.json are exact.
+    npm.args(["install", "--no-package-lock", "--no-audit", "--no-fund", "--loglevel=error"]);
+    tools::output(npm.current_dir(dir)).map(drop)
 }
 
 /// Installs the packages that the file `requirements` lists into the virtual environment in `dir`, which is created if
@@ -58,7 +54,7 @@ pub fn python(name: &str, done: &str, requirements: &Path, dir: &Path) -> anyhow
 }
 
 /// Runs an installation into `dir`, unless this list is installed there already.
-fn once(
+pub fn once(
     name: &str,
     done: &str,
     list: &Path,

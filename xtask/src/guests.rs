@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context;
-use serde_json::Value;
 
 use crate::languages::{LANGUAGES, Language, without_sdk};
 use crate::{cargo, steps, tools};
@@ -189,10 +188,7 @@ fn build_wasip2(package: &str, name: &str) -> anyhow::Result<()> {
 
 /// The features of the misbehaving guest. Each makes it do one thing wrong.
 fn misbehaviours() -> anyhow::Result<Vec<String>> {
-    let metadata =
-        tools::output(&mut cargo::cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
-    let metadata: Value = serde_json::from_str(&metadata)?;
-    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
+    let packages = cargo::packages()?;
     let features = packages
         .iter()
         .find(|package| package["name"] == "misbehaving-guest")

@@ -4,18 +4,12 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::Context;
-use serde_json::Value;
-
 use crate::dist::{Contents, VERSION, dir};
 use crate::{cargo, tools};
 
 /// The packages of the workspace that have `publish = true`.
 pub fn names() -> anyhow::Result<Vec<String>> {
-    let metadata =
-        tools::output(&mut cargo::cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
-    let metadata: Value = serde_json::from_str(&metadata)?;
-    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
+    let packages = cargo::packages()?;
     let public = packages.iter().filter(|package| package["publish"].is_null());
     Ok(public.filter_map(|package| package["name"].as_str()).map(str::to_owned).collect())
 }

@@ -4,7 +4,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{cargo, steps, tools};
+use crate::{cargo, clients, steps, tools};
 
 const EXAMPLES: &str = "examples/typescript";
 
@@ -17,25 +17,9 @@ pub fn install() -> anyhow::Result<()> {
     tools::ensure_node()?;
     tools::ensure_clang()?;
     let modules = sdk().join("node_modules");
-    let stamp = modules.join("installed-package.json");
-    let wanted = std::fs::read(sdk().join("package.json"))?;
-    if std::fs::read(&stamp).ok().as_ref() != Some(&wanted) {
-        steps::short(
-            "typescript",
-            // No lock file, as for the clients of the tests.
-            |_| {
-                npm(&[
-                    "install",
-                    "--no-package-lock",
-                    "--no-audit",
-                    "--no-fund",
-                    "--loglevel=error",
-                ])
-            },
-            "installed what the TypeScript SDK needs from npm",
-        )?;
-        std::fs::write(&stamp, &wanted)?;
-    }
+    let done = "installed what the TypeScript SDK needs from npm";
+    let package = sdk().join("package.json");
+    clients::once("typescript", done, &package, &modules, || clients::npm_install(&sdk()))?;
     // The examples use the package by its name, as everybody does.
     link(Path::new("../.."), &modules.join("@stead/sdk"))?;
     for entry in std::fs::read_dir(tools::root().join(EXAMPLES))? {
