@@ -116,25 +116,15 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
 fn simulate(quick: bool, out: &Path) -> anyhow::Result<()> {
     steps::title("Membership and placement, simulated");
     tools::ensure_toolchain()?;
-    steps::long("build", "building the benchmark (release)", "the benchmark is built", || {
-        tools::run(&mut cargo::cargo(&[
-            "build",
-            "--release",
-            "--package",
-            "stead-tests",
-            "--bin",
-            "bench",
-        ]))
-    })?;
-    let bench = cargo::host_binary("release").with_file_name("bench");
-    steps::long("simulate", "simulating", "all simulated", || {
-        let mut bench = Command::new(bench);
-        bench.arg("--simulate");
-        if quick {
-            bench.arg("--quick");
-        } else {
-            bench.arg("--out").arg(tools::root().join(out));
-        }
-        tools::run(&mut bench)
-    })
+    let mut build =
+        cargo::cargo(&["build", "--release", "--package", "stead-tests", "--bin", "bench"]);
+    steps::run("build", "building the benchmark (release)", "the benchmark is built", &mut build)?;
+    let mut bench = Command::new(cargo::host_binary("release").with_file_name("bench"));
+    bench.arg("--simulate");
+    if quick {
+        bench.arg("--quick");
+    } else {
+        bench.arg("--out").arg(tools::root().join(out));
+    }
+    steps::run("simulate", "simulating", "all simulated", &mut bench)
 }

@@ -8,25 +8,14 @@ use crate::{cargo, clients, steps, tools};
 pub fn run() -> anyhow::Result<()> {
     steps::title("Checks of Stead");
     tools::ensure_toolchain()?;
-    steps::long("format", "cargo fmt", "formatted", || {
-        tools::run(&mut cargo::cargo(&["fmt", "--all", "--check"]))
-    })?;
-    steps::long("lints", "cargo clippy", "clippy has no warning", || {
-        tools::run(&mut cargo::cargo(&[
-            "clippy",
-            "--workspace",
-            "--all-targets",
-            "--",
-            "--deny",
-            "warnings",
-        ]))
-    })?;
-    steps::long("docs", "cargo doc", "the documentation builds", || {
-        tools::run(
-            cargo::cargo(&["doc", "--workspace", "--no-deps"])
-                .env("RUSTDOCFLAGS", "--deny warnings"),
-        )
-    })?;
+    let mut format = cargo::cargo(&["fmt", "--all", "--check"]);
+    steps::run("format", "cargo fmt", "formatted", &mut format)?;
+    let mut clippy =
+        cargo::cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"]);
+    steps::run("lints", "cargo clippy", "clippy has no warning", &mut clippy)?;
+    let mut doc = cargo::cargo(&["doc", "--workspace", "--no-deps"]);
+    doc.env("RUSTDOCFLAGS", "--deny warnings");
+    steps::run("docs", "cargo doc", "the documentation builds", &mut doc)?;
     deploy()?;
     python::check()?;
     typescript::check()?;
@@ -36,9 +25,8 @@ pub fn run() -> anyhow::Result<()> {
         );
         return Ok(());
     }
-    steps::long("licences", "cargo deny", "licences and advisories are in order", || {
-        tools::run(&mut cargo::cargo(&["deny", "--workspace", "check"]))
-    })
+    let mut deny = cargo::cargo(&["deny", "--workspace", "check"]);
+    steps::run("licences", "cargo deny", "licences and advisories are in order", &mut deny)
 }
 
 /// Validates the files in `deploy/` with the tools that read them, and compares them with the host.

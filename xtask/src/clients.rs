@@ -68,7 +68,7 @@ pub fn once(
         return Ok(());
     }
     std::fs::create_dir_all(dir)?;
-    steps::short(name, |_| install(), done)?;
+    steps::short(name, done, |_| install())?;
     std::fs::write(stamp, wanted)?;
     Ok(())
 }

@@ -67,7 +67,7 @@ fn show(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<Host> {
     let mut deploy = client(stead, &host);
     deploy.arg("deploy").arg(component).arg("--yes");
     let typed = tools::show(&deploy);
-    steps::short("deploy", |_| tools::output(&mut deploy), &typed)?;
+    steps::short("deploy", &typed, |_| tools::output(&mut deploy))?;
 
     add_over_http(&host, "kettle", "Kettle", 1)?;
     add_over_grpc(stead, &host, "teapot", "Teapot", 2)?;
@@ -83,14 +83,10 @@ fn show(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<Host> {
     }
 
     let pid = host.pid();
-    steps::short(
-        "kill",
-        |text| {
-            *text = format!("kill -9 {pid}: {}", host.kill()?);
-            Ok(())
-        },
-        "",
-    )?;
+    steps::short("kill", "", |text| {
+        *text = format!("kill -9 {pid}: {}", host.kill()?);
+        Ok(())
+    })?;
     let host = start(stead, dir, "again, with the same data directory")?;
     let after = cart(&host)?;
     if after != before {
@@ -101,25 +97,19 @@ fn show(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<Host> {
 }
 
 fn start(stead: &Path, dir: &Path, what: &str) -> anyhow::Result<Host> {
-    steps::short(
-        "serve",
-        |text| {
-            let host = Host::start(stead, dir)?;
-            *text = format!("{what}: {} (pid {})", host.services, host.pid());
-            Ok(host)
-        },
-        what,
-    )
+    steps::short("serve", what, |text| {
+        let host = Host::start(stead, dir)?;
+        *text = format!("{what}: {} (pid {})", host.services, host.pid());
+        Ok(host)
+    })
 }
 
 fn add_over_http(host: &Host, product: &str, name: &str, quantity: u32) -> anyhow::Result<()> {
     let path = format!("/cart/{CUSTOMER}/items/add");
     let item = json!({"productId": product, "name": name, "quantity": quantity});
-    steps::short(
-        "http",
-        |_| http::json("POST", &host.services, &path, Some(&item)),
-        &format!("POST {path}  {quantity} x {product}"),
-    )?;
+    steps::short("http", &format!("POST {path}  {quantity} x {product}"), |_| {
+        http::json("POST", &host.services, &path, Some(&item))
+    })?;
     Ok(())
 }
 
@@ -137,19 +127,17 @@ fn add_over_grpc(
     call.arg("call").arg(format!("{SERVICE}/AddItem")).arg(item.to_string());
     steps::short(
         "grpc",
-        |_| tools::output(&mut call),
         &format!("stead call ShoppingCart/AddItem  {quantity} x {product}"),
+        |_| tools::output(&mut call),
     )?;
     Ok(())
 }
 
 fn cart(host: &Host) -> anyhow::Result<Value> {
     let path = format!("/carts/{CUSTOMER}");
-    let cart = steps::short(
-        "http",
-        |_| http::json("GET", &host.services, &path, None),
-        &format!("GET {path}"),
-    )?;
+    let cart = steps::short("http", &format!("GET {path}"), |_| {
+        http::json("GET", &host.services, &path, None)
+    })?;
     for item in cart["items"].as_array().into_iter().flatten() {
         steps::detail(&format!(
             "{:>3} x {}",
@@ -163,11 +151,9 @@ fn cart(host: &Host) -> anyhow::Result<Value> {
 /// Prints the journal, and checks that it has the events 1 to 3.
 fn journal(host: &Host) -> anyhow::Result<()> {
     let path = format!("/v1/entities/{SERVICE}/{CUSTOMER}/events");
-    let answer = steps::short(
-        "journal",
-        |_| http::json("GET", &host.admin, &path, None),
-        &format!("stead entity events of {CUSTOMER}"),
-    )?;
+    let answer = steps::short("journal", &format!("stead entity events of {CUSTOMER}"), |_| {
+        http::json("GET", &host.admin, &path, None)
+    })?;
     let events = answer["events"].as_array().context("the journal is empty")?;
     for event in events {
         let seq = event["seq"].as_str().unwrap_or("?");

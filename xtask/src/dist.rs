@@ -68,17 +68,12 @@ pub fn build(stead: &Path) -> anyhow::Result<()> {
 
 /// Makes a package, and shows its size.
 fn step(name: &str, make: impl FnOnce() -> anyhow::Result<PathBuf>) -> anyhow::Result<()> {
-    steps::short(
-        name,
-        |text| {
-            let path = make()?;
-            let bytes = fs::metadata(&path)
-                .with_context(|| format!("{} was not made", path.display()))?
-                .len();
-            let file = path.file_name().unwrap_or_default().to_string_lossy();
-            *text = format!("{file}, {} KiB", bytes.div_ceil(1024));
-            Ok(())
-        },
-        "",
-    )
+    steps::short(name, "", |text| {
+        let path = make()?;
+        let bytes =
+            fs::metadata(&path).with_context(|| format!("{} was not made", path.display()))?.len();
+        let file = path.file_name().unwrap_or_default().to_string_lossy();
+        *text = format!("{file}, {} KiB", bytes.div_ceil(1024));
+        Ok(())
+    })
 }

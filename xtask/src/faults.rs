@@ -45,16 +45,10 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
 
 /// Searches the orders of events that the rules of ownership can meet, for some minutes.
 fn model() -> anyhow::Result<()> {
-    steps::long(
-        "model",
-        "checking the ownership model",
-        "no order of events breaks an invariant",
-        || {
-            let mut search = cargo::cargo(&["test", "--workspace", "--lib"]);
-            search.args(EXCLUDED).args(["ownership::model", "--", "--include-ignored"]);
-            tools::run(&mut search)
-        },
-    )
+    let mut search = cargo::cargo(&["test", "--workspace", "--lib"]);
+    search.args(EXCLUDED).args(["ownership::model", "--", "--include-ignored"]);
+    let done = "no order of events breaks an invariant";
+    steps::run("model", "checking the ownership model", done, &mut search)
 }
 
 fn ensure_tools() -> anyhow::Result<()> {

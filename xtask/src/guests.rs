@@ -146,19 +146,15 @@ fn build_command(stead: &Path, source: &Path, out: &Path) -> Command {
 pub fn make(mut command: Command, out: &Path) -> anyhow::Result<()> {
     std::fs::create_dir_all(dir())?;
     let typed = tools::show(&command);
-    steps::short(
-        "guest",
-        |text| {
-            tools::output(&mut command)?;
-            let bytes = std::fs::metadata(out)
-                .with_context(|| format!("stead build wrote no {}", out.display()))?
-                .len();
-            let file = out.file_name().unwrap_or_default().to_string_lossy();
-            *text = format!("target/guests/{file}, {} KiB", bytes.div_ceil(1024));
-            Ok(())
-        },
-        &typed,
-    )
+    steps::short("guest", &typed, |text| {
+        tools::output(&mut command)?;
+        let bytes = std::fs::metadata(out)
+            .with_context(|| format!("stead build wrote no {}", out.display()))?
+            .len();
+        let file = out.file_name().unwrap_or_default().to_string_lossy();
+        *text = format!("target/guests/{file}, {} KiB", bytes.div_ceil(1024));
+        Ok(())
+    })
 }
 
 /// Builds a package with cargo alone: the target wasm32-wasip2 produces a component.
@@ -171,19 +167,15 @@ fn build_wasip2(package: &str, name: &str) -> anyhow::Result<()> {
         command.env(format!("CARGO_PROFILE_RELEASE_{name}"), value);
     }
     let typed = tools::show(&command);
-    steps::short(
-        "guest",
-        |text| {
-            tools::output(&mut command)?;
-            let file = format!("{}.wasm", package.replace('-', "_"));
-            let built = tools::target_dir().join(TARGET).join("release").join(file);
-            let bytes = std::fs::copy(&built, dir().join(format!("{name}.wasm")))
-                .with_context(|| format!("cargo built no {}", built.display()))?;
-            *text = format!("target/guests/{name}.wasm, {} KiB", bytes.div_ceil(1024));
-            Ok(())
-        },
-        &typed,
-    )
+    steps::short("guest", &typed, |text| {
+        tools::output(&mut command)?;
+        let file = format!("{}.wasm", package.replace('-', "_"));
+        let built = tools::target_dir().join(TARGET).join("release").join(file);
+        let bytes = std::fs::copy(&built, dir().join(format!("{name}.wasm")))
+            .with_context(|| format!("cargo built no {}", built.display()))?;
+        *text = format!("target/guests/{name}.wasm, {} KiB", bytes.div_ceil(1024));
+        Ok(())
+    })
 }
 
 /// The features of the misbehaving guest. Each makes it do one thing wrong.

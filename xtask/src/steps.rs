@@ -1,8 +1,11 @@
 //! Progress on the terminal: one line for each step, with the time that it took.
 
 use std::io::{IsTerminal, stderr};
+use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use crate::tools;
 
 const NAME_COLUMNS: usize = 10;
 const TEXT_COLUMNS: usize = 62;
@@ -25,9 +28,14 @@ pub fn long<T>(
 ) -> anyhow::Result<T> {
     eprintln!("  {} {name:<NAME_COLUMNS$} {doing}", paint("36", ">"));
     let start = Instant::now();
-    let result = short(name, |_| work(), done);
+    let result = short(name, done, |_| work());
     LONG.lock().unwrap_or_else(PoisonError::into_inner).push((name.to_owned(), start.elapsed()));
     result
+}
+
+/// A long step that is one command.
+pub fn run(name: &str, doing: &str, done: &str, command: &mut Command) -> anyhow::Result<()> {
+    long(name, doing, done, || tools::run(command))
 }
 
 /// Runs two series of steps at the same time, for those that wait for the network or use only one processor.
@@ -50,11 +58,11 @@ pub fn summary() {
     eprintln!("\n  {}", parts.join(", "));
 }
 
-/// Runs a step that prints nothing itself, then prints one line.
+/// Runs a step that prints nothing itself, then prints one line: `done`, unless the step changes that text.
 pub fn short<T>(
     name: &str,
-    work: impl FnOnce(&mut String) -> anyhow::Result<T>,
     done: &str,
+    work: impl FnOnce(&mut String) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let start = Instant::now();
     let mut text = done.to_owned();

@@ -26,29 +26,25 @@ pub fn target_dir() -> PathBuf {
 
 /// Checks that there is a C compiler, and adds the WebAssembly targets to the toolchain.
 pub fn ensure_toolchain() -> anyhow::Result<()> {
-    steps::short(
-        "tools",
-        |text| {
-            if !runs("cc", "--version") {
-                bail!(
-                    "`cc` was not found; SQLite needs a C compiler. Install one with \
-                     `apt-get install build-essential`, `dnf install gcc` or \
-                     `xcode-select --install`"
-                );
-            }
-            let version = output(Command::new("rustc").arg("--version"))?;
-            for target in WASM_TARGETS {
-                ensure_target(target)?;
-            }
-            *text = format!(
-                "{}, {}",
-                version.split_whitespace().take(2).collect::<Vec<_>>().join(" "),
-                WASM_TARGETS.join(", ")
+    steps::short("tools", "", |text| {
+        if !runs("cc", "--version") {
+            bail!(
+                "`cc` was not found; SQLite needs a C compiler. Install one with \
+                 `apt-get install build-essential`, `dnf install gcc` or \
+                 `xcode-select --install`"
             );
-            Ok(())
-        },
-        "",
-    )
+        }
+        let version = output(Command::new("rustc").arg("--version"))?;
+        for target in WASM_TARGETS {
+            ensure_target(target)?;
+        }
+        *text = format!(
+            "{}, {}",
+            version.split_whitespace().take(2).collect::<Vec<_>>().join(" "),
+            WASM_TARGETS.join(", ")
+        );
+        Ok(())
+    })
 }
 
 /// Waits while another command of this checkout installs something: neither rustup nor apt can run twice at once.

@@ -24,80 +24,67 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 const KEY: &str = "the-key-of-the-demonstration-only";
 
 pub fn run(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<()> {
-    let database = steps::short(
-        "postgres",
-        |_| Ok(stead_test_postgres::Server::start(&[])),
-        "a private PostgreSQL server, with durable commits",
-    )?;
+    let database =
+        steps::short("postgres", "a private PostgreSQL server, with durable commits", |_| {
+            Ok(stead_test_postgres::Server::start(&[]))
+        })?;
     let mut nodes =
         Nodes { stead: stead.into(), dir: dir.into(), url: database.database(), all: vec![] };
     for _ in 0..3 {
         nodes.start()?;
     }
-    steps::short("cluster", |_| nodes.settle(3), "three nodes share the shards")?;
+    steps::short("cluster", "three nodes share the shards", |_| nodes.settle(3))?;
     let mut deploy = nodes.client(0);
     deploy.arg("deploy").arg(component).arg("--yes");
     let typed = tools::show(&deploy);
-    steps::short("deploy", |_| tools::output(&mut deploy), &typed)?;
+    steps::short("deploy", &typed, |_| tools::output(&mut deploy))?;
 
     let doors = Arc::new(Doors::default());
     doors.open(&nodes);
     let customers: Vec<Customer> = (0..CARTS).map(|n| Customer::start(n, doors.clone())).collect();
-    steps::short(
-        "shop",
-        |_| {
-            sleep(QUIET_BETWEEN);
-            Ok(())
-        },
-        &format!("{CARTS} customers fill their carts"),
-    )?;
+    steps::short("shop", &format!("{CARTS} customers fill their carts"), |_| {
+        sleep(QUIET_BETWEEN);
+        Ok(())
+    })?;
 
     let mut phases = Vec::new();
     phases.push(Phase::watch("one node killed", &doors, || {
         let node = nodes.all.remove(2);
         let pid = node.host.pid();
-        steps::short(
-            "kill",
-            |text| {
-                *text = format!("kill -9 {pid} ({}): {}", node.name, node.host.kill()?);
-                doors.open(&nodes);
-                Ok(())
-            },
-            "",
-        )?;
-        steps::short("take over", |_| nodes.settle(2), "the other nodes own its shards")
+        steps::short("kill", "", |text| {
+            *text = format!("kill -9 {pid} ({}): {}", node.name, node.host.kill()?);
+            doors.open(&nodes);
+            Ok(())
+        })?;
+        steps::short("take over", "the other nodes own its shards", |_| nodes.settle(2))
     })?);
     phases.push(Phase::watch("one node added", &doors, || {
         nodes.start()?;
         doors.open(&nodes);
-        steps::short("balance", |_| nodes.settle(3), "the new node has its share of the shards")
+        steps::short("balance", "the new node has its share of the shards", |_| nodes.settle(3))
     })?);
     phases.push(Phase::watch("one node drained", &doors, || {
         let id = nodes.node_id(0)?;
         let mut drain = nodes.client(1);
         drain.args(["cluster", "drain", &id]);
         let typed = tools::show(&drain);
-        steps::short("drain", |_| tools::output(&mut drain), &typed)?;
+        steps::short("drain", &typed, |_| tools::output(&mut drain))?;
         let node = nodes.all.remove(0);
         doors.open(&nodes);
         sleep(QUIET_BETWEEN);
-        steps::short("stop", |_| node.host.terminate(), &format!("SIGTERM to {}", node.name))
+        steps::short("stop", &format!("SIGTERM to {}", node.name), |_| node.host.terminate())
     })?);
 
     doors.closed.store(true, Ordering::SeqCst);
     let carts = customers.into_iter().map(Customer::stop).collect::<anyhow::Result<Vec<_>>>()?;
-    steps::short(
-        "check",
-        |text| {
-            let items: usize = carts.iter().map(|cart| cart.acknowledged.len()).sum();
-            for (n, cart) in carts.iter().enumerate() {
-                verify(&nodes, n, cart)?;
-            }
-            *text = format!("all {items} acknowledged items are in their carts, once");
-            Ok(())
-        },
-        "every acknowledged item is in its cart, exactly once",
-    )?;
+    steps::short("check", "every acknowledged item is in its cart, exactly once", |text| {
+        let items: usize = carts.iter().map(|cart| cart.acknowledged.len()).sum();
+        for (n, cart) in carts.iter().enumerate() {
+            verify(&nodes, n, cart)?;
+        }
+        *text = format!("all {items} acknowledged items are in their carts, once");
+        Ok(())
+    })?;
     table(&phases, &carts);
     ensure!(phases[2].repeated == 0, "draining a node failed {} calls", phases[2].repeated);
     Ok(())
@@ -123,15 +110,11 @@ impl Nodes {
         std::fs::create_dir_all(&dir)?;
         let join = self.all.first().map(|node| node.host.peer.clone());
         let member = Member { store: &self.url, key: KEY, join: join.as_deref() };
-        let host = steps::short(
-            "serve",
-            |text| {
-                let host = Host::start_member(&self.stead, &dir, &member)?;
-                *text = format!("{name}: {} (pid {})", host.services, host.pid());
-                Ok(host)
-            },
-            &name,
-        )?;
+        let host = steps::short("serve", &name, |text| {
+            let host = Host::start_member(&self.stead, &dir, &member)?;
+            *text = format!("{name}: {} (pid {})", host.services, host.pid());
+            Ok(host)
+        })?;
         self.all.push(Node { name, host });
         Ok(())
     }

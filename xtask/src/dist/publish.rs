@@ -29,7 +29,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
         };
         let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let done = format!("{name} is published");
-        steps::long("publish", &name, &done, || tools::run(upload.arg(&file)))?;
+        steps::run("publish", &name, &done, upload.arg(&file))?;
     }
     Ok(())
 }
@@ -46,7 +46,7 @@ fn upload_crates() -> anyhow::Result<()> {
     }
     let mut publish = cargo::cargo(&["publish", "--locked"]);
     publish.args(missing.iter().flat_map(|name| ["--package", name]));
-    steps::long("publish", "the crates", "the crates are published", || tools::run(&mut publish))
+    steps::run("publish", "the crates", "the crates are published", &mut publish)
 }
 
 fn is_on_crates_io(name: &str) -> bool {

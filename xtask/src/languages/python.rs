@@ -73,5 +73,5 @@ pub fn test() -> anyhow::Result<()> {
         }
         Ok(())
     };
-    steps::short("test", test, "all tests of the Python SDK passed")
+    steps::short("test", "all tests of the Python SDK passed", test)
 }

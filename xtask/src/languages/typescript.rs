@@ -31,7 +31,7 @@ pub fn install() -> anyhow::Result<()> {
             )?;
         }
     }
-    steps::short("typescript", |_| npm(&["run", "build"]), "compiled the TypeScript SDK")
+    steps::short("typescript", "compiled the TypeScript SDK", |_| npm(&["run", "build"]))
 }
 
 /// Checks the engine, which is no member of the workspace. With `--release` it shares the compiled QuickJS with the
@@ -47,7 +47,7 @@ pub fn check() -> anyhow::Result<()> {
 }
 
 pub fn test() -> anyhow::Result<()> {
-    steps::short("test", |_| npm(&["test"]), "all tests of the TypeScript SDK passed")
+    steps::short("test", "all tests of the TypeScript SDK passed", |_| npm(&["test"]))
 }
 
 fn npm(arguments: &[&str]) -> anyhow::Result<()> {
