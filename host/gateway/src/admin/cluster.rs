@@ -14,6 +14,7 @@ use crate::admin::{Admin, Membership, page};
 use stead_common::{Address, Code, NodeId, Status, clock, limits};
 use stead_runtime::cluster::ownership::NodeState;
 use stead_runtime::cluster::{ClusterStatus, Liveness, MemberStatus};
+use stead_runtime::verification::nodes::FoldingNodes as _;
 
 impl Admin {
     fn membership(&self) -> Result<&Membership, Status> {
@@ -74,12 +75,15 @@ impl Admin {
         payload: Bytes,
     ) -> Option<Result<Bytes, Status>> {
         let membership = self.membership.as_deref()?;
-        let routes = membership.cluster.routes();
-        let owner = routes.route(membership.owned_shards.shard_of(address)).owner;
-        let owner = owner.filter(|owner| *owner != routes.me())?;
-        let at = routes.address(owner)?;
+        let owner = membership.owner(address)?;
+        let at = membership.cluster.routes().address(owner)?;
         let deadline = clock::now() + limits::PEER_ADMIN_MAX;
         Some(membership.peers.admin(owner, at, method, payload, deadline).await)
+    }
+
+    /// Empty on a node that runs alone.
+    pub(super) fn node_id(&self) -> String {
+        self.membership.as_ref().map(|it| it.cluster.node().to_string()).unwrap_or_default()
     }
 
     /// The other members of the cluster.
@@ -92,31 +96,29 @@ impl Admin {
     }
 
     /// Asks another node, and returns its answer.
-    pub(super) async fn answer_of(
+    pub(super) async fn answer_of<A: Message + Default>(
         &self,
         node: NodeId,
         method: &str,
-        payload: Bytes,
-    ) -> Result<Bytes, Status> {
+        request: &impl Message,
+    ) -> Result<A, Status> {
         let membership = self.membership()?;
         let Some(address) = membership.cluster.routes().address(node) else {
             return Err(Status::unavailable("its address is not known yet"));
         };
         let deadline = clock::now() + limits::PEER_ADMIN_MAX;
-        membership.peers.admin(node, address, method, payload, deadline).await
+        let payload = request.encode_to_vec().into();
+        let answer = membership.peers.admin(node, address, method, payload, deadline).await?;
+        A::decode(answer).map_err(|error| Status::internal(error.to_string()))
     }
 
     /// The answers of all other nodes.
-    pub(super) async fn answers_of_others(
+    pub(super) async fn answers_of_others<A: Message + Default>(
         &self,
-        method: &'static str,
+        method: &str,
         request: &impl Message,
-    ) -> Vec<(NodeId, Result<Bytes, Status>)> {
-        let payload = Bytes::from(request.encode_to_vec());
-        let ask = |node: NodeId| {
-            let payload = payload.clone();
-            async move { (node, self.answer_of(node, method, payload).await) }
-        };
+    ) -> Vec<(NodeId, Result<A, Status>)> {
+        let ask = |node| async move { (node, self.answer_of(node, method, request).await) };
         join_all(self.other_nodes().into_iter().map(ask)).await
     }
 
@@ -126,11 +128,7 @@ impl Admin {
         request: &api::ListEntitiesRequest,
     ) -> Vec<api::ListEntitiesResponse> {
         let answers = self.answers_of_others("ListEntities", request).await;
-        let page = |(node, answer): (NodeId, Result<Bytes, Status>)| {
-            let page = answer.and_then(|page| {
-                api::ListEntitiesResponse::decode(page)
-                    .map_err(|error| Status::internal(error.to_string()))
-            });
+        let page = |(node, page): (NodeId, Result<_, Status>)| {
             page.inspect_err(|status| {
                 tracing::warn!(?node, %status, "a node did not list its entities in memory");
             })
@@ -166,17 +164,13 @@ impl Admin {
             }
             let (own, others) = tokio::join!(
                 self.reset_consumer(request.clone()),
-                self.answers_of_others("ResetConsumer", &request)
+                self.answers_of_others::<api::ResetConsumerResponse>("ResetConsumer", &request)
             );
             let own = match own {
                 Err(status) if status.code != Code::Unavailable => return Err(status),
                 own => own.map_err(|status| status.message),
             };
             let others = others.into_iter().map(|(node, answer)| {
-                let answer = answer.and_then(|answer| {
-                    api::ResetConsumerResponse::decode(answer)
-                        .map_err(|error| Status::internal(error.to_string()))
-                });
                 answer.map_err(|status| format!("node {node}: {}", status.message))
             });
             for answer in others.chain([own]) {
@@ -201,24 +195,16 @@ impl Admin {
         &self,
         request: api::ListServicesRequest,
     ) -> Result<api::ListServicesResponse, Status> {
-        let (own, others) = tokio::join!(
-            self.list_services(request),
-            self.answers_of_others("ListServices", &request)
-        );
-        let mut services = own?;
+        let others = self.answers_of_others::<api::ListServicesResponse>("ListServices", &request);
+        let (own, others) = tokio::join!(self.list_services(request), others);
+        let mut all = own?;
         for (node, answer) in others {
-            let answer = answer.and_then(|answer| {
-                api::ListServicesResponse::decode(answer)
-                    .map_err(|error| Status::internal(error.to_string()))
-            });
             match answer {
-                Ok(theirs) => newest_crashes(&mut services.services, theirs.services),
-                Err(status) => {
-                    tracing::warn!(?node, %status, "a node did not list its crashes");
-                }
+                Ok(theirs) => newest_crashes(&mut all.services, theirs.services),
+                Err(status) => tracing::warn!(?node, %status, "a node did not list its crashes"),
             }
         }
-        Ok(services)
+        Ok(all)
     }
 
     /// Entities of all nodes. An entity is hot if it is in the memory of any node.

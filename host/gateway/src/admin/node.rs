@@ -132,7 +132,6 @@ impl Readiness {
 impl Admin {
     pub(super) async fn get_node(&self, _request: GetNodeRequest) -> Result<Node, Status> {
         let facts = &*self.facts;
-        let membership = self.membership.as_ref();
         Ok(Node {
             version: env!("CARGO_PKG_VERSION").into(),
             wasmtime_version: facts.wasmtime_version.into(),
@@ -147,8 +146,8 @@ impl Admin {
             },
             data_dir: facts.data_dir.display().to_string(),
             store: facts.store.into(),
-            node_id: membership.map(|m| m.cluster.node().to_string()).unwrap_or_default(),
-            shards_held: membership.map_or(0, |m| m.owned_shards.held_count() as u32),
+            node_id: self.node_id(),
+            shards_held: self.membership.as_ref().map_or(0, |m| m.owned_shards.held_count() as u32),
             journal_stopped: self.journal.stopped().as_deref().unwrap_or_default().into(),
             limits: Some(Limits {
                 module_bytes_max: limits::MODULE_BYTES_MAX as u64,

@@ -169,14 +169,7 @@ impl Admin {
         request: api::ListOutputRequest,
     ) -> Result<api::ListOutputResponse, Status> {
         let Some(node) = source else { return self.list_output(request).await };
-        let answer = self.answer_of(node, "ListOutput", request.encode_to_vec().into()).await;
-        api::ListOutputResponse::decode(answer?)
-            .map_err(|error| Status::internal(error.to_string()))
-    }
-
-    fn node_id(&self) -> String {
-        let membership = self.membership.as_ref();
-        membership.map(|membership| membership.cluster.node().to_string()).unwrap_or_default()
+        self.answer_of(node, "ListOutput", &request).await
     }
 }
 

@@ -51,7 +51,12 @@ impl Admin {
     /// Lets the other nodes read the secrets at once. Returns the nodes that did not answer: they do so
     /// later.
     async fn tell_of_secrets(&self) -> Vec<String> {
-        let answers = self.answers_of_others("ListSecrets", &api::ListSecretsRequest {}).await;
+        let answers = self
+            .answers_of_others::<api::ListSecretsResponse>(
+                "ListSecrets",
+                &api::ListSecretsRequest {},
+            )
+            .await;
         let silent = answers.into_iter().filter(|(_, answer)| answer.is_err());
         silent.map(|(node, _)| node.to_string()).collect()
     }

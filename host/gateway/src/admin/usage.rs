@@ -6,17 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use prost::Message as _;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
 use crate::admin::Admin;
+use stead_common::Status;
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
     HEAVY_ENTITIES_TOLD_DEFAULT, HEAVY_ENTITIES_TOLD_MAX, USAGE_SLOT, USAGE_SLOTS,
 };
 use stead_common::telemetry::MethodTotals;
-use stead_common::{NodeId, Status};
 use stead_runtime::entity::HeavyEntity;
 use stead_runtime::registry::Service;
 
@@ -136,22 +135,17 @@ impl Admin {
             tokio::join!(self.get_usage(request), self.answers_of_others("GetUsage", &request));
         let mut all = own?;
         for (node, answer) in others {
-            let usage = answer.and_then(|answer| {
-                api::Usage::decode(answer).map_err(|error| Status::internal(error.to_string()))
-            });
-            match usage {
-                Ok(usage) => add(&mut all, usage),
-                Err(status) => warn(node, &status),
+            match answer {
+                Ok(theirs) => add(&mut all, theirs),
+                Err(status) => {
+                    tracing::warn!(?node, %status, "a node did not tell what its functions take")
+                }
             }
         }
         all.entities.sort_by_key(|entity| Reverse(weight(entity)));
         all.entities.truncate(most);
         Ok(all)
     }
-}
-
-fn warn(node: NodeId, status: &Status) {
-    tracing::warn!(?node, %status, "a node did not tell what its functions take");
 }
 
 fn entities_told(request: &api::GetUsageRequest) -> Result<usize, Status> {

@@ -77,8 +77,7 @@ impl Admin {
         &self,
         _request: api::ListVerificationsRequest,
     ) -> Result<api::ListVerificationsResponse, Status> {
-        let node = self.membership.as_ref().map(|it| it.cluster.node().to_string());
-        let node = node.unwrap_or_default();
+        let node = self.node_id();
         let verifications = self.verifier.verifications().into_iter();
         let verifications = verifications.map(|it| verification(it, &node)).collect();
         Ok(api::ListVerificationsResponse { verifications })
@@ -88,20 +87,15 @@ impl Admin {
         &self,
         request: api::ListVerificationsRequest,
     ) -> Result<api::ListVerificationsResponse, Status> {
-        let (own, others) = tokio::join!(
-            self.list_verifications(request),
-            self.answers_of_others("ListVerifications", &request)
-        );
+        let others =
+            self.answers_of_others::<api::ListVerificationsResponse>("ListVerifications", &request);
+        let (own, others) = tokio::join!(self.list_verifications(request), others);
         let mut listed = own?.verifications;
         for (node, answer) in others {
-            let answer = answer.and_then(|answer| {
-                api::ListVerificationsResponse::decode(answer)
-                    .map_err(|error| Status::internal(error.to_string()))
-            });
             match answer {
                 Ok(theirs) => listed.extend(theirs.verifications),
                 Err(status) => {
-                    tracing::warn!(?node, %status, "a node did not list its verifications");
+                    tracing::warn!(?node, %status, "a node did not list its verifications")
                 }
             }
         }
