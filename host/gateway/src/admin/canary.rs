@@ -11,10 +11,7 @@ use stead_runtime::registry::DeployError;
 use stead_runtime::registry::canary::ShareSummary;
 
 impl Admin {
-    pub(super) async fn get_canary(
-        &self,
-        _request: api::GetCanaryRequest,
-    ) -> Result<api::Canary, Status> {
+    pub(super) async fn get_canary(&self) -> Result<api::Canary, Status> {
         let live = self.registry.live();
         let canary = live.canary.as_ref().ok_or_else(|| from_deploy(DeployError::NoCanary))?;
         let rollout = &canary.rollout;
@@ -37,10 +34,7 @@ impl Admin {
         })
     }
 
-    pub(super) async fn take_canary_step(
-        &self,
-        _request: api::TakeCanaryStepRequest,
-    ) -> Result<api::DeployResponse, Status> {
+    pub(super) async fn take_canary_step(&self) -> Result<api::DeployResponse, Status> {
         let of = self.registry.live().revision;
         self.verifier.next_step(of).await.map(deploy_response).map_err(from_deploy)
     }

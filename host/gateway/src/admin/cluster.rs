@@ -26,10 +26,7 @@ impl Admin {
         })
     }
 
-    pub(super) async fn get_cluster(
-        &self,
-        _request: api::GetClusterRequest,
-    ) -> Result<api::Cluster, Status> {
+    pub(super) async fn get_cluster(&self) -> Result<api::Cluster, Status> {
         let membership = self.membership()?;
         let status = membership.cluster.status();
         Ok(describe(&membership.cluster_id, &status))
@@ -191,12 +188,9 @@ impl Admin {
     }
 
     /// The services of this node, each with its newest crash on any node.
-    pub(super) async fn list_services_of_all(
-        &self,
-        request: api::ListServicesRequest,
-    ) -> Result<api::ListServicesResponse, Status> {
-        let others = self.answers_of_others::<api::ListServicesResponse>("ListServices", &request);
-        let (own, others) = tokio::join!(self.list_services(request), others);
+    pub(super) async fn list_services_of_all(&self) -> Result<api::ListServicesResponse, Status> {
+        let others = self.answers_of_others::<api::ListServicesResponse>("ListServices", &());
+        let (own, others) = tokio::join!(self.list_services(), others);
         let mut all = own?;
         for (node, answer) in others {
             match answer {

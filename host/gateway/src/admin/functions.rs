@@ -91,10 +91,7 @@ impl Admin {
         Ok((effects.iter().map(effect).collect(), timers.iter().map(timer).collect()))
     }
 
-    pub(super) async fn list_consumers(
-        &self,
-        _request: api::ListConsumersRequest,
-    ) -> Result<api::ListConsumersResponse, Status> {
+    pub(super) async fn list_consumers(&self) -> Result<api::ListConsumersResponse, Status> {
         let groups = self.consumers.status().await.map_err(from_store)?;
         Ok(api::ListConsumersResponse { consumers: groups.into_iter().map(consumer).collect() })
     }

@@ -36,7 +36,7 @@ impl Admin {
         }
     }
 
-    pub(super) async fn get_load(&self, _: api::GetLoadRequest) -> Result<api::Load, Status> {
+    pub(super) async fn get_load(&self) -> Result<api::Load, Status> {
         Ok(api::Load { samples: self.usage.load.lock().iter().copied().collect() })
     }
 }

@@ -16,11 +16,9 @@ impl Admin {
     /// The answer to a client.
     pub(super) async fn call(&self, method: &str, payload: Bytes) -> Result<Bytes, Status> {
         match method {
-            "ListServices" => run(payload, |request| self.list_services_of_all(request)).await,
+            "ListServices" => run(payload, |()| self.list_services_of_all()).await,
             "ListEntities" => run(payload, |request| self.list_entities_of_all(request)).await,
-            "ListVerifications" => {
-                run(payload, |request| self.list_verifications_of_all(request)).await
-            }
+            "ListVerifications" => run(payload, |()| self.list_verifications_of_all()).await,
             "GetUsage" => run(payload, |request| self.get_usage_of_all(request)).await,
             "ResetConsumer" => run(payload, |request| self.reset_consumer_of_all(request)).await,
             _ => {
@@ -41,12 +39,12 @@ impl Admin {
         match method {
             "Deploy" => run(payload, |request| self.deploy(request)).await,
             "ListRevisions" => run(payload, |request| self.list_revisions(request)).await,
-            "ListVerifications" => run(payload, |request| self.list_verifications(request)).await,
+            "ListVerifications" => run(payload, |()| self.list_verifications()).await,
             "FoldJournals" => run(payload, |request| self.fold_journals(request)).await,
-            "GetCanary" => run(payload, |request| self.get_canary(request)).await,
-            "TakeCanaryStep" => run(payload, |request| self.take_canary_step(request)).await,
+            "GetCanary" => run(payload, |()| self.get_canary()).await,
+            "TakeCanaryStep" => run(payload, |()| self.take_canary_step()).await,
             "RollBack" => run(payload, |request| self.roll_back(request)).await,
-            "ListServices" => run(payload, |request| self.list_services(request)).await,
+            "ListServices" => run(payload, |()| self.list_services()).await,
             "GetDescriptors" => run(payload, |request| self.get_descriptors(request)).await,
             "ListMessages" => run(payload, |request| self.list_messages(request)).await,
             "ListEntities" => run(payload, |request| self.list_entities(request)).await,
@@ -67,19 +65,19 @@ impl Admin {
             "GetDeadLetter" => run(payload, |request| self.get_dead_letter(request)).await,
             "RetryDeadLetter" => run(payload, |request| self.retry_dead_letter(request)).await,
             "DropDeadLetter" => run(payload, |request| self.drop_dead_letter(request)).await,
-            "ListConsumers" => run(payload, |request| self.list_consumers(request)).await,
+            "ListConsumers" => run(payload, |()| self.list_consumers()).await,
             "ResetConsumer" => run(payload, |request| self.reset_consumer(request)).await,
             "DeleteConsumer" => run(payload, |request| self.delete_consumer(request)).await,
             "SkipEvent" => run(payload, |request| self.skip_event(request)).await,
             "ListOutput" => run(payload, |request| self.list_output(request)).await,
             "SetSecret" => run(payload, |request| self.set_secret(request)).await,
-            "ListSecrets" => run(payload, |request| self.list_secrets(request)).await,
+            "ListSecrets" => run(payload, |()| self.list_secrets()).await,
             "DeleteSecret" => run(payload, |request| self.delete_secret(request)).await,
-            "GetCluster" => run(payload, |request| self.get_cluster(request)).await,
+            "GetCluster" => run(payload, |()| self.get_cluster()).await,
             "DrainNode" => run(payload, |request| self.drain_node(request)).await,
             "GetUsage" => run(payload, |request| self.get_usage(request)).await,
-            "GetLoad" => run(payload, |request| self.get_load(request)).await,
-            "GetNode" => run(payload, |request| self.get_node(request)).await,
+            "GetLoad" => run(payload, |()| self.get_load()).await,
+            "GetNode" => run(payload, |()| self.get_node()).await,
             other => Err(Status::unimplemented(format!("{SERVICE} has no method {other}"))),
         }
     }
@@ -122,7 +120,7 @@ impl Admin {
     }
 }
 
-/// Decodes, runs, encodes.
+/// Decodes, runs, encodes. A request without fields is `()`.
 async fn run<I, O, F>(payload: Bytes, handler: impl FnOnce(I) -> F) -> Result<Bytes, Status>
 where
     I: Message + Default,

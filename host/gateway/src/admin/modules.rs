@@ -84,10 +84,7 @@ impl Admin {
         })
     }
 
-    pub(super) async fn list_services(
-        &self,
-        _request: api::ListServicesRequest,
-    ) -> Result<api::ListServicesResponse, Status> {
+    pub(super) async fn list_services(&self) -> Result<api::ListServicesResponse, Status> {
         let live = self.registry.live();
         let mut broken_modules = Vec::new();
         if !live.broken.is_empty() {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use prost::Message;
+use stead_proto::admin::v1::Node;
 use stead_proto::admin::v1::node::Limits;
-use stead_proto::admin::v1::{GetNodeRequest, Node};
 use stead_proto::peer::v1::{FoldJournals, FoldedJournals};
 use stead_proto::time;
 use tokio::sync::watch;
@@ -130,7 +130,7 @@ impl Readiness {
 }
 
 impl Admin {
-    pub(super) async fn get_node(&self, _request: GetNodeRequest) -> Result<Node, Status> {
+    pub(super) async fn get_node(&self) -> Result<Node, Status> {
         let facts = &*self.facts;
         Ok(Node {
             version: env!("CARGO_PKG_VERSION").into(),

@@ -20,10 +20,7 @@ impl Admin {
         Ok(api::SetSecretResponse { not_told: self.tell_of_secrets().await })
     }
 
-    pub(super) async fn list_secrets(
-        &self,
-        _request: api::ListSecretsRequest,
-    ) -> Result<api::ListSecretsResponse, Status> {
+    pub(super) async fn list_secrets(&self) -> Result<api::ListSecretsResponse, Status> {
         let secrets = self.secrets.list().await.map_err(from_store)?;
         let secret = |info: SecretInfo| api::Secret {
             name: info.name,
@@ -51,12 +48,7 @@ impl Admin {
     /// Lets the other nodes read the secrets at once. Returns the nodes that did not answer: they do so
     /// later.
     async fn tell_of_secrets(&self) -> Vec<String> {
-        let answers = self
-            .answers_of_others::<api::ListSecretsResponse>(
-                "ListSecrets",
-                &api::ListSecretsRequest {},
-            )
-            .await;
+        let answers = self.answers_of_others::<api::ListSecretsResponse>("ListSecrets", &()).await;
         let silent = answers.into_iter().filter(|(_, answer)| answer.is_err());
         silent.map(|(node, _)| node.to_string()).collect()
     }

@@ -75,7 +75,6 @@ impl Admin {
     /// The verifications of this node.
     pub(super) async fn list_verifications(
         &self,
-        _request: api::ListVerificationsRequest,
     ) -> Result<api::ListVerificationsResponse, Status> {
         let node = self.node_id();
         let verifications = self.verifier.verifications().into_iter();
@@ -85,11 +84,10 @@ impl Admin {
 
     pub(super) async fn list_verifications_of_all(
         &self,
-        request: api::ListVerificationsRequest,
     ) -> Result<api::ListVerificationsResponse, Status> {
         let others =
-            self.answers_of_others::<api::ListVerificationsResponse>("ListVerifications", &request);
-        let (own, others) = tokio::join!(self.list_verifications(request), others);
+            self.answers_of_others::<api::ListVerificationsResponse>("ListVerifications", &());
+        let (own, others) = tokio::join!(self.list_verifications(), others);
         let mut listed = own?.verifications;
         for (node, answer) in others {
             match answer {
