@@ -43,6 +43,7 @@ use http::{HeaderValue, Method, Request, Response};
 use prost::Message as _;
 use prost_reflect::DescriptorPool;
 
+use crate::admin::methods::{SERVICE, request};
 use crate::backend::{Backend, CallContext, Streamed};
 use crate::body::Body;
 use crate::call_log::LoggedCall;
@@ -58,8 +59,6 @@ use stead_common::config::Secret;
 pub use calls::OperatorCalls;
 pub use node::{Admin, Membership, NodeFacts, Readiness};
 pub use usage::UsageHistory;
-
-const SERVICE: &str = "stead.admin.v1.Admin";
 
 const ELSEWHERE: &str =
     "this is the admin port; deployed services are on the other one (7832 by default)";
@@ -141,23 +140,26 @@ impl Backend for AdminBackend {
                 let uploads = self.uploads.clone();
                 Box::pin(async move { Ok(uploads.stream(messages).await?.encode_to_vec().into()) })
             }
-            ("WatchEvents", Streamed { payload, replies: Some(replies), .. }) => {
-                Box::pin(self.feed.clone().watch(payload, context, replies))
-            }
-            ("StreamMethod", Streamed { payload, replies: Some(replies), .. }) => {
-                Box::pin(self.calls.clone().stream(payload, context, replies))
-            }
-            ("WatchOutput", Streamed { payload, replies: Some(replies), .. }) => {
-                Box::pin(self.admin.clone().watch_output(payload, replies))
-            }
-            ("ExportHistories", Streamed { payload, replies: Some(replies), .. }) => {
-                Box::pin(self.admin.clone().export_histories(payload, replies))
-            }
-            ("VerifyModules", Streamed { payload, replies: Some(replies), .. }) => {
-                Box::pin(self.admin.clone().verify_modules(payload, replies))
-            }
-            ("ShadowModules", Streamed { payload, replies: Some(replies), .. }) => {
-                Box::pin(self.admin.clone().shadow_modules(payload, replies))
+            (_, Streamed { payload, replies: Some(replies), .. })
+                if matches!(endpoint.callee, Callee::Admin) =>
+            {
+                let (admin, calls, feed) =
+                    (self.admin.clone(), self.calls.clone(), self.feed.clone());
+                let method = endpoint.method.clone();
+                Box::pin(async move {
+                    match &*method {
+                        "WatchEvents" => feed.watch(payload, context, replies).await?,
+                        "StreamMethod" => calls.stream(request(payload)?, context, replies).await?,
+                        "WatchOutput" => admin.watch_output(request(payload)?, replies).await?,
+                        "ExportHistories" => {
+                            admin.export_histories(request(payload)?, replies).await?
+                        }
+                        "VerifyModules" => admin.verify_modules(request(payload)?, replies).await?,
+                        "ShadowModules" => admin.shadow_modules(request(payload)?, replies).await?,
+                        other => return Err(methods::unknown(other)),
+                    }
+                    Ok(Bytes::new())
+                })
             }
             (_, call) => self.host.stream(endpoint, call),
         };

@@ -12,9 +12,9 @@ use prost::Message as _;
 use prost_reflect::MessageDescriptor;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::Admin;
 use crate::admin::entities::event;
 use crate::admin::trial::message;
+use crate::admin::{Admin, methods};
 use crate::backend::{Backend, CallContext, Replies, Streamed};
 use crate::route::Callee;
 use crate::services::Services;
@@ -40,8 +40,7 @@ impl OperatorCalls {
         payload: Bytes,
         context: CallContext,
     ) -> Result<Bytes, Status> {
-        let request: api::CallMethodRequest =
-            transcode::from_proto(payload, limits::BODY_BYTES_MAX)?;
+        let request: api::CallMethodRequest = methods::request(payload)?;
         let name = format!("{}/{}", request.service, request.method);
         let endpoint = self.services.routes().by_short_name(&name).map_err(missing)?;
         let Callee::Function { service, method } = &endpoint.callee else {
@@ -77,13 +76,11 @@ impl OperatorCalls {
 
     /// `StreamMethod`
     pub(super) async fn stream(
-        self,
-        payload: Bytes,
+        &self,
+        request: api::StreamMethodRequest,
         context: CallContext,
         replies: Replies,
-    ) -> Result<Bytes, Status> {
-        let request: api::StreamMethodRequest =
-            transcode::from_proto(payload, limits::BODY_BYTES_MAX)?;
+    ) -> Result<(), Status> {
         let name = format!("{}/{}", request.service, request.method);
         let endpoint = self.services.routes().by_short_name(&name).map_err(missing)?;
         if !endpoint.streams() {
@@ -124,14 +121,14 @@ impl OperatorCalls {
             let reply = self.services.stream(&endpoint, call, context).await?;
             // The operator may have left.
             let _ = send(reply).await;
-            return Ok(Bytes::new());
+            return Ok(());
         };
         while let Some(sent) = poll_fn(|cx| source.poll_next(cx)).await? {
             if send(sent.reply().clone()).await.is_err() {
                 break;
             }
         }
-        Ok(Bytes::new())
+        Ok(())
     }
 
     /// The claims of the caller's token, as the function gets them.

@@ -3,7 +3,6 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use prost::Message as _;
 use stead_proto::admin::v1 as api;
 
@@ -12,7 +11,6 @@ use crate::admin::entities::{event, state};
 use crate::admin::errors::from_store;
 use crate::admin::pseudonyms::Pseudonyms;
 use crate::backend::Replies;
-use crate::transcode;
 use stead_common::{Address, JournalName, Message, Seq, Status, clock, limits};
 use stead_journal::{EntityFilter, GroupPosition, StoreError, StoredEvent};
 use stead_runtime::action::Output;
@@ -38,12 +36,10 @@ enum Stop {
 impl Admin {
     /// Ends when the client goes away.
     pub(super) async fn export_histories(
-        self,
-        payload: Bytes,
+        &self,
+        request: api::ExportHistoriesRequest,
         replies: Replies,
-    ) -> Result<Bytes, Status> {
-        let request: api::ExportHistoriesRequest =
-            transcode::from_proto(payload, limits::BODY_BYTES_MAX)?;
+    ) -> Result<(), Status> {
         let count = match request.count as usize {
             0 => limits::LIST_PAGE_DEFAULT,
             count => count.min(limits::LIST_PAGE_MAX),
@@ -57,7 +53,7 @@ impl Admin {
         };
         let pseudonyms = request.blank_strings.then(Pseudonyms::new).transpose()?;
         let addresses = self.written_lately(&journal, count).await.map_err(from_store)?;
-        let export = Export { admin: &self, service, pseudonyms, output: replies.open() };
+        let export = Export { admin: self, service, pseudonyms, output: replies.open() };
         for address in addresses {
             let entity = match export.entity(&address).await {
                 Ok(entity) => entity,
@@ -70,7 +66,7 @@ impl Admin {
                 break;
             }
         }
-        Ok(Bytes::new())
+        Ok(())
     }
 
     /// Entities that wrote to the feeds last, then others by id.

@@ -8,9 +8,8 @@ use stead_proto::admin::v1 as api;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::admin::errors::from_store;
-use crate::admin::{Admin, entities};
+use crate::admin::{Admin, entities, methods};
 use crate::backend::{CallContext, Replies};
-use crate::transcode;
 use stead_common::{Status, limits};
 use stead_journal::StoredEvent;
 use stead_runtime::consumer::{FedEvent, Feed, FeedFilter, FeedStart};
@@ -78,25 +77,25 @@ impl EventFeed {
 
     /// Sends events until the node drains: then readers go on elsewhere.
     pub async fn watch(
-        self,
+        &self,
         payload: Bytes,
         context: CallContext,
         replies: Replies,
-    ) -> Result<Bytes, Status> {
+    ) -> Result<(), Status> {
         let mut reading = self.open(request(payload, context.metadata)?).await?;
         let output = replies.open();
         let send = async {
             loop {
                 let event = reading.next().await?;
                 if output.send(event.encode_to_vec().into()).await.is_err() {
-                    return Ok(Bytes::new());
+                    return Ok(());
                 }
             }
         };
         let mut draining = self.admin.readiness.draining();
         tokio::select! {
             ended = send => ended,
-            _ = draining.wait_for(|draining| *draining) => Ok(Bytes::new()),
+            _ = draining.wait_for(|draining| *draining) => Ok(()),
         }
     }
 }
@@ -120,8 +119,7 @@ fn request(
     payload: Bytes,
     metadata: Vec<(String, String)>,
 ) -> Result<api::WatchEventsRequest, Status> {
-    let mut request: api::WatchEventsRequest =
-        transcode::from_proto(payload, limits::BODY_BYTES_MAX)?;
+    let mut request: api::WatchEventsRequest = methods::request(payload)?;
     // Browsers send it when they connect again.
     if let Some((_, last)) = metadata.into_iter().find(|(name, _)| name == "last-event-id") {
         request.from = last;

@@ -7,10 +7,12 @@ use bytes::Bytes;
 use prost::Message;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::{Admin, SERVICE};
+use crate::admin::Admin;
 use crate::transcode;
 use stead_common::{Address, Status, limits};
 use stead_runtime::entity::WorkflowEnd;
+
+pub const SERVICE: &str = "stead.admin.v1.Admin";
 
 impl Admin {
     /// The answer to a client.
@@ -78,7 +80,7 @@ impl Admin {
             "GetUsage" => run(payload, |request| self.get_usage(request)).await,
             "GetLoad" => run(payload, |()| self.get_load()).await,
             "GetNode" => run(payload, |()| self.get_node()).await,
-            other => Err(Status::unimplemented(format!("{SERVICE} has no method {other}"))),
+            other => Err(unknown(other)),
         }
     }
 
@@ -130,6 +132,10 @@ where
     Ok(handler(request(payload)?).await?.encode_to_vec().into())
 }
 
-fn request<I: Message + Default>(payload: Bytes) -> Result<I, Status> {
+pub fn unknown(method: &str) -> Status {
+    Status::unimplemented(format!("{SERVICE} has no method {method}"))
+}
+
+pub fn request<I: Message + Default>(payload: Bytes) -> Result<I, Status> {
     transcode::from_proto(payload, limits::BODY_BYTES_MAX)
 }

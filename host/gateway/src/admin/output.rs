@@ -3,7 +3,6 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use prost::Message as _;
 use stead_proto::admin::v1 as api;
@@ -11,7 +10,6 @@ use stead_proto::time;
 
 use crate::admin::Admin;
 use crate::backend::Replies;
-use crate::transcode;
 use stead_common::limits::{OUTPUT_NEWEST_DEFAULT, OUTPUT_NEWEST_MAX, OUTPUT_PAGE_BYTES_MAX};
 use stead_common::{NodeId, Status, clock, limits};
 use stead_runtime::output::{OutputEntry, OutputFilter, OutputPage};
@@ -51,12 +49,10 @@ impl Admin {
 
     /// Streams the output of all nodes, until the client ends the call or this node drains.
     pub(super) async fn watch_output(
-        self,
-        payload: Bytes,
+        &self,
+        request: api::WatchOutputRequest,
         replies: Replies,
-    ) -> Result<Bytes, Status> {
-        let request: api::WatchOutputRequest =
-            transcode::from_proto(payload, limits::BODY_BYTES_MAX)?;
+    ) -> Result<(), Status> {
         let newest = request.newest.map_or(OUTPUT_NEWEST_DEFAULT, |newest| newest as usize);
         if newest > OUTPUT_NEWEST_MAX {
             return Err(Status::invalid_argument(format!(
@@ -100,7 +96,7 @@ impl Admin {
             () = send => {}
             _ = draining.wait_for(|draining| *draining) => {}
         }
-        Ok(Bytes::new())
+        Ok(())
     }
 
     /// The newest entries of all nodes, oldest first, and where each node goes on.

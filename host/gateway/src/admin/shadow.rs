@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use prost::Message;
 use stead_proto::admin::v1 as api;
 use tokio::sync::watch;
@@ -12,7 +11,6 @@ use crate::admin::errors::from_deploy;
 use crate::admin::modules::digests;
 use crate::admin::{Admin, json};
 use crate::backend::Replies;
-use crate::transcode;
 use stead_common::{Status, limits};
 use stead_runtime::verification::shadow::ignored::IgnoredField;
 use stead_runtime::verification::shadow::{Difference, ShadowOptions, ShadowReport, ShownPart};
@@ -20,11 +18,10 @@ use stead_runtime::verification::shadow::{Difference, ShadowOptions, ShadowRepor
 impl Admin {
     /// Ends when the client goes away.
     pub(super) async fn shadow_modules(
-        self,
-        payload: Bytes,
+        &self,
+        request: api::ShadowModulesRequest,
         replies: Replies,
-    ) -> Result<Bytes, Status> {
-        let request = transcode::from_proto(payload, limits::BODY_BYTES_MAX)?;
+    ) -> Result<(), Status> {
         let options = options(request)?;
         let output = replies.open();
         let (progress, mut told) = watch::channel(ShadowReport::default());
@@ -40,7 +37,7 @@ impl Admin {
         tokio::pin!(comparing);
         let report = tokio::select! {
             report = &mut comparing => report.map_err(from_deploy)?,
-            () = telling => return Ok(Bytes::new()),
+            () = telling => return Ok(()),
         };
         let differences = report.methods.iter().flat_map(|((service, method), tally)| {
             tally.differences.iter().map(move |one| difference(service, method, one))
@@ -51,7 +48,7 @@ impl Admin {
             ..counts(&report)
         };
         let _ = output.send(result.encode_to_vec().into()).await;
-        Ok(Bytes::new())
+        Ok(())
     }
 }
 

@@ -16,9 +16,9 @@ use stead_proto::admin::v1::upload_module_request::Part;
 use tokio::sync::Semaphore;
 
 use crate::admin::errors::from_deploy;
-use crate::admin::{json, modules};
+use crate::admin::{json, methods, modules};
 use crate::body::Body;
-use crate::{error, query, transcode};
+use crate::{error, query};
 use stead_common::{Digest, Status, clock, limits};
 use stead_runtime::action::Input;
 use stead_runtime::registry::Registry;
@@ -138,8 +138,7 @@ impl Uploads {
 }
 
 fn part(message: Result<Bytes, Status>) -> Result<Option<Part>, Status> {
-    let message = transcode::from_proto(message?, limits::BODY_BYTES_MAX)?;
-    let api::UploadModuleRequest { part } = message;
+    let api::UploadModuleRequest { part } = methods::request(message?)?;
     Ok(part)
 }
 

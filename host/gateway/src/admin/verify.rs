@@ -1,6 +1,5 @@
 //! Verifies modules without deploying them, and shows the verifications of the cluster.
 
-use bytes::Bytes;
 use prost::Message;
 use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::verify_modules_request::Scope;
@@ -12,8 +11,7 @@ use crate::admin::Admin;
 use crate::admin::errors::from_deploy;
 use crate::admin::modules::digests;
 use crate::backend::Replies;
-use crate::transcode;
-use stead_common::{Status, limits};
+use stead_common::Status;
 use stead_runtime::registry::verify_report::UnreadableJournal;
 use stead_runtime::verification::ongoing::{Verification, VerifyOrder, VerifyPurpose};
 use stead_runtime::verification::{VerifyProgress, VerifyScope};
@@ -21,12 +19,10 @@ use stead_runtime::verification::{VerifyProgress, VerifyScope};
 impl Admin {
     /// Ends when the client goes away.
     pub(super) async fn verify_modules(
-        self,
-        payload: Bytes,
+        &self,
+        request: api::VerifyModulesRequest,
         replies: Replies,
-    ) -> Result<Bytes, Status> {
-        let request: api::VerifyModulesRequest =
-            transcode::from_proto(payload, limits::BODY_BYTES_MAX)?;
+    ) -> Result<(), Status> {
         let (modules, scope) = (digests(&request.modules)?, scope(request.scope()));
         let purpose = match request.for_deployment {
             true => VerifyPurpose::Deploy,
@@ -57,7 +53,7 @@ impl Admin {
         tokio::pin!(verifying);
         let report = tokio::select! {
             report = &mut verifying => report.map_err(from_deploy)?,
-            () = telling => return Ok(Bytes::new()),
+            () = telling => return Ok(()),
         };
         let result = api::VerifyModulesResponse {
             journals: report.journals,
@@ -69,7 +65,7 @@ impl Admin {
             ..Default::default()
         };
         let _ = output.send(result.encode_to_vec().into()).await;
-        Ok(Bytes::new())
+        Ok(())
     }
 
     /// The verifications of this node.
