@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 use stead_proto::admin::v1 as api;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 
 use crate::admin::errors::from_store;
 use crate::admin::{Admin, entities, methods};
@@ -24,19 +24,19 @@ pub struct EventFeed {
     readers: Arc<Semaphore>,
 }
 
-/// A client that reads the feed; the permit bounds how many there are.
-struct Reading {
-    feed: Feed,
-    admin: Admin,
-    _permit: OwnedSemaphorePermit,
-}
-
 impl EventFeed {
     pub fn new(admin: Admin) -> Self {
         Self { admin, readers: Arc::new(Semaphore::new(limits::FEED_READERS_MAX)) }
     }
 
-    async fn open(&self, request: api::WatchEventsRequest) -> Result<Reading, Status> {
+    /// Sends events until the node drains: then readers go on elsewhere.
+    pub async fn watch(
+        &self,
+        payload: Bytes,
+        context: CallContext,
+        replies: Replies,
+    ) -> Result<(), Status> {
+        let request = request(payload, context.metadata)?;
         let start = FeedStart::parse(&request.from).map_err(Status::invalid_argument)?;
         if !start.is_of(self.admin.journal.feeds()) {
             return Err(Status::invalid_argument(
@@ -44,14 +44,28 @@ impl EventFeed {
             ));
         }
         let filter = self.filter(&request)?;
-        let Ok(permit) = self.readers.clone().try_acquire_owned() else {
+        let Ok(_permit) = self.readers.try_acquire() else {
             return Err(Status::resource_exhausted(format!(
                 "{} readers have the feed open already; try again when one is done",
                 limits::FEED_READERS_MAX
             )));
         };
         let feed = Feed::open(self.admin.journal.clone(), filter, start).await;
-        Ok(Reading { feed: feed.map_err(from_store)?, admin: self.admin.clone(), _permit: permit })
+        let mut feed = feed.map_err(from_store)?;
+        let output = replies.open();
+        let send = async {
+            loop {
+                let event = self.described(feed.next().await.map_err(from_store)?);
+                if output.send(event.encode_to_vec().into()).await.is_err() {
+                    return Ok(());
+                }
+            }
+        };
+        let mut draining = self.admin.readiness.draining();
+        tokio::select! {
+            ended = send => ended,
+            _ = draining.wait_for(|draining| *draining) => Ok(()),
+        }
     }
 
     fn filter(&self, request: &api::WatchEventsRequest) -> Result<FeedFilter, Status> {
@@ -75,43 +89,16 @@ impl EventFeed {
         Ok(FeedFilter { journal: log, id })
     }
 
-    /// Sends events until the node drains: then readers go on elsewhere.
-    pub async fn watch(
-        &self,
-        payload: Bytes,
-        context: CallContext,
-        replies: Replies,
-    ) -> Result<(), Status> {
-        let mut reading = self.open(request(payload, context.metadata)?).await?;
-        let output = replies.open();
-        let send = async {
-            loop {
-                let event = reading.next().await?;
-                if output.send(event.encode_to_vec().into()).await.is_err() {
-                    return Ok(());
-                }
-            }
-        };
-        let mut draining = self.admin.readiness.draining();
-        tokio::select! {
-            ended = send => ended,
-            _ = draining.wait_for(|draining| *draining) => Ok(()),
-        }
-    }
-}
-
-impl Reading {
-    async fn next(&mut self) -> Result<api::FeedEvent, Status> {
-        let FedEvent { entry, position } = self.feed.next().await.map_err(from_store)?;
+    fn described(&self, FedEvent { entry, position }: FedEvent) -> api::FeedEvent {
         let live = self.admin.registry.live();
         let service = live.of_entity(&entry.address);
         let stored = StoredEvent { seq: entry.seq, at_ms: entry.at_ms, event: entry.event };
-        Ok(api::FeedEvent {
+        api::FeedEvent {
             journal: entry.address.journal.to_string(),
             entity_id: entry.address.id.to_string(),
             event: Some(entities::event(&live, service.map(|service| &**service), stored)),
             position: position.unwrap_or_default(),
-        })
+        }
     }
 }
 

@@ -104,9 +104,7 @@ impl Admin {
             broken_modules,
         })
     }
-}
 
-impl Admin {
     fn described(&self, service: &Service) -> api::Service {
         let crash = self.actions.crash(service.name.as_str());
         let mut described = describe_service(service);

@@ -1,6 +1,5 @@
 //! Uploads: `PUT /v1/modules?name=cart.wasm` with the module as the body, and the stream of `UploadModule`.
 
-use std::fmt::Display;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +17,7 @@ use tokio::sync::Semaphore;
 use crate::admin::errors::from_deploy;
 use crate::admin::{json, methods, modules};
 use crate::body::Body;
+use crate::incoming::RequestContent;
 use crate::{error, query};
 use stead_common::{Digest, Status, clock, limits};
 use stead_runtime::action::Input;
@@ -38,12 +38,12 @@ impl Uploads {
         Self { registry, permits: Arc::new(Semaphore::new(limits::UPLOADS_AT_ONCE_MAX)) }
     }
 
-    pub async fn put<B>(&self, request: Request<B>, pool: &DescriptorPool) -> Response<Body>
-    where
-        B: http_body::Body<Data = Bytes, Error: Display> + Send + Unpin,
-    {
-        let (parts, mut body) = request.into_parts();
-        let result = self.put_module(&parts, &mut body).await;
+    pub async fn put(
+        &self,
+        request: Request<RequestContent>,
+        pool: &DescriptorPool,
+    ) -> Response<Body> {
+        let result = self.put_module(request).await;
         match result.and_then(|response| json::message(pool, "UploadModuleResponse", &response)) {
             Ok(json) => {
                 let mut response = Response::new(Body::full(json));
@@ -54,15 +54,12 @@ impl Uploads {
         }
     }
 
-    async fn put_module<B>(
+    async fn put_module(
         &self,
-        parts: &Parts,
-        body: &mut B,
-    ) -> Result<api::UploadModuleResponse, Status>
-    where
-        B: http_body::Body<Data = Bytes, Error: Display> + Send + Unpin,
-    {
-        let header = header_of(parts)?;
+        request: Request<RequestContent>,
+    ) -> Result<api::UploadModuleResponse, Status> {
+        let (parts, body) = request.into_parts();
+        let header = header_of(&parts)?;
         let pieces = body.into_data_stream().map(|piece| {
             piece
                 .map_err(|error| Status::invalid_argument(format!("the upload broke off: {error}")))
