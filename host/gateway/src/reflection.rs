@@ -19,7 +19,7 @@ use stead_runtime::registry::Registry;
 
 use catalogue::{Catalogue, Session};
 
-pub use catalogue::{closure, host_files};
+pub use catalogue::{HOST_POOL, closure, host_files};
 
 #[derive(Clone)]
 pub struct Reflection {

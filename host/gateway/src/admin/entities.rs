@@ -11,6 +11,7 @@ use crate::admin::errors::{from_deploy, from_store};
 use crate::admin::modules::digest;
 use crate::admin::page::{self, EntityRow, MergedPage};
 use crate::admin::{Admin, json, workflow_events};
+use crate::reflection::HOST_POOL;
 use stead_common::{Address, EntityId, JournalName, Message, Seq, Status, limits};
 use stead_journal::{EntityFilter, EntityPage, LoadedEntity, StoredEvent};
 use stead_runtime::entity::{CrashReport, HotEntity, StateAt, WorkflowEnd};
@@ -432,7 +433,7 @@ fn decoded(service: Option<&Service>, message: &Message) -> (Option<prost_types:
         return (Some(json::from_json(change.to_json())), String::new());
     }
     let types = match history::is_of_host(message) {
-        true => json::types_of_host(),
+        true => HOST_POOL.as_ref(),
         false => service.map(|service| &service.module.pool),
     };
     match json::decode(types, message) {

@@ -20,11 +20,7 @@ impl Admin {
         let size = page::size(request.page_size)?;
         let after = match request.page_token.as_str() {
             "" => None,
-            token => Some(effect_id(token).map_err(|_| {
-                Status::invalid_argument(
-                    "page_token is not one that this host gave; start with an empty one",
-                )
-            })?),
+            token => Some(effect_id(token).map_err(|_| page::foreign_token())?),
         };
         let mut rows = self.entities.dead_letters(after, size + 1).await?;
         let is_last = rows.len() <= size;

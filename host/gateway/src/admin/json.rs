@@ -1,7 +1,5 @@
 //! Stored messages as `google.protobuf.Value`.
 
-use std::sync::LazyLock;
-
 use bytes::Bytes;
 use prost_reflect::{DescriptorPool, DynamicMessage};
 use prost_types::value::Kind;
@@ -11,30 +9,28 @@ use crate::json_write::{self, EnumFormat};
 use crate::transcode;
 use stead_common::{Message, Status};
 
-/// The types of events that the host itself writes.
-pub fn types_of_host() -> Option<&'static DescriptorPool> {
-    static TYPES: LazyLock<Option<DescriptorPool>> =
-        LazyLock::new(|| DescriptorPool::decode(stead_proto::DESCRIPTORS).ok());
-    TYPES.as_ref()
-}
-
 /// A message in protobuf's JSON mapping, or why it has none. `pool` has the types of the live module of the
 /// entity, if there is one.
 pub fn decode(pool: Option<&DescriptorPool>, message: &Message) -> Result<Value, String> {
     let Some(pool) = pool else {
         return Err("no live module knows this journal; deploy one to see its data decoded".into());
     };
-    let name = &*message.type_name;
-    let Some(descriptor) = pool.get_message_by_name(name) else {
-        return Err(format!("the live module does not know the type {name}"));
-    };
-    let message = DynamicMessage::decode(descriptor, Bytes::clone(&message.data))
-        .map_err(|error| format!("the bytes are not a valid {name}: {error}"))?;
+    let (name, message) = (&message.type_name, dynamic(pool, message)?);
     let mut json = Vec::new();
     json_write::message(&mut json, &message, EnumFormat::Names)
         .and_then(|()| serde_json::from_slice(&json).map_err(|error| error.to_string()))
         .map(from_json)
         .map_err(|error| format!("this {name} has no JSON form: {error}"))
+}
+
+/// The fields of a message, or why the types of the live module do not tell them.
+pub fn dynamic(pool: &DescriptorPool, message: &Message) -> Result<DynamicMessage, String> {
+    let name = &*message.type_name;
+    let Some(descriptor) = pool.get_message_by_name(name) else {
+        return Err(format!("the live module does not know the type {name}"));
+    };
+    DynamicMessage::decode(descriptor, Bytes::clone(&message.data))
+        .map_err(|error| format!("the bytes are not a valid {name}: {error}"))
 }
 
 pub fn from_json(json: serde_json::Value) -> Value {

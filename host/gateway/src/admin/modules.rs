@@ -43,21 +43,10 @@ impl Admin {
         let size = page::size(request.page_size)?;
         let below = match request.page_token.as_str() {
             "" => u64::MAX,
-            token => token.parse().map_err(|_| {
-                Status::invalid_argument(
-                    "page_token is not one that this host gave; start with an empty one",
-                )
-            })?,
+            token => token.parse().map_err(|_| page::foreign_token())?,
         };
         let live = self.registry.live().revision;
-        let known: HashMap<Digest, ModuleRecord> = self
-            .journal
-            .modules()
-            .await
-            .map_err(from_store)?
-            .into_iter()
-            .map(|module| (module.digest, module))
-            .collect();
+        let known = self.uploaded_modules().await?;
         let mut records = self.registry.revisions().await.map_err(from_deploy)?;
         records.retain(|record| record.revision.0 < below);
         records.sort_unstable_by_key(|record| std::cmp::Reverse(record.revision));
@@ -88,14 +77,10 @@ impl Admin {
         let live = self.registry.live();
         let mut broken_modules = Vec::new();
         if !live.broken.is_empty() {
-            let records = self.journal.modules().await.map_err(from_store)?;
+            let known = self.uploaded_modules().await?;
             for (digest, reason) in &live.broken {
-                let record = records.iter().find(|record| record.digest == *digest);
-                broken_modules.push(api::BrokenModule {
-                    digest: digest.to_string(),
-                    name: record.map(|record| record.name.clone()).unwrap_or_default(),
-                    reason: reason.clone(),
-                });
+                let api::Module { digest, name, .. } = module(digest, &known);
+                broken_modules.push(api::BrokenModule { digest, name, reason: reason.clone() });
             }
         }
         Ok(api::ListServicesResponse {
@@ -103,6 +88,11 @@ impl Admin {
             services: live.services.values().map(|service| self.described(service)).collect(),
             broken_modules,
         })
+    }
+
+    async fn uploaded_modules(&self) -> Result<HashMap<Digest, ModuleRecord>, Status> {
+        let records = self.journal.modules().await.map_err(from_store)?;
+        Ok(records.into_iter().map(|record| (record.digest, record)).collect())
     }
 
     fn described(&self, service: &Service) -> api::Service {

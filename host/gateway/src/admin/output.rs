@@ -106,16 +106,10 @@ impl Admin {
         newest: usize,
     ) -> (Vec<api::OutputEntry>, Vec<Position>) {
         // Even if nothing is wanted, the answers say where to go on.
-        let asked = api::ListOutputRequest {
-            service: request.service.clone(),
-            entity_id: request.entity_id.clone(),
-            newest: newest.max(1) as u32,
-            after: 0,
-        };
+        let count = newest.max(1) as u32;
         let sources = self.other_nodes().into_iter().map(Some).chain([None]);
-        let pages = sources.map(|source| {
-            let asked = asked.clone();
-            async move { (source, self.ask_for_output(source, asked).await) }
+        let pages = sources.map(|source| async move {
+            (source, self.ask_for_output(source, request, count, 0).await)
         });
         let (mut entries, mut notices, mut positions) = (Vec::new(), Vec::new(), Vec::new());
         for (source, page) in futures_util::future::join_all(pages).await {
@@ -143,13 +137,7 @@ impl Admin {
         request: &api::WatchOutputRequest,
         position: Position,
     ) -> (Vec<api::OutputEntry>, Position) {
-        let asked = api::ListOutputRequest {
-            service: request.service.clone(),
-            entity_id: request.entity_id.clone(),
-            newest: 0,
-            after: position.next,
-        };
-        match self.ask_for_output(position.source, asked).await {
+        match self.ask_for_output(position.source, request, 0, position.next).await {
             // It counts from the beginning again after a restart.
             Ok(page) => (page.entries, Position { next: page.next, ..position }),
             Err(status) => {
@@ -162,8 +150,12 @@ impl Admin {
     async fn ask_for_output(
         &self,
         source: Source,
-        request: api::ListOutputRequest,
+        watched: &api::WatchOutputRequest,
+        newest: u32,
+        after: u64,
     ) -> Result<api::ListOutputResponse, Status> {
+        let (service, entity_id) = (watched.service.clone(), watched.entity_id.clone());
+        let request = api::ListOutputRequest { service, entity_id, newest, after };
         let Some(node) = source else { return self.list_output(request).await };
         self.answer_of(node, "ListOutput", &request).await
     }

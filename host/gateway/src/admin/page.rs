@@ -97,12 +97,12 @@ pub fn parse_token(token: &str) -> Result<Option<Address>, Status> {
     }
     let pair: Option<(String, String)> =
         URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let (journal, id) = pair.ok_or_else(|| {
-        Status::invalid_argument(
-            "page_token is not one that this host gave; start with an empty one",
-        )
-    })?;
+    let (journal, id) = pair.ok_or_else(foreign_token)?;
     Ok(Some(Address { journal: JournalName::from(journal), id: EntityId::from(id) }))
+}
+
+pub fn foreign_token() -> Status {
+    Status::invalid_argument("page_token is not one that this host gave; start with an empty one")
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MapKey, ReflectMessage, Valu
 use ring::hmac;
 use ring::rand::SystemRandom;
 
+use crate::admin::json;
 use crate::json_write::type_of_url;
 use stead_common::{Message, Status};
 
@@ -38,12 +39,7 @@ impl Pseudonyms {
         if message.data.is_empty() {
             return Ok(message.clone());
         }
-        let name = &*message.type_name;
-        let Some(descriptor) = types.get_message_by_name(name) else {
-            return Err(format!("the live module does not know the type {name}"));
-        };
-        let mut decoded = DynamicMessage::decode(descriptor, message.data.clone())
-            .map_err(|error| format!("the bytes are not a valid {name}: {error}"))?;
+        let mut decoded = json::dynamic(types, message)?;
         self.blank_fields(&mut decoded);
         Ok(Message::new(message.type_name.clone(), decoded.encode_to_vec()))
     }

@@ -130,9 +130,8 @@ impl MethodTypes<'_> {
 
     fn input(&self, service: &str, method: &str) -> Option<MessageDescriptor> {
         let of_pool = |pool: &DescriptorPool| {
-            let mut methods = pool.get_service_by_name(service)?.methods().collect::<Vec<_>>();
-            methods.retain(|found| found.name() == method);
-            Some(methods.pop()?.input())
+            let service = pool.get_service_by_name(service)?;
+            Some(service.methods().find(|found| found.name() == method)?.input())
         };
         let of_live = || Some(self.live.method(service, method)?.1.descriptor.input());
         of_pool(&self.service.module.pool).or_else(of_live)

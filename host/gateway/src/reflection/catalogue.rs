@@ -26,7 +26,8 @@ pub(super) struct Catalogue {
     modules: Vec<(Digest, DescriptorPool)>,
 }
 
-static OWN: LazyLock<Option<DescriptorPool>> =
+/// The types and services of the host itself.
+pub static HOST_POOL: LazyLock<Option<DescriptorPool>> =
     LazyLock::new(|| DescriptorPool::decode(stead_proto::DESCRIPTORS).ok());
 
 const OWN_FILES: &str = "grpc/";
@@ -74,7 +75,7 @@ impl Catalogue {
 
 /// The files of the services that the host itself has on every port.
 pub fn host_files() -> impl Iterator<Item = FileDescriptor> {
-    let files = OWN.iter().flat_map(|pool| pool.files());
+    let files = HOST_POOL.iter().flat_map(|pool| pool.files());
     files.filter(|file| file.name().starts_with(OWN_FILES))
 }
 
@@ -129,7 +130,7 @@ impl Session {
                 return Some(with_imports(&found));
             }
         }
-        let found = file(OWN.as_ref()?)?;
+        let found = file(HOST_POOL.as_ref()?)?;
         let served = host_files().any(|own| own == found || imports(&own, &found));
         served.then(|| with_imports(&found))
     }
