@@ -66,21 +66,23 @@ impl Access {
         }
     }
 
-    /// None if callers need no token. Else the claims that it must have, in words.
-    pub fn wanted_claims(&self, checks_tokens: bool) -> Option<String> {
+    /// None if callers need no token. Else the claims that it must have.
+    fn claims(&self, checks_tokens: bool) -> Option<&[AllowedClaim]> {
         match &self.allow {
-            None if !checks_tokens => None,
-            None => Some(String::new()),
+            None => checks_tokens.then_some(&[]),
             Some(Allow { callers: ANYONE, .. }) => None,
-            Some(allow) => {
-                let claims = allow.claims.iter().map(|AllowedClaim { name, values }| {
-                    let values: Vec<_> = values.iter().map(|value| format!("`{value}`")).collect();
-                    let is = if values.is_empty() { "" } else { " " };
-                    format!("`{name}`{is}{}", values.join(" or "))
-                });
-                Some(claims.collect::<Vec<_>>().join(", "))
-            }
+            Some(allow) => Some(&allow.claims),
         }
+    }
+
+    /// The same in words.
+    pub fn wanted_claims(&self, checks_tokens: bool) -> Option<String> {
+        let claims = self.claims(checks_tokens)?.iter().map(|AllowedClaim { name, values }| {
+            let values: Vec<_> = values.iter().map(|value| format!("`{value}`")).collect();
+            let is = if values.is_empty() { "" } else { " " };
+            format!("`{name}`{is}{}", values.join(" or "))
+        });
+        Some(claims.collect::<Vec<_>>().join(", "))
     }
 
     /// Refuses callers without the claims that the method demands. If the host can check tokens, a method demands one
@@ -91,12 +93,7 @@ impl Access {
         metadata: &[(String, String)],
         checks_tokens: bool,
     ) -> Result<(), Status> {
-        let claims = match &self.allow {
-            None if !checks_tokens => return Ok(()),
-            None => &[][..],
-            Some(Allow { callers: ANYONE, .. }) => return Ok(()),
-            Some(allow) => &allow.claims,
-        };
+        let Some(claims) = self.claims(checks_tokens) else { return Ok(()) };
         if !checks_tokens {
             return Err(Status::unauthenticated(format!(
                 "{path} is for callers with a token, and this host has no keys to check one; start it with --jwt-keys"

@@ -25,10 +25,10 @@ use crate::durable_stream::position::{ReadMode, ReadQuery, ReadStart, offset};
 use crate::durable_stream::reader::StreamReader;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
-use crate::route::{Callee, Endpoint};
+use crate::route::Endpoint;
 use crate::{connect, error};
 use stead_common::trace::Trace;
-use stead_common::{Address, Status, clock, limits};
+use stead_common::{Status, clock, limits};
 use stead_runtime::request::Consistency;
 
 /// The metadata by which a function tells the first call of a GET from HEAD, and from the calls for a reader that waits.
@@ -159,7 +159,7 @@ async fn open(
     let extent = StreamExtent::of(exchange.call(endpoint, payload.clone(), deadline).await)?;
     // A reader that waits must not keep the permit for large replies.
     exchange.converting = None;
-    let Some((pages, address)) = exchange.backend.journal_pages().zip(address(endpoint, &payload))
+    let Some((pages, address)) = exchange.backend.journal_pages().zip(endpoint.address(&payload))
     else {
         return Err(Status::internal(format!("{} has no journal", endpoint.path)));
     };
@@ -173,11 +173,6 @@ fn url(parts: &Parts, scheme: &str) -> Option<HeaderValue> {
     let scheme = header("x-forwarded-proto").unwrap_or(scheme);
     let host = parts.uri.authority().map(|authority| authority.as_str()).or(header("host"))?;
     HeaderValue::try_from(format!("{scheme}://{host}{}", parts.uri.path())).ok()
-}
-
-fn address(endpoint: &Endpoint, payload: &[u8]) -> Option<Address> {
-    let Callee::Function { service, method } = &endpoint.callee else { return None };
-    Some(Address { journal: service.journal.clone(), id: method.key.as_ref()?.read(payload).ok()? })
 }
 
 fn name_end(headers: &mut HeaderMap, position: u64, is_closed: bool) {

@@ -15,7 +15,8 @@ use crate::json_direct::JsonWriter;
 use crate::json_write::EnumFormat;
 use crate::template::{Template, Tree, Variable};
 use crate::{error, transcode};
-use stead_common::{Status, limits, names};
+use stead_common::{Address, Status, limits, names};
+use stead_runtime::registry::descriptor::{has_no_side_effects, http_rule};
 use stead_runtime::registry::{Kind, Method, Service};
 use stead_runtime::request::Consistency;
 
@@ -92,6 +93,13 @@ impl Endpoint {
         }
     }
 
+    /// None for functions without entities, and for a request without a key, which the call refuses.
+    pub fn address(&self, payload: &[u8]) -> Option<Address> {
+        let Callee::Function { service, method } = &self.callee else { return None };
+        let key = method.key.as_ref().filter(|_| service.kind.has_entities())?;
+        Some(Address { journal: service.journal.clone(), id: key.read(payload).ok()? })
+    }
+
     pub(crate) fn reply_to_json(&self, reply: Bytes, enums: EnumFormat) -> Result<Vec<u8>, Status> {
         self.json_writer.get_or_init(|| JsonWriter::new(self.output.clone())).write(reply, enums)
     }
@@ -99,15 +107,14 @@ impl Endpoint {
     pub fn new(descriptor: MethodDescriptor, callee: Callee) -> Self {
         let service: Arc<str> = descriptor.parent_service().full_name().into();
         let method: Arc<str> = descriptor.name().into();
-        let options = Options::of(&descriptor);
         Self {
             path: format!("/{service}/{method}").into(),
             input: descriptor.input(),
             output: descriptor.output(),
             client_streams: descriptor.is_client_streaming(),
             server_streams: descriptor.is_server_streaming(),
-            no_side_effects: options.idempotency_level == Some(1),
-            consistency: options.strictness(),
+            no_side_effects: has_no_side_effects(&descriptor),
+            consistency: consistency(&descriptor),
             access: Access::of(&descriptor),
             json_writer: OnceLock::new(),
             descriptor,
@@ -219,7 +226,7 @@ impl Routes {
     }
 
     fn bind(&mut self, endpoint: &Arc<Endpoint>) {
-        let Some(mut rule) = Options::of(&endpoint.descriptor).http else { return };
+        let Some(mut rule) = http_rule(&endpoint.descriptor) else { return };
         let more = std::mem::take(&mut rule.additional_bindings);
         let rules = std::iter::once(rule).chain(more).take(limits::TEMPLATES_PER_METHOD_MAX);
         for (number, rule) in rules.enumerate() {
@@ -304,30 +311,21 @@ pub fn is_http_body_field(field: &FieldDescriptor) -> bool {
 /// extensions.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Options {
-    #[prost(int32, optional, tag = "34")]
-    idempotency_level: Option<i32>,
-    #[prost(message, optional, tag = "72295728")]
-    http: Option<HttpRule>,
     /// `stead.consistency`
     #[prost(int32, optional, tag = "50801")]
     consistency: Option<i32>,
 }
 
-impl Options {
-    fn of(method: &MethodDescriptor) -> Self {
-        Self::decode(method.options().encode_to_vec().as_slice()).unwrap_or_default()
-    }
-
-    /// None for a value that this version does not know.
-    fn strictness(&self) -> Option<Consistency> {
-        match self.consistency? {
-            1 => Some(Consistency::Leased),
-            2 => Some(Consistency::Fenced),
-            3 => Some(Consistency::Stale),
-            4 => Some(Consistency::Stored),
-            5 => Some(Consistency::Majority),
-            6 => Some(Consistency::All),
-            _ => None,
-        }
+/// None for a value that this version does not know.
+fn consistency(method: &MethodDescriptor) -> Option<Consistency> {
+    let options = Options::decode(method.options().encode_to_vec().as_slice()).ok()?;
+    match options.consistency? {
+        1 => Some(Consistency::Leased),
+        2 => Some(Consistency::Fenced),
+        3 => Some(Consistency::Stale),
+        4 => Some(Consistency::Stored),
+        5 => Some(Consistency::Majority),
+        6 => Some(Consistency::All),
+        _ => None,
     }
 }

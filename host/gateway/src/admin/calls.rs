@@ -23,7 +23,7 @@ use crate::tokens::TokenVerifier;
 use crate::transcode;
 use stead_common::{Address, Code, Seq, Status, limits};
 use stead_runtime::action::stream::Messages;
-use stead_runtime::registry::{Method, Service};
+use stead_runtime::registry::Service;
 
 /// The functions of the services port, and the check of their callers' tokens.
 #[derive(Clone)]
@@ -43,7 +43,7 @@ impl OperatorCalls {
         let request: api::CallMethodRequest = methods::request(payload)?;
         let name = format!("{}/{}", request.service, request.method);
         let endpoint = self.services.routes().by_short_name(&name).map_err(missing)?;
-        let Callee::Function { service, method } = &endpoint.callee else {
+        let Callee::Function { service, .. } = &endpoint.callee else {
             return Err(Status::not_found(format!("{name} is no function")));
         };
         if endpoint.streams() {
@@ -54,7 +54,7 @@ impl OperatorCalls {
         let context = CallContext { metadata: self.claims(&request.token).await?, ..context };
         let input = encoded(&endpoint.input, &request.request_json)?;
 
-        let address = address(service, method, &input);
+        let address = endpoint.address(&input);
         let before = match &address {
             Some(address) => admin.newest(address).await?,
             None => Seq::ZERO,
@@ -161,12 +161,6 @@ fn missing(status: Status) -> Status {
         Code::Unimplemented => Status::not_found(status.message),
         _ => status,
     }
-}
-
-/// None for functions without entities, and for a request without a key, which the call refuses.
-fn address(service: &Service, method: &Method, payload: &[u8]) -> Option<Address> {
-    let key = method.key.as_ref().filter(|_| service.kind.has_entities())?;
-    Some(Address { journal: service.journal.clone(), id: key.read(payload).ok()? })
 }
 
 impl Admin {
