@@ -83,7 +83,7 @@ pub async fn serve_web(
     }
 }
 
-fn respond(body: Body, content_type: &'static str, compressed: bool) -> Response<Body> {
+pub fn respond(body: Body, content_type: &'static str, compressed: bool) -> Response<Body> {
     let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));

@@ -27,7 +27,6 @@ use prost_reflect::MessageDescriptor;
 use crate::backend::{Replies, Streamed};
 use crate::body::Body;
 use crate::exchange::Exchange;
-use crate::frame::{self, GRPC_ENCODING, GZIP};
 use crate::incoming::RequestContent;
 use crate::protocol::Codec;
 use crate::route::Endpoint;
@@ -35,10 +34,9 @@ use crate::stream::answer::StreamedAnswer;
 use crate::stream::format::StreamFormat;
 use crate::stream::input::Framed;
 use crate::stream::source::AnswerSource;
-use crate::{answer_metadata, error, grpc};
+use crate::{answer_metadata, error, frame, grpc};
 use stead_common::clock::Instant;
 use stead_common::{Status, limits};
-use stead_runtime::action::Input;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
@@ -69,8 +67,8 @@ pub async fn grpc(
     let deadline = exchange.stream_deadline()?;
     let encoding = exchange.head.grpc_encoding;
     let call = match endpoint.client_streams {
-        true => ReceivedRequest::stream(exchange, body, encoding, None),
-        false => ReceivedRequest::whole(exchange.read_message(body, encoding, is_text).await?),
+        true => streamed(exchange, body, encoding, None),
+        false => whole(exchange.read_message(body, encoding, is_text).await?),
     };
     let body = if endpoint.server_streams {
         start(exchange, endpoint, format, call, deadline).await?.into_body()
@@ -86,9 +84,7 @@ pub async fn grpc(
             grpc::ended(exchange, framed.freeze())
         }
     };
-    let mut response = Response::new(body);
-    describe(&mut response, format, gzip);
-    Ok(response)
+    Ok(grpc::respond(body, format.content_type(), gzip))
 }
 
 /// Connect's streaming form. Errors are in the last envelope, so the HTTP status is always 200.
@@ -114,9 +110,7 @@ pub async fn connect(
         let added = answer_metadata::trailers(&exchange.answer_metadata);
         Body::full(format.end_with(Some(&status), &added))
     });
-    let mut response = Response::new(body);
-    describe(&mut response, format, false);
-    response
+    grpc::respond(body, format.content_type(), false)
 }
 
 async fn connected(
@@ -136,17 +130,17 @@ async fn connected(
     let encoding = exchange.head.connect_content_encoding;
     let json = (codec == Codec::Json).then(|| endpoint.input.clone());
     let call = if endpoint.client_streams {
-        ReceivedRequest::stream(exchange, body, encoding, json)
+        streamed(exchange, body, encoding, json)
     } else {
         let message = exchange.read_message(body, encoding, false).await?;
-        ReceivedRequest::whole(input::to_proto(json.as_ref(), message)?)
+        whole(input::to_proto(json.as_ref(), message)?)
     };
     if !endpoint.server_streams {
         let reply = one(exchange, endpoint, call, deadline).await?;
-        let mut whole = format.message(&endpoint.output, reply)?.to_vec();
+        let mut answer = format.message(&endpoint.output, reply)?.to_vec();
         let added = answer_metadata::trailers(&exchange.answer_metadata);
-        whole.extend_from_slice(&format.end_with(None, &added));
-        return Ok(Body::full(whole));
+        answer.extend_from_slice(&format.end_with(None, &added));
+        return Ok(Body::full(answer));
     }
     Ok(start(exchange, endpoint, format, call, deadline).await?.into_body())
 }
@@ -168,11 +162,9 @@ pub async fn http(
         })
     });
     let format = if events { StreamFormat::Events } else { StreamFormat::Lines };
-    let call = ReceivedRequest::whole(payload);
-    let answer = start(exchange, endpoint, format, call, deadline).await?;
+    let answer = start(exchange, endpoint, format, whole(payload), deadline).await?;
     let answer = answer.with_first(limits::STREAM_OPENS_WITHIN).await?;
-    let mut response = Response::new(answer.into_body());
-    describe(&mut response, format, false);
+    let mut response = grpc::respond(answer.into_body(), format.content_type(), false);
     let headers = response.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     // Some proxies would otherwise hold messages back until the answer is complete.
@@ -187,8 +179,7 @@ pub async fn raw(
     payload: Bytes,
 ) -> Result<Response<Body>, Status> {
     let deadline = exchange.stream_deadline()?;
-    let call = ReceivedRequest::whole(payload);
-    let answer = start(exchange, endpoint, StreamFormat::Raw, call, deadline).await?;
+    let answer = start(exchange, endpoint, StreamFormat::Raw, whole(payload), deadline).await?;
     let (first, answer) = answer.with_content_type().await?;
     let mut response = Response::new(answer.into_body());
     response.headers_mut().insert(CONTENT_TYPE, first);
@@ -207,39 +198,30 @@ pub fn check_http(endpoint: &Endpoint) -> Result<(), Status> {
     Ok(())
 }
 
-/// A request: its only message, or the unread stream.
-struct ReceivedRequest {
-    payload: Bytes,
-    input: Option<Input>,
+/// A call whose request is one message.
+fn whole(payload: Bytes) -> Streamed {
+    Streamed { payload, input: None, replies: None }
 }
 
-impl ReceivedRequest {
-    fn whole(payload: Bytes) -> Self {
-        Self { payload, input: None }
-    }
-
-    /// `json` is the type of messages that are JSON.
-    fn stream(
-        exchange: &Exchange<'_>,
-        body: RequestContent,
-        encoding: Option<&str>,
-        json: Option<MessageDescriptor>,
-    ) -> Self {
-        let input = Framed::new(body, encoding, json, exchange.bodies.clone());
-        Self { payload: Bytes::new(), input: Some(Box::new(input)) }
-    }
+/// A call whose request is an unread stream. `json` is the type of messages that are JSON.
+fn streamed(
+    exchange: &Exchange<'_>,
+    body: RequestContent,
+    encoding: Option<&str>,
+    json: Option<MessageDescriptor>,
+) -> Streamed {
+    let input = Framed::new(body, encoding, json, exchange.bodies.clone());
+    Streamed { payload: Bytes::new(), input: Some(Box::new(input)), replies: None }
 }
 
 /// The one answer of a call whose request streams.
 async fn one(
     exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
-    call: ReceivedRequest,
+    call: Streamed,
     deadline: Instant,
 ) -> Result<Bytes, Status> {
-    let ReceivedRequest { payload, input } = call;
     let context = exchange.context(endpoint, deadline);
-    let call = Streamed { payload, input, replies: None };
     let result = exchange.backend.stream(endpoint, call, context).await;
     exchange.span.answered(&result);
     if let Err(status) = &result {
@@ -253,16 +235,15 @@ async fn start(
     exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     format: StreamFormat,
-    call: ReceivedRequest,
+    call: Streamed,
     deadline: Instant,
 ) -> Result<StreamedAnswer, Status> {
     if endpoint.is_live() {
         return start_live(exchange, endpoint, format, call.payload, deadline).await;
     }
     let (replies, opened, answers) = Replies::new();
-    let ReceivedRequest { payload, input } = call;
     let context = exchange.context(endpoint, deadline);
-    let call = Streamed { payload, input, replies: Some(replies) };
+    let call = Streamed { replies: Some(replies), ..call };
     // The call goes on after the head of its answer.
     let mut span = std::mem::take(&mut exchange.span);
     let call = exchange.backend.stream(endpoint, call, context);
@@ -306,12 +287,4 @@ async fn start_live(
     })?;
     let until = has_timeout.then_some(deadline);
     Ok(StreamedAnswer::new(format, AnswerSource::live(caller, until), endpoint, exchange))
-}
-
-fn describe(response: &mut Response<Body>, format: StreamFormat, gzip: bool) {
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(format.content_type()));
-    if gzip {
-        headers.insert(GRPC_ENCODING, GZIP);
-    }
 }

@@ -99,13 +99,12 @@ impl StreamedAnswer {
         if let Some(status) = status {
             note(status, &self.request_id, &self.path);
         }
+        let mut trailers = answer_metadata::trailers(&self.answer_metadata);
         if let StreamFormat::Grpc { .. } = self.format {
-            let mut trailers = answer_metadata::trailers(&self.answer_metadata);
             let ok = Status::new(Code::Ok, "");
             error::grpc_trailers(status.unwrap_or(&ok), &mut trailers);
             return Some(Frame::trailers(trailers));
         }
-        let trailers = answer_metadata::trailers(&self.answer_metadata);
         let end = self.format.end_with(status, &trailers);
         (!end.is_empty()).then(|| Frame::data(end))
     }
