@@ -72,10 +72,10 @@ impl TokenKeys {
         }
         let result = match &self.source {
             KeySource::File(path) => from_file(path).await,
-            KeySource::Url(url) => match fetch::get(url).await {
-                Ok(text) => parse(&text).map_err(|reason| format!("{url}: {reason}")),
-                Err(reason) => Err(format!("{url}: {reason}")),
-            },
+            KeySource::Url(url) => {
+                let keys = fetch::get(url).await.and_then(|text| parse(&text));
+                keys.map_err(|reason| format!("{url}: {reason}"))
+            }
         };
         match result {
             Ok(keys) => self.known.store(Arc::new(keys)),

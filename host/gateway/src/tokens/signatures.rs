@@ -39,58 +39,33 @@ impl JwtVerifier for RingVerifier {
 
 impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
-        let verified = match self.algorithm {
-            Algorithm::HS256 => self.hmac(hmac::HMAC_SHA256, message, signature),
-            Algorithm::HS384 => self.hmac(hmac::HMAC_SHA384, message, signature),
-            Algorithm::HS512 => self.hmac(hmac::HMAC_SHA512, message, signature),
-            Algorithm::RS256 => {
-                self.rsa(&signature::RSA_PKCS1_2048_8192_SHA256, message, signature)
-            }
-            Algorithm::RS384 => {
-                self.rsa(&signature::RSA_PKCS1_2048_8192_SHA384, message, signature)
-            }
-            Algorithm::RS512 => {
-                self.rsa(&signature::RSA_PKCS1_2048_8192_SHA512, message, signature)
-            }
-            Algorithm::PS256 => self.rsa(&signature::RSA_PSS_2048_8192_SHA256, message, signature),
-            Algorithm::PS384 => self.rsa(&signature::RSA_PSS_2048_8192_SHA384, message, signature),
-            Algorithm::PS512 => self.rsa(&signature::RSA_PSS_2048_8192_SHA512, message, signature),
-            Algorithm::ES256 => self.bytes(&signature::ECDSA_P256_SHA256_FIXED, message, signature),
-            Algorithm::ES384 => self.bytes(&signature::ECDSA_P384_SHA384_FIXED, message, signature),
-            Algorithm::EdDSA => self.bytes(&signature::ED25519, message, signature),
-            _ => None,
+        let bytes = || self.key.try_get_as_bytes().ok();
+        let secret =
+            |algorithm| hmac::verify(&hmac::Key::new(algorithm, bytes()?), message, signature).ok();
+        let public = |algorithm: &'static dyn VerificationAlgorithm| {
+            UnparsedPublicKey::new(algorithm, bytes()?).verify(message, signature).ok()
         };
-        verified.ok_or_else(Error::new)
-    }
-}
-
-impl RingVerifier {
-    fn hmac(&self, algorithm: hmac::Algorithm, message: &[u8], signature: &[u8]) -> Option<()> {
-        let key = hmac::Key::new(algorithm, self.key.try_get_as_bytes().ok()?);
-        hmac::verify(&key, message, signature).ok()
-    }
-
-    fn rsa(
-        &self,
-        algorithm: &'static RsaParameters,
-        message: &[u8],
-        signature: &[u8],
-    ) -> Option<()> {
-        match self.key.kind() {
+        let rsa = |algorithm: &'static RsaParameters| match self.key.kind() {
             DecodingKeyKind::RsaModulusExponent { n, e } => {
                 RsaPublicKeyComponents { n, e }.verify(algorithm, message, signature).ok()
             }
-            DecodingKeyKind::SecretOrDer(_) => self.bytes(algorithm, message, signature),
-        }
-    }
-
-    fn bytes(
-        &self,
-        algorithm: &'static dyn VerificationAlgorithm,
-        message: &[u8],
-        signature: &[u8],
-    ) -> Option<()> {
-        let key = UnparsedPublicKey::new(algorithm, self.key.try_get_as_bytes().ok()?);
-        key.verify(message, signature).ok()
+            DecodingKeyKind::SecretOrDer(_) => public(algorithm),
+        };
+        let verified = match self.algorithm {
+            Algorithm::HS256 => secret(hmac::HMAC_SHA256),
+            Algorithm::HS384 => secret(hmac::HMAC_SHA384),
+            Algorithm::HS512 => secret(hmac::HMAC_SHA512),
+            Algorithm::RS256 => rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
+            Algorithm::RS384 => rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
+            Algorithm::RS512 => rsa(&signature::RSA_PKCS1_2048_8192_SHA512),
+            Algorithm::PS256 => rsa(&signature::RSA_PSS_2048_8192_SHA256),
+            Algorithm::PS384 => rsa(&signature::RSA_PSS_2048_8192_SHA384),
+            Algorithm::PS512 => rsa(&signature::RSA_PSS_2048_8192_SHA512),
+            Algorithm::ES256 => public(&signature::ECDSA_P256_SHA256_FIXED),
+            Algorithm::ES384 => public(&signature::ECDSA_P384_SHA384_FIXED),
+            Algorithm::EdDSA => public(&signature::ED25519),
+            _ => None,
+        };
+        verified.ok_or_else(Error::new)
     }
 }
