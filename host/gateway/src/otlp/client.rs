@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, TE, USER_AGENT};
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri};
+use http::response::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -74,7 +75,6 @@ impl CollectorClient {
         let body = Limited::new(body, limits::OTLP_ANSWER_BYTES_MAX).collect().await;
         let body = body.map_err(CollectorFault::passing)?;
         let trailers = body.trailers().cloned();
-        let head = Response::from_parts(head, ());
         let answer = match self.config.protocol {
             OtlpProtocol::Http => of_http(&head, body.to_bytes())?,
             OtlpProtocol::Grpc => of_grpc(&head, trailers.as_ref(), body.to_bytes())?,
@@ -133,18 +133,12 @@ impl CollectorClient {
 
     /// The connection, or a new one if it has ended.
     async fn ready(&mut self) -> Result<&mut CollectorConnection, CollectorFault> {
-        let kept = match self.connection.take() {
-            Some(CollectorConnection::Http1(mut client)) => {
-                let is_ready = client.ready().await.is_ok();
-                is_ready.then_some(CollectorConnection::Http1(client))
-            }
-            Some(CollectorConnection::Http2(mut client)) => {
-                let is_ready = client.ready().await.is_ok();
-                is_ready.then_some(CollectorConnection::Http2(client))
-            }
-            None => None,
+        let is_ready = match &mut self.connection {
+            Some(CollectorConnection::Http1(client)) => client.ready().await.is_ok(),
+            Some(CollectorConnection::Http2(client)) => client.ready().await.is_ok(),
+            None => false,
         };
-        let connection = match kept {
+        let connection = match self.connection.take().filter(|_| is_ready) {
             Some(connection) => connection,
             None => self.connect().await?,
         };
@@ -190,8 +184,8 @@ where
     }
 }
 
-fn of_http(head: &Response<()>, body: Bytes) -> Result<Bytes, CollectorFault> {
-    let status = head.status();
+fn of_http(head: &Parts, body: Bytes) -> Result<Bytes, CollectorFault> {
+    let status = head.status;
     if status.is_success() {
         return Ok(body);
     }
@@ -206,16 +200,16 @@ fn of_http(head: &Response<()>, body: Bytes) -> Result<Bytes, CollectorFault> {
 }
 
 fn of_grpc(
-    head: &Response<()>,
+    head: &Parts,
     trailers: Option<&HeaderMap>,
     body: Bytes,
 ) -> Result<Bytes, CollectorFault> {
-    if head.status() != StatusCode::OK {
+    if head.status != StatusCode::OK {
         return of_http(head, body);
     }
     let text = |name: HeaderName| {
         let found = trailers.and_then(|trailers| trailers.get(&name));
-        found.or_else(|| head.headers().get(&name))?.to_str().ok()
+        found.or_else(|| head.headers.get(&name))?.to_str().ok()
     };
     let code = text(error::GRPC_STATUS).and_then(|code| Code::from_u32(code.parse().ok()?));
     match code.unwrap_or(Code::Unknown) {
