@@ -11,15 +11,11 @@ use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use prost::Message as _;
-use prost_reflect::{
-    DeserializeOptions, DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, Value,
-};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, Value};
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value as Json;
 
 use crate::json_write::{SpecialForm, type_of_url};
-
-const READ: DeserializeOptions = DeserializeOptions::new();
 
 const BASE64: GeneralPurposeConfig = GeneralPurposeConfig::new()
     .with_decode_allow_trailing_bits(true)
@@ -49,7 +45,7 @@ impl<'de> DeserializeSeed<'de> for MessageSeed<'_> {
                 }
                 Ok(message)
             }
-            Some(_) => DynamicMessage::deserialize_with_options(self.0.clone(), from, &READ),
+            Some(_) => DynamicMessage::deserialize(self.0.clone(), from),
         }
     }
 }
@@ -85,21 +81,20 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
             if message.has_field(&field) {
                 return Err(Error::custom(format!("the field {name} is there twice")));
             }
-            if let Some(other) = other_of_oneof(&message, &field) {
-                return Err(Error::custom(other));
-            }
+            check_oneof(&message, &field).map_err(Error::custom)?;
             message.set_field(&field, value);
         }
         Ok(message)
     }
 }
 
-/// Says which other member of its `oneof` is set already.
-pub fn other_of_oneof(message: &DynamicMessage, field: &FieldDescriptor) -> Option<String> {
-    let oneof = field.containing_oneof()?;
-    let other = oneof.fields().find(|other| other != field && message.has_field(other))?;
+/// Fails if another member of its `oneof` is set already. Setting the field would clear that one without a word.
+pub fn check_oneof(message: &DynamicMessage, field: &FieldDescriptor) -> Result<(), String> {
+    let Some(oneof) = field.containing_oneof() else { return Ok(()) };
+    let other = oneof.fields().find(|other| other != field && message.has_field(other));
+    let Some(other) = other else { return Ok(()) };
     let (one, other) = (field.json_name(), other.json_name());
-    Some(format!("{other} and {one} are both given; {} takes one of its fields", oneof.name()))
+    Err(format!("{other} and {one} are both given; {} takes one of its fields", oneof.name()))
 }
 
 /// The value of a field, which may be null. That means none, but for types that have null as a value.

@@ -183,8 +183,7 @@ fn any(
     let data = data.as_deref().and_then(Value::as_bytes).cloned().unwrap_or_default();
     out.push(b'{');
     if !url.is_empty() || !data.is_empty() {
-        let mut is_first = true;
-        name(out, "@type", &mut is_first);
+        name(out, "@type", &mut true);
         text(out, url);
         content(out, descriptor.parent_pool(), url, data, style)?;
     }
@@ -240,10 +239,10 @@ pub fn value(
         Value::U64(value) => {
             quoted(out, |out| number(out, |out| CompactFormatter.write_u64(out, *value)));
         }
-        Value::F32(value) if value.is_finite() && value.fract() != 0.0 => {
-            number(out, |out| CompactFormatter.write_f32(out, *value));
-        }
-        Value::F32(value) if value.is_finite() && f64::from(value.abs()) > WHOLE_MAX => {
+        Value::F32(value)
+            if value.is_finite()
+                && (value.fract() != 0.0 || f64::from(value.abs()) > WHOLE_MAX) =>
+        {
             number(out, |out| CompactFormatter.write_f32(out, *value));
         }
         Value::F32(value) => double(out, f64::from(*value)),

@@ -41,10 +41,7 @@ impl Protocol {
             Self::Connect(Codec::Json)
         } else if is("application/connect+proto") {
             Self::Connect(Codec::Proto)
-        } else if name.len() >= 16
-            && name.is_char_boundary(16)
-            && name[..16].eq_ignore_ascii_case("application/grpc")
-        {
+        } else if name.get(..16).is_some_and(|it| it.eq_ignore_ascii_case("application/grpc")) {
             Self::UnknownGrpc
         } else {
             Self::Http(None)

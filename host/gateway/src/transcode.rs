@@ -51,14 +51,7 @@ pub fn field_from_json(
     serde_json::from_slice::<IgnoredAny>(json).map_err(|error| {
         Status::invalid_argument(format!("the request is not valid JSON: {error}"))
     })?;
-    let name = field.json_name();
-    let mut wrapped = Vec::with_capacity(json.len() + name.len() + 5);
-    wrapped.extend_from_slice(b"{\"");
-    wrapped.extend_from_slice(name.as_bytes());
-    wrapped.extend_from_slice(b"\":");
-    wrapped.extend_from_slice(json);
-    wrapped.push(b'}');
-    from_json(message, &wrapped)
+    from_json(message, &[b"{\"", field.json_name().as_bytes(), b"\":", json, b"}"].concat())
 }
 
 pub fn decode(message: &MessageDescriptor, bytes: Bytes) -> Result<DynamicMessage, Status> {
@@ -150,13 +143,13 @@ pub fn set_from_text(
     let Some((field, parents)) = path.split_last() else { return Ok(()) };
     let mut message = message;
     for parent in parents {
-        refuse_second_of_oneof(message, parent)?;
+        json_read::check_oneof(message, parent)?;
         message = match message.get_field_mut(parent) {
             Value::Message(inner) => inner,
             _ => return Err(format!("{} is not a message", parent.name())),
         };
     }
-    refuse_second_of_oneof(message, field)?;
+    json_read::check_oneof(message, field)?;
     let value = from_text(&field.kind(), text)?;
     match field.is_list() {
         true => match message.get_field_mut(field) {
@@ -166,11 +159,6 @@ pub fn set_from_text(
         false => message.set_field(field, value),
     }
     Ok(())
-}
-
-/// Setting a field would clear the other one without a word.
-fn refuse_second_of_oneof(message: &DynamicMessage, field: &FieldDescriptor) -> Result<(), String> {
-    json_read::other_of_oneof(message, field).map_or(Ok(()), Err)
 }
 
 /// As `json_read` reads a string, but booleans and numbers of enums are text too.
