@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH, VARY};
+use http::header::{ACCEPT_ENCODING, CACHE_CONTROL, ETAG, IF_NONE_MATCH, VARY};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -74,16 +74,12 @@ impl OpenApi {
         let known = request.get_all(IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
         let mut known = known.flat_map(|list| list.split(',')).map(str::trim);
         let is_known = known.any(|tag| tag == "*" || tag.trim_start_matches("W/") == document.etag);
-        let mut response = match is_known {
-            true => Response::new(Body::empty()),
-            false => {
-                let accepted = request.get(http::header::ACCEPT_ENCODING);
-                let accepted = accepted.and_then(|value| value.to_str().ok());
-                connect::ok(document.json.clone(), error::JSON, accepted)
-            }
-        };
+        let mut response = Response::new(Body::empty());
         if is_known {
             *response.status_mut() = StatusCode::NOT_MODIFIED;
+        } else {
+            let accepted = request.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
+            response = connect::ok(document.json.clone(), error::JSON, accepted);
         }
         let headers = response.headers_mut();
         headers.insert(ETAG, document.etag.clone());
@@ -111,11 +107,8 @@ impl Paths {
     }
 
     fn into_object(self) -> ObjectText {
-        let item = |operations: BTreeMap<&'static str, ObjectText>| {
-            operations.into_iter().fold(ObjectText::new(), |all, (verb, it)| all.with(verb, it))
-        };
         let all = self.in_order.into_iter();
-        all.fold(ObjectText::new(), |all, (path, operations)| all.with(&path, item(operations)))
+        all.map(|(path, operations)| (path, ObjectText::from_iter(operations))).collect()
     }
 }
 

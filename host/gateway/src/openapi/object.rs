@@ -24,6 +24,13 @@ impl ObjectText {
         if text.is_empty() { self } else { self.with(name, Value::from(text)) }
     }
 
+    pub fn with_some(self, name: &str, value: Option<impl fmt::Display>) -> Self {
+        match value {
+            Some(value) => self.with(name, value),
+            None => self,
+        }
+    }
+
     pub fn set(&mut self, name: &str, value: impl fmt::Display) {
         let comma = if self.0.is_empty() { "" } else { "," };
         self.0.push_str(&format!("{comma}{}:{value}", Value::from(name)));
@@ -35,6 +42,12 @@ impl ObjectText {
 
     pub fn bytes(&self) -> usize {
         self.0.len()
+    }
+}
+
+impl<N: AsRef<str>, V: fmt::Display> FromIterator<(N, V)> for ObjectText {
+    fn from_iter<I: IntoIterator<Item = (N, V)>>(members: I) -> Self {
+        members.into_iter().fold(Self::new(), |all, (name, value)| all.with(name.as_ref(), value))
     }
 }
 

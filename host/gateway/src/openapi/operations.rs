@@ -65,15 +65,12 @@ impl DescribedRoute<'_> {
     }
 
     fn path(&self, names: &[String]) -> String {
-        let (mut path, mut names) = (String::new(), names.iter());
+        let (mut path, mut names) = (String::new(), names.iter().map(String::as_str));
         for segment in &self.segments {
             path.push('/');
-            match (segment, names.as_slice().first()) {
-                (PathSegment::Literal(text), _) => path.push_str(text),
-                (_, name) => {
-                    path.push_str(&format!("{{{}}}", name.map(String::as_str).unwrap_or_default()));
-                    names.next();
-                }
+            match segment {
+                PathSegment::Literal(text) => path.push_str(text),
+                _ => path.push_str(&format!("{{{}}}", names.next().unwrap_or_default())),
             }
         }
         match self.verb {
@@ -265,10 +262,8 @@ impl Described<'_> {
     ) -> (String, Vec<ObjectText>) {
         let names = names.of(route);
         let mut parameters = Vec::new();
-        for (segment, name) in
-            route.segments.iter().enumerate().filter(|(_, it)| is_free(it)).zip(names.iter())
-        {
-            let (at, segment) = segment;
+        let free = route.segments.iter().enumerate().filter(|(_, it)| is_free(it));
+        for ((at, segment), name) in free.zip(&names) {
             let Some((variable, fields)) = route.variable(at) else {
                 parameters.push(path_parameter(name, json!({ "type": "string" }), "", None));
                 continue;
@@ -307,22 +302,20 @@ impl Described<'_> {
                 {
                     continue;
                 }
-                let inner = match field.kind() {
-                    Kind::Message(inner) if !transcode::is_text_type(&inner) => Some(inner),
-                    _ => None,
-                };
-                if inner.is_none() {
-                    let mut parameter =
-                        ObjectText::new().with_text("name", &name).with_text("in", "query");
-                    parameter =
-                        parameter.with_text("description", &comment_of(self.module, &field));
-                    parameters.push(parameter.with("schema", schemas.field(&field, self.module)));
-                } else if let Some(inner) = inner
-                    && !field.is_list()
-                    && SpecialForm::of(&inner).is_none()
-                    && path.matches('.').count() + 1 < OPENAPI_PARAMETER_DEPTH_MAX
-                {
-                    open.push_back((inner, format!("{path}."), format!("{name}.")));
+                match field.kind() {
+                    Kind::Message(inner) if !transcode::is_text_type(&inner) => {
+                        if !field.is_list()
+                            && SpecialForm::of(&inner).is_none()
+                            && path.matches('.').count() + 1 < OPENAPI_PARAMETER_DEPTH_MAX
+                        {
+                            open.push_back((inner, format!("{path}."), format!("{name}.")));
+                        }
+                    }
+                    _ => {
+                        let parameter = parameter(&name, "query", &comment_of(self.module, &field));
+                        parameters
+                            .push(parameter.with("schema", schemas.field(&field, self.module)));
+                    }
                 }
             }
         }
@@ -338,13 +331,17 @@ fn durable_stream_parameters() -> [ObjectText; 2] {
         ("live", "Durable Streams: `long-poll` or `sse` waits for events."),
     ]
     .map(|(name, description)| {
-        let parameter = ObjectText::new().with_text("name", name).with_text("in", "query");
-        parameter.with_text("description", description).with("schema", json!({ "type": "string" }))
+        parameter(name, "query", description).with("schema", json!({ "type": "string" }))
     })
 }
 
 fn comment_of(module: &DescribedModule, field: &FieldDescriptor) -> String {
     module.comment(&field.parent_file(), field.path())
+}
+
+fn parameter(name: &str, place: &str, description: &str) -> ObjectText {
+    let parameter = ObjectText::new().with_text("name", name).with_text("in", place);
+    parameter.with_text("description", description)
 }
 
 fn path_parameter(
@@ -353,24 +350,12 @@ fn path_parameter(
     description: &str,
     example: Option<Value>,
 ) -> ObjectText {
-    let parameter = ObjectText::new()
-        .with_text("name", name)
-        .with_text("in", "path")
-        .with_text("description", description)
-        .with("required", true)
-        .with("schema", schema);
-    match example {
-        Some(example) => parameter.with("example", example),
-        None => parameter,
-    }
+    let parameter = parameter(name, "path", description).with("required", true);
+    parameter.with("schema", schema).with_some("example", example)
 }
 
 fn json_content(schema: ObjectText, example: Option<Value>) -> ObjectText {
-    let content = ObjectText::new().with("schema", schema);
-    let content = match example {
-        Some(example) => content.with("example", example),
-        None => content,
-    };
+    let content = ObjectText::new().with("schema", schema).with_some("example", example);
     ObjectText::new().with("application/json", content)
 }
 

@@ -113,7 +113,7 @@ impl Schemas {
 
     pub fn into_object(mut self) -> ObjectText {
         self.named.sort_by(|a, b| a.name.cmp(&b.name));
-        self.named.iter().fold(ObjectText::new(), |all, one| all.with(&one.name, &one.text))
+        self.named.iter().map(|one| (&one.name, &one.text)).collect()
     }
 
     /// Describes the types that other schemas name, and those that these name in turn.
@@ -219,10 +219,7 @@ impl Schemas {
     }
 
     pub fn value(&mut self, kind: &Kind, module: &DescribedModule) -> ObjectText {
-        let plain = |value: Value| {
-            let members = value.as_object().into_iter().flatten();
-            members.fold(ObjectText::new(), |all, (name, value)| all.with(name, value))
-        };
+        let plain = |value: Value| ObjectText::from_iter(value.as_object().into_iter().flatten());
         match kind {
             Kind::Message(message) => match SpecialForm::of(message) {
                 Some(SpecialForm::Wrapper) => match message.get_field(1) {
