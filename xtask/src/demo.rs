@@ -3,7 +3,6 @@
 mod cluster;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, bail};
 use serde_json::{Value, json};
@@ -29,48 +28,36 @@ pub fn run_cluster() -> anyhow::Result<()> {
     tools::ensure_postgres()?;
     let (stead, component) = build()?;
     let dir = temporary_dir()?;
-    match cluster::run(&stead, &component, &dir) {
-        Ok(()) => {
-            std::fs::remove_dir_all(&dir)?;
-            eprintln!("\nEverything was correct.");
-            Ok(())
-        }
-        Err(error) => Err(error.context(format!("data and logs are in {}", dir.display()))),
-    }
+    cluster::run(&stead, &component, &dir)
+        .with_context(|| format!("data and logs are in {}", dir.display()))?;
+    std::fs::remove_dir_all(&dir)?;
+    eprintln!("\nEverything was correct.");
+    Ok(())
 }
 
 pub fn run(keep: bool) -> anyhow::Result<()> {
     steps::title("Stead: a shopping cart that survives kill -9");
     let (stead, component) = build()?;
     let dir = temporary_dir()?;
-    let shown = show(&stead, &component, &dir);
-    match shown {
-        Ok(host) if keep => {
-            what_next(&stead, &host, &dir);
-            host.leave_running();
-            Ok(())
-        }
-        Ok(host) => {
-            drop(host);
-            std::fs::remove_dir_all(&dir)?;
-            eprintln!(
-                "\nEverything was correct. `cargo xtask demo --keep` leaves the host running."
-            );
-            Ok(())
-        }
-        Err(error) => Err(error.context(format!("data and log are in {}", dir.display()))),
+    let host = show(&stead, &component, &dir)
+        .with_context(|| format!("data and log are in {}", dir.display()))?;
+    if keep {
+        what_next(&stead, &host, &dir);
+        host.leave_running();
+        return Ok(());
     }
+    drop(host);
+    std::fs::remove_dir_all(&dir)?;
+    eprintln!("\nEverything was correct. `cargo xtask demo --keep` leaves the host running.");
+    Ok(())
 }
 
 fn show(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<Host> {
-    let host = start(stead, dir, "with an empty data directory")?;
-    let mut deploy = client(stead, &host);
-    deploy.arg("deploy").arg(component).arg("--yes");
-    let typed = tools::show(&deploy);
-    steps::short("deploy", &typed, |_| tools::output(&mut deploy))?;
+    let host = Host::start(stead, dir, "with an empty data directory", |_| ())?;
+    host.deploy(component)?;
 
     add_over_http(&host, "kettle", "Kettle", 1)?;
-    add_over_grpc(stead, &host, "teapot", "Teapot", 2)?;
+    add_over_grpc(&host, "teapot", "Teapot", 2)?;
     add_over_http(&host, "tea", "Assam, 250 g", 3)?;
     let before = cart(&host)?;
     let wanted = json!({"items": [
@@ -87,7 +74,7 @@ fn show(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<Host> {
         *text = format!("kill -9 {pid}: {}", host.kill()?);
         Ok(())
     })?;
-    let host = start(stead, dir, "again, with the same data directory")?;
+    let host = Host::start(stead, dir, "again, with the same data directory", |_| ())?;
     let after = cart(&host)?;
     if after != before {
         bail!("before the kill the cart was {before}; now it is {after}");
@@ -96,34 +83,20 @@ fn show(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<Host> {
     Ok(host)
 }
 
-fn start(stead: &Path, dir: &Path, what: &str) -> anyhow::Result<Host> {
-    steps::short("serve", what, |text| {
-        let host = Host::start(stead, dir)?;
-        *text = format!("{what}: {} (pid {})", host.services, host.pid());
-        Ok(host)
-    })
-}
-
 fn add_over_http(host: &Host, product: &str, name: &str, quantity: u32) -> anyhow::Result<()> {
     let path = format!("/cart/{CUSTOMER}/items/add");
     let item = json!({"productId": product, "name": name, "quantity": quantity});
     steps::short("http", &format!("POST {path}  {quantity} x {product}"), |_| {
-        http::json("POST", &host.services, &path, Some(&item))
+        http::post(&host.services, &path, &item, None)
     })?;
     Ok(())
 }
 
-fn add_over_grpc(
-    stead: &Path,
-    host: &Host,
-    product: &str,
-    name: &str,
-    quantity: u32,
-) -> anyhow::Result<()> {
+fn add_over_grpc(host: &Host, product: &str, name: &str, quantity: u32) -> anyhow::Result<()> {
     let item = json!({
         "userId": CUSTOMER, "productId": product, "name": name, "quantity": quantity
     });
-    let mut call = client(stead, host);
+    let mut call = host.client();
     call.arg("call").arg(format!("{SERVICE}/AddItem")).arg(item.to_string());
     steps::short(
         "grpc",
@@ -135,9 +108,7 @@ fn add_over_grpc(
 
 fn cart(host: &Host) -> anyhow::Result<Value> {
     let path = format!("/carts/{CUSTOMER}");
-    let cart = steps::short("http", &format!("GET {path}"), |_| {
-        http::json("GET", &host.services, &path, None)
-    })?;
+    let cart = steps::short("http", &format!("GET {path}"), |_| http::get(&host.services, &path))?;
     for item in cart["items"].as_array().into_iter().flatten() {
         steps::detail(&format!(
             "{:>3} x {}",
@@ -152,7 +123,7 @@ fn cart(host: &Host) -> anyhow::Result<Value> {
 fn journal(host: &Host) -> anyhow::Result<()> {
     let path = format!("/v1/entities/{SERVICE}/{CUSTOMER}/events");
     let answer = steps::short("journal", &format!("stead entity events of {CUSTOMER}"), |_| {
-        http::json("GET", &host.admin, &path, None)
+        http::get(&host.admin, &path)
     })?;
     let events = answer["events"].as_array().context("the journal is empty")?;
     for event in events {
@@ -165,12 +136,6 @@ fn journal(host: &Host) -> anyhow::Result<()> {
         bail!("the journal should have the events 1 to 3, but has {numbers:?}");
     }
     Ok(())
-}
-
-fn client(stead: &Path, host: &Host) -> Command {
-    let mut command = Command::new(stead);
-    command.env("STEAD_URL", &host.services).env("STEAD_ADMIN_URL", &host.admin);
-    command
 }
 
 /// The items sorted: a cart promises no order.

@@ -7,12 +7,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 
+use crate::{steps, tools};
+
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const POLL_EVERY: Duration = Duration::from_millis(5);
 
 /// A running host. Dropping it kills the process, unless `leave_running` was called.
 pub struct Host {
     child: Option<Child>,
+    binary: PathBuf,
     pub services: String,
     pub admin: String,
     /// The address for other nodes; empty unless the host is a member of a cluster.
@@ -20,35 +23,23 @@ pub struct Host {
     pub log: PathBuf,
 }
 
-/// The settings that make a host a member of a cluster.
-pub struct Member<'a> {
-    pub store: &'a str,
-    pub key: &'a str,
-    pub join: Option<&'a str>,
-}
-
 impl Host {
-    /// Starts a host on free ports and waits until it has written its addresses.
-    pub fn start(binary: &Path, dir: &Path) -> anyhow::Result<Self> {
-        Self::start_with(binary, dir, |_| {})
-    }
-
-    /// Starts a host as a member of a cluster.
-    pub fn start_member(binary: &Path, dir: &Path, member: &Member) -> anyhow::Result<Self> {
-        Self::start_with(binary, dir, |command| {
-            command.args(["--peer", "127.0.0.1:0"]);
-            command.env("STEAD_STORE", member.store).env("STEAD_CLUSTER_KEY", member.key);
-            if let Some(join) = member.join {
-                command.args(["--join", join]);
-            }
+    /// Starts a host as a step of a demo. `more` adds settings to its command.
+    pub fn start(
+        binary: &Path,
+        dir: &Path,
+        what: &str,
+        more: impl FnOnce(&mut Command),
+    ) -> anyhow::Result<Self> {
+        steps::short("serve", what, |text| {
+            let host = Self::spawn(binary, dir, more)?;
+            *text = format!("{what}: {} (pid {})", host.services, host.pid());
+            Ok(host)
         })
     }
 
-    fn start_with(
-        binary: &Path,
-        dir: &Path,
-        more: impl FnOnce(&mut Command),
-    ) -> anyhow::Result<Self> {
+    /// Starts a host on free ports and waits until it has written its addresses.
+    fn spawn(binary: &Path, dir: &Path, more: impl FnOnce(&mut Command)) -> anyhow::Result<Self> {
         let ports = dir.join("ports.json");
         let log = dir.join("stead.log");
         match std::fs::remove_file(&ports) {
@@ -71,6 +62,7 @@ impl Host {
             command.spawn().with_context(|| format!("cannot start {}", binary.display()))?;
         let mut host = Self {
             child: Some(child),
+            binary: binary.to_owned(),
             services: String::new(),
             admin: String::new(),
             peer: String::new(),
@@ -78,10 +70,8 @@ impl Host {
         };
         let deadline = Instant::now() + READY_WITHIN;
         loop {
-            if let Some((services, admin, peer)) = read_ports(&ports) {
-                host.services = services;
-                host.admin = admin;
-                host.peer = peer;
+            if let Some(addresses) = read_ports(&ports) {
+                (host.services, host.admin, host.peer) = addresses;
                 return Ok(host);
             }
             if let Some(status) = host.child.as_mut().and_then(|c| c.try_wait().transpose()) {
@@ -92,6 +82,19 @@ impl Host {
             }
             std::thread::sleep(POLL_EVERY);
         }
+    }
+
+    /// The command line, directed at this host.
+    pub fn client(&self) -> Command {
+        let mut command = Command::new(&self.binary);
+        command.env("STEAD_URL", &self.services).env("STEAD_ADMIN_URL", &self.admin);
+        command
+    }
+
+    pub fn deploy(&self, component: &Path) -> anyhow::Result<()> {
+        let mut deploy = self.client();
+        deploy.arg("deploy").arg(component).arg("--yes");
+        steps::short("deploy", &tools::show(&deploy), |_| tools::output(&mut deploy).map(drop))
     }
 
     pub fn pid(&self) -> u32 {

@@ -9,36 +9,23 @@ use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sends JSON, or nothing, and reads JSON. A status other than 200 is an error that quotes the
-/// body.
-pub fn json(method: &str, base: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
-    send(method, base, path, body, "")
+pub fn get(base: &str, path: &str) -> anyhow::Result<Value> {
+    send("GET", base, path, "", "")
 }
 
-/// Sends a command with an idempotency key, so that it may be repeated.
-pub fn json_once(
-    method: &str,
-    base: &str,
-    path: &str,
-    body: Option<&Value>,
-    idempotency_key: &str,
-) -> anyhow::Result<Value> {
-    send(method, base, path, body, &format!("idempotency-key: {idempotency_key}\r\n"))
+/// With an idempotency key, the command may be repeated.
+pub fn post(base: &str, path: &str, body: &Value, key: Option<&str>) -> anyhow::Result<Value> {
+    let header = key.map(|key| format!("idempotency-key: {key}\r\n"));
+    send("POST", base, path, &body.to_string(), &header.unwrap_or_default())
 }
 
-fn send(
-    method: &str,
-    base: &str,
-    path: &str,
-    body: Option<&Value>,
-    headers: &str,
-) -> anyhow::Result<Value> {
+/// Reads the answer as JSON. A status other than 200 is an error that quotes the body.
+fn send(method: &str, base: &str, path: &str, body: &str, headers: &str) -> anyhow::Result<Value> {
     let address = base.strip_prefix("http://").context("the host's address is not http://")?;
     let mut stream =
         TcpStream::connect(address).with_context(|| format!("cannot reach {address}"))?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
-    let body = body.map(Value::to_string).unwrap_or_default();
     write!(
         stream,
         "{method} {path} HTTP/1.1\r\nhost: {address}\r\ncontent-type: application/json\r\n\

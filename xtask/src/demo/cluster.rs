@@ -3,16 +3,15 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
-use std::thread::{JoinHandle, sleep};
+use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 
-use crate::host::{Host, Member};
+use crate::host::Host;
 use crate::{http, steps, tools};
 
 const CARTS: usize = 48;
@@ -34,14 +33,15 @@ pub fn run(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<()> {
         nodes.start()?;
     }
     steps::short("cluster", "three nodes share the shards", |_| nodes.settle(3))?;
-    let mut deploy = nodes.client(0);
-    deploy.arg("deploy").arg(component).arg("--yes");
-    let typed = tools::show(&deploy);
-    steps::short("deploy", &typed, |_| tools::output(&mut deploy))?;
+    nodes.all[0].host.deploy(component)?;
 
     let doors = Arc::new(Doors::default());
     doors.open(&nodes);
-    let customers: Vec<Customer> = (0..CARTS).map(|n| Customer::start(n, doors.clone())).collect();
+    let enter = |number| {
+        let doors = doors.clone();
+        spawn(move || shop(number, &doors))
+    };
+    let customers: Vec<_> = (0..CARTS).map(enter).collect();
     steps::short("shop", &format!("{CARTS} customers fill their carts"), |_| {
         sleep(QUIET_BETWEEN);
         Ok(())
@@ -65,7 +65,7 @@ pub fn run(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<()> {
     })?);
     phases.push(Phase::watch("one node drained", &doors, || {
         let id = nodes.node_id(0)?;
-        let mut drain = nodes.client(1);
+        let mut drain = nodes.all[1].host.client();
         drain.args(["cluster", "drain", &id]);
         let typed = tools::show(&drain);
         steps::short("drain", &typed, |_| tools::output(&mut drain))?;
@@ -76,7 +76,10 @@ pub fn run(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<()> {
     })?);
 
     doors.closed.store(true, Ordering::SeqCst);
-    let carts = customers.into_iter().map(Customer::stop).collect::<anyhow::Result<Vec<_>>>()?;
+    let carts = customers
+        .into_iter()
+        .map(|customer| customer.join().unwrap_or_else(|_| bail!("a customer panicked")));
+    let carts = carts.collect::<anyhow::Result<Vec<_>>>()?;
     steps::short("check", "every acknowledged item is in its cart, exactly once", |text| {
         let items: usize = carts.iter().map(|cart| cart.acknowledged.len()).sum();
         for (n, cart) in carts.iter().enumerate() {
@@ -108,12 +111,12 @@ impl Nodes {
         let name = format!("node-{number}");
         let dir = self.dir.join(&name);
         std::fs::create_dir_all(&dir)?;
-        let join = self.all.first().map(|node| node.host.peer.clone());
-        let member = Member { store: &self.url, key: KEY, join: join.as_deref() };
-        let host = steps::short("serve", &name, |text| {
-            let host = Host::start_member(&self.stead, &dir, &member)?;
-            *text = format!("{name}: {} (pid {})", host.services, host.pid());
-            Ok(host)
+        let host = Host::start(&self.stead, &dir, &name, |command| {
+            command.args(["--peer", "127.0.0.1:0"]);
+            command.env("STEAD_STORE", &self.url).env("STEAD_CLUSTER_KEY", KEY);
+            if let Some(first) = self.all.first() {
+                command.args(["--join", &first.host.peer]);
+            }
         })?;
         self.all.push(Node { name, host });
         Ok(())
@@ -123,12 +126,12 @@ impl Nodes {
     fn settle(&self, nodes: usize) -> anyhow::Result<()> {
         let deadline = Instant::now() + SETTLED_WITHIN;
         loop {
-            let status = self.status()?;
+            let status = http::get(&self.all[0].host.admin, "/v1/cluster")?;
             let total = number(&status["shards"]["total"]);
             let held: Vec<u64> = self
                 .all
                 .iter()
-                .map(|node| http::json("GET", &node.host.admin, "/v1/node", None))
+                .map(|node| http::get(&node.host.admin, "/v1/node"))
                 .map(|node| Ok(number(&node?["shardsHeld"])))
                 .collect::<anyhow::Result<_>>()?;
             let fair = total / nodes as u64;
@@ -143,20 +146,9 @@ impl Nodes {
         }
     }
 
-    fn status(&self) -> anyhow::Result<Value> {
-        http::json("GET", &self.all[0].host.admin, "/v1/cluster", None)
-    }
-
     fn node_id(&self, index: usize) -> anyhow::Result<String> {
-        let node = http::json("GET", &self.all[index].host.admin, "/v1/node", None)?;
+        let node = http::get(&self.all[index].host.admin, "/v1/node")?;
         Ok(node["nodeId"].as_str().context("the node has no id")?.to_owned())
-    }
-
-    fn client(&self, index: usize) -> Command {
-        let host = &self.all[index].host;
-        let mut command = Command::new(&self.stead);
-        command.env("STEAD_URL", &host.services).env("STEAD_ADMIN_URL", &host.admin);
-        command
     }
 }
 
@@ -193,18 +185,6 @@ struct Cart {
     times: Vec<Instant>,
 }
 
-struct Customer(JoinHandle<anyhow::Result<Cart>>);
-
-impl Customer {
-    fn start(number: usize, doors: Arc<Doors>) -> Self {
-        Self(std::thread::spawn(move || shop(number, &doors)))
-    }
-
-    fn stop(self) -> anyhow::Result<Cart> {
-        self.0.join().unwrap_or_else(|_| bail!("a customer panicked"))
-    }
-}
-
 /// Adds one item after the other. A call that fails is repeated with the same idempotency key.
 fn shop(number: usize, doors: &Doors) -> anyhow::Result<Cart> {
     let mut cart = Cart { acknowledged: BTreeSet::new(), times: Vec::new() };
@@ -214,7 +194,7 @@ fn shop(number: usize, doors: &Doors) -> anyhow::Result<Cart> {
         let item = json!({"productId": product, "name": product, "quantity": 1});
         let key = format!("{}-{product}", customer(number));
         let begun = Instant::now();
-        while let Err(error) = http::json_once("POST", &doors.pick(), &path, Some(&item), &key) {
+        while let Err(error) = http::post(&doors.pick(), &path, &item, Some(&key)) {
             doors.repeated.fetch_add(1, Ordering::Relaxed);
             ensure!(begun.elapsed() < SETTLED_WITHIN, "{key} keeps failing: {error:#}");
             sleep(PAUSE_BETWEEN_ITEMS);
@@ -232,7 +212,7 @@ fn customer(number: usize) -> String {
 
 fn verify(nodes: &Nodes, number: usize, cart: &Cart) -> anyhow::Result<()> {
     let path = format!("/carts/{}", customer(number));
-    let answer = http::json("GET", &nodes.all[0].host.services, &path, None)?;
+    let answer = http::get(&nodes.all[0].host.services, &path)?;
     let items = answer["items"].as_array().context("the cart is empty")?;
     for item in items {
         ensure!(item["quantity"] == 1, "{} has {item}: it was added twice", customer(number));
