@@ -76,6 +76,14 @@ pub enum StoreError {
     Corrupt { reason: Arc<str> },
 }
 
+pub(crate) fn conflict(address: &Address, expected: Seq) -> StoreError {
+    StoreError::Conflict { address: Box::new(address.clone()), expected }
+}
+
+pub(crate) fn damaged(what: impl Into<Arc<str>>) -> StoreError {
+    StoreError::Corrupt { reason: what.into() }
+}
+
 /// Why a write was not acknowledged.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AppendError {

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
-use crate::error::StoreError;
+use crate::error::{StoreError, conflict};
 use crate::memory::side_tables::SideTables;
 use crate::store::{
     CatalogueStore, EntityFilter, EntityPage, EntityStore, EntitySummary, EntityWrite, EventPage,
@@ -177,8 +177,7 @@ impl State {
         for write in batch {
             let head = heads.entry(&write.address).or_insert_with(|| self.seq(&write.address));
             if *head != write.after {
-                let address = Box::new(write.address.clone());
-                return Err(StoreError::Conflict { address, expected: write.after });
+                return Err(conflict(&write.address, write.after));
             }
             *head = head.plus(write.events.len());
         }

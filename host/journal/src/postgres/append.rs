@@ -3,8 +3,8 @@
 use sqlx::PgConnection;
 use tokio::time::timeout;
 
-use crate::error::StoreError;
-use crate::postgres::batch::{PgBatch, conflict};
+use crate::error::{StoreError, conflict, damaged};
+use crate::postgres::batch::PgBatch;
 use crate::postgres::database::pause;
 use crate::postgres::fault::{self, PgFault};
 use crate::postgres::inner::Inner;
@@ -93,7 +93,7 @@ impl Inner {
             lane.put_back(connection);
             return Err(match batch.changes.steps.get(step) {
                 Some(step) => step.moved(),
-                None => fault::damaged("the database named a group that is not in the batch"),
+                None => damaged("the database named a group that is not in the batch"),
             });
         }
         for (fence, next_offset) in &reply.stored {
@@ -136,7 +136,7 @@ impl Inner {
             None => {
                 let reason = "an offset was given out twice: restore the database from a backup";
                 tracing::error!(reason);
-                Err(fault::damaged(reason))
+                Err(damaged(reason))
             }
         }
     }
@@ -144,7 +144,7 @@ impl Inner {
 
 fn wrong_head(batch: &PgBatch<'_>, head: usize) -> StoreError {
     let Some((write, expected)) = batch.heads.get(head) else {
-        return fault::damaged("the database named an entity that is not in the batch");
+        return damaged("the database named an entity that is not in the batch");
     };
     let address = &write.address;
     tracing::error!(%address, %expected, "an entity of this node has another number than expected");

@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::changes::Changes;
-use crate::error::StoreError;
+use crate::error::{StoreError, conflict};
 use crate::postgres::side_tables::{add_changes, address};
 use crate::postgres::statement::{BatchPart, StatementRows};
 use crate::store::{EffectId, EntityWrite, Fence, Receipt, ShardWrite, TimerUpdate};
@@ -208,8 +208,4 @@ impl<'a> PgBatch<'a> {
             self.rows.push(BatchPart::Receipts, write.fence, row);
         }
     }
-}
-
-pub fn conflict(address: &Address, expected: Seq) -> StoreError {
-    StoreError::Conflict { address: Box::new(address.clone()), expected }
 }

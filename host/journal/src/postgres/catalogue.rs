@@ -6,8 +6,8 @@ use sqlx::Row;
 use sqlx::postgres::PgRow;
 use tokio::time::timeout;
 
-use crate::error::StoreError;
-use crate::postgres::fault::{self, PgFault, damaged};
+use crate::error::{StoreError, damaged};
+use crate::postgres::fault::{self, PgFault};
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::rows;
 use crate::store::{CatalogueStore, ModuleRecord, RevisionRecord, revision_conflict};

@@ -4,8 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use sqlx::postgres::PgRow;
 
-use crate::error::StoreError;
-use crate::postgres::fault::damaged;
+use crate::error::{StoreError, damaged};
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::{get, message, number, rows, text};
 use crate::store::{

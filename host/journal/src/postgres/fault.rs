@@ -64,10 +64,6 @@ pub fn read(error: sqlx::Error) -> StoreError {
     }
 }
 
-pub fn damaged(what: impl Into<Arc<str>>) -> StoreError {
-    StoreError::Corrupt { reason: what.into() }
-}
-
 pub fn timed_out() -> StoreError {
     StoreError::Unavailable { reason: "the database did not answer in time".into() }
 }

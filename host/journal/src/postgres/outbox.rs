@@ -4,8 +4,7 @@ use async_trait::async_trait;
 use sqlx::PgPool;
 use sqlx::postgres::PgRow;
 
-use crate::error::StoreError;
-use crate::postgres::fault::damaged;
+use crate::error::{StoreError, damaged};
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::{PgQuery, get, number, rows, shard_numbers, text};
 use crate::store::{EffectId, OutboxRow, OutboxStore, StoredCall};

@@ -7,8 +7,8 @@ use sqlx::postgres::{PgArguments, PgRow};
 use sqlx::{PgPool, Postgres, Row};
 use tokio::time::timeout;
 
-use crate::error::StoreError;
-use crate::postgres::fault::{self, damaged};
+use crate::error::{StoreError, damaged};
+use crate::postgres::fault;
 use stead_common::{Message, Shard};
 
 pub type PgQuery<'q> = sqlx::query::Query<'q, Postgres, PgArguments>;

@@ -3,8 +3,7 @@
 use async_trait::async_trait;
 use sqlx::postgres::PgRow;
 
-use crate::error::StoreError;
-use crate::postgres::fault::damaged;
+use crate::error::{StoreError, damaged};
 use crate::postgres::inner::{Inner, PgStore};
 use crate::postgres::query::{get, number, rows, shard_numbers, text};
 use crate::store::{DueTimer, StoredTimer, TimerOrigin, TimerRow, TimerStore};

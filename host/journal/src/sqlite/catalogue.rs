@@ -4,8 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use sqlx::sqlite::SqliteRow;
 
-use crate::error::StoreError;
-use crate::sqlite::fault::damaged;
+use crate::error::{StoreError, damaged};
 use crate::sqlite::inner::SqliteStore;
 use crate::sqlite::readers::get;
 use crate::store::{CatalogueStore, ModuleRecord, RevisionRecord, revision_conflict};

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use sqlx::SqliteConnection;
 use sqlx::sqlite::SqliteRow;
 
-use crate::error::StoreError;
-use crate::sqlite::fault::{self, damaged};
+use crate::error::{StoreError, damaged};
+use crate::sqlite::fault;
 use crate::sqlite::index::{EntityHead, IndexVersion, TailRow, type_and_data};
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::lookup::head;

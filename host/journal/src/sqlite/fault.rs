@@ -64,7 +64,3 @@ pub fn read(error: sqlx::Error) -> StoreError {
         }
     }
 }
-
-pub fn damaged(what: impl Into<Arc<str>>) -> StoreError {
-    StoreError::Corrupt { reason: what.into() }
-}

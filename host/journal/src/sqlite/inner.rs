@@ -10,8 +10,7 @@ use sqlx::SqliteConnection;
 use tokio::sync::{Mutex, Notify};
 
 use crate::directory::DirectoryLock;
-use crate::error::StoreError;
-use crate::sqlite::fault::damaged;
+use crate::error::{StoreError, damaged};
 use crate::sqlite::files::DatabaseFiles;
 use crate::sqlite::index::{TailIndex, Types, UNNUMBERED, named};
 use crate::sqlite::lookup::EntityLookups;

@@ -12,8 +12,7 @@ use sqlx::Row as _;
 use sqlx::sqlite::SqliteRow;
 use tokio::sync::oneshot;
 
-use crate::error::StoreError;
-use crate::sqlite::fault::damaged;
+use crate::error::{StoreError, damaged};
 use crate::sqlite::readers::{ReaderGuard, Readers, all_rows, get, json_list};
 use stead_common::Address;
 use stead_common::limits::{JOURNAL_LOOKUPS_AT_ONCE_MAX, SEGMENTS_READ_FIRST, SNAPSHOTS_KEPT};

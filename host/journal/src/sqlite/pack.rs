@@ -10,9 +10,8 @@ use std::collections::{BTreeSet, HashMap};
 
 use sqlx::Row as _;
 
-use crate::error::StoreError;
+use crate::error::{StoreError, damaged};
 use crate::sqlite::entities::{packed, tail_events};
-use crate::sqlite::fault::damaged;
 use crate::sqlite::index::TailRow;
 use crate::sqlite::inner::{Inner, SqliteOptions};
 use crate::sqlite::readers::{get, json_list};

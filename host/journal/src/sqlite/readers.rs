@@ -14,8 +14,8 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use crate::error::StoreError;
-use crate::sqlite::fault::{self, damaged};
+use crate::error::{StoreError, damaged};
+use crate::sqlite::fault;
 use stead_common::Address;
 use stead_common::limits::JOURNAL_READER_WAIT_MAX;
 

@@ -9,8 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::task::spawn_blocking;
 
-use crate::error::StoreError;
-use crate::sqlite::fault::damaged;
+use crate::error::{StoreError, damaged};
 use crate::sqlite::segment::unseal;
 use stead_common::clock;
 use stead_common::limits::{SNAPSHOT_BYTES_MAX, SNAPSHOT_PAUSE_MAX, SNAPSHOT_SLICE_BYTES};

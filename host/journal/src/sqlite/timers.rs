@@ -4,9 +4,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use sqlx::sqlite::SqliteRow;
 
-use crate::error::StoreError;
+use crate::error::{StoreError, damaged};
 use crate::sqlite::entities::resolve;
-use crate::sqlite::fault::damaged;
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::readers::{Readers, SqliteQuery, address, get, json_list};
 use crate::sqlite::segment::{id_key, unseal};

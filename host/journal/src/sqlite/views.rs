@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use sqlx::sqlite::{SqliteArguments, SqliteRow};
 use sqlx::{Arguments, AssertSqlSafe};
 
-use crate::error::StoreError;
-use crate::sqlite::fault::{self, damaged};
+use crate::error::{StoreError, damaged};
+use crate::sqlite::fault;
 use crate::sqlite::inner::SqliteStore;
 use crate::sqlite::readers::get;
 use crate::sqlite::segment::unseal;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sqlx::{Connection, SqliteConnection};
 
 use crate::changes::{Changes, PositionChange};
-use crate::error::StoreError;
+use crate::error::{StoreError, conflict};
 use crate::sqlite::entities::resolve_on;
 use crate::sqlite::fault;
 use crate::sqlite::index::EntityHead;
@@ -95,8 +95,7 @@ impl Inner {
                 }
             };
             if head.seq != write.after.0 {
-                let address = Box::new(write.address.clone());
-                return Err(StoreError::Conflict { address, expected: write.after });
+                return Err(conflict(&write.address, write.after));
             }
             head.seq += write.events.len() as u64;
         }
@@ -230,14 +229,14 @@ async fn check_steps(
     Ok(())
 }
 
-fn refusal(write: &EntityWrite, reason: Arc<str>) -> StoreError {
-    StoreError::Refused { address: Box::new(write.address.clone()), after: write.after, reason }
-}
-
 /// A damaged entity refuses its own writes only.
 fn refused(write: &EntityWrite, error: StoreError) -> StoreError {
     match error {
-        StoreError::Corrupt { reason } => refusal(write, reason),
+        StoreError::Corrupt { reason } => StoreError::Refused {
+            address: Box::new(write.address.clone()),
+            after: write.after,
+            reason,
+        },
         other => other,
     }
 }
