@@ -17,6 +17,7 @@ pub mod owned_shards;
 pub mod postgres;
 pub mod sqlite;
 pub mod store;
+mod stored_row;
 
 #[cfg(test)]
 mod conformance;

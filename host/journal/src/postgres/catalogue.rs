@@ -2,17 +2,16 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use sqlx::Row;
-use sqlx::postgres::PgRow;
 use tokio::time::timeout;
 
-use crate::error::{StoreError, damaged};
+use crate::error::StoreError;
 use crate::postgres::fault::{self, PgFault};
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::rows;
 use crate::store::{CatalogueStore, ModuleRecord, RevisionRecord, revision_conflict};
+use crate::stored_row::{module, module_record, revision_record};
 use stead_common::limits::{STORE_MODULE_MAX, STORE_READ_MAX};
-use stead_common::{Digest, Grants, Revision, Rollout};
+use stead_common::{Digest, Rollout};
 
 #[async_trait]
 impl CatalogueStore for PgStore {
@@ -36,12 +35,7 @@ impl CatalogueStore for PgStore {
         )
         .bind(&digest.0[..]);
         let rows = rows(&self.0.listers, query, STORE_MODULE_MAX).await?;
-        let Some(row) = rows.first() else { return Ok(None) };
-        let bytes = Bytes::from(row.try_get::<Vec<u8>, _>(4).map_err(fault::read)?);
-        if Digest::of(&bytes) != *digest {
-            return Err(damaged(format!("module {digest}")));
-        }
-        Ok(Some((module_record(row)?, bytes)))
+        rows.first().map(|row| module(row, digest)).transpose()
     }
 
     async fn modules(&self) -> Result<Vec<ModuleRecord>, StoreError> {
@@ -88,7 +82,7 @@ impl CatalogueStore for PgStore {
         let query = sqlx::query(
             "SELECT revision, modules, created_at_ms, note, grants, rollout FROM deployment ORDER BY revision",
         );
-        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(deployment_record).collect()
+        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(revision_record).collect()
     }
 
     async fn newest_revision(&self) -> Result<Option<RevisionRecord>, StoreError> {
@@ -96,42 +90,6 @@ impl CatalogueStore for PgStore {
             "SELECT revision, modules, created_at_ms, note, grants, rollout FROM deployment \
              ORDER BY revision DESC LIMIT 1",
         );
-        rows(&self.0.listers, query, STORE_READ_MAX)
-            .await?
-            .first()
-            .map(deployment_record)
-            .transpose()
+        rows(&self.0.listers, query, STORE_READ_MAX).await?.first().map(revision_record).transpose()
     }
-}
-
-fn digest(bytes: &[u8]) -> Result<Digest, StoreError> {
-    bytes.try_into().map(Digest).map_err(|_| damaged("a digest is not 32 bytes long"))
-}
-
-fn module_record(row: &PgRow) -> Result<ModuleRecord, StoreError> {
-    Ok(ModuleRecord {
-        digest: digest(row.try_get(0).map_err(fault::read)?)?,
-        name: row.try_get(1).map_err(fault::read)?,
-        bytes: row.try_get::<i64, _>(2).map_err(fault::read)? as u64,
-        uploaded_at_ms: row.try_get::<i64, _>(3).map_err(fault::read)? as u64,
-    })
-}
-
-fn deployment_record(row: &PgRow) -> Result<RevisionRecord, StoreError> {
-    let modules: &[u8] = row.try_get(1).map_err(fault::read)?;
-    Ok(RevisionRecord {
-        revision: Revision(row.try_get::<i64, _>(0).map_err(fault::read)? as u64),
-        modules: modules.chunks(32).map(digest).collect::<Result<_, _>>()?,
-        created_at_ms: row.try_get::<i64, _>(2).map_err(fault::read)? as u64,
-        note: row.try_get(3).map_err(fault::read)?,
-        grants: Grants::decode(row.try_get(4).map_err(fault::read)?)
-            .ok_or_else(|| damaged("a revision's grants cannot be read"))?,
-        rollout: match row.try_get(5).map_err(fault::read)? {
-            "" => None,
-            text => Some(
-                Rollout::decode(text)
-                    .ok_or_else(|| damaged("the steps of a revision cannot be read"))?,
-            ),
-        },
-    })
 }

@@ -11,6 +11,7 @@ use crate::store::{
     EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity, Receipt,
     Snapshot, StoredEvent,
 };
+use crate::stored_row::StoredRow;
 use stead_common::limits::{SNAPSHOTS_KEPT, STORE_READ_MAX};
 use stead_common::{Address, EntityId, JournalName, Seq};
 
@@ -146,7 +147,7 @@ impl EntityStore for PgStore {
         .bind(number(limit as u64));
         let rows = rows(&self.0.listers, query, STORE_READ_MAX).await?;
         let found = |row: &PgRow| {
-            let address = Address::new(text(row, 3)?, text(row, 4)?);
+            let address = row.address(3)?;
             let receipt = receipt_row(row, text(row, 5)?, &address)?;
             Ok((address, receipt))
         };

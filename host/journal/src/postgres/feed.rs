@@ -2,7 +2,6 @@
 
 use async_trait::async_trait;
 use sqlx::Connection;
-use sqlx::postgres::PgRow;
 use tokio::time::timeout;
 
 use crate::error::StoreError;
@@ -10,8 +9,9 @@ use crate::postgres::fault;
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::{get, message, number, rows, text};
 use crate::store::{FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
+use crate::stored_row::{StoredRow, laggard, position, writers_page};
 use stead_common::limits::STORE_READ_MAX;
-use stead_common::{Address, Seq, Shard};
+use stead_common::{Seq, Shard};
 
 /// Reads the shard's next offset and its events in one snapshot of the database, so no event below
 /// that offset can appear later.
@@ -60,7 +60,7 @@ impl FeedStore for PgStore {
             page.next_offset = offset as u64 + 1;
             page.entries.push(FeedEntry {
                 offset: offset as u64,
-                address: Address::new(text(row, 2)?, text(row, 3)?),
+                address: row.address(2)?,
                 seq: Seq(get::<i64>(row, 4)? as u64),
                 at_ms: get::<i64>(row, 5)? as u64,
                 event,
@@ -86,18 +86,7 @@ impl FeedStore for PgStore {
             .bind(number(below))
             .bind(number(limit as u64));
         let rows = rows(&self.0.listers, query, STORE_READ_MAX).await?;
-        let mut page = WritersPage { writers: Vec::with_capacity(rows.len()), below: from };
-        let mut events = 0;
-        let mut oldest = below;
-        for row in &rows {
-            page.writers.push(Address::new(text(row, 0)?, text(row, 1)?));
-            oldest = oldest.min(get::<i64>(row, 2)? as u64);
-            events += get::<i64>(row, 3)? as usize;
-        }
-        if events >= limit {
-            page.below = oldest.max(from);
-        }
-        Ok(page)
+        writers_page(&rows, from, below, limit)
     }
 
     async fn feed_ends(&self) -> Result<Vec<GroupPosition>, StoreError> {
@@ -140,16 +129,6 @@ impl FeedStore for PgStore {
         .bind(numbers)
         .bind(number(limit as u64));
         let rows = rows(&self.0.feeders, query, STORE_READ_MAX).await?;
-        let laggard = |row: &PgRow| {
-            Ok(Laggard {
-                shard: Shard(get::<i32>(row, 0)? as u32),
-                address: Address::new(text(row, 1)?, text(row, 2)?),
-                next: Seq(get::<i64>(row, 3)? as u64),
-                tries: get::<i32>(row, 4)? as u32,
-                due_ms: get::<i64>(row, 5)? as u64,
-                error: text(row, 6)?.into(),
-            })
-        };
         rows.iter().map(laggard).collect()
     }
 
@@ -167,9 +146,4 @@ impl FeedStore for PgStore {
         let done = timeout(STORE_READ_MAX, delete).await;
         done.map_err(|_| fault::timed_out())?.map_err(fault::read)
     }
-}
-
-fn position(row: &PgRow) -> Result<GroupPosition, StoreError> {
-    let shard = Shard(get::<i32>(row, 0)? as u32);
-    Ok(GroupPosition { shard, offset: get::<i64>(row, 1)? as u64 })
 }

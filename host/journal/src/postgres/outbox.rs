@@ -2,12 +2,12 @@
 
 use async_trait::async_trait;
 use sqlx::PgPool;
-use sqlx::postgres::PgRow;
 
-use crate::error::{StoreError, damaged};
+use crate::error::StoreError;
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{PgQuery, get, number, rows, shard_numbers, text};
-use crate::store::{EffectId, OutboxRow, OutboxStore, StoredCall};
+use crate::postgres::query::{PgQuery, number, rows, shard_numbers};
+use crate::store::{EffectId, OutboxRow, OutboxStore};
+use crate::stored_row::effect_row;
 use stead_common::limits::{ROWS_READ_BYTES_MAX, STORE_READ_MAX};
 use stead_common::{Address, Shard};
 
@@ -109,22 +109,4 @@ async fn effects(pool: &PgPool, query: PgQuery<'_>) -> Result<Vec<OutboxRow>, St
         }
     }
     Ok(effects)
-}
-
-fn effect_row(row: &PgRow) -> Result<OutboxRow, StoreError> {
-    let id: [u8; 16] = get::<Vec<u8>>(row, 3)?
-        .try_into()
-        .map_err(|_| damaged("an effect's id is not 16 bytes"))?;
-    let id = EffectId(id);
-    let call = StoredCall::decode(get::<Vec<u8>>(row, 4)?.into());
-    Ok(OutboxRow {
-        shard: Shard(get::<i32>(row, 0)? as u32),
-        source: Address::new(text(row, 1)?, text(row, 2)?),
-        id,
-        call: call.ok_or_else(|| damaged(format!("the call of effect {id}")))?,
-        tries: get::<i32>(row, 5)? as u32,
-        due_ms: get::<i64>(row, 6)? as u64,
-        error: text(row, 7)?.into(),
-        is_dead_letter: get(row, 8)?,
-    })
 }

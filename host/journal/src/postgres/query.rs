@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgArguments, PgRow};
 use sqlx::{PgPool, Postgres, Row};
@@ -9,7 +10,8 @@ use tokio::time::timeout;
 
 use crate::error::{StoreError, damaged};
 use crate::postgres::fault;
-use stead_common::{Message, Shard};
+use crate::stored_row::{ColumnValue, StoredRow};
+use stead_common::{Address, Message, Shard};
 
 pub type PgQuery<'q> = sqlx::query::Query<'q, Postgres, PgArguments>;
 
@@ -28,6 +30,28 @@ where
     T: sqlx::Decode<'r, sqlx::Postgres> + sqlx::Type<sqlx::Postgres>,
 {
     row.try_get(column).map_err(fault::read)
+}
+
+impl StoredRow for PgRow {
+    fn value<'r, T: ColumnValue<'r>>(&'r self, column: usize) -> Result<T, StoreError> {
+        get(self, column)
+    }
+
+    fn small_number(&self, column: usize) -> Result<u32, StoreError> {
+        Ok(get::<i32>(self, column)? as u32)
+    }
+
+    fn guest_text(&self, column: usize) -> Result<String, StoreError> {
+        text(self, column).map(String::from)
+    }
+
+    fn address(&self, column: usize) -> Result<Address, StoreError> {
+        Ok(Address::new(text(self, column)?, text(self, column + 1)?))
+    }
+
+    fn payload(&self, column: usize, _id: &[u8; 16]) -> Result<Option<Bytes>, StoreError> {
+        Ok(Some(get::<Vec<u8>>(self, column)?.into()))
+    }
 }
 
 pub fn shard_numbers(shards: &[Shard]) -> Vec<i32> {

@@ -1,8 +1,7 @@
 //! Secrets of functions.
 
 use async_trait::async_trait;
-use sqlx::Row;
-use sqlx::postgres::{PgArguments, PgRow};
+use sqlx::postgres::PgArguments;
 use sqlx::{Postgres, query::Query};
 use tokio::time::timeout;
 
@@ -11,6 +10,7 @@ use crate::postgres::fault;
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::rows;
 use crate::store::{SecretRecord, SecretStore};
+use crate::stored_row::secret_record;
 use stead_common::limits::STORE_READ_MAX;
 
 impl PgStore {
@@ -30,14 +30,7 @@ impl SecretStore for PgStore {
         let query = sqlx::query(
             "SELECT name, sealed, changed_at_ms FROM secret ORDER BY name COLLATE \"C\"",
         );
-        let record = |row: &PgRow| {
-            Ok(SecretRecord {
-                name: row.try_get(0).map_err(fault::read)?,
-                sealed: row.try_get(1).map_err(fault::read)?,
-                changed_at_ms: row.try_get::<i64, _>(2).map_err(fault::read)? as u64,
-            })
-        };
-        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(record).collect()
+        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(secret_record).collect()
     }
 
     async fn put_secret(&self, record: &SecretRecord) -> Result<(), StoreError> {

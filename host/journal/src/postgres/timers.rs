@@ -3,10 +3,11 @@
 use async_trait::async_trait;
 use sqlx::postgres::PgRow;
 
-use crate::error::{StoreError, damaged};
+use crate::error::StoreError;
 use crate::postgres::inner::{Inner, PgStore};
-use crate::postgres::query::{get, number, rows, shard_numbers, text};
-use crate::store::{DueTimer, StoredTimer, TimerOrigin, TimerRow, TimerStore};
+use crate::postgres::query::{number, rows, shard_numbers};
+use crate::store::{DueTimer, TimerOrigin, TimerRow, TimerStore};
+use crate::stored_row::{StoredRow, due_timer, timer_row};
 use stead_common::limits::{ROWS_READ_BYTES_MAX, STORE_READ_MAX};
 use stead_common::{Address, Shard};
 
@@ -27,7 +28,7 @@ impl TimerStore for PgStore {
         let query =
             query.bind(shard_numbers(shards)).bind(number(until_ms)).bind(number(limit as u64));
         let found = rows(&self.0.listers, query, STORE_READ_MAX).await?;
-        found.iter().map(due).collect()
+        found.iter().map(due_timer).collect()
     }
 
     async fn timers_put_off(
@@ -45,7 +46,7 @@ impl TimerStore for PgStore {
         .bind(first.to_vec())
         .bind(last.to_vec())
         .bind(number(limit as u64));
-        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(due).collect()
+        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(due_timer).collect()
     }
 
     async fn timers_of(
@@ -81,7 +82,7 @@ impl TimerStore for PgStore {
         .bind(number(limit as u64))
         .bind(number(ROWS_READ_BYTES_MAX as u64));
         let found = rows(&self.0.listers, query, STORE_READ_MAX).await?;
-        let timer = |row: &PgRow| timer_row(row, &Address::new(text(row, 9)?, text(row, 10)?));
+        let timer = |row: &PgRow| timer_row(row, &row.address(9)?);
         found.iter().map(timer).collect()
     }
 }
@@ -110,36 +111,4 @@ async fn named_timers(
     .bind(number(ROWS_READ_BYTES_MAX as u64));
     let found = rows(&inner.readers, query, STORE_READ_MAX).await?;
     found.iter().map(|row| timer_row(row, of)).collect()
-}
-
-fn due(row: &PgRow) -> Result<DueTimer, StoreError> {
-    Ok(DueTimer {
-        shard: Shard(get::<i32>(row, 0)? as u32),
-        address: Address::new(text(row, 1)?, text(row, 2)?),
-        name: text(row, 3)?.into(),
-        due_ms: get::<i64>(row, 4)? as u64,
-        token: token(row, 5)?,
-    })
-}
-
-fn timer_row(row: &PgRow, of: &Address) -> Result<TimerRow, StoreError> {
-    Ok(TimerRow {
-        shard: Shard(get::<i32>(row, 0)? as u32),
-        address: of.clone(),
-        name: text(row, 1)?.into(),
-        timer: StoredTimer {
-            due_ms: get::<i64>(row, 2)? as u64,
-            every_ms: get::<Option<i64>>(row, 3)?.map(|every| every as u64),
-            method: text(row, 4)?.into(),
-            payload: get::<Vec<u8>>(row, 5)?.into(),
-            token: token(row, 6)?,
-        },
-        tries: get::<i32>(row, 7)? as u32,
-        error: text(row, 8)?.into(),
-    })
-}
-
-fn token(row: &PgRow, column: usize) -> Result<[u8; 16], StoreError> {
-    let token: Vec<u8> = get(row, column)?;
-    token.try_into().map_err(|_| damaged("a timer's token is not 16 bytes"))
 }

@@ -2,13 +2,12 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use sqlx::sqlite::SqliteRow;
 
-use crate::error::{StoreError, damaged};
+use crate::error::StoreError;
 use crate::sqlite::inner::SqliteStore;
-use crate::sqlite::readers::get;
 use crate::store::{CatalogueStore, ModuleRecord, RevisionRecord, revision_conflict};
-use stead_common::{Digest, Grants, Revision, Rollout};
+use crate::stored_row::{module, module_record, revision_record};
+use stead_common::{Digest, Rollout};
 
 #[async_trait]
 impl CatalogueStore for SqliteStore {
@@ -32,12 +31,7 @@ impl CatalogueStore for SqliteStore {
         )
         .bind(&digest.0[..]);
         let row = self.0.readers.optional(query).await?;
-        let Some(row) = row else { return Ok(None) };
-        let bytes = Bytes::from(get::<Vec<u8>>(&row, 4)?);
-        if Digest::of(&bytes) != *digest {
-            return Err(damaged(format!("module {digest}")));
-        }
-        Ok(Some((module_record(&row)?, bytes)))
+        row.map(|row| module(&row, digest)).transpose()
     }
 
     async fn modules(&self) -> Result<Vec<ModuleRecord>, StoreError> {
@@ -73,7 +67,7 @@ impl CatalogueStore for SqliteStore {
             "SELECT revision, modules, created_at_ms, note, grants, rollout FROM deployment ORDER BY revision",
         );
         let rows = self.0.readers.all(query).await?;
-        rows.iter().map(deployment_record).collect()
+        rows.iter().map(revision_record).collect()
     }
 
     async fn newest_revision(&self) -> Result<Option<RevisionRecord>, StoreError> {
@@ -81,38 +75,6 @@ impl CatalogueStore for SqliteStore {
             "SELECT revision, modules, created_at_ms, note, grants, rollout FROM deployment \
              ORDER BY revision DESC LIMIT 1",
         );
-        self.0.readers.optional(query).await?.as_ref().map(deployment_record).transpose()
+        self.0.readers.optional(query).await?.as_ref().map(revision_record).transpose()
     }
-}
-
-fn digest(bytes: &[u8]) -> Result<Digest, StoreError> {
-    bytes.try_into().map(Digest).map_err(|_| damaged("a digest is not 32 bytes long"))
-}
-
-fn module_record(row: &SqliteRow) -> Result<ModuleRecord, StoreError> {
-    Ok(ModuleRecord {
-        digest: digest(get(row, 0)?)?,
-        name: get(row, 1)?,
-        bytes: get::<i64>(row, 2)? as u64,
-        uploaded_at_ms: get::<i64>(row, 3)? as u64,
-    })
-}
-
-fn deployment_record(row: &SqliteRow) -> Result<RevisionRecord, StoreError> {
-    let modules: &[u8] = get(row, 1)?;
-    Ok(RevisionRecord {
-        revision: Revision(get::<i64>(row, 0)? as u64),
-        modules: modules.chunks(32).map(digest).collect::<Result<_, _>>()?,
-        created_at_ms: get::<i64>(row, 2)? as u64,
-        note: get(row, 3)?,
-        grants: Grants::decode(get(row, 4)?)
-            .ok_or_else(|| damaged("a revision's grants cannot be read"))?,
-        rollout: match get(row, 5)? {
-            "" => None,
-            text => Some(
-                Rollout::decode(text)
-                    .ok_or_else(|| damaged("the steps of a revision cannot be read"))?,
-            ),
-        },
-    })
 }

@@ -12,13 +12,14 @@ use crate::sqlite::fault;
 use crate::sqlite::index::{EntityHead, IndexVersion, TailRow, type_and_data};
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::lookup::head;
-use crate::sqlite::readers::{SqliteQuery, address, get};
+use crate::sqlite::readers::{SqliteQuery, get};
 use crate::sqlite::segment::{EventSegment, PackedEvent, unseal};
 use crate::sqlite::snapshot_files::in_file;
 use crate::store::{
     EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity, Receipt,
     Snapshot, StoredEvent,
 };
+use crate::stored_row::StoredRow;
 use stead_common::limits::{LIST_PAGE_MAX, SEGMENTS_READ_NEXT};
 use stead_common::{Address, JournalName, Seq};
 
@@ -204,7 +205,7 @@ impl EntityStore for SqliteStore {
         .bind(limit as i64);
         let rows = self.0.listers.all(query).await?;
         let found = |row: &SqliteRow| {
-            let address = address(row, 3)?;
+            let address = row.address(3)?;
             let receipt = receipt_row(row, get(row, 6)?, get(row, 5)?, &address)?;
             Ok((address, receipt))
         };
@@ -486,7 +487,7 @@ async fn entity_rows(
         }
         let summary = |row: &SqliteRow| {
             let head = index.tail_head(get(row, 0)?).unwrap_or(0);
-            let Address { journal, id } = address(row, 1)?;
+            let Address { journal, id } = row.address(1)?;
             Ok(EntitySummary { journal, id, seq: Seq(head.max(get::<i64>(row, 3)? as u64)) })
         };
         return rows.iter().map(summary).collect();

@@ -10,9 +10,10 @@ use sqlx::sqlite::SqliteRow;
 
 use crate::error::StoreError;
 use crate::sqlite::inner::{Inner, SqliteStore};
-use crate::sqlite::readers::{address, get, json_list};
+use crate::sqlite::readers::{get, json_list};
 use crate::sqlite::segment::{EventSegment, PackedEvent, unseal};
 use crate::store::{FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
+use crate::stored_row::{StoredRow, laggard, position, writers_page};
 use stead_common::limits::FEED_SEGMENTS_AT_ONCE;
 use stead_common::{Address, Seq, Shard};
 
@@ -92,18 +93,7 @@ impl FeedStore for SqliteStore {
             .bind(i64::try_from(below).unwrap_or(i64::MAX))
             .bind(limit as i64);
         let rows = self.0.listers.all(query).await?;
-        let mut page = WritersPage { writers: Vec::with_capacity(rows.len()), below: from };
-        let mut events = 0;
-        let mut oldest = below;
-        for row in &rows {
-            page.writers.push(address(row, 0)?);
-            oldest = oldest.min(get::<i64>(row, 2)? as u64);
-            events += get::<i64>(row, 3)? as usize;
-        }
-        if events >= limit {
-            page.below = oldest.max(from);
-        }
-        Ok(page)
+        writers_page(&rows, from, below, limit)
     }
 
     async fn feed_ends(&self) -> Result<Vec<GroupPosition>, StoreError> {
@@ -126,10 +116,6 @@ impl FeedStore for SqliteStore {
         let query =
             sqlx::query("SELECT part, off FROM position WHERE grp = ? ORDER BY part").bind(group);
         let rows = self.0.readers.all(query).await?;
-        let position = |row: &SqliteRow| {
-            let shard = Shard(get::<i64>(row, 0)? as u32);
-            Ok(GroupPosition { shard, offset: get::<i64>(row, 1)? as u64 })
-        };
         rows.iter().map(position).collect()
     }
 
@@ -147,17 +133,7 @@ impl FeedStore for SqliteStore {
         .bind(json_list(shards))
         .bind(limit as i64);
         let rows = self.0.listers.all(query).await?;
-        let laggard = |row: &SqliteRow| {
-            Ok(Laggard {
-                shard: Shard(get::<i64>(row, 0)? as u32),
-                address: address(row, 1)?,
-                next: Seq(get::<i64>(row, 3)? as u64),
-                tries: get::<i64>(row, 4)? as u32,
-                due_ms: get::<i64>(row, 5)? as u64,
-                error: get(row, 6)?,
-            })
-        };
-        rows.iter().map(laggard).collect::<Result<_, StoreError>>()
+        rows.iter().map(laggard).collect()
     }
 
     async fn delete_group(&self, group: &str) -> Result<(), StoreError> {
@@ -201,7 +177,7 @@ fn entry(row: &SqliteRow) -> Result<FeedRow, StoreError> {
         None => None,
     };
     let offset = get::<i64>(row, 0)? as u64;
-    Ok(FeedRow { offset, no, seq: seq as u64, address: address(row, 3)?, event })
+    Ok(FeedRow { offset, no, seq: seq as u64, address: row.address(3)?, event })
 }
 
 /// The packed events among these, by entity and number.

@@ -3,12 +3,12 @@
 use async_trait::async_trait;
 use sqlx::sqlite::SqliteRow;
 
-use crate::error::{StoreError, damaged};
+use crate::error::StoreError;
 use crate::sqlite::entities::resolve;
 use crate::sqlite::inner::SqliteStore;
-use crate::sqlite::readers::{Readers, SqliteQuery, address, get, json_list};
-use crate::sqlite::segment::{id_key, unseal};
-use crate::store::{EffectId, OutboxRow, OutboxStore, StoredCall};
+use crate::sqlite::readers::{Readers, SqliteQuery, json_list};
+use crate::store::{EffectId, OutboxRow, OutboxStore};
+use crate::stored_row::effect_row;
 use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Shard};
 
@@ -81,23 +81,4 @@ async fn effects(readers: &Readers, query: SqliteQuery<'_>) -> Result<Vec<Outbox
         }
     };
     readers.page(query, ROWS_READ_BYTES_MAX, read).await
-}
-
-fn effect_row(row: &SqliteRow) -> Result<OutboxRow, StoreError> {
-    let id: [u8; 16] = get::<Vec<u8>>(row, 3)?
-        .try_into()
-        .map_err(|_| damaged("an effect's id is not 16 bytes"))?;
-    let id = EffectId(id);
-    let wrong = || damaged(format!("the call of effect {id}"));
-    let call = unseal(&id_key(&id.0), get(row, 4)?).map_err(|_| wrong())?;
-    Ok(OutboxRow {
-        shard: Shard(get::<i64>(row, 0)? as u32),
-        source: address(row, 1)?,
-        id,
-        call: StoredCall::decode(call).ok_or_else(wrong)?,
-        tries: get::<i64>(row, 5)? as u32,
-        due_ms: get::<i64>(row, 6)? as u64,
-        error: get(row, 7)?,
-        is_dead_letter: get(row, 8)?,
-    })
 }

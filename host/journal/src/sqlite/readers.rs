@@ -6,6 +6,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
 use futures_util::TryStreamExt;
 use scopeguard::ScopeGuard;
 use sqlx::sqlite::{SqliteArguments, SqliteConnectOptions, SqliteRow};
@@ -16,6 +17,8 @@ use tokio::time::timeout;
 
 use crate::error::{StoreError, damaged};
 use crate::sqlite::fault;
+use crate::sqlite::segment::{id_key, unseal};
+use crate::stored_row::{ColumnValue, StoredRow};
 use stead_common::Address;
 use stead_common::limits::JOURNAL_READER_WAIT_MAX;
 
@@ -149,10 +152,28 @@ impl Readers {
     }
 }
 
-/// The journal name in this column and the entity id in the next one.
-pub fn address(row: &SqliteRow, column: usize) -> Result<Address, StoreError> {
-    let id = String::from_utf8(get(row, column + 1)?).map_err(|_| damaged("an id is not UTF-8"))?;
-    Ok(Address::new(get::<String>(row, column)?, id))
+impl StoredRow for SqliteRow {
+    fn value<'r, T: ColumnValue<'r>>(&'r self, column: usize) -> Result<T, StoreError> {
+        get(self, column)
+    }
+
+    fn small_number(&self, column: usize) -> Result<u32, StoreError> {
+        Ok(get::<i64>(self, column)? as u32)
+    }
+
+    fn guest_text(&self, column: usize) -> Result<String, StoreError> {
+        get(self, column)
+    }
+
+    fn address(&self, column: usize) -> Result<Address, StoreError> {
+        let id =
+            String::from_utf8(get(self, column + 1)?).map_err(|_| damaged("an id is not UTF-8"))?;
+        Ok(Address::new(get::<String>(self, column)?, id))
+    }
+
+    fn payload(&self, column: usize, id: &[u8; 16]) -> Result<Option<Bytes>, StoreError> {
+        Ok(unseal(&id_key(id), get(self, column)?).ok())
+    }
 }
 
 /// A list of numbers, or of other values that are JSON already. The statement takes it apart with `json_each`.

@@ -4,22 +4,15 @@ use async_trait::async_trait;
 
 use crate::error::StoreError;
 use crate::sqlite::inner::SqliteStore;
-use crate::sqlite::readers::get;
 use crate::store::{SecretRecord, SecretStore};
+use crate::stored_row::secret_record;
 
 #[async_trait]
 impl SecretStore for SqliteStore {
     async fn secrets(&self) -> Result<Vec<SecretRecord>, StoreError> {
         let query = sqlx::query("SELECT name, sealed, changed_at_ms FROM secret ORDER BY name");
         let rows = self.0.readers.all(query).await?;
-        let record = |row| {
-            Ok(SecretRecord {
-                name: get(row, 0)?,
-                sealed: get(row, 1)?,
-                changed_at_ms: get::<i64>(row, 2)? as u64,
-            })
-        };
-        rows.iter().map(record).collect()
+        rows.iter().map(secret_record).collect()
     }
 
     async fn put_secret(&self, record: &SecretRecord) -> Result<(), StoreError> {

@@ -1,15 +1,14 @@
 //! Reads of timers.
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use sqlx::sqlite::SqliteRow;
 
-use crate::error::{StoreError, damaged};
+use crate::error::StoreError;
 use crate::sqlite::entities::resolve;
 use crate::sqlite::inner::{Inner, SqliteStore};
-use crate::sqlite::readers::{Readers, SqliteQuery, address, get, json_list};
-use crate::sqlite::segment::{id_key, unseal};
-use crate::store::{DueTimer, StoredTimer, TimerOrigin, TimerRow, TimerStore};
+use crate::sqlite::readers::{Readers, SqliteQuery, json_list};
+use crate::store::{DueTimer, TimerOrigin, TimerRow, TimerStore};
+use crate::stored_row::{StoredRow, due_timer, timer_row};
 use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Shard};
 
@@ -29,7 +28,7 @@ impl TimerStore for SqliteStore {
         .bind(i64::try_from(until_ms).unwrap_or(i64::MAX))
         .bind(json_list(shards))
         .bind(limit as i64);
-        self.0.listers.all(query).await?.iter().map(due).collect()
+        self.0.listers.all(query).await?.iter().map(due_timer).collect()
     }
 
     async fn timers_put_off(
@@ -49,7 +48,7 @@ impl TimerStore for SqliteStore {
         .bind(last.to_vec())
         .bind(json_list(shards))
         .bind(limit as i64);
-        self.0.listers.all(query).await?.iter().map(due).collect()
+        self.0.listers.all(query).await?.iter().map(due_timer).collect()
     }
 
     async fn timers_of(
@@ -76,14 +75,14 @@ impl TimerStore for SqliteStore {
             .bind(name.unwrap_or(""))
             .bind(after.is_none())
             .bind(limit as i64);
-        timer_rows(&self.0.listers, query, |row| timer_row(row, &address(row, 9)?)).await
+        timer_rows(&self.0.listers, query, |row| timer_row(row, &row.address(9)?)).await
     }
 }
 
-const TIMERS: &str = "SELECT name, shard, due_ms, every_ms, method, payload, token, tries, error \
+const TIMERS: &str = "SELECT shard, name, due_ms, every_ms, method, payload, token, tries, error \
      FROM timer WHERE entity = ?1 AND (?2 IS NULL OR name = ?2) ORDER BY name LIMIT ?3 + 0";
 
-const ALL_TIMERS: &str = "SELECT t.name, t.shard, t.due_ms, t.every_ms, t.method, t.payload, t.token, t.tries, \
+const ALL_TIMERS: &str = "SELECT t.shard, t.name, t.due_ms, t.every_ms, t.method, t.payload, t.token, t.tries, \
      t.error, e.journal, e.id FROM entity e CROSS JOIN timer t ON t.entity = e.no \
      WHERE (e.journal, e.id) >= (?1, ?2) AND (?4 OR (e.journal, e.id, t.name) > (?1, ?2, ?3)) \
      ORDER BY e.journal, e.id, t.name LIMIT ?5 + 0";
@@ -111,40 +110,4 @@ async fn timer_rows(
         Ok(Some((row, bytes)))
     };
     readers.page(query, ROWS_READ_BYTES_MAX, read).await
-}
-
-fn due(row: &SqliteRow) -> Result<DueTimer, StoreError> {
-    Ok(DueTimer {
-        shard: Shard(get::<i64>(row, 0)? as u32),
-        address: address(row, 1)?,
-        name: get(row, 3)?,
-        due_ms: get::<i64>(row, 4)? as u64,
-        token: token(row, 5)?,
-    })
-}
-
-fn timer_row(row: &SqliteRow, of: &Address) -> Result<TimerRow, StoreError> {
-    let name: String = get(row, 0)?;
-    let token = token(row, 6)?;
-    let payload: Bytes = unseal(&id_key(&token), get(row, 5)?)
-        .map_err(|_| damaged(format!("the timer {name} of {of}")))?;
-    Ok(TimerRow {
-        shard: Shard(get::<i64>(row, 1)? as u32),
-        address: of.clone(),
-        name,
-        timer: StoredTimer {
-            due_ms: get::<i64>(row, 2)? as u64,
-            every_ms: get::<Option<i64>>(row, 3)?.map(|every| every as u64),
-            method: get(row, 4)?,
-            payload,
-            token,
-        },
-        tries: get::<i64>(row, 7)? as u32,
-        error: get(row, 8)?,
-    })
-}
-
-fn token(row: &SqliteRow, column: usize) -> Result<[u8; 16], StoreError> {
-    let token: Vec<u8> = get(row, column)?;
-    token.try_into().map_err(|_| damaged("a timer's token is not 16 bytes"))
 }

@@ -1,0 +1,177 @@
+//! Reads the rows that both databases return. Their queries select the same columns in the same
+//! order.
+
+use bytes::Bytes;
+use sqlx::{Decode, Postgres, Sqlite, Type};
+
+use crate::error::{StoreError, damaged};
+use crate::store::{
+    DueTimer, EffectId, GroupPosition, Laggard, ModuleRecord, OutboxRow, RevisionRecord,
+    SecretRecord, StoredCall, StoredTimer, TimerRow, WritersPage,
+};
+use stead_common::{Address, Digest, Grants, Revision, Rollout, Seq, Shard};
+
+/// A type that both databases have for columns.
+pub trait ColumnValue<'r>:
+    Decode<'r, Sqlite> + Type<Sqlite> + Decode<'r, Postgres> + Type<Postgres>
+{
+}
+
+impl<'r, T> ColumnValue<'r> for T where
+    T: Decode<'r, Sqlite> + Type<Sqlite> + Decode<'r, Postgres> + Type<Postgres>
+{
+}
+
+/// How a database holds the values of a row.
+pub trait StoredRow {
+    fn value<'r, T: ColumnValue<'r>>(&'r self, column: usize) -> Result<T, StoreError>;
+
+    /// A shard, or a number of tries.
+    fn small_number(&self, column: usize) -> Result<u32, StoreError>;
+
+    /// A text that a guest may have chosen. PostgreSQL stores it as bytes.
+    fn guest_text(&self, column: usize) -> Result<String, StoreError>;
+
+    /// The journal name in this column and the entity id in the next one.
+    fn address(&self, column: usize) -> Result<Address, StoreError>;
+
+    /// The payload of the effect or timer with this id. None if it is known to be damaged.
+    fn payload(&self, column: usize, id: &[u8; 16]) -> Result<Option<Bytes>, StoreError>;
+}
+
+fn digest(bytes: &[u8]) -> Result<Digest, StoreError> {
+    bytes.try_into().map(Digest).map_err(|_| damaged("a digest is not 32 bytes long"))
+}
+
+pub fn module_record(row: &impl StoredRow) -> Result<ModuleRecord, StoreError> {
+    Ok(ModuleRecord {
+        digest: digest(row.value(0)?)?,
+        name: row.value(1)?,
+        bytes: row.value::<i64>(2)? as u64,
+        uploaded_at_ms: row.value::<i64>(3)? as u64,
+    })
+}
+
+/// A module's record and its bytes, which must have this digest.
+pub fn module(row: &impl StoredRow, digest: &Digest) -> Result<(ModuleRecord, Bytes), StoreError> {
+    let bytes = Bytes::from(row.value::<Vec<u8>>(4)?);
+    if Digest::of(&bytes) != *digest {
+        return Err(damaged(format!("module {digest}")));
+    }
+    Ok((module_record(row)?, bytes))
+}
+
+pub fn revision_record(row: &impl StoredRow) -> Result<RevisionRecord, StoreError> {
+    Ok(RevisionRecord {
+        revision: Revision(row.value::<i64>(0)? as u64),
+        modules: row.value::<&[u8]>(1)?.chunks(32).map(digest).collect::<Result<_, _>>()?,
+        created_at_ms: row.value::<i64>(2)? as u64,
+        note: row.value(3)?,
+        grants: Grants::decode(row.value(4)?)
+            .ok_or_else(|| damaged("a revision's grants cannot be read"))?,
+        rollout: match row.value(5)? {
+            "" => None,
+            text => Some(
+                Rollout::decode(text)
+                    .ok_or_else(|| damaged("the steps of a revision cannot be read"))?,
+            ),
+        },
+    })
+}
+
+pub fn secret_record(row: &impl StoredRow) -> Result<SecretRecord, StoreError> {
+    Ok(SecretRecord {
+        name: row.value(0)?,
+        sealed: row.value(1)?,
+        changed_at_ms: row.value::<i64>(2)? as u64,
+    })
+}
+
+pub fn effect_row(row: &impl StoredRow) -> Result<OutboxRow, StoreError> {
+    let id = row
+        .value::<Vec<u8>>(3)?
+        .try_into()
+        .map_err(|_| damaged("an effect's id is not 16 bytes"))?;
+    let id = EffectId(id);
+    let call = row.payload(4, &id.0)?.and_then(StoredCall::decode);
+    Ok(OutboxRow {
+        shard: Shard(row.small_number(0)?),
+        source: row.address(1)?,
+        id,
+        call: call.ok_or_else(|| damaged(format!("the call of effect {id}")))?,
+        tries: row.small_number(5)?,
+        due_ms: row.value::<i64>(6)? as u64,
+        error: row.guest_text(7)?,
+        is_dead_letter: row.value(8)?,
+    })
+}
+
+pub fn due_timer(row: &impl StoredRow) -> Result<DueTimer, StoreError> {
+    Ok(DueTimer {
+        shard: Shard(row.small_number(0)?),
+        address: row.address(1)?,
+        name: row.guest_text(3)?,
+        due_ms: row.value::<i64>(4)? as u64,
+        token: token(row.value(5)?)?,
+    })
+}
+
+pub fn timer_row(row: &impl StoredRow, of: &Address) -> Result<TimerRow, StoreError> {
+    let (name, token) = (row.guest_text(1)?, token(row.value(6)?)?);
+    let payload = row.payload(5, &token)?;
+    let payload = payload.ok_or_else(|| damaged(format!("the timer {name} of {of}")))?;
+    Ok(TimerRow {
+        shard: Shard(row.small_number(0)?),
+        address: of.clone(),
+        name,
+        timer: StoredTimer {
+            due_ms: row.value::<i64>(2)? as u64,
+            every_ms: row.value::<Option<i64>>(3)?.map(|every| every as u64),
+            method: row.guest_text(4)?,
+            payload,
+            token,
+        },
+        tries: row.small_number(7)?,
+        error: row.guest_text(8)?,
+    })
+}
+
+fn token(bytes: Vec<u8>) -> Result<[u8; 16], StoreError> {
+    bytes.try_into().map_err(|_| damaged("a timer's token is not 16 bytes"))
+}
+
+pub fn position(row: &impl StoredRow) -> Result<GroupPosition, StoreError> {
+    Ok(GroupPosition { shard: Shard(row.small_number(0)?), offset: row.value::<i64>(1)? as u64 })
+}
+
+pub fn laggard(row: &impl StoredRow) -> Result<Laggard, StoreError> {
+    Ok(Laggard {
+        shard: Shard(row.small_number(0)?),
+        address: row.address(1)?,
+        next: Seq(row.value::<i64>(3)? as u64),
+        tries: row.small_number(4)?,
+        due_ms: row.value::<i64>(5)? as u64,
+        error: row.guest_text(6)?,
+    })
+}
+
+/// Each row has an entity, its oldest offset and the number of its events.
+pub fn writers_page(
+    rows: &[impl StoredRow],
+    from: u64,
+    below: u64,
+    limit: usize,
+) -> Result<WritersPage, StoreError> {
+    let mut page = WritersPage { writers: Vec::with_capacity(rows.len()), below: from };
+    let mut events = 0;
+    let mut oldest = below;
+    for row in rows {
+        page.writers.push(row.address(0)?);
+        oldest = oldest.min(row.value::<i64>(2)? as u64);
+        events += row.value::<i64>(3)? as usize;
+    }
+    if events >= limit {
+        page.below = oldest.max(from);
+    }
+    Ok(page)
+}
