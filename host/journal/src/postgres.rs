@@ -144,7 +144,7 @@ impl Store for PgStore {
     async fn put_snapshot(&self, address: &Address, snapshot: &Snapshot) -> Result<(), StoreError> {
         let (listers, owned_shards) = (&self.0.listers, &self.0.owned_shards);
         let put = sweep::put_snapshot(listers, owned_shards, address, snapshot);
-        timeout(STORE_READ_MAX, put).await.map_err(|_| fault::timed_out())?.map_err(fault::read)
+        fault::within(STORE_READ_MAX, put).await
     }
 
     async fn import(&self, batch: &[EntityWrite]) -> Result<Vec<Fence>, StoreError> {

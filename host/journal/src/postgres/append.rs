@@ -126,8 +126,7 @@ impl Inner {
         mut connection: PgConnection,
         batch: &PgBatch<'_>,
     ) -> Result<Vec<Fence>, StoreError> {
-        let heads = timeout(STORE_COMMIT_MAX, heads(&mut connection, batch)).await;
-        let heads = heads.map_err(|_| fault::timed_out())?.map_err(fault::read)?;
+        let heads = fault::within(STORE_COMMIT_MAX, heads(&mut connection, batch)).await?;
         lane.put_back(connection);
         let wrong =
             batch.heads.iter().zip(&heads).position(|((_, seq), head)| seq.0 as i64 != *head);

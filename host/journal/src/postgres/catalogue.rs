@@ -25,8 +25,7 @@ impl CatalogueStore for PgStore {
         .bind(record.bytes as i64)
         .bind(record.uploaded_at_ms as i64)
         .bind(&bytes[..]);
-        let done = timeout(STORE_MODULE_MAX, insert.execute(&self.0.listers)).await;
-        done.map_err(|_| fault::timed_out())?.map_err(fault::read).map(drop)
+        fault::within(STORE_MODULE_MAX, insert.execute(&self.0.listers)).await.map(drop)
     }
 
     async fn module(&self, digest: &Digest) -> Result<Option<(ModuleRecord, Bytes)>, StoreError> {

@@ -1,6 +1,7 @@
 //! The meaning of PostgreSQL's errors for the journal.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
@@ -62,6 +63,14 @@ pub fn read(error: sqlx::Error) -> StoreError {
             }
         }
     }
+}
+
+/// Runs a read, or a write that is safe to repeat. Fails if it takes longer than `most`.
+pub async fn within<T>(
+    most: Duration,
+    work: impl Future<Output = Result<T, sqlx::Error>>,
+) -> Result<T, StoreError> {
+    tokio::time::timeout(most, work).await.map_err(|_| timed_out())?.map_err(read)
 }
 
 pub fn timed_out() -> StoreError {

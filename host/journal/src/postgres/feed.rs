@@ -2,12 +2,11 @@
 
 use async_trait::async_trait;
 use sqlx::Connection;
-use tokio::time::timeout;
 
 use crate::error::StoreError;
 use crate::postgres::fault;
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{get, message, number, rows, text};
+use crate::postgres::query::{get, message, number, rows, shard_numbers, text};
 use crate::store::{FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
 use crate::stored_row::{StoredRow, laggard, position, writers_page};
 use stead_common::limits::STORE_READ_MAX;
@@ -119,14 +118,13 @@ impl FeedStore for PgStore {
         shards: &[Shard],
         limit: usize,
     ) -> Result<Vec<Laggard>, StoreError> {
-        let numbers: Vec<i32> = shards.iter().map(|shard| shard.0 as i32).collect();
         let query = sqlx::query(
             "SELECT shard_id, journal, id, seq, tries, due_ms, error FROM laggard \
              WHERE grp = $1 AND shard_id = ANY($2::int[]) \
              ORDER BY due_ms, shard_id, journal, id LIMIT $3",
         )
         .bind(group.as_bytes())
-        .bind(numbers)
+        .bind(shard_numbers(shards))
         .bind(number(limit as u64));
         let rows = rows(&self.0.feeders, query, STORE_READ_MAX).await?;
         rows.iter().map(laggard).collect()
@@ -143,7 +141,6 @@ impl FeedStore for PgStore {
             }
             transaction.commit().await
         };
-        let done = timeout(STORE_READ_MAX, delete).await;
-        done.map_err(|_| fault::timed_out())?.map_err(fault::read)
+        fault::within(STORE_READ_MAX, delete).await
     }
 }

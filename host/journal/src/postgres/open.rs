@@ -191,10 +191,9 @@ async fn migrate(connection: &mut PgConnection, database: &Database) -> Result<(
             MigrateError::Execute(error) | MigrateError::ExecuteMigration(error, _) => {
                 PrepareError::Sql(error)
             }
-            other => PrepareError::Refused(OpenError::Database {
-                store: database.name.clone(),
-                problem: format!("cannot be migrated ({other})"),
-            }),
+            other => {
+                PrepareError::Refused(database.refused(format!("cannot be migrated ({other})")))
+            }
         })?;
         tracing::info!(store = database.name, schema = newest(), "migrated the schema");
     }

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgArguments, PgRow};
 use sqlx::{PgPool, Postgres, Row};
-use tokio::time::timeout;
 
 use crate::error::{StoreError, damaged};
 use crate::postgres::fault;
@@ -73,7 +72,7 @@ pub async fn rows(
         let mut connection = BorrowedConnection(Some(pool.acquire().await?));
         connection.rows(query).await
     };
-    timeout(most, read).await.map_err(|_| fault::timed_out())?.map_err(fault::read)
+    fault::within(most, read).await
 }
 
 /// A connection of a pool for one query. If the query is abandoned, the connection is closed: in

@@ -1,26 +1,19 @@
 //! Secrets of functions.
 
 use async_trait::async_trait;
-use sqlx::postgres::PgArguments;
-use sqlx::{Postgres, query::Query};
-use tokio::time::timeout;
 
 use crate::error::StoreError;
 use crate::postgres::fault;
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::rows;
+use crate::postgres::query::{PgQuery, rows};
 use crate::store::{SecretRecord, SecretStore};
 use crate::stored_row::secret_record;
 use stead_common::limits::STORE_READ_MAX;
 
 impl PgStore {
     /// Returns how many secrets a statement changed.
-    async fn change_secrets(
-        &self,
-        statement: Query<'_, Postgres, PgArguments>,
-    ) -> Result<u64, StoreError> {
-        let done = timeout(STORE_READ_MAX, statement.execute(&self.0.listers)).await;
-        Ok(done.map_err(|_| fault::timed_out())?.map_err(fault::read)?.rows_affected())
+    async fn change_secrets(&self, statement: PgQuery<'_>) -> Result<u64, StoreError> {
+        Ok(fault::within(STORE_READ_MAX, statement.execute(&self.0.listers)).await?.rows_affected())
     }
 }
 

@@ -6,7 +6,6 @@ use std::ops::Bound;
 use async_trait::async_trait;
 use sqlx::postgres::{PgArguments, PgRow};
 use sqlx::{Arguments, AssertSqlSafe};
-use tokio::time::timeout;
 
 use crate::error::StoreError;
 use crate::postgres::fault;
@@ -88,8 +87,7 @@ impl ViewStore for PgStore {
         ] {
             loop {
                 let delete = sqlx::query(slice).bind(view.as_bytes()).bind(VIEW_DELETE_ROWS);
-                let done = timeout(STORE_READ_MAX, delete.execute(&self.0.listers)).await;
-                let done = done.map_err(|_| fault::timed_out())?.map_err(fault::read)?;
+                let done = fault::within(STORE_READ_MAX, delete.execute(&self.0.listers)).await?;
                 if done.rows_affected() < VIEW_DELETE_ROWS as u64 {
                     break;
                 }
