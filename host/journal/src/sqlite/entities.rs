@@ -12,7 +12,7 @@ use crate::sqlite::fault;
 use crate::sqlite::index::{EntityHead, IndexVersion, TailRow, type_and_data};
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::lookup::head;
-use crate::sqlite::readers::{SqliteQuery, get};
+use crate::sqlite::readers::{SqliteQuery, get, json_list, segment};
 use crate::sqlite::segment::{EventSegment, PackedEvent, unseal};
 use crate::sqlite::snapshot_files::in_file;
 use crate::store::{
@@ -331,13 +331,7 @@ impl EventCollector {
             };
             let before = self.next;
             for row in rows {
-                let segment = EventSegment {
-                    entity: no,
-                    seq_first: get::<i64>(&row, 0)? as u64,
-                    seq_last: get::<i64>(&row, 1)? as u64,
-                    data: get(&row, 2)?,
-                };
-                self.segment(inner, segment, address)?;
+                self.segment(inner, segment(&row, no)?, address)?;
             }
             if self.next == before {
                 return Ok(());
@@ -388,8 +382,8 @@ pub async fn tail_events(
     no: i64,
     rows: Vec<TailRow>,
 ) -> Result<Vec<StoredEvent>, StoreError> {
-    let missing: Vec<String> =
-        rows.iter().filter(|row| row.event.is_none()).map(|row| row.offset.to_string()).collect();
+    let missing: Vec<i64> =
+        rows.iter().filter(|row| row.event.is_none()).map(|row| row.offset).collect();
     let mut events: Vec<StoredEvent> = rows.into_iter().filter_map(|row| row.event).collect();
     if missing.is_empty() {
         return Ok(events);
@@ -398,7 +392,7 @@ pub async fn tail_events(
         "SELECT seq, at_ms, type, data, entity FROM journal \
          WHERE off IN (SELECT value FROM json_each(?))",
     )
-    .bind(format!("[{}]", missing.join(",")));
+    .bind(json_list(missing));
     let read = inner.readers.all(query).await?;
     for row in read {
         let (seq, at_ms, type_no): (i64, i64, i64) = (get(&row, 0)?, get(&row, 1)?, get(&row, 2)?);

@@ -10,8 +10,8 @@ use sqlx::sqlite::SqliteRow;
 
 use crate::error::StoreError;
 use crate::sqlite::inner::{Inner, SqliteStore};
-use crate::sqlite::readers::{get, json_list};
-use crate::sqlite::segment::{EventSegment, PackedEvent, unseal};
+use crate::sqlite::readers::{get, json_list, segment};
+use crate::sqlite::segment::{PackedEvent, unseal};
 use crate::store::{FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
 use crate::stored_row::{StoredRow, laggard, position, writers_page};
 use stead_common::limits::FEED_SEGMENTS_AT_ONCE;
@@ -197,7 +197,7 @@ async fn packed(
     }
     let ranges = wanted.iter().map(|(no, (first, last))| format!("[{no},{first},{last}]"));
     let query = sqlx::query(
-        "SELECT s.entity, s.seq_first, s.seq_last, s.data FROM ( \
+        "SELECT s.seq_first, s.seq_last, s.data, s.entity FROM ( \
             SELECT value->>0 no, value->>1 first, value->>2 last FROM json_each(?)) w \
          CROSS JOIN segment s ON s.entity = w.no AND s.seq_first <= w.last AND s.seq_first >= \
             coalesce((SELECT max(seq_first) FROM segment WHERE entity = w.no AND seq_first <= w.first), 0)",
@@ -205,12 +205,7 @@ async fn packed(
     .bind(json_list(ranges));
     let rows = inner.listers.all(query).await?;
     for row in rows {
-        let segment = EventSegment {
-            entity: get(&row, 0)?,
-            seq_first: get::<i64>(&row, 1)? as u64,
-            seq_last: get::<i64>(&row, 2)? as u64,
-            data: get(&row, 3)?,
-        };
+        let segment = segment(&row, get(&row, 3)?)?;
         let (no, seq_first) = (segment.entity, segment.seq_first);
         match segment.decode() {
             Ok(decoded) => {

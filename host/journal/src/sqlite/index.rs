@@ -35,6 +35,7 @@ pub struct TailRow {
     pub event: Option<StoredEvent>,
 }
 
+#[derive(Default)]
 pub struct TailIndex {
     known_max: usize,
     event_bytes_max: usize,
@@ -62,19 +63,7 @@ pub struct IndexVersion {
 
 impl TailIndex {
     pub fn new(known_max: usize, event_bytes_max: usize) -> Self {
-        Self {
-            known_max,
-            event_bytes_max,
-            young: HashMap::new(),
-            old: HashMap::new(),
-            generation: 0,
-            tail: HashMap::new(),
-            set_aside: HashSet::new(),
-            rows: 0,
-            event_bytes: 0,
-            newest_offset: 0,
-            packs: 0,
-        }
+        Self { known_max, event_bytes_max, ..Self::default() }
     }
 
     pub fn version(&self) -> IndexVersion {

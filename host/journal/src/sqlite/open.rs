@@ -93,15 +93,13 @@ pub(super) async fn read_in(
 
 /// Whether the file exists and is small enough for a complete check.
 pub(super) fn check_header(path: &Path) -> Result<bool, OpenError> {
+    let other =
+        |error: std::io::Error| OpenError::Other { path: path.into(), reason: error.to_string() };
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
-        Err(error) => {
-            return Err(OpenError::Other { path: path.into(), reason: error.to_string() });
-        }
+        Err(error) => return Err(other(error)),
     };
-    let other =
-        |error: std::io::Error| OpenError::Other { path: path.into(), reason: error.to_string() };
     let bytes = file.metadata().map_err(other)?.len();
     let mut header = Vec::new();
     file.take(MAGIC.len() as u64).read_to_end(&mut header).map_err(other)?;

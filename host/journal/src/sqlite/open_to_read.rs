@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 
 use crate::directory;
 use crate::error::OpenError;
-use crate::sqlite::inner::{Inner, SqliteOptions, SqliteStore};
+use crate::sqlite::inner::{SqliteOptions, SqliteStore};
 use crate::sqlite::open::{self, FILE, LOG};
 use crate::sqlite::snapshot_files::SnapshotFiles;
 use stead_common::limits::JOURNAL_STATEMENTS_KEPT;
@@ -63,14 +63,10 @@ impl StoreToRead {
         let options = SqliteOptions { tail_rows_max: usize::MAX, ..SqliteOptions::default() };
         let files = (None, SnapshotFiles::open(data_dir), lock);
         let inner = open::read_in(&path, options, connection, settings, files).await?;
-        Ok(Self { store: SqliteStore(Arc::new(only_read(inner))), _copy: copy })
+        // It refuses writes, so it is not packed when it is closed.
+        inner.poison(ONLY_READ.into());
+        Ok(Self { store: SqliteStore(Arc::new(inner)), _copy: copy })
     }
-}
-
-/// Refuses writes. So the store is not packed when it is closed.
-fn only_read(inner: Inner) -> Inner {
-    inner.poison(ONLY_READ.into());
-    inner
 }
 
 fn settings(path: &Path) -> SqliteConnectOptions {

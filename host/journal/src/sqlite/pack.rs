@@ -8,13 +8,11 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use sqlx::Row as _;
-
 use crate::error::{StoreError, damaged};
 use crate::sqlite::entities::{packed, tail_events};
 use crate::sqlite::index::TailRow;
 use crate::sqlite::inner::{Inner, SqliteOptions};
-use crate::sqlite::readers::{get, json_list};
+use crate::sqlite::readers::{get, json_list, segment};
 use crate::sqlite::segment::{EventSegment, PackedEvent, SegmentEncoder};
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
@@ -146,8 +144,8 @@ impl Inner {
         entities: impl Iterator<Item = i64>,
     ) -> Result<HashMap<i64, NewestSegment>, StoreError> {
         let query = sqlx::query(
-            "SELECT s.entity, s.seq_first, s.seq_last, length(s.data), \
-                CASE WHEN length(s.data) <= ?1 THEN s.data ELSE x'' END \
+            "SELECT s.seq_first, s.seq_last, CASE WHEN length(s.data) <= ?1 THEN s.data ELSE x'' END, \
+             length(s.data), s.entity \
              FROM json_each(?2) e CROSS JOIN segment s ON s.entity = e.value AND s.seq_first = \
                 (SELECT max(seq_first) FROM segment WHERE entity = e.value)",
         )
@@ -156,12 +154,7 @@ impl Inner {
         let rows = self.readers.all(query).await?;
         let mut newest = HashMap::with_capacity(rows.len());
         for row in rows {
-            let segment = EventSegment {
-                entity: get(&row, 0)?,
-                seq_first: get::<i64>(&row, 1)? as u64,
-                seq_last: get::<i64>(&row, 2)? as u64,
-                data: row.try_get(4).map_err(|error| damaged(error.to_string()))?,
-            };
+            let segment = segment(&row, get(&row, 4)?)?;
             let bytes = get::<i64>(&row, 3)? as usize;
             newest.insert(segment.entity, NewestSegment { segment, bytes });
         }

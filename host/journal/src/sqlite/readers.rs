@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::error::{StoreError, damaged};
 use crate::sqlite::fault;
-use crate::sqlite::segment::{id_key, unseal};
+use crate::sqlite::segment::{EventSegment, id_key, unseal};
 use crate::stored_row::{ColumnValue, StoredRow};
 use stead_common::Address;
 use stead_common::limits::JOURNAL_READER_WAIT_MAX;
@@ -174,6 +174,13 @@ impl StoredRow for SqliteRow {
     fn payload(&self, column: usize, id: &[u8; 16]) -> Result<Option<Bytes>, StoreError> {
         Ok(unseal(&id_key(id), get(self, column)?).ok())
     }
+}
+
+/// The segment of an entity, from its first number, its last number and its data in the first three
+/// columns.
+pub fn segment(row: &SqliteRow, entity: i64) -> Result<EventSegment, StoreError> {
+    let (seq_first, seq_last) = (get::<i64>(row, 0)? as u64, get::<i64>(row, 1)? as u64);
+    Ok(EventSegment { entity, seq_first, seq_last, data: get(row, 2)? })
 }
 
 /// A list of numbers, or of other values that are JSON already. The statement takes it apart with `json_each`.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use sqlx::sqlite::SqliteArguments;
-use sqlx::{Arguments, AssertSqlSafe, Encode, Sqlite, SqliteConnection, Type};
+use sqlx::{Arguments, AssertSqlSafe, SqliteConnection};
 
 use stead_common::limits::{
     JOURNAL_INSERT_ROWS_LARGE as LARGE, JOURNAL_INSERT_ROWS_SMALL as SMALL,
@@ -251,7 +251,7 @@ impl Statements {
                 let mut arguments = SqliteArguments::default();
                 arguments.reserve(count * rows.columns, 0);
                 for value in values.by_ref().take(count * rows.columns) {
-                    value.bind(&mut arguments)?;
+                    value.bind(&mut arguments).map_err(sqlx::Error::Encode)?;
                 }
                 calls.push((rows.table, count, arguments));
                 left -= count;
@@ -269,18 +269,12 @@ impl Statements {
 }
 
 impl SqlValue {
-    fn bind(self, arguments: &mut SqliteArguments) -> Result<(), sqlx::Error> {
-        fn add<T: Type<Sqlite> + for<'q> Encode<'q, Sqlite>>(
-            arguments: &mut SqliteArguments,
-            value: T,
-        ) -> Result<(), sqlx::Error> {
-            arguments.add(value).map_err(sqlx::Error::Encode)
-        }
+    fn bind(self, arguments: &mut SqliteArguments) -> Result<(), sqlx::error::BoxDynError> {
         match self {
-            SqlValue::Int(number) => add(arguments, number),
-            SqlValue::Text(text) => add(arguments, text),
-            SqlValue::Blob(bytes) => add(arguments, bytes),
-            SqlValue::Null => add(arguments, None::<i64>),
+            SqlValue::Int(number) => arguments.add(number),
+            SqlValue::Text(text) => arguments.add(text),
+            SqlValue::Blob(bytes) => arguments.add(bytes),
+            SqlValue::Null => arguments.add(None::<i64>),
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::sqlite::entities::resolve_on;
 use crate::sqlite::fault;
 use crate::sqlite::index::EntityHead;
 use crate::sqlite::inner::{Inner, Writer, closed};
+use crate::sqlite::readers::SqliteQuery;
 use crate::sqlite::rows::{RowStatement, SqlValue, TableRows};
 use crate::sqlite::segment::EventSegment;
 use crate::store::{EffectId, EntityWrite, Receipt, ShardWrite};
@@ -133,10 +134,7 @@ impl Inner {
     }
 
     /// Runs one statement in a transaction of its own. Returns the number of changed rows.
-    pub async fn write_one(
-        &self,
-        query: sqlx::query::Query<'_, sqlx::Sqlite, sqlx::sqlite::SqliteArguments>,
-    ) -> Result<u64, StoreError> {
+    pub async fn write_one(&self, query: SqliteQuery<'_>) -> Result<u64, StoreError> {
         let mut writer = self.writer.lock().await;
         self.refuse_if_poisoned()?;
         let Some(connection) = &mut writer.connection else { return Err(closed()) };
