@@ -12,9 +12,7 @@ mod side_tables;
 mod tests;
 
 use crate::error::StoreError;
-use crate::store::{
-    EntityFilter, EntitySummary, EntityWrite, Fence, Receipt, ShardChange, ShardWrite, Store,
-};
+use crate::store::{EntityFilter, EntityWrite, Fence, Receipt, ShardChange, ShardWrite, Store};
 use stead_common::limits::{
     COMMIT_BYTES_MAX, COMMIT_ROWS_MAX, LIST_PAGE_MAX, REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS,
 };
@@ -86,7 +84,7 @@ pub async fn count_entities(store: &dyn Store) -> Result<u64, StoreError> {
     loop {
         let page = store.entities(&filter).await?;
         count += page.entities.len() as u64;
-        filter.after = page.entities.last().map(address);
+        filter.after = page.entities.last().map(|entity| entity.address.clone());
         if !page.more {
             return Ok(count);
         }
@@ -171,9 +169,9 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
         let mut filter = EntityFilter { limit: LIST_PAGE_MAX, ..EntityFilter::default() };
         loop {
             let page = self.source.entities(&filter).await.map_err(CopyError::Source)?;
-            filter.after = page.entities.last().map(address);
-            for entity in &page.entities {
-                each(self, address(entity)).await?;
+            filter.after = page.entities.last().map(|entity| entity.address.clone());
+            for entity in page.entities {
+                each(self, entity.address).await?;
             }
             if !page.more {
                 return Ok(());
@@ -375,10 +373,6 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
             false => Err(different("the list of revisions")),
         }
     }
-}
-
-fn address(entity: &EntitySummary) -> Address {
-    Address { journal: entity.journal.clone(), id: entity.id.clone() }
 }
 
 fn place(last: &(Address, Receipt)) -> (&Address, &str) {

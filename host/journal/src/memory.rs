@@ -330,11 +330,7 @@ impl EntityStore for MemoryStore {
                 page.more = true;
                 break;
             }
-            page.entities.push(EntitySummary {
-                journal: address.journal.clone(),
-                id: address.id.clone(),
-                seq: entity.seq(),
-            });
+            page.entities.push(EntitySummary { address: address.clone(), seq: entity.seq() });
         }
         Ok(page)
     }

@@ -84,7 +84,7 @@ impl Admin {
         while known.len() < limits::ENTITY_TYPES_TOLD_MAX {
             let page = self.journal.entities(&filter).await.map_err(from_store)?;
             let Some(first) = page.entities.into_iter().next() else { break };
-            let journal = first.journal.to_string();
+            let journal = first.address.journal.to_string();
             // `!` sorts before every character of a name, so this address is the end of the journal.
             filter.after = Some(Address::new(format!("{journal}!").as_str(), ""));
             known.insert(journal);
@@ -159,7 +159,7 @@ impl Admin {
         };
         // An id comes before all others that begin with it.
         let page = self.journal.entities(&filter).await.map_err(from_store)?;
-        let found = page.entities.first().filter(|found| found.id == address.id);
+        let found = page.entities.first().filter(|found| found.address.id == address.id);
         Ok(found.map_or(Seq::ZERO, |found| found.seq))
     }
 

@@ -98,7 +98,7 @@ impl Admin {
         let filter =
             EntityFilter { journal: Some(journal.clone()), limit: count, ..Default::default() };
         for entity in self.journal.entities(&filter).await?.entities {
-            let address = Address { journal: entity.journal, id: entity.id };
+            let address = entity.address;
             if seen.insert(address.clone()) {
                 found.push(address);
             }

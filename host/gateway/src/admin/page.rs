@@ -19,11 +19,7 @@ pub struct EntityRow {
 
 impl From<EntitySummary> for EntityRow {
     fn from(stored: EntitySummary) -> Self {
-        Self {
-            address: Address { journal: stored.journal, id: stored.id },
-            seq: stored.seq,
-            hot: None,
-        }
+        Self { address: stored.address, seq: stored.seq, hot: None }
     }
 }
 
@@ -47,7 +43,7 @@ pub fn merge(stored: EntityPage, mut hot: Vec<HotEntity>, limit: usize) -> Merge
     let stored_more = stored.more;
     if let Some(last) = stored.entities.last().filter(|_| stored_more) {
         // After the last stored entity of this page, other stored ones may come before these.
-        hot.retain(|hot| (&hot.journal, &hot.id) <= (&last.journal, &last.id));
+        hot.retain(|hot| (&hot.journal, &hot.id) <= (&last.address.journal, &last.address.id));
     }
     let mut stored = stored.entities.into_iter().map(EntityRow::from).peekable();
     let mut hot = hot.into_iter().map(EntityRow::from).peekable();
@@ -114,7 +110,7 @@ mod tests {
     use super::*;
 
     fn stored(id: &str) -> EntitySummary {
-        EntitySummary { journal: "carts".into(), id: id.into(), seq: Seq(1) }
+        EntitySummary { address: Address::new("carts", id), seq: Seq(1) }
     }
 
     fn hot(id: &str) -> HotEntity {

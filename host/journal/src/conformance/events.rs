@@ -171,7 +171,7 @@ pub async fn lists_entities_in_order_and_in_pages(mut fixture: impl Fixture) {
         };
         let page = store.entities(&filter).await.unwrap();
         let names: Vec<String> =
-            page.entities.iter().map(|e| format!("{}/{}@{}", e.journal, e.id, e.seq)).collect();
+            page.entities.iter().map(|e| format!("{}@{}", e.address, e.seq)).collect();
         (names.join(" "), page.more)
     };
     let listed = |text: &str, more| (text.to_owned(), more);
@@ -197,8 +197,8 @@ pub async fn lists_entities_in_order_and_in_pages(mut fixture: impl Fixture) {
         let filter = EntityFilter { after, limit: 1, ..EntityFilter::default() };
         let page = store.entities(&filter).await.unwrap();
         let entity = page.entities[0].clone();
-        pages.push(format!("{}/{}@{}", entity.journal, entity.id, entity.seq));
-        after = Some(Address { journal: entity.journal, id: entity.id });
+        pages.push(format!("{}@{}", entity.address, entity.seq));
+        after = Some(entity.address);
         if !page.more {
             break;
         }
@@ -222,7 +222,7 @@ pub async fn stores_ids_verbatim(mut fixture: impl Fixture) {
     sorted.sort_unstable();
     let filter = EntityFilter { limit: 100, ..EntityFilter::default() };
     let page = store.entities(&filter).await.unwrap();
-    let listed: Vec<&str> = page.entities.iter().map(|entity| entity.id.as_str()).collect();
+    let listed: Vec<&str> = page.entities.iter().map(|entity| entity.address.id.as_str()).collect();
     assert_eq!(listed, sorted);
     for id in ids {
         let events = all_events(store, &Address::new("carts", id)).await;

@@ -13,7 +13,7 @@ use crate::store::{
 };
 use crate::stored_row::StoredRow;
 use stead_common::limits::{SNAPSHOTS_KEPT, STORE_READ_MAX};
-use stead_common::{Address, EntityId, JournalName, Seq};
+use stead_common::{Address, JournalName, Seq};
 
 /// Greater than every id: no UTF-8 text has this byte.
 const AFTER_ALL_IDS: u8 = 0xff;
@@ -226,9 +226,5 @@ fn receipt_row(row: &PgRow, key: &str, address: &Address) -> Result<Receipt, Sto
 }
 
 fn summary(row: &PgRow) -> Result<EntitySummary, StoreError> {
-    Ok(EntitySummary {
-        journal: JournalName::from(text(row, 0)?),
-        id: EntityId::from(text(row, 1)?),
-        seq: Seq(get::<i64>(row, 2)? as u64),
-    })
+    Ok(EntitySummary { address: row.address(0)?, seq: Seq(get::<i64>(row, 2)? as u64) })
 }

@@ -220,7 +220,7 @@ impl EntityStore for SqliteStore {
             let found = entity_rows(&self.0, filter, after.as_ref(), wanted).await?;
             let last = found.len() < wanted;
             for entity in found {
-                after = Some(Address { journal: entity.journal.clone(), id: entity.id.clone() });
+                after = Some(entity.address.clone());
                 // The entity may have receipts, but it has no events.
                 if entity.seq == Seq::ZERO {
                     continue;
@@ -248,8 +248,7 @@ impl EntityStore for SqliteStore {
             filter.limit = (limit - count).min(LIST_PAGE_MAX);
             let page = self.entities(&filter).await?;
             count += page.entities.len();
-            let last = page.entities.into_iter().next_back();
-            filter.after = last.map(|entity| Address { journal: entity.journal, id: entity.id });
+            filter.after = page.entities.last().map(|entity| entity.address.clone());
             if !page.more || count >= limit {
                 return Ok(count);
             }
@@ -481,8 +480,8 @@ async fn entity_rows(
         }
         let summary = |row: &SqliteRow| {
             let head = index.tail_head(get(row, 0)?).unwrap_or(0);
-            let Address { journal, id } = row.address(1)?;
-            Ok(EntitySummary { journal, id, seq: Seq(head.max(get::<i64>(row, 3)? as u64)) })
+            let address = row.address(1)?;
+            Ok(EntitySummary { address, seq: Seq(head.max(get::<i64>(row, 3)? as u64)) })
         };
         return rows.iter().map(summary).collect();
     }

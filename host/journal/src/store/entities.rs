@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use crate::error::StoreError;
 use crate::store::write::Receipt;
-use stead_common::{Address, EntityId, JournalName, Message, Seq};
+use stead_common::{Address, JournalName, Message, Seq};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
@@ -47,8 +47,7 @@ pub struct EntityFilter {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntitySummary {
-    pub journal: JournalName,
-    pub id: EntityId,
+    pub address: Address,
     pub seq: Seq,
 }
 

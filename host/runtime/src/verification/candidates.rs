@@ -74,7 +74,7 @@ impl Candidates<'_> {
             let page = self.journal.entities(&filter).await?;
             rest -= page.entities.len();
             for entity in page.entities {
-                let address = Address { journal: entity.journal, id: entity.id };
+                let address = entity.address;
                 sent(&address);
                 filter.after = Some(address.clone());
                 if !self.send(address).await {
