@@ -5,11 +5,12 @@ mod side_tables;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
 use crate::error::{StoreError, conflict};
@@ -78,28 +79,27 @@ impl MemoryStore {
 
     /// The next commit fails and stores nothing. Several errors fail several commits.
     pub fn fail_next(&self, error: StoreError) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).errors.push_back(error);
+        self.state.lock().errors.push_back(error);
     }
 
     /// Stores a write right after the next load, as another node may. Several writes follow several
     /// loads.
     pub fn store_after_load(&self, write: EntityWrite) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).after_loads.push_back(write);
+        self.state.lock().after_loads.push_back(write);
     }
 
     /// How often the newest revision was read.
     pub fn newest_read(&self) -> usize {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).newest_read
+        self.state.lock().newest_read
     }
 
     /// From now on writes of this shard are fenced unless they carry this epoch.
     pub fn set_epoch(&self, shard: Shard, epoch: Epoch) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).taken.insert(shard, epoch);
+        self.state.lock().taken.insert(shard, epoch);
     }
 
-    /// No code panics while it changes the state, so a poisoned lock does no harm.
     fn state(&self) -> Result<MutexGuard<'_, State>, StoreError> {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock();
         if state.closed {
             return Err(StoreError::Read { reason: "the store is closed".into() });
         }
@@ -124,36 +124,6 @@ impl Entity {
     fn from(&self, seq: Seq) -> &[StoredEvent] {
         let first = usize::try_from(seq.0.max(1) - 1).unwrap_or(usize::MAX);
         &self.events[first.saturating_sub(self.dropped).min(self.events.len())..]
-    }
-}
-
-impl MemoryStore {
-    async fn store(
-        &self,
-        batch: &[EntityWrite],
-        shard_writes: &[ShardWrite],
-    ) -> Result<Vec<Fence>, StoreError> {
-        self.waiting.fetch_add(1, Ordering::Relaxed);
-        let _open = self.gate.read().await;
-        self.waiting.fetch_sub(1, Ordering::Relaxed);
-        let mut state = self.state()?;
-        if let Some(error) = state.errors.pop_front() {
-            return Err(error);
-        }
-        let fences = batch.iter().map(|write| write.fence);
-        let fences = fences.chain(shard_writes.iter().map(|shard_write| shard_write.fence));
-        let fenced: Vec<Fence> = fences.filter(|fence| state.is_fenced(fence)).collect();
-        let batch: Vec<&EntityWrite> =
-            batch.iter().filter(|write| !fenced.contains(&write.fence)).collect();
-        let shard_writes: Vec<&ShardWrite> = shard_writes
-            .iter()
-            .filter(|shard_write| !fenced.contains(&shard_write.fence))
-            .collect();
-        state.check(&batch)?;
-        state.side_tables.check(&shard_writes)?;
-        batch.into_iter().for_each(|write| state.apply(write));
-        shard_writes.into_iter().for_each(|shard_write| state.side_tables.shard_write(shard_write));
-        Ok(fenced)
     }
 }
 
@@ -214,7 +184,27 @@ impl Store for MemoryStore {
         batch: &[EntityWrite],
         shard_writes: &[ShardWrite],
     ) -> Result<Vec<Fence>, StoreError> {
-        self.store(batch, shard_writes).await
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        let _open = self.gate.read().await;
+        self.waiting.fetch_sub(1, Ordering::Relaxed);
+        let mut state = self.state()?;
+        if let Some(error) = state.errors.pop_front() {
+            return Err(error);
+        }
+        let fences = batch.iter().map(|write| write.fence);
+        let fences = fences.chain(shard_writes.iter().map(|shard_write| shard_write.fence));
+        let fenced: Vec<Fence> = fences.filter(|fence| state.is_fenced(fence)).collect();
+        let batch: Vec<&EntityWrite> =
+            batch.iter().filter(|write| !fenced.contains(&write.fence)).collect();
+        let shard_writes: Vec<&ShardWrite> = shard_writes
+            .iter()
+            .filter(|shard_write| !fenced.contains(&shard_write.fence))
+            .collect();
+        state.check(&batch)?;
+        state.side_tables.check(&shard_writes)?;
+        batch.into_iter().for_each(|write| state.apply(write));
+        shard_writes.into_iter().for_each(|shard_write| state.side_tables.shard_write(shard_write));
+        Ok(fenced)
     }
 
     async fn put_snapshot(&self, address: &Address, snapshot: &Snapshot) -> Result<(), StoreError> {
@@ -231,11 +221,11 @@ impl Store for MemoryStore {
                 entity.dropped = write.after.0 as usize;
             }
         }
-        self.store(batch, &[]).await
+        self.commit(batch, &[]).await
     }
 
     async fn close(&self) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).closed = true;
+        self.state.lock().closed = true;
     }
 }
 

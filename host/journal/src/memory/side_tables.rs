@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use async_trait::async_trait;
 
@@ -454,17 +454,8 @@ fn names<'a>(
 }
 
 fn contains(range: &ViewRange, value: &[u8]) -> bool {
-    let is_after = match &range.from {
-        Bound::Included(from) => value >= indexed(from),
-        Bound::Excluded(from) => value > indexed(from),
-        Bound::Unbounded => true,
-    };
-    let is_before = match &range.to {
-        Bound::Included(to) => value <= indexed(to),
-        Bound::Excluded(to) => value < indexed(to),
-        Bound::Unbounded => true,
-    };
-    is_after && is_before
+    let [from, to] = [&range.from, &range.to].map(|end| end.as_ref().map(|end| indexed(end)));
+    RangeBounds::<[u8]>::contains(&(from, to), value)
 }
 
 /// The first rows, up to the bytes of one read.
