@@ -67,33 +67,40 @@ async fn exchange(granted: Granted, request: wit::Request) -> Result<wit::Respon
     let request = outgoing(request)?;
     let origin = Origin::of(request.uri()).map(|origin| origin.to_string()).unwrap_or_default();
     let answered = async {
-        let (response, io) = send(granted, request, RequestOptions::default()).await?;
+        let sent = send(granted, request, RequestOptions::default()).await;
+        let (response, io) = sent.map_err(|error| explained(error, &origin))?;
         let (head, body) = response.into_parts();
-        let (mut io, mut body) = (Box::into_pin(io), Box::pin(read(body, &mut reservation)));
+        let (mut io, mut body) =
+            (Box::into_pin(io), Box::pin(read(body, &origin, &mut reservation)));
         // When the connection has ended, what it has received is still to be read.
         let body = tokio::select! {
             body = &mut body => body?,
             _ = &mut io => body.await?,
         };
-        Ok((head, body))
+        Ok::<_, Rejection>((head, body))
     };
-    let answered = match timeout {
-        None => answered.await,
-        Some(timeout) => tokio::time::timeout(timeout, answered)
-            .await
-            .unwrap_or(Err(FetchFailure::Late(timeout))),
+    let (head, body) = match timeout {
+        None => answered.await?,
+        Some(timeout) => tokio::time::timeout(timeout, answered).await.unwrap_or_else(|_| {
+            let message = format!("{origin} did not answer within {timeout:?}");
+            Err(rejection(Code::DeadlineExceeded, message))
+        })?,
     };
-    let (head, body) = answered.map_err(|failure| failure.explain(&origin))?;
     let headers = entries(&head.headers)?;
     Ok(wit::Response { status: head.status.as_u16(), headers, body })
 }
 
-async fn read(mut body: WasiBody, reservation: &mut Reservation) -> Result<Vec<u8>, FetchFailure> {
+async fn read(
+    mut body: WasiBody,
+    origin: &str,
+    reservation: &mut Reservation,
+) -> Result<Vec<u8>, Rejection> {
     let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|error| explained(error, origin))?;
         // Trailers are not passed on.
-        let Ok(data) = frame?.into_data() else { continue };
-        reservation.add(data.len()).map_err(|_| FetchFailure::NoRoom)?;
+        let Ok(data) = frame.into_data() else { continue };
+        reservation.add(data.len()).map_err(|_| no_room())?;
         bytes.extend_from_slice(&data);
     }
     Ok(bytes)
@@ -176,57 +183,32 @@ fn field_bytes(fields: &HeaderMap) -> usize {
     fields.iter().map(|(name, value)| name.as_str().len() + value.len()).sum()
 }
 
-enum FetchFailure {
-    Http(Error),
-    Late(Duration),
-    NoRoom,
-}
-
-impl From<Error> for FetchFailure {
-    fn from(error: Error) -> Self {
-        Self::Http(error)
-    }
-}
-
-impl FetchFailure {
-    fn explain(self, origin: &str) -> Rejection {
-        let max = limits::HTTP_BODY_BYTES_MAX;
-        let error = match self {
-            Self::Http(error) => error,
-            Self::Late(timeout) => {
-                let message = format!("{origin} did not answer within {timeout:?}");
-                return rejection(Code::DeadlineExceeded, message);
-            }
-            Self::NoRoom => return no_room(),
-        };
-        let (code, message) = match error {
-            Error::HttpRequestDenied => (
-                Code::PermissionDenied,
-                format!("{origin} is not granted to this module; deploy it with --allow {origin}"),
+fn explained(error: Error, origin: &str) -> Rejection {
+    let max = limits::HTTP_BODY_BYTES_MAX;
+    let (code, message) = match error {
+        Error::HttpRequestDenied => (
+            Code::PermissionDenied,
+            format!("{origin} is not granted to this module; deploy it with --allow {origin}"),
+        ),
+        Error::ConnectionLimitReached => (
+            Code::ResourceExhausted,
+            format!(
+                "{} requests of this module are open, and there may be no more; try again later",
+                limits::HTTP_REQUESTS_AT_ONCE_MAX
             ),
-            Error::ConnectionLimitReached => (
-                Code::ResourceExhausted,
-                format!(
-                    "{} requests of this module are open, and there may be no more; try again later",
-                    limits::HTTP_REQUESTS_AT_ONCE_MAX
-                ),
-            ),
-            Error::HttpRequestBodySize(_) => {
-                (Code::InvalidArgument, format!("the request has more than {max} bytes"))
-            }
-            Error::HttpResponseBodySize(_) => (
-                Code::ResourceExhausted,
-                format!("the answer of {origin} has more than {max} bytes"),
-            ),
-            Error::ConnectionTimeout
-            | Error::ConnectionReadTimeout
-            | Error::HttpResponseTimeout => {
-                (Code::DeadlineExceeded, format!("{origin} did not answer in time: {error}"))
-            }
-            error => (Code::Unavailable, format!("{origin} cannot be reached: {error}")),
-        };
-        rejection(code, message)
-    }
+        ),
+        Error::HttpRequestBodySize(_) => {
+            (Code::InvalidArgument, format!("the request has more than {max} bytes"))
+        }
+        Error::HttpResponseBodySize(_) => {
+            (Code::ResourceExhausted, format!("the answer of {origin} has more than {max} bytes"))
+        }
+        Error::ConnectionTimeout | Error::ConnectionReadTimeout | Error::HttpResponseTimeout => {
+            (Code::DeadlineExceeded, format!("{origin} did not answer in time: {error}"))
+        }
+        error => (Code::Unavailable, format!("{origin} cannot be reached: {error}")),
+    };
+    rejection(code, message)
 }
 
 fn no_room() -> Rejection {

@@ -29,42 +29,38 @@ pub fn is_http(import: &str) -> bool {
 /// The HTTP state of one store.
 pub struct Http {
     ctx: WasiHttpCtx,
-    hooks: Hooks,
+    granted: Granted,
 }
 
 impl Http {
     pub fn new(granted: Granted) -> Self {
         let mut ctx = WasiHttpCtx::new();
         ctx.set_field_size_limit(limits::HTTP_FIELDS_BYTES_MAX);
-        Self { ctx, hooks: Hooks { granted } }
+        Self { ctx, granted }
     }
 
     /// For the call that begins.
     pub fn set_place(&mut self, place: CallPlace) {
-        self.hooks.granted.place = place;
+        self.granted.place = place;
     }
 
     pub fn view<'a>(&'a mut self, table: &'a mut ResourceTable) -> WasiHttpCtxView<'a> {
-        WasiHttpCtxView { ctx: &mut self.ctx, table, hooks: &mut self.hooks }
+        WasiHttpCtxView { ctx: &mut self.ctx, table, hooks: &mut self.granted }
     }
-}
-
-/// wasmtime-wasi-http asks these hooks to send each request.
-struct Hooks {
-    granted: Granted,
 }
 
 /// Drives the connection while the answer is read.
 pub type Io = Box<dyn Future<Output = Result<(), Error>> + Send>;
 
-impl WasiHttpHooks for Hooks {
+/// wasmtime-wasi-http asks these hooks to send each request.
+impl WasiHttpHooks for Granted {
     fn send_request(
         &mut self,
         request: http::Request<WasiBody>,
         options: Option<RequestOptions>,
         _fut: Io,
     ) -> Box<dyn Future<Output = Result<(http::Response<WasiBody>, Io), Error>> + Send> {
-        Box::new(send(self.granted.clone(), request, options.unwrap_or_default()))
+        Box::new(send(self.clone(), request, options.unwrap_or_default()))
     }
 }
 
