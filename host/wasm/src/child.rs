@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, setrlimit};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
 use stead_common::{limits, text};
@@ -125,24 +125,18 @@ async fn finish(mut child: Child, input: &[u8]) -> std::io::Result<(ExitStatus, 
             let _ = stdin.write_all(input).await;
         }
     };
-    let receive = async {
-        let mut compiled = Vec::new();
-        if let Some(stdout) = stdout {
-            let max = (limits::COMPILED_BYTES_MAX + limits::FUNCTION_CACHE_BYTES_MAX) as u64;
-            stdout.take(max).read_to_end(&mut compiled).await?;
-        }
-        std::io::Result::Ok(compiled)
-    };
-    let listen = async {
-        let mut report = Vec::new();
-        if let Some(stderr) = stderr {
-            let max = limits::COMPILE_REPORT_BYTES_MAX as u64;
-            stderr.take(max).read_to_end(&mut report).await?;
-        }
-        std::io::Result::Ok(String::from_utf8_lossy(&report).into_owned())
-    };
+    let receive = read_all(stdout, limits::COMPILED_BYTES_MAX + limits::FUNCTION_CACHE_BYTES_MAX);
+    let listen = read_all(stderr, limits::COMPILE_REPORT_BYTES_MAX);
     let ((), compiled, report) = tokio::join!(send, receive, listen);
-    Ok((child.wait().await?, compiled?, report?))
+    Ok((child.wait().await?, compiled?, String::from_utf8_lossy(&report?).into_owned()))
+}
+
+async fn read_all(pipe: Option<impl AsyncRead + Unpin>, max: usize) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(pipe) = pipe {
+        pipe.take(max as u64).read_to_end(&mut bytes).await?;
+    }
+    Ok(bytes)
 }
 
 /// Ends this process when the host dies, which closes its end of the pipe. (`PR_SET_PDEATHSIG`

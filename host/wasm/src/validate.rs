@@ -31,7 +31,7 @@ const VERSION: &str = "0.1.0";
 const ACCEPTED: &str = "0.1.";
 
 /// The exports and imports of a valid component.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ModuleInfo {
     pub interfaces: Interfaces,
     pub imports_wasi: bool,
@@ -292,15 +292,7 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
             "any of {ENTITY}{VERSION}, {ACTION}{VERSION}, {REPLICATED}{VERSION} and {VIEW}{VERSION}"
         ));
     }
-    let mut info = ModuleInfo {
-        interfaces,
-        imports_wasi: false,
-        imports_calls: false,
-        imports_response: false,
-        imports_http: false,
-        imports_wasi_http: false,
-        imports_secrets: false,
-    };
+    let mut info = ModuleInfo { interfaces, ..ModuleInfo::default() };
     let is = |import: &str, prefix: &str| {
         import.strip_prefix(prefix).is_some_and(|version| version.starts_with(ACCEPTED))
     };
