@@ -52,6 +52,20 @@ macro_rules! name {
     };
 }
 
+macro_rules! number {
+    ($(#[$attribute:meta])* $name:ident($type:ty)) => {
+        $(#[$attribute])*
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub struct $name(pub $type);
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                self.0.fmt(f)
+            }
+        }
+    };
+}
+
 name! {
     /// Full name of a protobuf service, without a leading dot.
     ServiceName
@@ -85,10 +99,11 @@ impl fmt::Display for Address {
     }
 }
 
-/// The sequence number of an entity's event. The first is 1, so this is also the number of events
-/// up to it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Seq(pub u64);
+number! {
+    /// The sequence number of an entity's event. The first is 1, so this is also the number of events
+    /// up to it.
+    Seq(u64)
+}
 
 impl Seq {
     pub const ZERO: Seq = Seq(0);
@@ -98,20 +113,9 @@ impl Seq {
     }
 }
 
-impl fmt::Display for Seq {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// A numbered state of what is deployed. The first is 1.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Revision(pub u64);
-
-impl fmt::Display for Revision {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
+number! {
+    /// A numbered state of what is deployed. The first is 1.
+    Revision(u64)
 }
 
 /// The SHA-256 of a module's bytes, which identifies it in the store.
@@ -150,14 +154,9 @@ impl fmt::Debug for Digest {
     }
 }
 
-/// A part of all entities, numbered from 0. Nodes own whole shards.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Shard(pub u32);
-
-impl fmt::Display for Shard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
+number! {
+    /// A part of all entities, numbered from 0. Nodes own whole shards.
+    Shard(u32)
 }
 
 impl Address {
@@ -173,14 +172,9 @@ impl Address {
     }
 }
 
-/// The fencing token of a shard. Each change of its owner increases it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Epoch(pub u64);
-
-impl fmt::Display for Epoch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
+number! {
+    /// The fencing token of a shard. Each change of its owner increases it.
+    Epoch(u64)
 }
 
 /// A random id that a node keeps in its data directory. Written as a UUID.
@@ -218,26 +212,10 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// Counts how often a node has registered with the store.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    serde::Serialize,
-    serde::Deserialize,
-)]
-pub struct Incarnation(pub u64);
-
-impl fmt::Display for Incarnation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
+number! {
+    /// Counts how often a node has registered with the store.
+    #[derive(serde::Serialize, serde::Deserialize)]
+    Incarnation(u64)
 }
 
 /// Proves the right to write: the shard, and the epoch in which its owner loaded the entity. The
