@@ -1,7 +1,5 @@
 //! The error type that callers get: a gRPC status.
 
-use std::fmt;
-
 use crate::Message;
 
 /// gRPC status codes.
@@ -27,26 +25,26 @@ pub enum Code {
     Unauthenticated = 16,
 }
 
-/// Every code with its name in lower case, as Connect writes it, and its HTTP status, as
-/// google.rpc.Code maps it.
-const TABLE: [(Code, &str, u16); 17] = [
-    (Code::Ok, "ok", 200),
-    (Code::Cancelled, "canceled", 499),
-    (Code::Unknown, "unknown", 500),
-    (Code::InvalidArgument, "invalid_argument", 400),
-    (Code::DeadlineExceeded, "deadline_exceeded", 504),
-    (Code::NotFound, "not_found", 404),
-    (Code::AlreadyExists, "already_exists", 409),
-    (Code::PermissionDenied, "permission_denied", 403),
-    (Code::ResourceExhausted, "resource_exhausted", 429),
-    (Code::FailedPrecondition, "failed_precondition", 400),
-    (Code::Aborted, "aborted", 409),
-    (Code::OutOfRange, "out_of_range", 400),
-    (Code::Unimplemented, "unimplemented", 501),
-    (Code::Internal, "internal", 500),
-    (Code::Unavailable, "unavailable", 503),
-    (Code::DataLoss, "data_loss", 500),
-    (Code::Unauthenticated, "unauthenticated", 401),
+/// Every code with its name as Connect writes it, its name as gRPC writes it, and its HTTP status,
+/// as google.rpc.Code maps it.
+const TABLE: [(Code, &str, &str, u16); 17] = [
+    (Code::Ok, "ok", "OK", 200),
+    (Code::Cancelled, "canceled", "CANCELLED", 499),
+    (Code::Unknown, "unknown", "UNKNOWN", 500),
+    (Code::InvalidArgument, "invalid_argument", "INVALID_ARGUMENT", 400),
+    (Code::DeadlineExceeded, "deadline_exceeded", "DEADLINE_EXCEEDED", 504),
+    (Code::NotFound, "not_found", "NOT_FOUND", 404),
+    (Code::AlreadyExists, "already_exists", "ALREADY_EXISTS", 409),
+    (Code::PermissionDenied, "permission_denied", "PERMISSION_DENIED", 403),
+    (Code::ResourceExhausted, "resource_exhausted", "RESOURCE_EXHAUSTED", 429),
+    (Code::FailedPrecondition, "failed_precondition", "FAILED_PRECONDITION", 400),
+    (Code::Aborted, "aborted", "ABORTED", 409),
+    (Code::OutOfRange, "out_of_range", "OUT_OF_RANGE", 400),
+    (Code::Unimplemented, "unimplemented", "UNIMPLEMENTED", 501),
+    (Code::Internal, "internal", "INTERNAL", 500),
+    (Code::Unavailable, "unavailable", "UNAVAILABLE", 503),
+    (Code::DataLoss, "data_loss", "DATA_LOSS", 500),
+    (Code::Unauthenticated, "unauthenticated", "UNAUTHENTICATED", 401),
 ];
 
 impl Code {
@@ -67,29 +65,11 @@ impl Code {
 
     /// As gRPC writes it.
     pub fn grpc_name(self) -> &'static str {
-        match self {
-            Self::Ok => "OK",
-            Self::Cancelled => "CANCELLED",
-            Self::Unknown => "UNKNOWN",
-            Self::InvalidArgument => "INVALID_ARGUMENT",
-            Self::DeadlineExceeded => "DEADLINE_EXCEEDED",
-            Self::NotFound => "NOT_FOUND",
-            Self::AlreadyExists => "ALREADY_EXISTS",
-            Self::PermissionDenied => "PERMISSION_DENIED",
-            Self::ResourceExhausted => "RESOURCE_EXHAUSTED",
-            Self::FailedPrecondition => "FAILED_PRECONDITION",
-            Self::Aborted => "ABORTED",
-            Self::OutOfRange => "OUT_OF_RANGE",
-            Self::Unimplemented => "UNIMPLEMENTED",
-            Self::Internal => "INTERNAL",
-            Self::Unavailable => "UNAVAILABLE",
-            Self::DataLoss => "DATA_LOSS",
-            Self::Unauthenticated => "UNAUTHENTICATED",
-        }
+        TABLE[self as usize].2
     }
 
     pub fn http(self) -> u16 {
-        TABLE[self as usize].2
+        TABLE[self as usize].3
     }
 
     /// The host could not do what it was asked. Other errors are answers: the function refuses, or the request is wrong.
@@ -113,7 +93,8 @@ impl Code {
 
 /// The message is a sentence that says what is wrong and what to do about it. It must not show
 /// internals of the guest or the host.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {message}", code.name())]
 pub struct Status {
     pub code: Code,
     pub message: String,
@@ -190,14 +171,6 @@ constructors! {
     data_loss = DataLoss,
     unauthenticated = Unauthenticated,
 }
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.code.name(), self.message)
-    }
-}
-
-impl std::error::Error for Status {}
 
 #[cfg(test)]
 mod tests {

@@ -39,9 +39,8 @@ impl Metrics {
                 totals.commits = count;
             } else if series.starts_with("calls_total") {
                 let result = series.rsplit('"').nth(1);
-                let mut codes = (0..Code::COUNT as u32).filter_map(Code::from_u32);
                 totals.calls += count;
-                match codes.find(|code| Some(code.name()) == result) {
+                match result.and_then(Code::from_name) {
                     Some(Code::Ok) => {}
                     Some(code) if !code.is_failure() => totals.refused += count,
                     _ => totals.failed += count,
