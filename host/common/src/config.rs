@@ -326,7 +326,7 @@ impl Config {
             admin: layers.get("admin", value::address)?.unwrap_or(default.admin),
             ports_file: layers.get("ports_file", value::path)?,
             admin_token: layers.get("admin_token", value::token)?,
-            tls: tls(layers)?,
+            tls: tls_files(layers, "tls.certificate", "tls.key")?,
             cors: CorsConfig {
                 allowed_origins: layers
                     .get("cors.allowed_origins", value::origins)?
@@ -376,25 +376,28 @@ fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
     meet && a.port() == b.port() && a.port() != 0
 }
 
-fn tls(layers: &Layers) -> Result<Option<TlsFiles>, ConfigError> {
-    tls_files(layers, "tls.certificate", "tls.key")
-}
-
 fn tls_files(
     layers: &Layers,
     certificate_key: &'static str,
     key_key: &'static str,
 ) -> Result<Option<TlsFiles>, ConfigError> {
-    let half = |present: &str, missing| {
-        let present = layers.origin(present).unwrap_or_default();
-        Err(ConfigError::HalfTls { present, missing })
+    let certificate = (certificate_key, layers.get(certificate_key, value::path)?);
+    let files = both(layers, certificate, (key_key, layers.get(key_key, value::path)?))?;
+    Ok(files.map(|(certificate, key)| TlsFiles { certificate, key }))
+}
+
+/// Two settings of TLS that need each other, each with its key.
+fn both<A, B>(
+    layers: &Layers,
+    (a_key, a): (&'static str, Option<A>),
+    (b_key, b): (&'static str, Option<B>),
+) -> Result<Option<(A, B)>, ConfigError> {
+    let (present, missing) = match (&a, &b) {
+        (Some(_), None) => (a_key, b_key),
+        (None, Some(_)) => (b_key, a_key),
+        _ => return Ok(a.zip(b)),
     };
-    match (layers.get(certificate_key, value::path)?, layers.get(key_key, value::path)?) {
-        (Some(certificate), Some(key)) => Ok(Some(TlsFiles { certificate, key })),
-        (None, None) => Ok(None),
-        (Some(_), None) => half(certificate_key, key_key),
-        (None, Some(_)) => half(key_key, certificate_key),
-    }
+    Err(ConfigError::HalfTls { present: layers.origin(present).unwrap_or_default(), missing })
 }
 
 fn jwt(layers: &Layers) -> Result<Option<JwtConfig>, ConfigError> {
@@ -439,18 +442,8 @@ fn cluster(layers: &Layers) -> Result<Option<ClusterConfig>, ConfigError> {
         return Err(ConfigError::NoAdvertise { origin, peer });
     }
     let files = tls_files(layers, "peer_tls.certificate", "peer_tls.key")?;
-    let peer_tls = match (files, layers.get("peer_tls.ca", value::path)?) {
-        (Some(files), Some(ca)) => Some(PeerTls { files, ca }),
-        (None, None) => None,
-        (Some(_), None) => {
-            let present = layers.origin("peer_tls.certificate").unwrap_or_default();
-            return Err(ConfigError::HalfTls { present, missing: "peer_tls.ca" });
-        }
-        (None, Some(_)) => {
-            let present = layers.origin("peer_tls.ca").unwrap_or_default();
-            return Err(ConfigError::HalfTls { present, missing: "peer_tls.certificate" });
-        }
-    };
+    let ca = layers.get("peer_tls.ca", value::path)?;
+    let peer_tls = both(layers, ("peer_tls.certificate", files), ("peer_tls.ca", ca))?;
     Ok(Some(ClusterConfig {
         store,
         peer,
@@ -466,7 +459,7 @@ fn cluster(layers: &Layers) -> Result<Option<ClusterConfig>, ConfigError> {
             .get("shards", value::count(1, limits::SHARDS_MAX))?
             .map_or(limits::SHARDS_DEFAULT, |shards| shards as u32),
         fast_failover: layers.get("fast_failover", value::switch)?.unwrap_or(false),
-        peer_tls,
+        peer_tls: peer_tls.map(|(files, ca)| PeerTls { files, ca }),
         version: env!("CARGO_PKG_VERSION").into(),
     }))
 }

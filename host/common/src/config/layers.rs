@@ -9,21 +9,10 @@ use crate::config::{ConfigError, Overrides};
 
 /// A setting before it is parsed.
 pub(super) struct RawSetting {
-    value: Value,
+    pub(super) value: Value,
     /// Relative paths start here, or in the working directory if there is none.
     pub(super) base: Option<PathBuf>,
     origin: String,
-}
-
-impl RawSetting {
-    /// The value, if it is a text.
-    pub(super) fn text(&self) -> Option<&str> {
-        self.value.as_str()
-    }
-
-    pub(super) fn value(&self) -> &Value {
-        &self.value
-    }
 }
 
 /// The key of a setting in `stead.toml`, and the value of its flag. The name of the variable

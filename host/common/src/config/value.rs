@@ -88,7 +88,7 @@ pub(super) fn zone(setting: &RawSetting) -> Result<String, String> {
 }
 
 pub(super) fn switch(setting: &RawSetting) -> Result<bool, String> {
-    match setting.value() {
+    match &setting.value {
         Value::Boolean(on) => Ok(*on),
         Value::String(text) if text == "true" => Ok(true),
         Value::String(text) if text == "false" => Ok(false),
@@ -97,7 +97,7 @@ pub(super) fn switch(setting: &RawSetting) -> Result<bool, String> {
 }
 
 pub(super) fn list(setting: &RawSetting, of: &str) -> Result<Vec<String>, String> {
-    match setting.value() {
+    match &setting.value {
         Value::String(text) => Ok(text
             .split(',')
             .map(str::trim)
@@ -156,7 +156,7 @@ pub(super) fn hosts(setting: &RawSetting) -> Result<Vec<String>, String> {
 
 pub(super) fn count(min: usize, max: usize) -> impl Fn(&RawSetting) -> Result<usize, String> {
     move |setting| {
-        let number = match setting.value() {
+        let number = match &setting.value {
             Value::Integer(number) => usize::try_from(*number).ok(),
             Value::String(text) => text.trim().replace('_', "").parse().ok(),
             other => return Err(format!("expected a number, found {}", kind(other))),
@@ -185,7 +185,7 @@ pub(super) fn bytes(min: usize) -> impl Fn(&RawSetting) -> Result<usize, String>
         ("tib", 1 << 40),
     ];
     move |setting| {
-        let bytes = match setting.value() {
+        let bytes = match &setting.value {
             Value::Integer(number) => usize::try_from(*number).ok(),
             Value::String(text) => scaled(text, &UNITS).and_then(|bytes| bytes.try_into().ok()),
             other => {
@@ -195,7 +195,7 @@ pub(super) fn bytes(min: usize) -> impl Fn(&RawSetting) -> Result<usize, String>
         match bytes {
             Some(bytes) if bytes >= min => Ok(bytes),
             Some(bytes) => Err(format!("{bytes} bytes are too few; at least {min} are needed")),
-            None => Err(format!("{} is not a size; write it like 64MiB or 4GiB", setting.value())),
+            None => Err(format!("{} is not a size; write it like 64MiB or 4GiB", setting.value)),
         }
     }
 }
@@ -205,7 +205,7 @@ pub(super) fn duration(max: Duration) -> impl Fn(&RawSetting) -> Result<Duration
     const UNITS_MS: [(&str, u64); 5] =
         [("", 1_000), ("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
     move |setting| {
-        let ms = match setting.value() {
+        let ms = match &setting.value {
             Value::Integer(number) => {
                 u64::try_from(*number).ok().and_then(|seconds| seconds.checked_mul(1_000))
             }
@@ -214,9 +214,9 @@ pub(super) fn duration(max: Duration) -> impl Fn(&RawSetting) -> Result<Duration
         };
         match ms.map(Duration::from_millis) {
             Some(duration) if duration <= max => Ok(duration),
-            Some(_) => Err(format!("{} is too long; at most {max:?}", setting.value())),
+            Some(_) => Err(format!("{} is too long; at most {max:?}", setting.value)),
             None => {
-                Err(format!("{} is not a time; write it like 500ms, 30s or 10m", setting.value()))
+                Err(format!("{} is not a time; write it like 500ms, 30s or 10m", setting.value))
             }
         }
     }
@@ -240,7 +240,7 @@ pub(super) fn log_filter(setting: &RawSetting) -> Result<String, String> {
 }
 
 fn text(setting: &RawSetting) -> Result<&str, String> {
-    setting.text().ok_or_else(|| format!("expected a text, found {}", kind(setting.value())))
+    setting.value.as_str().ok_or_else(|| format!("expected a text, found {}", kind(&setting.value)))
 }
 
 fn kind(value: &Value) -> &'static str {
