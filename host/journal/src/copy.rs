@@ -179,6 +179,25 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
         }
     }
 
+    /// Goes through a list of the source. `page` gets the last item of the page before.
+    async fn for_items<R: Clone>(
+        &mut self,
+        page: impl AsyncFn(&dyn Store, Option<&R>) -> Result<Vec<R>, StoreError>,
+        mut each: impl AsyncFnMut(&mut Self, R) -> Result<(), CopyError>,
+    ) -> Result<(), CopyError> {
+        let mut last = None;
+        loop {
+            let items = page(self.source, last.as_ref()).await.map_err(CopyError::Source)?;
+            last = items.last().cloned();
+            if last.is_none() {
+                return Ok(());
+            }
+            for item in items {
+                each(self, item).await?;
+            }
+        }
+    }
+
     async fn entity(&mut self, address: &Address) -> Result<(), CopyError> {
         let loaded = self.source.load(address, None).await.map_err(CopyError::Source)?;
         let mut from = Seq(1);
@@ -207,20 +226,21 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
     }
 
     async fn receipts(&mut self, now_ms: u64) -> Result<(), CopyError> {
-        let mut after: Option<(Address, Receipt)> = None;
-        loop {
-            let page = self.source.receipts(after.as_ref().map(place), now_ms, LIST_PAGE_MAX);
-            let page = page.await.map_err(CopyError::Source)?;
-            let Some(last) = page.last().cloned() else { return Ok(()) };
-            after = Some(last);
-            for (address, receipt) in page {
-                let loaded = self.source.load(&address, None).await.map_err(CopyError::Source)?;
-                let mut write = self.write(&address, loaded.seq, now_ms);
-                write.receipt = Some(receipt);
-                self.queue(write).await?;
-                self.counts.receipts += 1;
-            }
-        }
+        let page = async |store: &dyn Store, after: Option<&(Address, Receipt)>| {
+            store.receipts(after.map(place), now_ms, LIST_PAGE_MAX).await
+        };
+        self.for_items(page, async |copy, (address, receipt)| {
+            let seq = copy.seq(&address).await?;
+            let mut write = copy.write(&address, seq, now_ms);
+            write.receipt = Some(receipt);
+            copy.counts.receipts += 1;
+            copy.queue(write).await
+        })
+        .await
+    }
+
+    async fn seq(&self, address: &Address) -> Result<Seq, CopyError> {
+        Ok(self.source.load(address, None).await.map_err(CopyError::Source)?.seq)
     }
 
     fn write(&self, address: &Address, after: Seq, at_ms: u64) -> EntityWrite {

@@ -51,7 +51,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
     }
 
     pub async fn timers(&mut self) -> Result<(), CopyError> {
-        self.for_timers(async |copy, row| {
+        self.for_items(timers, async |copy, row| {
             let seq = copy.seq(&row.address).await?;
             let mut write = copy.write(&row.address, seq, 0);
             write.timers.push(TimerUpdate { name: row.name, set: Some(row.timer) });
@@ -73,7 +73,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
             copy.shard_write(copy.fence_of(&source), change).await
         })
         .await?;
-        self.for_timers(async |copy, row| {
+        self.for_items(timers, async |copy, row| {
             let TimerRow { address, name, timer, tries, error, .. } = row;
             if tries == 0 {
                 return Ok(());
@@ -91,51 +91,26 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
         mut each: impl AsyncFnMut(&mut Self, OutboxRow) -> Result<(), CopyError>,
     ) -> Result<(), CopyError> {
         for dead_letters in [false, true] {
-            let mut after = None;
-            loop {
-                let page = effects(self.source, dead_letters, after).await;
-                let page = page.map_err(CopyError::Source)?;
-                let Some(last) = page.last() else { break };
-                after = Some(last.id);
-                for row in page {
-                    each(self, row).await?;
-                }
-            }
+            let page = async |store: &dyn Store, after: Option<&OutboxRow>| {
+                effects(store, dead_letters, after.map(|row| row.id)).await
+            };
+            self.for_items(page, async |copy, row| each(copy, row).await).await?;
         }
         Ok(())
     }
 
-    async fn for_timers(
-        &mut self,
-        mut each: impl AsyncFnMut(&mut Self, TimerRow) -> Result<(), CopyError>,
-    ) -> Result<(), CopyError> {
-        let mut after: Option<TimerRow> = None;
-        loop {
-            let page = self.source.list_timers(after.as_ref().map(place), LIST_PAGE_MAX).await;
-            let page = page.map_err(CopyError::Source)?;
-            let Some(last) = page.last().cloned() else { return Ok(()) };
-            after = Some(last);
-            for row in page {
-                each(self, row).await?;
-            }
-        }
-    }
-
     pub async fn view_rows(&mut self) -> Result<(), CopyError> {
         for view in views(self.source).await.map_err(CopyError::Source)? {
-            let mut after: Option<String> = None;
-            loop {
-                let page = self.source.list_view(&view, after.as_deref(), LIST_PAGE_MAX).await;
-                let page = page.map_err(CopyError::Source)?;
-                let Some(last) = page.last() else { break };
-                after = Some(last.key.clone());
-                for row in page {
-                    // Any shard may write the row. The key spreads the rows over the shards.
-                    let fence = self.fence_of(&Address::new(&*row.view, &*row.key));
-                    self.shard_write(fence, ShardChange::ViewRows(vec![row])).await?;
-                    self.counts.view_rows += 1;
-                }
-            }
+            let page = async |store: &dyn Store, after: Option<&RowChange>| {
+                store.list_view(&view, after.map(|row| row.key.as_str()), LIST_PAGE_MAX).await
+            };
+            self.for_items(page, async |copy, row| {
+                // Any shard may write the row. The key spreads the rows over the shards.
+                let fence = copy.fence_of(&Address::new(&*row.view, &*row.key));
+                copy.counts.view_rows += 1;
+                copy.shard_write(fence, ShardChange::ViewRows(vec![row])).await
+            })
+            .await?;
         }
         Ok(())
     }
@@ -213,7 +188,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
 
     pub async fn compare_timers(&self) -> Result<(), CopyError> {
         let page = async |store: &dyn Store, after: Option<&TimerRow>| {
-            let rows = store.list_timers(after.map(place), LIST_PAGE_MAX).await?;
+            let rows = timers(store, after).await?;
             Ok(rows.into_iter().map(|row| TimerRow { shard: Shard(0), ..row }).collect())
         };
         self.compare_lists("the list of timers", page).await
@@ -231,10 +206,6 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
             self.compare_lists(&format!("the rows of the view {view}"), page).await?;
         }
         Ok(())
-    }
-
-    async fn seq(&self, address: &Address) -> Result<stead_common::Seq, CopyError> {
-        Ok(self.source.load(address, None).await.map_err(CopyError::Source)?.seq)
     }
 }
 
@@ -267,6 +238,10 @@ async fn effects(
     store.outbox(&shards, after, LIST_PAGE_MAX).await
 }
 
+async fn timers(store: &dyn Store, after: Option<&TimerRow>) -> Result<Vec<TimerRow>, StoreError> {
+    store.list_timers(after.map(|last| (&last.address, last.name.as_str())), LIST_PAGE_MAX).await
+}
+
 async fn names(store: &dyn Store) -> Result<Vec<String>, StoreError> {
     let mut all: Vec<String> = Vec::new();
     loop {
@@ -287,8 +262,4 @@ async fn views(store: &dyn Store) -> Result<Vec<String>, StoreError> {
         }
         all.extend(page);
     }
-}
-
-fn place(last: &TimerRow) -> (&Address, &str) {
-    (&last.address, &last.name)
 }
