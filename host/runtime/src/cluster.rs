@@ -37,5 +37,6 @@ mod tests;
 
 pub use handle::Cluster;
 pub use identity::NodeIdentity;
-pub use setup::{ClusterSetup, HandedShard, Liveness, Messenger, ProbeResult, StartError};
+pub use members::Liveness;
+pub use setup::{ClusterSetup, HandedShard, Messenger, ProbeResult, StartError};
 pub use status::{ClusterStatus, MemberStatus};

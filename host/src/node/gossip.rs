@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::node::member;
 use stead_common::{NodeId, Revision, limits};
-use stead_runtime::cluster::members::{Hint, Member, MemberState, Members, MembersSetup};
+use stead_runtime::cluster::members::{Member, Members, MembersSetup};
 use stead_runtime::cluster::{Cluster, Liveness};
 use stead_runtime::registry::Registry;
 
@@ -49,7 +49,7 @@ impl Gossip {
         tasks.spawn(know(members.clone(), cluster.clone()).boxed());
         tasks.spawn(renew(members.clone(), cluster.clone()).boxed());
         tasks.spawn(tell_revisions(members.clone(), registry.clone()).boxed());
-        tasks.spawn(hear_revisions(members.hints(), registry.clone()).boxed());
+        tasks.spawn(hear_revisions(members.revisions(), registry.clone()).boxed());
         Ok(Self { members, _tasks: tasks })
     }
 
@@ -75,11 +75,7 @@ async fn report(
     liveness: watch::Sender<LivenessOf>,
 ) {
     loop {
-        let of = |member: &Member| match member.state {
-            MemberState::Alive => (member.node, Liveness::Alive),
-            MemberState::Suspect => (member.node, Liveness::Suspected),
-            MemberState::Down => (member.node, Liveness::Down),
-        };
+        let of = |member: &Member| (member.node, member.state);
         let known = members.borrow_and_update().iter().map(of).collect();
         liveness.send_replace(Arc::new(known));
         if members.changed().await.is_err() {
@@ -121,16 +117,14 @@ async fn renew(members: Members, cluster: Cluster) {
 async fn tell_revisions(members: Members, registry: Registry) {
     let mut revision = registry.watch();
     while revision.changed().await.is_ok() {
-        let now = revision.borrow_and_update().0;
-        members.broadcast(Hint::Revision(now));
+        let now = *revision.borrow_and_update();
+        members.broadcast(now);
     }
 }
 
-async fn hear_revisions(mut hints: watch::Receiver<Option<Hint>>, registry: Registry) {
-    while hints.changed().await.is_ok() {
-        let hint = *hints.borrow_and_update();
-        if let Some(Hint::Revision(revision)) = hint {
-            member::follow(&registry, Revision(revision)).await;
-        }
+async fn hear_revisions(mut revisions: watch::Receiver<Revision>, registry: Registry) {
+    while revisions.changed().await.is_ok() {
+        let revision = *revisions.borrow_and_update();
+        member::follow(&registry, revision).await;
     }
 }

@@ -30,14 +30,13 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
 
 pub use crate::cluster::members::note::Meta;
-use stead_common::clock::Instant;
 use stead_common::config::Secret;
 use stead_common::limits::{
     MEMBER_HINTS_MAX, MEMBERS_ANNOUNCED_MAX, MEMBERS_LEAVE_TIMEOUT, SWIM_ANNOUNCE_EVERY,
     SWIM_GOSSIP_EVERY, SWIM_PROBE_EVERY, SWIM_PROBE_RTT, SWIM_RECONCILE_EVERY, SWIM_SUSPICION,
 };
 use stead_common::telemetry::Metrics;
-use stead_common::{Incarnation, NodeId};
+use stead_common::{Incarnation, NodeId, Revision};
 
 pub struct MembersSetup {
     /// Bound already. Its port must be the one of `addr`, unless something forwards it.
@@ -91,11 +90,12 @@ impl Default for SwimTiming {
     }
 }
 
+/// What gossip says about a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MemberState {
+pub enum Liveness {
     Alive,
     /// It did not answer, and has some time to object.
-    Suspect,
+    Suspected,
     /// It has left, or did not object.
     Down,
 }
@@ -107,18 +107,9 @@ pub struct Member {
     /// The address of its gossip.
     pub addr: SocketAddr,
     pub incarnation: Incarnation,
-    pub state: MemberState,
+    pub state: Liveness,
     /// None until its note has arrived.
     pub meta: Option<Meta>,
-    /// When this node noticed the state.
-    pub since: Instant,
-}
-
-/// News for which other nodes may want to read the store at once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hint {
-    /// This revision was deployed.
-    Revision(u64),
 }
 
 /// Cheap to clone. The thread ends, without leaving the cluster, when the last clone is dropped.
@@ -132,7 +123,7 @@ struct Shared {
     wanted: Mutex<Wanted>,
     changed: Notify,
     members: watch::Sender<Arc<Vec<Member>>>,
-    hint: watch::Sender<Option<Hint>>,
+    revision: watch::Sender<Revision>,
     downs: Mutex<Vec<mpsc::Sender<NodeId>>>,
     ended: watch::Sender<bool>,
 }
@@ -160,7 +151,7 @@ impl Members {
             wanted: Mutex::new(Wanted { draining: setup.meta.draining, ..Wanted::default() }),
             changed: Notify::new(),
             members: watch::Sender::default(),
-            hint: watch::Sender::default(),
+            revision: watch::Sender::default(),
             downs: Mutex::default(),
             ended: watch::Sender::new(false),
         });
@@ -182,15 +173,14 @@ impl Members {
         receiver
     }
 
-    /// The newest hint that was received or broadcast.
-    pub fn hints(&self) -> watch::Receiver<Option<Hint>> {
-        self.shared().hint.subscribe()
+    /// The newest revision that was received or broadcast.
+    pub fn revisions(&self) -> watch::Receiver<Revision> {
+        self.shared().revision.subscribe()
     }
 
-    /// Sends a hint to all members. It may get lost.
-    pub fn broadcast(&self, hint: Hint) {
-        let Hint::Revision(revision) = hint;
-        self.want(|wanted| wanted.revision = wanted.revision.max(revision));
+    /// Tells all members that a revision was deployed. The news may get lost.
+    pub fn broadcast(&self, revision: Revision) {
+        self.want(|wanted| wanted.revision = wanted.revision.max(revision.0));
     }
 
     /// Tells all members whether this node is draining.

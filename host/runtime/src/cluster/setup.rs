@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 
 use crate::cluster::identity::NodeIdentity;
+use crate::cluster::members::Liveness;
 use crate::cluster::routes::RouteTable;
 use crate::entity::Entities;
 use stead_common::config::ClusterConfig;
@@ -87,12 +88,4 @@ pub enum ProbeResult {
     /// One of the two does not accept the other's key or certificate, for this reason.
     Rejected(String),
     NoAnswer,
-}
-
-/// What gossip says about a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Liveness {
-    Alive,
-    Suspected,
-    Down,
 }

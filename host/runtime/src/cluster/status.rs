@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::cluster::members::Liveness;
 use crate::cluster::ownership::{LeaseTiming, NodeState};
-use crate::cluster::setup::Liveness;
 use crate::cluster::this_node::ThisNode;
 use stead_common::clock;
 use stead_common::{Incarnation, NodeId, Revision};

@@ -10,10 +10,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::grants::GrantedEpochs;
 use crate::cluster::identity::NodeIdentity;
+use crate::cluster::members::Liveness;
 use crate::cluster::ownership::{Lease, LeaseTiming, NodeRow, Observer, ShardRow, lease};
 use crate::cluster::ownership_store::{NodeInfo, OwnershipStore, Registration};
 use crate::cluster::routes::{Route, RouteTable};
-use crate::cluster::setup::{Liveness, Messenger};
+use crate::cluster::setup::Messenger;
 use crate::entity::Entities;
 use stead_common::clock::{self, BootTime};
 use stead_common::telemetry::Metrics;

@@ -15,16 +15,14 @@ use crate::cluster::members::identity::MemberIdentity;
 use crate::cluster::members::note::{GossipMessage, Meta, Note};
 use crate::cluster::members::packet::{MESSAGE_BYTES, PacketRefusal, Sealer};
 use crate::cluster::members::swim::Swim;
-use crate::cluster::members::{
-    Hint, Member, MemberState, MembersSetup, Shared, SwimTiming, Wanted, kept,
-};
-use stead_common::NodeId;
+use crate::cluster::members::{Liveness, Member, MembersSetup, Shared, SwimTiming, Wanted, kept};
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
     GOSSIP_COMPLAIN_EVERY, GOSSIP_ERROR_PAUSE, GOSSIP_PACKET_BYTES_MAX,
     MEMBERS_ANNOUNCE_AT_ONCE_MAX, MEMBERS_KEEP_EVERY, MEMBERS_KEPT_MAX, SWIM_IDLE,
 };
 use stead_common::telemetry::{Metrics, RefusedLabels};
+use stead_common::{NodeId, Revision};
 
 /// How often this node repeats its note after a change.
 const NOTE_ROUNDS: u32 = 3;
@@ -43,7 +41,7 @@ struct Agent {
     note_rounds: u32,
     notes: HashMap<NodeId, Note>,
     known: Option<Arc<HashSet<NodeId>>>,
-    seen: HashMap<NodeId, ((u64, u64), MemberState, Instant)>,
+    seen: HashMap<NodeId, ((u64, u64), Liveness)>,
     seeds: Vec<String>,
     resolved: (mpsc::Sender<Vec<SocketAddr>>, mpsc::Receiver<Vec<SocketAddr>>),
     resolving: bool,
@@ -318,11 +316,10 @@ impl Agent {
     /// Publishes the members if they have changed.
     fn refresh(&mut self) {
         self.swim.resize();
-        let revision = self.swim.revision();
-        if revision > 0 {
-            let hint = Some(Hint::Revision(revision));
-            self.shared.hint.send_if_modified(|known| std::mem::replace(known, hint) != hint);
-        }
+        let revision = Revision(self.swim.revision());
+        self.shared
+            .revision
+            .send_if_modified(|known| std::mem::replace(known, revision) != revision);
         let mut newest: BTreeMap<NodeId, &foca::Member<MemberIdentity>> = BTreeMap::new();
         for member in self.swim.members() {
             let id = member.id();
@@ -335,35 +332,26 @@ impl Agent {
                 *kept = member;
             }
         }
-        let now = clock::now();
         let mut members = Vec::with_capacity(newest.len());
         let mut seen = HashMap::with_capacity(newest.len());
         let mut downs = Vec::new();
         for (node, member) in newest {
             let id = member.id();
             let state = match member.state() {
-                foca::State::Alive => MemberState::Alive,
-                foca::State::Suspect => MemberState::Suspect,
-                foca::State::Down => MemberState::Down,
+                foca::State::Alive => Liveness::Alive,
+                foca::State::Suspect => Liveness::Suspected,
+                foca::State::Down => Liveness::Down,
             };
-            let before = self.seen.get(&node).filter(|(age, ..)| *age == id.age());
-            let since = match before {
-                Some((_, same, since)) if *same == state => *since,
-                _ => {
-                    if state != MemberState::Alive {
-                        downs.push(node);
-                    }
-                    now
-                }
-            };
-            seen.insert(node, (id.age(), state, since));
+            if state != Liveness::Alive && self.seen.get(&node) != Some(&(id.age(), state)) {
+                downs.push(node);
+            }
+            seen.insert(node, (id.age(), state));
             members.push(Member {
                 node,
                 addr: id.addr,
                 incarnation: id.incarnation(),
                 state,
                 meta: self.note_of(id).map(|note| note.meta.clone()),
-                since,
             });
         }
         self.seen = seen;
@@ -371,7 +359,7 @@ impl Agent {
     }
 
     fn publish(&mut self, members: Vec<Member>, downs: &[NodeId]) {
-        let alive = members.iter().filter(|member| member.state == MemberState::Alive).count();
+        let alive = members.iter().filter(|member| member.state == Liveness::Alive).count();
         self.metrics.members_alive.set(alive as i64 + 1);
         self.shared.members.send_if_modified(|known| {
             let news = **known != members;

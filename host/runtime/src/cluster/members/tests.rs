@@ -97,13 +97,13 @@ impl Node {
 
     async fn sees_alive(&self, numbers: &[u8]) {
         self.sees("alive", |members| {
-            let alive = members.iter().filter(|m| m.state == MemberState::Alive);
+            let alive = members.iter().filter(|m| m.state == Liveness::Alive);
             alive.map(|m| m.node).eq(numbers.iter().map(|n| id(*n)))
         })
         .await;
     }
 
-    async fn sees_state(&self, number: u8, state: MemberState) {
+    async fn sees_state(&self, number: u8, state: Liveness) {
         self.sees("state", |members| {
             members.iter().any(|m| m.node == id(number) && m.state == state)
         })
@@ -146,7 +146,7 @@ fn nodes_find_each_other_through_one_seed_and_notice_a_death() {
         let mut downs = one.members.downs();
         drop(two.members);
         for node in [&one, &three, &four] {
-            node.sees_state(2, MemberState::Down).await;
+            node.sees_state(2, Liveness::Down).await;
         }
         assert_eq!(downs.recv().await, Some(id(2)));
     });
@@ -161,8 +161,8 @@ fn a_leave_is_known_at_once_and_a_return_under_a_new_incarnation_too() {
         two.sees_alive(&[1, 3]).await;
         three.sees_alive(&[1, 2]).await;
         two.members.leave().await;
-        one.sees_state(2, MemberState::Down).await;
-        three.sees_state(2, MemberState::Down).await;
+        one.sees_state(2, Liveness::Down).await;
+        three.sees_state(2, Liveness::Down).await;
 
         let again = Start { addr: Some(two.addr), incarnation: 2, ..with(2, &[&three]) };
         drop(two);
@@ -171,16 +171,14 @@ fn a_leave_is_known_at_once_and_a_return_under_a_new_incarnation_too() {
         for node in [&one, &three] {
             node.sees("incarnation 2", |members| {
                 members.iter().any(|m| {
-                    m.node == id(2)
-                        && m.incarnation == Incarnation(2)
-                        && m.state == MemberState::Alive
+                    m.node == id(2) && m.incarnation == Incarnation(2) && m.state == Liveness::Alive
                 })
             })
             .await;
         }
         again.members.renew(Incarnation(3));
         one.sees("incarnation 3", |members| {
-            members.iter().any(|m| m.incarnation == Incarnation(3) && m.state == MemberState::Alive)
+            members.iter().any(|m| m.incarnation == Incarnation(3) && m.state == Liveness::Alive)
         })
         .await;
     });
@@ -195,10 +193,10 @@ fn hints_and_states_reach_everybody_and_strangers_are_not_shown() {
         one.sees_alive(&[2, 3]).await;
         two.sees_alive(&[1, 3]).await;
         three.sees_alive(&[1, 2]).await;
-        one.members.broadcast(Hint::Revision(7));
+        one.members.broadcast(Revision(7));
         for node in [&two, &three] {
-            let mut hints = node.members.hints();
-            let hint = hints.wait_for(|hint| *hint == Some(Hint::Revision(7)));
+            let mut hints = node.members.revisions();
+            let hint = hints.wait_for(|hint| *hint == Revision(7));
             assert!(tokio::time::timeout(SOON, hint).await.is_ok());
         }
         two.members.set_state(true);
