@@ -29,7 +29,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::consumer::group::ConsumerGroup;
 use crate::consumer::operator::OperatorRequest;
@@ -63,15 +63,9 @@ struct Inner {
 }
 
 struct RunningGroup {
+    _task: AbortOnDropHandle<()>,
     subscription: watch::Sender<Subscription>,
     operator_requests: mpsc::Sender<OperatorRequest>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for RunningGroup {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
 }
 
 impl Consumers {
@@ -187,7 +181,8 @@ impl Inner {
             metrics: self.metrics.clone(),
             operator_requests: received,
         };
-        RunningGroup { subscription, operator_requests, task: stead_common::spawn(group.run()) }
+        let _task = AbortOnDropHandle::new(stead_common::spawn(group.run()));
+        RunningGroup { _task, subscription, operator_requests }
     }
 }
 

@@ -10,9 +10,10 @@ use stead_common::clock::{self, Instant};
 use stead_common::limits::{OUTPUT_BYTES_MAX, OUTPUT_ENTRY_BYTES};
 
 /// Cheap to clone; clones share.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct OutputLog(Arc<Inner>);
 
+#[derive(Default)]
 struct Inner {
     kept: Mutex<KeptOutput>,
     /// The number of the newest entry.
@@ -64,13 +65,6 @@ pub struct OutputPage {
     pub entries: Vec<Arc<OutputEntry>>,
     /// Where the next page begins.
     pub next: u64,
-}
-
-impl Default for OutputLog {
-    fn default() -> Self {
-        let (newest, _) = watch::channel(0);
-        Self(Arc::new(Inner { kept: Mutex::default(), newest }))
-    }
 }
 
 impl OutputLog {

@@ -175,11 +175,7 @@ impl StoreWatch<'_> {
         }
         self.was_failing = true;
         self.tally = None;
-        self.this.view.send_modify(|view| {
-            let mut stale = ClusterView::clone(view);
-            stale.is_stale = true;
-            *view = Arc::new(stale);
-        });
+        self.this.view.send_modify(|view| Arc::make_mut(view).is_stale = true);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Sorts a page of the feed by entity. Pure.
 
-use std::collections::HashMap;
+use indexmap::IndexMap;
 
 use stead_common::{Address, JournalName, Seq};
 use stead_journal::{FeedEntry, StoredEvent};
@@ -16,19 +16,16 @@ pub struct EntityEvents {
 
 /// The events of a journal by entity, in the order in which the entities appear first.
 pub fn by_entity(journal: &JournalName, entries: Vec<FeedEntry>) -> Vec<EntityEvents> {
-    let mut entities: Vec<EntityEvents> = Vec::new();
-    let mut indexes: HashMap<Address, usize> = HashMap::new();
+    let mut entities = IndexMap::new();
     for FeedEntry { address, seq, at_ms, event, .. } in entries {
         if address.journal != *journal {
             continue;
         }
-        let index = *indexes.entry(address.clone()).or_insert_with(|| {
-            entities.push(EntityEvents { address, next: seq, events: Vec::new() });
-            entities.len() - 1
-        });
-        entities[index].events.push(StoredEvent { seq, at_ms, event });
+        let entity = entities.entry(address.clone());
+        let entity = entity.or_insert(EntityEvents { address, next: seq, events: Vec::new() });
+        entity.events.push(StoredEvent { seq, at_ms, event });
     }
-    entities
+    entities.into_values().collect()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{BufMut, Bytes, BytesMut};
+use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tokio::sync::watch;
 
@@ -204,9 +205,7 @@ impl ListResponse<'_> {
 
     fn finish(mut self, token: Option<String>) -> Bytes {
         if let (Some(number), Some(token)) = (self.list.next_page_token, token) {
-            encode_key(number, WireType::LengthDelimited, &mut self.answer);
-            encode_varint(token.len() as u64, &mut self.answer);
-            self.answer.put_slice(token.as_bytes());
+            prost::encoding::string::encode(number, &token, &mut self.answer);
         }
         self.answer.freeze()
     }
@@ -236,12 +235,10 @@ fn hash(rows: &str, request: &ListRequest) -> u64 {
 }
 
 fn token(hash: u64, (values, key): (Vec<Vec<u8>>, String)) -> String {
-    use prost::Message as _;
     URL_SAFE_NO_PAD.encode(ListToken { request: hash, values, key }.encode_to_vec())
 }
 
 fn read_token(text: &str, hash: u64) -> Result<(Vec<Vec<u8>>, String), Status> {
-    use prost::Message as _;
     let bytes = URL_SAFE_NO_PAD.decode(text).ok();
     let token = bytes.and_then(|bytes| ListToken::decode(bytes.as_slice()).ok());
     match token.filter(|token| token.request == hash) {

@@ -1,8 +1,8 @@
 //! What is remembered of crashes.
 
-use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use indexmap::IndexMap;
 use parking_lot::Mutex;
 
 use crate::output::OutputEntry;
@@ -67,52 +67,39 @@ fn clip(text: &str) -> String {
 /// The newest crash of each entity, for the entities that crashed most recently.
 #[derive(Default)]
 pub(super) struct Crashes {
-    reports: Mutex<Reports>,
+    /// The oldest first, each with how often its entity crashed since it is in the list.
+    reports: Mutex<IndexMap<Address, (CrashReport, u32)>>,
     /// By service.
     pub(super) warnings: LogThrottle<Arc<str>>,
-}
-
-#[derive(Default)]
-struct Reports {
-    by_entity: HashMap<Address, CrashReport>,
-    /// How often each of them crashed since it is in the list.
-    counts: HashMap<Address, u32>,
-    oldest_first: VecDeque<Address>,
 }
 
 impl Crashes {
     pub(super) fn record(&self, address: &Address, report: CrashReport) {
         let mut reports = self.reports.lock();
-        if reports.by_entity.insert(address.clone(), report).is_some() {
-            reports.oldest_first.retain(|other| other != address);
-        }
-        *reports.counts.entry(address.clone()).or_default() += 1;
-        reports.oldest_first.push_back(address.clone());
-        if reports.oldest_first.len() > limits::CRASH_REPORTS_MAX
-            && let Some(oldest) = reports.oldest_first.pop_front()
-        {
-            reports.by_entity.remove(&oldest);
-            reports.counts.remove(&oldest);
+        let before = reports.shift_remove(address).map_or(0, |(_, count)| count);
+        reports.insert(address.clone(), (report, before + 1));
+        if reports.len() > limits::CRASH_REPORTS_MAX {
+            reports.shift_remove_index(0);
         }
     }
 
     /// How often the entity crashed of late.
     pub(super) fn count(&self, address: &Address) -> u32 {
-        self.reports.lock().counts.get(address).copied().unwrap_or(0)
+        self.reports.lock().get(address).map_or(0, |(_, count)| *count)
     }
 
     pub(super) fn get(&self, address: &Address) -> Option<CrashReport> {
-        self.reports.lock().by_entity.get(address).cloned()
+        self.reports.lock().get(address).map(|(report, _)| report.clone())
     }
 
     /// The entities with a report.
     pub(super) fn addresses(&self) -> Vec<Address> {
-        self.reports.lock().by_entity.keys().cloned().collect()
+        self.reports.lock().keys().cloned().collect()
     }
 
     /// The entity was loaded, so it no longer backs off.
     pub(super) fn recovered(&self, address: &Address) {
-        if let Some(report) = self.reports.lock().by_entity.get_mut(address) {
+        if let Some((report, _)) = self.reports.lock().get_mut(address) {
             report.consecutive = 0;
             report.retry_at_ms = None;
         }

@@ -1,9 +1,10 @@
 //! Compiles, checks and keeps modules before they are live.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -129,13 +130,12 @@ impl Modules {
     }
 
     fn recent(&self, digest: Digest) -> Option<Arc<LoadedModule>> {
-        let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.iter().find(|loaded| loaded.module.digest == digest).cloned()
+        self.recent.lock().iter().find(|loaded| loaded.module.digest == digest).cloned()
     }
 
     /// Keeps a module compiled for a while.
     pub fn remember(&self, loaded: Arc<LoadedModule>) {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         recent.retain(|other| other.module.digest != loaded.module.digest);
         recent.push_back(loaded);
         while recent.len() > IDLE_MODULES_MAX {

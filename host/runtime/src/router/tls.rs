@@ -6,7 +6,6 @@
 //! two pairs. A client tries one after the other, and names the one that it tries by the server
 //! name.
 
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -194,12 +193,7 @@ impl Pair {
         let Some(public) = signing.public_key().map(SubjectPublicKeyInfoDer::into_owned) else {
             return Err(IdentityError::Unfit { reason: "no public key".into() });
         };
-        let mut name = String::from("k");
-        for byte in &Digest::of(&public).0[..8] {
-            // Writing to a String cannot fail.
-            let _ = write!(name, "{byte:02x}");
-        }
-        name.push_str(".peer.stead");
+        let name = format!("k{}.peer.stead", hex::encode(&Digest::of(&public).0[..8]));
         let shown = CertificateDer::from(public.to_vec());
         Ok(Self { certified: Arc::new(CertifiedKey::new(vec![shown], signing)), public, name })
     }

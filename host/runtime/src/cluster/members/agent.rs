@@ -22,7 +22,7 @@ use stead_common::limits::{
     MEMBERS_ANNOUNCE_AT_ONCE_MAX, MEMBERS_KEEP_EVERY, MEMBERS_KEPT_MAX, SWIM_IDLE,
 };
 use stead_common::telemetry::{Metrics, RefusedLabels};
-use stead_common::{NodeId, Revision};
+use stead_common::{LogThrottle, NodeId, Revision};
 
 /// How often this node repeats its note after a change.
 const NOTE_ROUNDS: u32 = 3;
@@ -51,7 +51,7 @@ struct Agent {
     kept: PathBuf,
     saved: BTreeSet<SocketAddr>,
     saved_at: Option<Instant>,
-    complained: HashMap<&'static str, Instant>,
+    complaints: LogThrottle<&'static str>,
 }
 
 pub(super) fn start(setup: MembersSetup, shared: Arc<Shared>) -> io::Result<()> {
@@ -111,7 +111,7 @@ impl Agent {
             announced: 0,
             kept,
             saved_at: None,
-            complained: HashMap::new(),
+            complaints: LogThrottle::new(1, GOSSIP_COMPLAIN_EVERY),
         })
     }
 
@@ -190,15 +190,11 @@ impl Agent {
         let now = clock::boot_time();
         let wanted = {
             let mut wanted = self.shared.wanted.lock();
-            let announce = std::mem::take(&mut wanted.announce);
             Wanted {
-                draining: wanted.draining,
                 incarnation: wanted.incarnation.take(),
                 known: wanted.known.take(),
-                revision: wanted.revision,
-                announce,
-                leave: wanted.leave,
-                stop: wanted.stop,
+                announce: std::mem::take(&mut wanted.announce),
+                ..*wanted
             }
         };
         if let Some(incarnation) = wanted.incarnation {
@@ -404,11 +400,8 @@ impl Agent {
     }
 
     /// Logs once a minute for each reason.
-    fn complain(&mut self, kind: &'static str, what: &str) {
-        let now = clock::now();
-        let last = self.complained.get(kind);
-        if last.is_none_or(|last| now.duration_since(*last) >= GOSSIP_COMPLAIN_EVERY) {
-            self.complained.insert(kind, now);
+    fn complain(&self, kind: &'static str, what: &str) {
+        if self.complaints.admit(&kind, clock::now()).is_some() {
             tracing::warn!("{what}; more of the same is not logged for a minute");
         }
     }

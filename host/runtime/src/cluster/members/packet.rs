@@ -139,19 +139,16 @@ impl Sealer {
         let nonce: [u8; NONCE] =
             packet[2..2 + NONCE].try_into().map_err(|_| PacketRefusal::Size)?;
         let aad = self.associated(id);
-        let payload = Payload { msg: &packet[2 + NONCE..], aad: &aad };
-        let mut keys = std::iter::once(&self.key).chain(&self.previous).filter(|key| key.id == id);
-        let Some(first) = keys.next() else { return Err(PacketRefusal::Key) };
-        let nonced = XNonce::from(nonce);
-        let message = match first.cipher.decrypt(&nonced, payload) {
-            Ok(message) => message,
-            // Both keys may have the same id.
-            Err(_) => {
-                let payload = Payload { msg: &packet[2 + NONCE..], aad: &aad };
-                let second = keys.next().ok_or(PacketRefusal::Seal)?;
-                second.cipher.decrypt(&nonced, payload).map_err(|_| PacketRefusal::Seal)?
-            }
+        // Both keys may have the same id.
+        let keys = || std::iter::once(&self.key).chain(&self.previous).filter(|key| key.id == id);
+        if keys().next().is_none() {
+            return Err(PacketRefusal::Key);
+        }
+        let decrypt = |key: &SealingKey| {
+            let payload = Payload { msg: &packet[2 + NONCE..], aad: &aad };
+            key.cipher.decrypt(&XNonce::from(nonce), payload).ok()
         };
+        let message = keys().find_map(decrypt).ok_or(PacketRefusal::Seal)?;
         if self.is_new(&nonce) { Ok(message) } else { Err(PacketRefusal::Replay) }
     }
 

@@ -197,15 +197,9 @@ impl Swim {
             self.timers.push(Reverse(SwimTimer { at: now + after, timer, number: self.scheduled }));
         }
         while let Some(notification) = self.runtime.to_notify() {
-            match notification {
-                OwnedNotification::MemberUp(id) | OwnedNotification::Rename(_, id) => {
-                    self.joined.push(id);
-                }
-                OwnedNotification::MemberDown(_)
-                | OwnedNotification::Active
-                | OwnedNotification::Idle
-                | OwnedNotification::Defunct
-                | OwnedNotification::Rejoin(_) => {}
+            if let OwnedNotification::MemberUp(id) | OwnedNotification::Rename(_, id) = notification
+            {
+                self.joined.push(id);
             }
         }
     }
