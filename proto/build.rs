@@ -25,6 +25,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     compiler.include_source_info(true);
     tonic_prost_build::configure()
         .build_server(false)
+        .bytes(".stead.workflow.v1.StepResult")
         .compile_fds(compiler.file_descriptor_set())?;
     // Apart from the others, because only nodes use it: clients do not find it by reflection.
     let mut compiler = protox::Compiler::new(["."])?;

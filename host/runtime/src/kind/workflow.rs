@@ -5,25 +5,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use stead_common::{Message, Status};
-use stead_proto::workflow::v1::{End, Terminated};
-
-/// The result of an effect: `stead.workflow.v1.StepResult`.
-#[derive(Clone, PartialEq, prost::Message)]
-struct StepResult {
-    /// The token that the effect named.
-    #[prost(string, tag = "1")]
-    token: String,
-    /// A gRPC status code; 0 if it succeeded.
-    #[prost(uint32, tag = "2")]
-    code: u32,
-    #[prost(string, tag = "3")]
-    message: String,
-    #[prost(bytes = "bytes", tag = "4")]
-    reply: Bytes,
-    /// The function itself has rejected the call.
-    #[prost(bool, tag = "5")]
-    rejected: bool,
-}
+use stead_proto::workflow::v1::{End, StepResult, Terminated};
 
 const TERMINATED: &str = "stead.workflow.v1.Terminated";
 
