@@ -39,16 +39,16 @@ impl Admin {
         let membership = self.membership()?;
         let status = membership.cluster.status();
         let member = find(&status.members, &request.node)?;
-        let is_set = membership.cluster.set_draining(member.node, !request.cancel).await;
+        let is_set = membership.cluster.set_draining(member.row.id, !request.cancel).await;
         match is_set {
             Ok(true) => Ok(api::DrainNodeResponse {
-                node_id: member.node.to_string(),
+                node_id: member.row.id.to_string(),
                 shards: member.shards as u32,
             }),
             Ok(false) => Err(Status::failed_precondition(format!(
                 "node {} is {}, so it has no shards to move",
-                member.node,
-                member.state.name()
+                member.row.id,
+                member.row.state.name()
             ))),
             Err(error) => Err(Status::unavailable(format!(
                 "the drain could not be stored; a retry is safe: {error}"
@@ -59,8 +59,8 @@ impl Admin {
     /// Why `/ready` fails while the node is being drained: load balancers then use other nodes.
     pub(super) fn giving_away(&self) -> Option<String> {
         let status = self.membership.as_deref()?.cluster.status();
-        let me = status.members.iter().find(|member| member.node == status.me)?;
-        (me.state == NodeState::Draining)
+        let me = status.members.iter().find(|member| member.row.id == status.me)?;
+        (me.row.state == NodeState::Draining)
             .then(|| format!("draining: the node owns {} shards", me.shards))
     }
 
@@ -88,8 +88,8 @@ impl Admin {
         let Some(membership) = self.membership.as_deref() else { return Vec::new() };
         let me = membership.cluster.node();
         let members = membership.cluster.status().members.into_iter();
-        let others = members.filter(|member| member.state.is_member() && member.node != me);
-        others.map(|member| member.node).collect()
+        let others = members.filter(|member| member.row.state.is_member() && member.row.id != me);
+        others.map(|member| member.row.id).collect()
     }
 
     /// Asks another node, and returns its answer.
@@ -277,8 +277,8 @@ fn find<'a>(members: &'a [MemberStatus], name: &str) -> Result<&'a MemberStatus,
     }
     let plain = name.replace('-', "").to_ascii_lowercase();
     let is_named = |member: &&MemberStatus| {
-        let digits = member.node.to_string().replace('-', "");
-        member.peer_addr.is_some_and(|address| address.to_string() == name)
+        let digits = member.row.id.to_string().replace('-', "");
+        member.row.peer_addr.is_some_and(|address| address.to_string() == name)
             || (!plain.is_empty() && digits.starts_with(&plain))
     };
     let mut found = members.iter().filter(is_named);
@@ -315,6 +315,7 @@ fn describe(cluster_id: &str, status: &ClusterStatus) -> api::Cluster {
 }
 
 fn member(member: &MemberStatus) -> api::Member {
+    let row = &member.row;
     let gossip = match member.liveness {
         None => "",
         Some(Liveness::Alive) => "alive",
@@ -322,19 +323,19 @@ fn member(member: &MemberStatus) -> api::Member {
         Some(Liveness::Down) => "down",
     };
     api::Member {
-        node_id: member.node.to_string(),
-        address: member.peer_addr.map(|address| address.to_string()).unwrap_or_default(),
-        zone: member.zone.to_string(),
-        capacity: member.capacity,
-        version: member.version.to_string(),
-        state: member.state.name().into(),
+        node_id: row.id.to_string(),
+        address: row.peer_addr.map(|address| address.to_string()).unwrap_or_default(),
+        zone: row.zone.to_string(),
+        capacity: row.capacity,
+        version: row.version.to_string(),
+        state: row.state.name().into(),
         gossip: gossip.into(),
-        incarnation: member.incarnation.0,
+        incarnation: row.incarnation.0,
         shards: member.shards as u32,
         lease_age: Some(time::duration(member.lease_age)),
-        revision: member.revision.0,
-        broken: member.broken.as_deref().unwrap_or_default().into(),
-        start_time: Some(time::timestamp(member.started_at_ms)),
+        revision: row.revision.0,
+        broken: row.broken.as_deref().unwrap_or_default().into(),
+        start_time: Some(time::timestamp(row.started_at_ms)),
     }
 }
 
@@ -344,32 +345,34 @@ mod tests {
 
     use super::*;
     use stead_common::{Code, Incarnation, Revision};
+    use stead_runtime::cluster::ownership::{NodeRow, Process};
 
     fn node(first: u8) -> MemberStatus {
         let mut id = [7; 16];
         id[0] = first;
-        MemberStatus {
-            node: NodeId(id),
+        let row = NodeRow {
+            id: NodeId(id),
+            hb: 0,
+            process: Process(id),
             state: NodeState::Active,
-            liveness: None,
             incarnation: Incarnation(1),
             peer_addr: Some(std::net::SocketAddr::from(([10, 0, 0, first], 7834))),
-            lease_age: Duration::ZERO,
-            shards: 3,
             zone: "".into(),
             capacity: 100,
             version: "0.1.0".into(),
             revision: Revision(1),
             broken: None,
             started_at_ms: 0,
-        }
+            lease: None,
+        };
+        MemberStatus { row, liveness: None, lease_age: Duration::ZERO, shards: 3 }
     }
 
     #[test]
     fn a_node_is_found_by_the_start_of_its_id_or_its_address() {
         let members = [node(0x12), node(0x13)];
-        for name in ["12", "12070707", "10.0.0.18:7834", &members[0].node.to_string()] {
-            assert_eq!(find(&members, name).unwrap().node, members[0].node, "{name}");
+        for name in ["12", "12070707", "10.0.0.18:7834", &members[0].row.id.to_string()] {
+            assert_eq!(find(&members, name).unwrap().row.id, members[0].row.id, "{name}");
         }
         let code = |name| find(&members, name).unwrap_err().code;
         assert_eq!(code("1"), Code::InvalidArgument);

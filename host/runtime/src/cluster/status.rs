@@ -1,15 +1,13 @@
 //! The cluster as an operator sees it from one node.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::members::Liveness;
-use crate::cluster::ownership::{LeaseTiming, NodeState};
+use crate::cluster::ownership::{LeaseTiming, NodeRow};
 use crate::cluster::this_node::ThisNode;
 use stead_common::clock;
-use stead_common::{Incarnation, NodeId, Revision};
+use stead_common::{NodeId, Revision};
 
 #[derive(Clone, Debug)]
 pub struct ClusterStatus {
@@ -35,22 +33,13 @@ pub struct ClusterStatus {
 
 #[derive(Clone, Debug)]
 pub struct MemberStatus {
-    pub node: NodeId,
-    pub state: NodeState,
+    /// As the store has it.
+    pub row: NodeRow,
     /// None for this node, and for nodes that gossip does not know.
     pub liveness: Option<Liveness>,
-    pub incarnation: Incarnation,
-    pub peer_addr: Option<SocketAddr>,
     /// Time since this node saw the lease being renewed.
     pub lease_age: Duration,
     pub shards: usize,
-    pub zone: Arc<str>,
-    pub capacity: u32,
-    pub version: Arc<str>,
-    pub revision: Revision,
-    /// Why the node cannot serve the live revision.
-    pub broken: Option<Arc<str>>,
-    pub started_at_ms: u64,
 }
 
 pub(super) fn of(this: &ThisNode) -> ClusterStatus {
@@ -64,22 +53,13 @@ pub(super) fn of(this: &ThisNode) -> ClusterStatus {
         *owned.entry(owner).or_default() += 1;
     }
     let members = view.nodes.iter().map(|row| MemberStatus {
-        node: row.id,
-        state: row.state,
+        row: row.clone(),
         liveness: liveness.get(&row.id).copied(),
-        incarnation: row.incarnation,
-        peer_addr: row.peer_addr,
         lease_age: view.observer.age(row.id, now).unwrap_or_default(),
         shards: owned.get(&row.id).copied().unwrap_or_default(),
-        zone: row.zone.clone(),
-        capacity: row.capacity,
-        version: row.version.clone(),
-        revision: row.revision,
-        broken: row.broken.clone(),
-        started_at_ms: row.started_at_ms,
     });
     let mut members: Vec<_> = members.collect();
-    members.sort_by_key(|member| member.node);
+    members.sort_by_key(|member| member.row.id);
     let halted = view.shards.iter().filter(|row| row.is_halted).count();
     let ownerless = routes.iter().filter(|route| route.owner.is_none()).count();
     let mut disagreements = disagreements(this.me(), &members, &liveness, &this.timing);
@@ -112,8 +92,8 @@ fn disagreements(
     let mut told = Vec::new();
     let is_fresh = |member: &MemberStatus| member.lease_age <= timing.renew_every * 2;
     for member in members {
-        let node = member.node;
-        match (member.liveness, member.state.is_member(), is_fresh(member)) {
+        let node = member.row.id;
+        match (member.liveness, member.row.state.is_member(), is_fresh(member)) {
             (Some(Liveness::Down | Liveness::Suspected), true, true) if node != me => {
                 told.push(format!(
                     "node {node} renews its lease, but does not answer gossip: is its peer port reachable from here (TCP and UDP)?"
@@ -125,12 +105,12 @@ fn disagreements(
             )),
             (Some(Liveness::Alive), false, _) => told.push(format!(
                 "node {node} answers gossip, but is {} in the store",
-                member.state.name()
+                member.row.state.name()
             )),
             _ => {}
         }
     }
-    let known = |node: &NodeId| members.iter().any(|member| member.node == *node);
+    let known = |node: &NodeId| members.iter().any(|member| member.row.id == *node);
     let mut strangers: Vec<_> = liveness.keys().filter(|node| !known(node)).collect();
     strangers.sort();
     for node in strangers {
@@ -142,23 +122,12 @@ fn disagreements(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::ownership::NodeState;
+    use crate::cluster::ownership::observer::tests::row;
 
     fn member(node: u8, state: NodeState, liveness: Option<Liveness>, age_ms: u64) -> MemberStatus {
-        MemberStatus {
-            node: NodeId([node; 16]),
-            state,
-            liveness,
-            incarnation: Incarnation(1),
-            peer_addr: None,
-            lease_age: Duration::from_millis(age_ms),
-            shards: 0,
-            zone: "".into(),
-            capacity: 100,
-            version: "".into(),
-            revision: Revision(0),
-            broken: None,
-            started_at_ms: 0,
-        }
+        let row = NodeRow { state, ..row(NodeId([node; 16]), 1, 0) };
+        MemberStatus { row, liveness, lease_age: Duration::from_millis(age_ms), shards: 0 }
     }
 
     #[test]

@@ -92,8 +92,8 @@ async fn any_node_can_make_another_drain() {
     assert!(b.cluster.set_draining(a.node(), true).await.unwrap());
     until("the drain", &both, || b.serves().len() == ALL).await;
     let status = b.cluster.status();
-    let row = status.members.iter().find(|member| member.node == a.node()).unwrap();
-    assert_eq!((row.state, row.shards), (NodeState::Draining, 0));
+    let member = status.members.iter().find(|member| member.row.id == a.node()).unwrap();
+    assert_eq!((member.row.state, member.shards), (NodeState::Draining, 0));
     assert!(b.cluster.set_draining(a.node(), false).await.unwrap());
     b.cluster.leave().await.unwrap();
     until("the way back", &both, || a.serves().len() == ALL).await;
