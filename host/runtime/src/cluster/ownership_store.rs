@@ -19,6 +19,9 @@ use stead_common::{Epoch, Incarnation, NodeId, Revision, Shard, backoff};
 use stead_journal::StoreError;
 use stead_journal::postgres::Database;
 
+type Statement<'q> = Query<'q, Postgres, PgArguments>;
+type Timed<T> = Result<Result<T, sqlx::Error>, tokio::time::error::Elapsed>;
+
 /// One connection, which runs one statement at a time. Each has a time limit: `statement_max`, or
 /// three times that if it may touch every shard. After an error or a timeout the next statement
 /// connects again. Dropping a future closes its connection.
@@ -231,7 +234,7 @@ impl OwnershipStore {
         let first = rows.first().ok_or_else(|| unavailable("no answer to the registration"))?;
         let mut shards = Vec::new();
         for row in &rows {
-            if row.try_get::<Option<i32>, _>("shard_id").map_err(failed)?.is_some() {
+            if get::<Option<i32>>(row, "shard_id")?.is_some() {
                 shards.push(shard_epoch(row)?);
             }
         }
@@ -264,7 +267,7 @@ impl OwnershipStore {
         let revision = Revision(get::<i64>(first, "revision")? as u64);
         let mut nodes = Vec::with_capacity(rows.len());
         for row in &rows {
-            if row.try_get::<Option<Vec<u8>>, _>("node_id").map_err(failed)?.is_some() {
+            if get::<Option<Vec<u8>>>(row, "node_id")?.is_some() {
                 nodes.push(node(row)?);
             }
         }
@@ -283,11 +286,7 @@ impl OwnershipStore {
 
     /// Declares a node dead and frees its shards, unless its row has changed.
     pub async fn fence(&mut self, expired: &Expired) -> Result<Fencing, StoreError> {
-        let query = sqlx::query(FENCE)
-            .bind(expired.node.0)
-            .bind(expired.incarnation.0 as i64)
-            .bind(expired.hb as i64);
-        let rows = self.many(query).await?;
+        let rows = self.many(unless_changed(FENCE, expired)).await?;
         let row = rows.first().ok_or_else(|| unavailable("no answer to the fencing"))?;
         Ok(Fencing {
             is_ours: get::<i64>(row, "dead")? > 0,
@@ -297,11 +296,7 @@ impl OwnershipStore {
 
     /// Removes a fenced node from the list, unless its row has changed or it owns a shard.
     pub async fn forget(&mut self, fenced: &Expired) -> Result<bool, StoreError> {
-        let query = sqlx::query(FORGET)
-            .bind(fenced.node.0)
-            .bind(fenced.incarnation.0 as i64)
-            .bind(fenced.hb as i64);
-        Ok(self.affected(query).await? > 0)
+        Ok(self.affected(unless_changed(FORGET, fenced)).await? > 0)
     }
 
     /// Frees shards that fenced nodes own.
@@ -394,24 +389,18 @@ impl OwnershipStore {
         self.affected(query).await.map(drop)
     }
 
-    async fn rows(
-        &mut self,
-        query: Query<'_, Postgres, PgArguments>,
-    ) -> Result<Vec<PgRow>, StoreError> {
+    async fn rows(&mut self, query: Statement<'_>) -> Result<Vec<PgRow>, StoreError> {
         self.rows_within(query, self.statement_max).await
     }
 
     /// Runs a statement that may touch every shard.
-    async fn many(
-        &mut self,
-        query: Query<'_, Postgres, PgArguments>,
-    ) -> Result<Vec<PgRow>, StoreError> {
+    async fn many(&mut self, query: Statement<'_>) -> Result<Vec<PgRow>, StoreError> {
         self.rows_within(query, self.statement_max * 3).await
     }
 
     async fn rows_within(
         &mut self,
-        query: Query<'_, Postgres, PgArguments>,
+        query: Statement<'_>,
         max: Duration,
     ) -> Result<Vec<PgRow>, StoreError> {
         let mut connection = self.connection().await?;
@@ -420,10 +409,7 @@ impl OwnershipStore {
         self.settle(connection, answer)
     }
 
-    async fn affected(
-        &mut self,
-        query: Query<'_, Postgres, PgArguments>,
-    ) -> Result<u64, StoreError> {
+    async fn affected(&mut self, query: Statement<'_>) -> Result<u64, StoreError> {
         let mut connection = self.connection().await?;
         let answer = query.execute(&mut connection);
         let answer = tokio::time::timeout(self.statement_max * 3, answer).await;
@@ -438,37 +424,35 @@ impl OwnershipStore {
         if let Some(at) = self.retry_at {
             tokio::time::sleep_until(at).await;
         }
-        let connect = self.database.connect();
-        match tokio::time::timeout(self.statement_max, connect).await {
-            Ok(Ok(connection)) => Ok(connection),
-            Ok(Err(error)) => Err(self.back_off(failed(error))),
-            Err(_) => Err(self.back_off(unavailable("it does not answer in time"))),
-        }
+        let connected = tokio::time::timeout(self.statement_max, self.database.connect()).await;
+        self.in_time(connected)
     }
 
-    fn settle<T>(
-        &mut self,
-        connection: PgConnection,
-        answer: Result<Result<T, sqlx::Error>, tokio::time::error::Elapsed>,
-    ) -> Result<T, StoreError> {
-        match answer {
-            Ok(Ok(answer)) => {
-                self.connection = Some(connection);
-                self.retry_at = None;
-                self.failures = 0;
-                Ok(answer)
-            }
-            Ok(Err(error)) => Err(self.back_off(failed(error))),
-            Err(_) => Err(self.back_off(unavailable("it does not answer in time"))),
-        }
+    fn settle<T>(&mut self, connection: PgConnection, answer: Timed<T>) -> Result<T, StoreError> {
+        let answer = self.in_time(answer)?;
+        self.connection = Some(connection);
+        self.retry_at = None;
+        self.failures = 0;
+        Ok(answer)
     }
 
-    fn back_off(&mut self, error: StoreError) -> StoreError {
+    /// Backs off after an error or a timeout.
+    fn in_time<T>(&mut self, answer: Timed<T>) -> Result<T, StoreError> {
+        let error = match answer {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(error)) => failed(error),
+            Err(_) => unavailable("it does not answer in time"),
+        };
         self.failures = self.failures.saturating_add(1);
         let wait = backoff(self.failures, LEASE_BACKOFF_MIN, LEASE_BACKOFF_MAX);
         self.retry_at = Some(clock::now() + wait);
-        error
+        Err(error)
     }
+}
+
+/// A statement about a node that takes effect only if the node's row is still as it was seen.
+fn unless_changed(sql: &'static str, seen: &Expired) -> Statement<'static> {
+    sqlx::query(sql).bind(seen.node.0).bind(seen.incarnation.0 as i64).bind(seen.hb as i64)
 }
 
 fn numbers(shards: &[Shard]) -> Vec<i32> {
@@ -501,7 +485,7 @@ fn state(row: &PgRow) -> Result<NodeState, StoreError> {
 
 fn node(row: &PgRow) -> Result<NodeRow, StoreError> {
     let broken: Arc<str> = get::<&str>(row, "broken")?.into();
-    let lease_ms: Option<i64> = row.try_get("lease_ms").map_err(failed)?;
+    let lease_ms: Option<i64> = get(row, "lease_ms")?;
     Ok(NodeRow {
         id: NodeId(bytes16(row, "node_id")?),
         incarnation: Incarnation(get::<i64>(row, "incarnation")? as u64),
@@ -520,8 +504,7 @@ fn node(row: &PgRow) -> Result<NodeRow, StoreError> {
 }
 
 fn shard(row: &PgRow) -> Result<ShardRow, StoreError> {
-    let owner: Option<&[u8]> = row.try_get("owner").map_err(failed)?;
-    let owner = match owner {
+    let owner = match get::<Option<&[u8]>>(row, "owner")? {
         Some(_) => {
             let by = Incarnation(get::<i64>(row, "owner_inc")? as u64);
             Some((NodeId(bytes16(row, "owner")?), by))

@@ -34,14 +34,8 @@ struct OwnershipReconciler {
 
 impl OwnershipReconciler {
     fn new(this: Arc<ThisNode>) -> Self {
-        let shards = this.owned_shards.shards();
-        Self {
-            this,
-            claims: Claims::default(),
-            pace: Pace::new(shards),
-            shards_read: 0,
-            was_failing: false,
-        }
+        let pace = Pace::new(this.owned_shards.shards());
+        Self { this, claims: Claims::default(), pace, shards_read: 0, was_failing: false }
     }
 
     async fn run(mut self) {
