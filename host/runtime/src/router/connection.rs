@@ -44,32 +44,42 @@ struct PendingAnswers {
 type Answered = Result<Arrived, NoRoom>;
 
 /// Why there is no connection.
-#[derive(Debug)]
-pub enum OpenFailed {
-    /// The other side closed the connection before it said hello: it does not accept this node's
-    /// key.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum NotConnected {
+    #[error("still connecting")]
+    Connecting,
+    /// Most likely one of the two does not accept the other's key or certificate.
+    #[error(
+        "the handshake failed; most likely the nodes have different cluster keys or certificates, or are \
+         of different clusters: {0}"
+    )]
     Rejected(String),
-    /// It said why it does not want to talk to this node.
-    Refused(String),
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<String> for NotConnected {
+    fn from(reason: String) -> Self {
+        Self::Failed(reason)
+    }
 }
 
 impl Connection {
     /// Says hello, and returns what the other side said.
-    pub async fn open(
+    pub(super) async fn open(
         http: SendRequest<Body>,
         me: NodeId,
         room: Arc<Budget>,
-    ) -> Result<(Self, Hello), OpenFailed> {
+    ) -> Result<(Self, Hello), NotConnected> {
         let outgoing = Outgoing::default();
         outgoing.send_first(0, Kind::Hello(messages::hello(me)));
         let mut client =
             PeerClient::with_origin(HttpConnection(http), Uri::from_static("https://peer.stead"))
                 .max_decoding_message_size(limits::PEER_MESSAGE_BYTES_MAX);
-        let opened = client.open_connection(outgoing.messages()).await;
-        let mut answers = opened.map_err(OpenFailed::from)?.into_inner();
-        let first = answers.message().await.map_err(OpenFailed::from)?;
+        let mut answers = client.open_connection(outgoing.messages()).await?.into_inner();
+        let first = answers.message().await?;
         let Some(Kind::Hello(hello)) = first.and_then(|message| message.kind) else {
-            return Err(OpenFailed::Refused("the other side did not say hello".into()));
+            return Err(NotConnected::Failed("the other side did not say hello".into()));
         };
         let pending = Arc::new(Mutex::new(PendingAnswers {
             is_open: true,
@@ -217,12 +227,13 @@ async fn read(
     drop(client);
 }
 
-impl From<tonic::Status> for OpenFailed {
+impl From<tonic::Status> for NotConnected {
     fn from(status: tonic::Status) -> Self {
         // Only the other side itself gives this code.
         if status.code() == tonic::Code::FailedPrecondition {
-            return Self::Refused(status.message().into());
+            return Self::Failed(status.message().into());
         }
+        // The other side closed the connection before it said hello: it does not accept this node's key.
         let broken = std::error::Error::source(&status);
         Self::Rejected(broken.map_or_else(|| status.message().into(), with_causes))
     }

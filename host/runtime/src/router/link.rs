@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio_rustls::TlsConnector;
 
-use crate::router::connection::{Connection, OpenFailed, with_causes};
+use crate::router::connection::{Connection, NotConnected, with_causes};
 use crate::router::messages;
 use crate::router::tls::{PeerIdentity, TlsClient};
 use stead_common::budget::Budget;
@@ -18,35 +18,19 @@ use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{Metrics, PeerLabels};
 use stead_common::{InFlight, NodeId, backoff, limits};
 
-/// Why there is no connection.
-#[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum NotConnected {
-    #[error("still connecting")]
-    Connecting,
-    /// Most likely one of the two does not accept the other's key or certificate.
-    #[error(
-        "the handshake failed; most likely the nodes have different cluster keys or certificates, or are \
-         of different clusters: {0}"
-    )]
-    Rejected(String),
-    #[error("{0}")]
-    Failed(String),
-}
-
-impl From<String> for NotConnected {
-    fn from(reason: String) -> Self {
-        Self::Failed(reason)
-    }
+/// This node's end of all its links.
+pub(super) struct LocalEnd {
+    pub(super) me: NodeId,
+    pub(super) identity: PeerIdentity,
+    pub(super) metrics: Metrics,
+    /// Bounds the answers that are arriving.
+    pub(super) arriving: Arc<Budget>,
 }
 
 pub(super) struct Link {
-    me: NodeId,
+    local: Arc<LocalEnd>,
     node: NodeId,
     pub(super) address: SocketAddr,
-    identity: PeerIdentity,
-    metrics: Metrics,
-    /// Bounds the answers that are arriving.
-    arriving: Arc<Budget>,
     pub(super) in_flight: InFlight,
     /// Calls of live methods, which may wait for long.
     pub(super) live: InFlight,
@@ -68,21 +52,11 @@ enum State {
 }
 
 impl Link {
-    pub(super) fn new(
-        me: NodeId,
-        node: NodeId,
-        address: SocketAddr,
-        identity: PeerIdentity,
-        metrics: Metrics,
-        arriving: Arc<Budget>,
-    ) -> Self {
+    pub(super) fn new(local: Arc<LocalEnd>, node: NodeId, address: SocketAddr) -> Self {
         Self {
-            me,
+            local,
             node,
             address,
-            identity,
-            metrics,
-            arriving,
             in_flight: InFlight::default(),
             live: InFlight::default(),
             state: Mutex::new(State::Down {
@@ -160,7 +134,7 @@ impl Drop for Attempt {
 async fn connect(attempt: Attempt) {
     let link = &attempt.0;
     let mut outcome = Err(NotConnected::Failed("there is no key".into()));
-    for client in link.identity.clients.iter() {
+    for client in link.local.identity.clients.iter() {
         let until = clock::now() + limits::PEER_CONNECT_MAX;
         outcome = match tokio::time::timeout_at(until, open(link, client)).await {
             Ok(opened) => opened,
@@ -197,7 +171,7 @@ async fn open(link: &Link, client: &TlsClient) -> Result<Connection, NotConnecte
         .handshake(TokioIo::new(stream))
         .await
         .map_err(|error| with_causes(&error))?;
-    let metrics = link.metrics.clone();
+    let metrics = link.local.metrics.clone();
     stead_common::spawn(async move {
         let open = metrics.peer_connections.get_or_create_owned(&PeerLabels { direction: "out" });
         open.inc();
@@ -208,11 +182,8 @@ async fn open(link: &Link, client: &TlsClient) -> Result<Connection, NotConnecte
     // In TLS 1.3 the client's handshake ends before the server has checked the client's key, and
     // another node may have the address by now. So no request is sent before the other side has
     // said hello.
-    let opened = Connection::open(http, link.me, link.arriving.clone()).await;
-    let (connection, hello) = opened.map_err(|failed| match failed {
-        OpenFailed::Rejected(reason) => NotConnected::Rejected(reason),
-        OpenFailed::Refused(reason) => NotConnected::Failed(reason),
-    })?;
+    let (connection, hello) =
+        Connection::open(http, link.local.me, link.local.arriving.clone()).await?;
     messages::check_protocol(&hello)?;
     match messages::node_id(&hello.node) {
         Some(node) if node == link.node => Ok(connection),

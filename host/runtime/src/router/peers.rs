@@ -12,8 +12,8 @@ use stead_proto::peer::v1::{Call, HandedShards};
 
 use crate::cluster::ProbeResult;
 use crate::router::answer::{CallFailed, PeerAnswer};
-use crate::router::connection::Connection;
-use crate::router::link::{Link, NotConnected};
+use crate::router::connection::{Connection, NotConnected};
+use crate::router::link::{Link, LocalEnd};
 use crate::router::messages;
 use crate::router::tls::PeerIdentity;
 use stead_common::budget::Budget;
@@ -26,29 +26,27 @@ use stead_common::{NodeId, Status, limits};
 pub struct Peers(Arc<Inner>);
 
 struct Inner {
-    me: NodeId,
-    identity: PeerIdentity,
-    metrics: Metrics,
-    arriving: Arc<Budget>,
+    local: Arc<LocalEnd>,
     links: RwLock<HashMap<NodeId, Arc<Link>>>,
 }
 
 impl Peers {
     pub fn new(me: NodeId, identity: PeerIdentity, metrics: Metrics) -> Self {
         let arriving = Arc::new(Budget::new(limits::PEER_ARRIVING_BYTES_MAX));
-        Self(Arc::new(Inner { me, identity, metrics, arriving, links: RwLock::default() }))
+        let local = Arc::new(LocalEnd { me, identity, metrics, arriving });
+        Self(Arc::new(Inner { local, links: RwLock::default() }))
     }
 
     pub fn me(&self) -> NodeId {
-        self.0.me
+        self.0.local.me
     }
 
     pub fn metrics(&self) -> &Metrics {
-        &self.0.metrics
+        &self.0.local.metrics
     }
 
     pub fn identity(&self) -> &PeerIdentity {
-        &self.0.identity
+        &self.0.local.identity
     }
 
     /// Forwards a command.
@@ -199,10 +197,7 @@ impl Peers {
         match links.get(&node) {
             Some(link) if link.address == address => link.clone(),
             _ => {
-                let (identity, metrics) = (self.0.identity.clone(), self.0.metrics.clone());
-                let arriving = self.0.arriving.clone();
-                let link = Link::new(self.0.me, node, address, identity, metrics, arriving);
-                let link = Arc::new(link);
+                let link = Arc::new(Link::new(self.0.local.clone(), node, address));
                 links.insert(node, link.clone());
                 link
             }
@@ -234,7 +229,7 @@ mod tests {
         let mut payload = b"\n\x03ada\x12\x80\x80\x01".to_vec();
         payload.resize(payload.len() + 16 * limits::KIB, 7);
         request.payload = payload.into();
-        let mut others = a.peers.0.arriving.reserve();
+        let mut others = a.peers.0.local.arriving.reserve();
         others.add(limits::PEER_ARRIVING_BYTES_MAX).unwrap();
         let refused = a.router.call(request.clone()).await.unwrap_err();
         assert_eq!((refused.code, refused.http_status()), (Code::Unknown, 503));
