@@ -302,6 +302,22 @@ pub struct MethodTotals {
     pub written_bytes: u64,
 }
 
+/// Counts something in a gauge until it is dropped.
+pub struct Gauged(Gauge);
+
+impl Gauged {
+    pub fn new(gauge: &Gauge) -> Self {
+        gauge.inc();
+        Self(gauge.clone())
+    }
+}
+
+impl Drop for Gauged {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
+
 impl Metrics {
     /// The caller keeps them beside the method.
     pub fn command(&self, service: &Arc<str>, method: &Arc<str>) -> CommandMetrics {

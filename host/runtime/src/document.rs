@@ -19,6 +19,7 @@ use crate::replicated::{EditEnd, Replicated};
 use crate::request::Request;
 use crate::router::Router;
 use stead_common::clock::{self, Instant};
+use stead_common::telemetry::Gauged;
 use stead_common::trace::Trace;
 use stead_common::{Address, Status, limits};
 
@@ -38,6 +39,7 @@ pub struct DocumentSession {
     sent: Option<Vec<Arc<[u8]>>>,
     awareness: Awareness,
     looked_at: Instant,
+    _counted: Gauged,
 }
 
 impl DocumentSession {
@@ -51,8 +53,8 @@ impl DocumentSession {
     ) -> Result<Self, Status> {
         let replicated = router.replicated()?.clone();
         let address = request.address()?;
-        replicated.metrics().document_editors.inc();
         let mut session = Self {
+            _counted: Gauged::new(&replicated.metrics().document_editors),
             changes: replicated.changed(&address),
             awareness: Awareness::new(replicated.clone(), &address, &method.field),
             request: Request {
@@ -161,11 +163,5 @@ impl DocumentSession {
         let deadline = clock::now() + limits::CALL_DEADLINE_DEFAULT;
         let is_durable = self.request.service.is_durable;
         Ok(self.replicated.edit(&self.address, is_durable, deadline, read).await?.result)
-    }
-}
-
-impl Drop for DocumentSession {
-    fn drop(&mut self) {
-        self.replicated.metrics().document_editors.dec();
     }
 }

@@ -14,7 +14,7 @@ use crate::entity::CrashReport;
 use crate::output::OutputEntry;
 use crate::registry::{Method, Service};
 use crate::request::Request;
-use stead_common::telemetry::CrashLabels;
+use stead_common::telemetry::{CrashLabels, Gauged};
 use stead_common::trace::SpanKind;
 use stead_common::{Code, Status, clock, limits};
 use stead_wasm::{
@@ -42,29 +42,13 @@ impl Actions {
         input: Option<Input>,
         output: Output,
     ) -> Result<(), Status> {
-        let open = Open::new(&self.inner);
+        let open = Gauged::new(&self.inner.metrics.streams);
         let (service, method) = (request.service.clone(), request.method.clone());
         let result = self.inner.run(request, input, Some(output)).await;
         drop(open);
         let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
         self.inner.metrics_of(&service, &method).ended(code);
         result.map(drop)
-    }
-}
-
-/// Counts a stream for as long as it is open.
-struct Open(Arc<Inner>);
-
-impl Open {
-    fn new(actions: &Arc<Inner>) -> Self {
-        actions.metrics.streams.inc();
-        Self(actions.clone())
-    }
-}
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.0.metrics.streams.dec();
     }
 }
 

@@ -10,6 +10,7 @@ use crate::live_query::broadcast::BroadcastListener;
 use crate::live_query::query::LiveQuery;
 use crate::live_query::{Inner, QueryKey, stopping};
 use crate::request::AnswerId;
+use stead_common::telemetry::Gauged;
 use stead_common::{FairReservation, Status};
 
 /// The answers for one caller. When the last caller with the same request is dropped, the query ends.
@@ -19,31 +20,8 @@ pub struct LiveCaller {
     first: Option<Arc<LiveAnswer>>,
     seen: Option<AnswerId>,
     _query: Arc<LiveQuery>,
-    _counted: CountedCaller,
-}
-
-/// Counts a caller until it is dropped.
-struct CountedCaller {
-    inner: Arc<Inner>,
+    _counted: Gauged,
     _reservation: FairReservation,
-}
-
-impl CountedCaller {
-    fn new(inner: &Arc<Inner>, service: &Arc<str>) -> Result<Self, Status> {
-        let Some(_reservation) = inner.callers.reserve(service, 1) else {
-            return Err(Status::resource_exhausted(format!(
-                "this node has as many callers of the live methods of {service} as it may; try again later"
-            )));
-        };
-        inner.metrics.live_callers.inc();
-        Ok(Self { inner: inner.clone(), _reservation })
-    }
-}
-
-impl Drop for CountedCaller {
-    fn drop(&mut self) {
-        self.inner.metrics.live_callers.dec();
-    }
 }
 
 impl LiveCaller {
@@ -53,14 +31,20 @@ impl LiveCaller {
         seen: Option<AnswerId>,
         connection: u64,
     ) -> Result<Self, Status> {
-        let counted = CountedCaller::new(inner, &key.service)?;
+        let service = &key.service;
+        let Some(_reservation) = inner.callers.reserve(service, 1) else {
+            return Err(Status::resource_exhausted(format!(
+                "this node has as many callers of the live methods of {service} as it may; try again later"
+            )));
+        };
+        let _counted = Gauged::new(&inner.metrics.live_callers);
         let query = inner.query(key);
         // A query that begins after the others were ended must end, too.
         if inner.is_stopping.load(Ordering::SeqCst) {
             return Err(stopping());
         }
         let answers = query.listen(connection);
-        Ok(Self { answers, first: None, seen, _query: query, _counted: counted })
+        Ok(Self { answers, first: None, seen, _query: query, _counted, _reservation })
     }
 
     /// Returns when there is an answer, even if the caller has seen it.
