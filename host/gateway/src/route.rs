@@ -8,7 +8,6 @@ use foldhash::fast::RandomState;
 use prost::Message as _;
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
-use stead_proto::google::api::http_rule::Pattern;
 
 use crate::access::Access;
 use crate::json_direct::JsonWriter;
@@ -16,7 +15,7 @@ use crate::json_write::EnumFormat;
 use crate::template::{Template, Tree, Variable};
 use crate::{error, transcode};
 use stead_common::{Address, Status, limits, names};
-use stead_runtime::registry::descriptor::{has_no_side_effects, http_rule};
+use stead_runtime::registry::descriptor::{has_no_side_effects, http_pattern, http_rule};
 use stead_runtime::registry::{Kind, Method, Service};
 use stead_runtime::request::Consistency;
 
@@ -243,16 +242,8 @@ impl Routes {
         number: usize,
         rule: HttpRule,
     ) -> Result<(), String> {
-        let (method, path) = match rule.pattern {
-            Some(Pattern::Get(path)) => ("GET".into(), path),
-            Some(Pattern::Put(path)) => ("PUT".into(), path),
-            Some(Pattern::Post(path)) => ("POST".into(), path),
-            Some(Pattern::Delete(path)) => ("DELETE".into(), path),
-            Some(Pattern::Patch(path)) => ("PATCH".into(), path),
-            Some(Pattern::Custom(custom)) => (custom.kind, custom.path),
-            None => return Err("google.api.http has no pattern".into()),
-        };
-        let template = Template::parse(&path).map_err(|error| error.to_string())?;
+        let (method, path) = http_pattern(&rule).ok_or("google.api.http has no pattern")?;
+        let template = Template::parse(path).map_err(|error| error.to_string())?;
         let input = &endpoint.input;
         let mut variables = Vec::new();
         for variable in &template.variables {
@@ -276,7 +267,7 @@ impl Routes {
             _ => None,
         };
         let binding = Binding {
-            path: path.as_str().into(),
+            path: path.into(),
             endpoint: endpoint.clone(),
             number,
             variables,
@@ -292,7 +283,7 @@ impl Routes {
                 name => Some(field(&endpoint.output, name, "response_body")?),
             },
         };
-        self.templates.insert(&method, &template, binding).map_err(|taken| {
+        self.templates.insert(method, &template, binding).map_err(|taken| {
             format!("{method} {path} is taken by {}", taken.endpoint.descriptor.full_name())
         })
     }

@@ -1,6 +1,7 @@
 //! Services as the admin API describes them.
 
 use stead_proto::admin::v1 as api;
+use stead_proto::google::api::HttpRule;
 use stead_proto::time;
 
 use crate::registry::descriptor;
@@ -35,24 +36,13 @@ fn describe_method(method: &Method) -> api::Method {
     }
 }
 
-fn bindings(mut rule: stead_proto::google::api::HttpRule) -> Vec<api::HttpBinding> {
-    use stead_proto::google::api::http_rule::Pattern;
-
-    let more = std::mem::take(&mut rule.additional_bindings);
-    std::iter::once(rule)
-        .chain(more)
-        .filter_map(|rule| {
-            let (method, path) = match rule.pattern? {
-                Pattern::Get(path) => ("GET".into(), path),
-                Pattern::Put(path) => ("PUT".into(), path),
-                Pattern::Post(path) => ("POST".into(), path),
-                Pattern::Delete(path) => ("DELETE".into(), path),
-                Pattern::Patch(path) => ("PATCH".into(), path),
-                Pattern::Custom(custom) => (custom.kind, custom.path),
-            };
-            Some(api::HttpBinding { method, path, body: rule.body })
-        })
-        .collect()
+fn bindings(rule: HttpRule) -> Vec<api::HttpBinding> {
+    let describe = |binding: &HttpRule| {
+        let (method, path) = descriptor::http_pattern(binding)?;
+        let body = binding.body.clone();
+        Some(api::HttpBinding { method: method.into(), path: path.into(), body })
+    };
+    descriptor::http_bindings(&rule).filter_map(describe).collect()
 }
 
 #[cfg(test)]

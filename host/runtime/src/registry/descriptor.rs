@@ -59,9 +59,14 @@ pub(super) fn shorten(mut sentence: String) -> String {
 
 /// Whether the field is (part of) the entity's key. The descriptor set need not contain the option.
 pub fn is_entity_key(field: &FieldDescriptor) -> bool {
+    is_marked(field, &ENTITY_KEY_OPTIONS)
+}
+
+/// Whether one of the options with these numbers is true for the field.
+pub(super) fn is_marked(field: &FieldDescriptor, numbers: &[u32]) -> bool {
     let options = field.options().encode_to_vec();
     wire::fields(&options).flatten().any(|option| {
-        ENTITY_KEY_OPTIONS.contains(&option.number)
+        numbers.contains(&option.number)
             && matches!(option.value, WireValue::Varint(value) if value != 0)
     })
 }
@@ -101,11 +106,27 @@ pub fn http_rule(method: &MethodDescriptor) -> Option<HttpRule> {
     try_http_rule(method).ok().flatten()
 }
 
+/// The rule itself, and its additional bindings.
+pub(super) fn http_bindings(rule: &HttpRule) -> impl Iterator<Item = &HttpRule> {
+    std::iter::once(rule).chain(&rule.additional_bindings)
+}
+
+/// The HTTP method and the path template of a binding.
+pub fn http_pattern(binding: &HttpRule) -> Option<(&str, &str)> {
+    Some(match binding.pattern.as_ref()? {
+        Pattern::Get(path) => ("GET", path),
+        Pattern::Put(path) => ("PUT", path),
+        Pattern::Post(path) => ("POST", path),
+        Pattern::Delete(path) => ("DELETE", path),
+        Pattern::Patch(path) => ("PATCH", path),
+        Pattern::Custom(custom) => (&custom.kind, &custom.path),
+    })
+}
+
 /// Whether the method has a route for GET, or a custom one, which may be for any HTTP method.
 pub(super) fn may_serve_get(method: &MethodDescriptor) -> bool {
     let Some(rule) = http_rule(method) else { return false };
-    let mut rules = std::iter::once(&rule).chain(&rule.additional_bindings);
-    rules.any(|rule| matches!(rule.pattern, Some(Pattern::Get(_) | Pattern::Custom(_))))
+    http_bindings(&rule).any(|it| matches!(it.pattern, Some(Pattern::Get(_) | Pattern::Custom(_))))
 }
 
 pub(super) fn try_http_rule(method: &MethodDescriptor) -> Result<Option<HttpRule>, DecodeError> {

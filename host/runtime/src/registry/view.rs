@@ -14,7 +14,7 @@ use prost_reflect::{
     ServiceDescriptor, Value,
 };
 
-use crate::registry::wire::{self, WireValue};
+use crate::registry::descriptor::{is_entity_key, is_marked};
 use stead_common::JournalName;
 use stead_common::limits::{VIEW_INDEXES_MAX, VIEW_ORDERS_MAX, VIEW_VALUE_BYTES_MAX};
 
@@ -127,7 +127,7 @@ impl ViewSchema {
 fn row_of(service: &ServiceDescriptor, faults: &mut Vec<String>) -> Option<MessageDescriptor> {
     let name = service.full_name();
     let mut rows = service.methods().filter_map(|method| {
-        let has_key = method.input().fields().any(|field| super::descriptor::is_entity_key(&field));
+        let has_key = method.input().fields().any(|field| is_entity_key(&field));
         match has_key {
             true => Some(method.output()),
             false => repeated(&method.output()).map(|(_, row)| row),
@@ -162,7 +162,7 @@ fn repeated(message: &MessageDescriptor) -> Option<(u32, MessageDescriptor)> {
 
 fn indexes_of(row: &MessageDescriptor, faults: &mut Vec<String>) -> Vec<IndexedField> {
     let mut indexes = Vec::new();
-    for field in row.fields().filter(is_indexed) {
+    for field in row.fields().filter(|field| is_marked(field, &[INDEXED_OPTION])) {
         let can_be = field.cardinality() != Cardinality::Repeated
             && match field.kind() {
                 Kind::Message(message) => message.full_name() == TIMESTAMP,
@@ -186,15 +186,6 @@ fn indexes_of(row: &MessageDescriptor, faults: &mut Vec<String>) -> Vec<IndexedF
         ));
     }
     indexes
-}
-
-fn is_indexed(field: &FieldDescriptor) -> bool {
-    use prost::Message as _;
-    let options = field.options().encode_to_vec();
-    wire::fields(&options).flatten().any(|option| {
-        option.number == INDEXED_OPTION
-            && matches!(option.value, WireValue::Varint(value) if value != 0)
-    })
 }
 
 impl ListMethod {

@@ -2,8 +2,8 @@
 
 use prost_reflect::{Kind, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
-use stead_proto::google::api::http_rule::Pattern;
 
+use crate::registry::descriptor::{http_bindings, http_pattern};
 use crate::registry::http_template::Template;
 use stead_common::limits::{FIELD_PATH_DEPTH_MAX, TEMPLATES_PER_METHOD_MAX};
 
@@ -16,8 +16,7 @@ pub(super) fn check(rule: &HttpRule, method: &MethodDescriptor) -> Vec<String> {
             "its google.api.http has {count} bindings; the limit is {TEMPLATES_PER_METHOD_MAX}"
         )];
     }
-    check_binding(rule, method, &mut faults);
-    for binding in &rule.additional_bindings {
+    for binding in http_bindings(rule) {
         check_binding(binding, method, &mut faults);
     }
     let mut routes = routes(rule);
@@ -30,11 +29,10 @@ pub(super) fn check(rule: &HttpRule, method: &MethodDescriptor) -> Vec<String> {
 
 fn check_binding(rule: &HttpRule, method: &MethodDescriptor, faults: &mut Vec<String>) {
     let (request, response) = (method.input(), method.output());
-    let (http_method, template) = pattern(rule);
-    if rule.pattern.is_none() {
+    let Some((http_method, template)) = http_pattern(rule) else {
         faults.push("its google.api.http names no path, such as get: \"/carts/{id}\"".to_owned());
         return;
-    }
+    };
     if http_method.is_empty() || !http_method.bytes().all(|byte| byte.is_ascii_graphic()) {
         faults.push(format!("its http template {template} has a custom kind that is no method"));
     }
@@ -64,27 +62,14 @@ fn check_binding(rule: &HttpRule, method: &MethodDescriptor, faults: &mut Vec<St
     }
 }
 
-fn pattern(rule: &HttpRule) -> (&str, &str) {
-    match &rule.pattern {
-        Some(Pattern::Get(path)) => ("GET", path),
-        Some(Pattern::Put(path)) => ("PUT", path),
-        Some(Pattern::Post(path)) => ("POST", path),
-        Some(Pattern::Delete(path)) => ("DELETE", path),
-        Some(Pattern::Patch(path)) => ("PATCH", path),
-        Some(Pattern::Custom(custom)) => (&custom.kind, &custom.path),
-        None => ("", ""),
-    }
-}
-
 /// The routes of a rule, equal for templates that differ only in the names of their variables: `GET
 /// /carts/*/items` for `get: "/carts/{user_id}/items"`.
 pub fn routes(rule: &HttpRule) -> Vec<String> {
-    let bindings = std::iter::once(rule).chain(&rule.additional_bindings);
     let route = |rule: &HttpRule| {
-        let (method, template) = pattern(rule);
+        let (method, template) = http_pattern(rule)?;
         Some(format!("{method} {}", Template::parse(template).ok()?))
     };
-    bindings.filter_map(route).collect()
+    http_bindings(rule).filter_map(route).collect()
 }
 
 /// A path variable must name a single value, which may be in a nested message.
@@ -124,6 +109,7 @@ fn is_text(message: &MessageDescriptor) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use stead_proto::google::api::http_rule::Pattern;
 
     #[test]
     fn routes_do_not_depend_on_the_names_of_variables() {
