@@ -19,15 +19,14 @@ use crate::registry::live::{Kind, Method, Module, RESULT_METHOD, Service};
 use crate::registry::live_method;
 use crate::registry::message_schema::MessageSchemas;
 use crate::registry::plan::TypeName;
+use crate::registry::validate::settings::Settings;
 use crate::registry::view::ViewSchema;
 use stead_common::limits::{
     ENTITY_TYPES_PER_MODULE_MAX, FAULTS_TOLD_MAX, JOURNAL_NAME_BYTES_MAX, METHODS_PER_SERVICE_MAX,
     PASSIVATE_AFTER_DEFAULT, SDK_NAME_BYTES_MAX, SNAPSHOT_EVERY_DEFAULT, TEMPLATES_PER_METHOD_MAX,
 };
 use stead_common::{Digest, JournalName, ServiceName};
-use stead_wasm::{
-    Component, Description, EntityType, InstanceLimits, Interfaces, Pool, needs_newer_host,
-};
+use stead_wasm::{Component, Description, EntityType, Interfaces, Pool, needs_newer_host};
 
 /// Packages whose services the host itself serves.
 const RESERVED_PACKAGES: [&str; 3] = ["grpc.health.", "grpc.reflection.", "stead.admin."];
@@ -43,10 +42,7 @@ pub struct CheckedType {
     pub name: TypeName,
     pub snapshot_every: u32,
     pub passivate_after: Duration,
-    pub limits: InstanceLimits,
-    pub share: u32,
-    pub history: u32,
-    pub is_durable: bool,
+    settings: Settings,
     pub view: Option<ViewSchema>,
     pub methods: BTreeMap<Arc<str>, Arc<Method>>,
 }
@@ -54,13 +50,8 @@ pub struct CheckedType {
 /// An error has one sentence per fault.
 pub fn check(description: &Description) -> Result<CheckedDescription, Vec<String>> {
     let mut faults = Faults::default();
-    let pool = match descriptor::read(&description.file_descriptor_set) {
-        Ok(pool) => Some(pool),
-        Err(fault) => {
-            faults.add(fault);
-            None
-        }
-    };
+    let pool = descriptor::read(&description.file_descriptor_set);
+    let pool = pool.map_err(|fault| faults.add(fault)).ok();
     let types = &description.entity_types;
     if types.is_empty() {
         faults.add("the module describes no entity type".to_owned());
@@ -118,30 +109,27 @@ pub fn assemble(
         comments: OnceLock::new(),
     });
     let service = |checked: CheckedType| {
-        let pooled = || (module.component.clone(), checked.name.service.to_arc(), checked.limits);
-        let pool_of = |kind: Kind| (checked.name.kind == kind).then(pooled);
-        let some_method =
-            checked.methods.values().next().filter(|_| checked.name.kind == Kind::Workflow);
+        let TypeName { service: name, kind, journal } = checked.name;
+        let Settings { limits, share, history, is_durable, .. } = checked.settings;
+        let component = || module.component.clone();
+        let some_method = checked.methods.values().next().filter(|_| kind == Kind::Workflow);
         Arc::new(Service {
-            result: some_method.map(|method| {
-                Arc::new(Method::of_host(method, &checked.name.service, RESULT_METHOD))
-            }),
-            action_pool: pool_of(Kind::Action)
-                .map(|(component, name, limits)| Pool::new(component, name, limits)),
-            replicated_pool: pool_of(Kind::Replicated)
-                .map(|(component, name, limits)| Pool::new(component, name, limits)),
-            view_pool: pool_of(Kind::View)
-                .map(|(component, name, limits)| Pool::new(component, name, limits)),
-            name: checked.name.service,
-            kind: checked.name.kind,
-            journal: checked.name.journal,
+            result: some_method.map(|other| Arc::new(Method::of_host(other, &name, RESULT_METHOD))),
+            action_pool: (kind == Kind::Action)
+                .then(|| Pool::new(component(), name.to_arc(), limits)),
+            replicated_pool: (kind == Kind::Replicated)
+                .then(|| Pool::new(component(), name.to_arc(), limits)),
+            view_pool: (kind == Kind::View).then(|| Pool::new(component(), name.to_arc(), limits)),
+            name,
+            kind,
+            journal,
             module: Arc::clone(&module),
             snapshot_every: checked.snapshot_every,
             passivate_after: checked.passivate_after,
-            limits: checked.limits,
-            share: checked.share as usize,
-            history: checked.history,
-            is_durable: checked.is_durable,
+            limits,
+            share: share as usize,
+            history,
+            is_durable,
             view: checked.view,
             methods: checked.methods,
             in_hand: Default::default(),
@@ -248,7 +236,7 @@ fn check_type(
     };
     find_equal_routes(&descriptor, routes, faults);
     let methods = check_methods(&descriptor, schemas, kind, faults);
-    let view = match (kind, settings.journal) {
+    let view = match (kind, settings.journal.clone()) {
         (Some(Kind::View), Some(journal)) => ViewSchema::of(&descriptor, journal, settings.version)
             .map_err(|found| found.into_iter().for_each(|fault| faults.add(fault)))
             .ok(),
@@ -268,24 +256,17 @@ fn check_type(
             0 => PASSIVATE_AFTER_DEFAULT,
             ms => Duration::from_millis(ms.into()),
         },
-        limits: settings.limits,
-        share: settings.share,
-        history: settings.history,
-        is_durable: settings.is_durable,
+        settings,
         view,
         methods,
     })
 }
 
-/// The kinds that this host runs.
-const KINDS: [Kind; 6] = Kind::ALL;
-
 fn kind(entity_type: &EntityType, interfaces: Interfaces, faults: &mut Faults) -> Option<Kind> {
     let (service, name) = (&entity_type.service, &entity_type.kind);
-    let kind = Kind::parse(name).filter(|kind| KINDS.contains(kind));
-    let Some(kind) = kind else {
+    let Some(kind) = Kind::parse(name) else {
         faults.unknown.get_or_insert_with(|| format!("has a function of the kind {name:?}"));
-        let known = KINDS.map(Kind::name).join(", ");
+        let known = Kind::ALL.map(Kind::name).join(", ");
         faults
             .add(format!("{service}: this host has no kind {name:?}; the kinds it knows: {known}"));
         return None;

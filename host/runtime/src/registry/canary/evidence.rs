@@ -150,10 +150,7 @@ impl Shares {
         alpha: f64,
         has: impl Fn(&EntityRecord) -> bool,
     ) -> Option<Worse> {
-        let count = |share: &Share| {
-            let found = share.entities.values().filter(|entity| has(entity)).count();
-            (found as u64, share.entities.len() as u64)
-        };
+        let count = |share: &Share| (share.count(&has), share.entities.len() as u64);
         significant(what, alpha, count(&self.new), count(&self.old))
     }
 
@@ -184,7 +181,7 @@ fn significant(what: &str, alpha: f64, new: (u64, u64), old: (u64, u64)) -> Opti
 impl Share {
     fn note(&mut self, hash: u64, end: TurnEnd) {
         self.commands += 1;
-        if !self.remembers(hash) {
+        if !is_remembered(hash, self.thinned) {
             return;
         }
         let entity = self.entities.entry(hash).or_default();
@@ -204,10 +201,6 @@ impl Share {
         }
     }
 
-    fn remembers(&self, hash: u64) -> bool {
-        is_remembered(hash, self.thinned)
-    }
-
     /// The mean time of a command of each entity in nanoseconds, sorted.
     fn times(&self) -> Vec<f64> {
         let timed = self.entities.values().filter(|entity| entity.timed > 0);
@@ -217,16 +210,17 @@ impl Share {
         times
     }
 
+    fn count(&self, has: impl Fn(&EntityRecord) -> bool) -> u64 {
+        self.entities.values().filter(|entity| has(entity)).count() as u64
+    }
+
     fn summary(&self) -> ShareSummary {
-        let count = |has: &dyn Fn(&EntityRecord) -> bool| {
-            self.entities.values().filter(|entity| has(entity)).count() as u64
-        };
-        let rejected = codes().map(|code| (code, count(&|entity| entity.was_rejected(code))));
+        let rejected = codes().map(|code| (code, self.count(|entity| entity.was_rejected(code))));
         let rejected = rejected.filter(|(_, found)| *found > 0);
         ShareSummary {
             commands: self.commands,
             entities: self.entities.len() as u64,
-            crashed: count(&|entity| entity.has_crashed),
+            crashed: self.count(|entity| entity.has_crashed),
             rejected: rejected.collect(),
             median: median(&self.times()).map(|nanos| Duration::from_nanos(nanos as u64)),
         }

@@ -54,8 +54,8 @@ fn a_faultless_description_becomes_services_with_the_hosts_defaults() {
     assert_eq!(cart.name.journal.as_str(), "cart");
     assert_eq!(cart.snapshot_every, SNAPSHOT_EVERY_DEFAULT);
     assert_eq!(cart.passivate_after, PASSIVATE_AFTER_DEFAULT);
-    assert_eq!(cart.limits.memory_bytes_max, GUEST_MEMORY_BYTES_DEFAULT);
-    assert_eq!(cart.limits.deadline, GUEST_DEADLINE_DEFAULT);
+    assert_eq!(cart.settings.limits.memory_bytes_max, GUEST_MEMORY_BYTES_DEFAULT);
+    assert_eq!(cart.settings.limits.deadline, GUEST_DEADLINE_DEFAULT);
     assert_eq!(cart.methods.keys().map(|name| &**name).collect::<Vec<_>>(), ["Add", "Get"]);
     assert_eq!(&*cart.methods["Add"].path, "/shop.Carts/Add");
     assert_eq!(
@@ -81,9 +81,9 @@ fn settings_are_taken_over() {
         Setting { name: "share".into(), value: "64".into() },
     ];
     let checked = checked(&description);
-    assert_eq!(checked.entity_types[0].limits.memory_bytes_max, GUEST_MEMORY_BYTES_MAX);
-    assert_eq!(checked.entity_types[0].limits.deadline, Duration::from_millis(1));
-    assert_eq!(checked.entity_types[0].share, 64);
+    assert_eq!(checked.entity_types[0].settings.limits.memory_bytes_max, GUEST_MEMORY_BYTES_MAX);
+    assert_eq!(checked.entity_types[0].settings.limits.deadline, Duration::from_millis(1));
+    assert_eq!(checked.entity_types[0].settings.share, 64);
 }
 
 #[test]
@@ -133,12 +133,12 @@ fn a_replicated_entity_may_live_in_memory_alone_and_no_other() {
     let alone = "shop.Carts: the setting durability is for replicated entities alone";
     assert_eq!(faults(&description), [alone]);
     description.entity_types[0].kind = "replicated".into();
-    assert!(!checked(&description).entity_types[0].is_durable);
+    assert!(!checked(&description).entity_types[0].settings.is_durable);
     description.entity_types[0].settings = vec![durability("disk")];
     let wrong = "shop.Carts: the setting durability is \"disk\"; it must be durable or memory";
     assert_eq!(faults(&description), [wrong]);
     description.entity_types[0].settings.clear();
-    assert!(checked(&description).entity_types[0].is_durable);
+    assert!(checked(&description).entity_types[0].settings.is_durable);
 }
 
 #[test]
@@ -148,11 +148,11 @@ fn every_kind_of_entity_is_taken_and_a_value_entity_may_ask_for_a_history() {
         description.entity_types[0].kind = kind.name().into();
         let plain = checked(&description);
         assert_eq!(plain.entity_types[0].name.kind, kind);
-        assert_eq!(plain.entity_types[0].history, 1);
+        assert_eq!(plain.entity_types[0].settings.history, 1);
         let history = |states: &str| Setting { name: "history".into(), value: states.into() };
         description.entity_types[0].settings = vec![history("1000")];
         if kind == Kind::Value {
-            assert_eq!(checked(&description).entity_types[0].history, 1_000);
+            assert_eq!(checked(&description).entity_types[0].settings.history, 1_000);
             description.entity_types[0].settings = vec![history("1001")];
             assert!(faults(&description)[0].contains("a number from 1 to 1000"));
         } else {
