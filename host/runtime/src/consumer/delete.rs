@@ -42,7 +42,7 @@ impl Consumers {
 /// until the new ones are built, and are deleted then.
 fn user(live: &Live, group: &str) -> Option<String> {
     if let Some(subscription) = Subscription::all(live).get(group) {
-        return Some(subscription.service().to_string());
+        return Some(subscription.service.name.to_string());
     }
     let (service, _version) = group.strip_prefix("view:")?.rsplit_once('@')?;
     let service = live.services.get(service).filter(|service| service.view.is_some())?;

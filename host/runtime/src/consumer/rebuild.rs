@@ -49,11 +49,11 @@ impl Rebuild {
     /// Returns whether rows are being built or have to be deleted.
     async fn step(&mut self, inner: &Inner) -> Result<bool, StoreError> {
         let live = inner.registry.live();
-        let views: Vec<(&str, u32)> = live
-            .services
-            .values()
-            .filter_map(|service| Some((service.name.as_str(), service.view.as_ref()?.version)))
-            .collect();
+        let views = live.services.values().filter_map(|service| {
+            let name = service.name.as_str();
+            Some((name, view_group(name, service.view.as_ref()?.version)))
+        });
+        let views: Vec<_> = views.collect();
         if views.is_empty() {
             inner.views.serve(HashMap::new());
             return Ok(false);
@@ -61,10 +61,6 @@ impl Rebuild {
         let groups = inner.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await?;
         let mut serving = HashMap::new();
         let mut is_busy = false;
-        let views: Vec<_> = views
-            .into_iter()
-            .map(|(service, version)| (service, view_group(service, version)))
-            .collect();
         self.forget_all_but(&views);
         for (service, current) in views {
             let prefix = format!("view:{service}@");

@@ -135,7 +135,8 @@ impl ShardReader {
                 }
                 None => {
                     let tries = u32::from(unfinished.contains(&address));
-                    position.laggard(address, next, tries, 0, String::new())
+                    let shard = position.shard();
+                    Laggard { shard, address, next, tries, due_ms: 0, error: String::new() }
                 }
             };
             checkpoint.laggards.push(laggard);
@@ -259,13 +260,13 @@ impl ShardPosition {
         self.waiting().count()
     }
 
-    /// When the next laggard is due, milliseconds since 1970.
     /// Ends all pauses after failures: a newer module may have mended their cause.
     pub fn forgive(&mut self) {
         (self.retry_at, self.failures) = (None, 0);
         self.laggards.values_mut().for_each(|laggard| laggard.due_ms = 0);
     }
 
+    /// When the next laggard is due, milliseconds since 1970.
     pub fn next_due_ms(&self) -> Option<u64> {
         self.waiting().map(|laggard| laggard.due_ms).min()
     }
@@ -279,17 +280,7 @@ impl ShardPosition {
         let wait = backoff(tries, limits::LAGGARD_BACKOFF_MIN, limits::LAGGARD_BACKOFF_MAX);
         let wait_ms = wait.as_millis() as u64;
         tracing::warn!(%address, event = %next, tries, wait_ms, error, "an event could not be consumed");
-        self.laggard(address, next, tries, clock::unix_ms() + wait_ms, error)
-    }
-
-    fn laggard(
-        &self,
-        address: Address,
-        next: Seq,
-        tries: u32,
-        due_ms: u64,
-        error: String,
-    ) -> Laggard {
+        let due_ms = clock::unix_ms() + wait_ms;
         Laggard { shard: self.shard(), address, next, tries, due_ms, error }
     }
 }

@@ -48,7 +48,7 @@ impl Consumers {
             status.push(GroupStatus {
                 live: subscription
                     .as_ref()
-                    .map(|live| (live.journal.to_string(), live.service().to_string())),
+                    .map(|live| (live.journal.to_string(), live.service.name.to_string())),
                 is_view: group.starts_with("view:"),
                 is_serving: inner.views.is_serving(&group),
                 behind: behind(&ends, &positions),

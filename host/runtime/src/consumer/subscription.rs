@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::registry::{Kind, Live, Method, Service, Start};
-use stead_common::{JournalName, ServiceName, limits};
+use stead_common::{JournalName, limits};
 use stead_wasm::{Pool, ViewInstance};
 
 /// A consumer group, and where its events go.
@@ -14,25 +14,20 @@ pub struct Subscription {
     pub group: Arc<str>,
     pub journal: JournalName,
     pub start: Start,
+    /// The service that consumes.
+    pub service: Arc<Service>,
     pub target: EventTarget,
 }
 
 #[derive(Clone)]
 pub enum EventTarget {
     Action(ConsumerMethods),
-    View(Projection),
-}
-
-#[derive(Clone)]
-pub struct Projection {
-    pub service: Arc<Service>,
-    pub pool: Pool<ViewInstance>,
+    View(Pool<ViewInstance>),
 }
 
 /// The methods of an action that consume with one group.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct ConsumerMethods {
-    pub service: Arc<Service>,
     /// By event type.
     pub by_type: BTreeMap<Arc<str>, Arc<Method>>,
     /// For events that no other method takes.
@@ -71,21 +66,9 @@ impl Subscription {
         all
     }
 
-    /// The service that consumes.
-    pub fn service(&self) -> &ServiceName {
-        match &self.target {
-            EventTarget::Action(methods) => &methods.service.name,
-            EventTarget::View(projection) => &projection.service.name,
-        }
-    }
-
     /// Whether two subscriptions of a group run the same code.
     pub fn is_same(&self, other: &Self) -> bool {
-        let digest = |target: &EventTarget| match target {
-            EventTarget::Action(methods) => methods.service.module.digest,
-            EventTarget::View(projection) => projection.service.module.digest,
-        };
-        self.journal == other.journal && digest(&self.target) == digest(&other.target)
+        self.journal == other.journal && self.service.module.digest == other.service.module.digest
     }
 }
 
@@ -101,7 +84,8 @@ fn view(service: &Arc<Service>) -> Option<Subscription> {
         group: view_group(service.name.as_str(), view.version).into(),
         journal: view.journal.clone(),
         start: Start::Beginning,
-        target: EventTarget::View(Projection { service: service.clone(), pool }),
+        service: service.clone(),
+        target: EventTarget::View(pool),
     })
 }
 
@@ -114,11 +98,8 @@ fn consumers(service: &Arc<Service>) -> Vec<Subscription> {
             group,
             journal: consume.journal.as_str().into(),
             start: consume.start,
-            target: EventTarget::Action(ConsumerMethods {
-                service: service.clone(),
-                by_type: BTreeMap::new(),
-                any: None,
-            }),
+            service: service.clone(),
+            target: EventTarget::Action(ConsumerMethods::default()),
         });
         let EventTarget::Action(methods) = &mut subscription.target else { continue };
         match &consume.event_type {

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 
 use crate::consumer::entity_events::EntityEvents;
-use crate::consumer::subscription::{ConsumerMethods, EventTarget, Projection, Subscription};
+use crate::consumer::subscription::{ConsumerMethods, EventTarget, Subscription};
 use crate::history::{self, History, HistoryStep};
 use crate::output::OutputEntry;
-use crate::registry::Method;
-use crate::request::{Caller, Consistency, Request, SentBy};
-use stead_common::trace::{self, Span, SpanKind, Trace};
-use stead_common::{Address, CallChain, Message, Seq, clock, limits};
+use crate::registry::{Method, Service};
+use crate::request::{Caller, Request};
+use stead_common::trace::{self, Span, SpanKind};
+use stead_common::{Address, Message, Seq, clock, limits};
 use stead_journal::{Journal, NewRow, RowChange, StoredEvent};
-use stead_wasm::{PoolError, StateChange};
+use stead_wasm::{Pool, PoolError, StateChange, ViewInstance};
 
 /// How far the events of one entity were consumed.
 pub struct ConsumeResult {
@@ -34,16 +34,16 @@ pub async fn consume(
     journal: &Journal,
     entities: Vec<EntityEvents>,
 ) -> Vec<ConsumeResult> {
-    let group = &subscription.group;
+    let Subscription { group, service, .. } = subscription;
     let results = futures_util::stream::iter(entities).map(|entity| async move {
         match &subscription.target {
-            EventTarget::Action(methods) => call(methods, caller, group, entity).await,
-            EventTarget::View(projection) => {
+            EventTarget::Action(methods) => call(service, methods, caller, group, entity).await,
+            EventTarget::View(pool) => {
                 let seqs = entity.events.first().zip(entity.events.last());
                 let mut span = seqs.map_or_else(Span::default, |(first, last)| {
                     consumer_span(group, &entity.address, first.seq, last.seq)
                 });
-                let result = fold(projection, group, journal, entity).await;
+                let result = fold(&Projection { service, pool }, group, journal, entity).await;
                 if let Some(fault) = &result.fault {
                     span.fail("update", fault);
                 }
@@ -55,6 +55,7 @@ pub async fn consume(
 }
 
 async fn call(
+    service: &Arc<Service>,
     methods: &ConsumerMethods,
     caller: &Arc<dyn Caller>,
     group: &Arc<str>,
@@ -67,7 +68,7 @@ async fn call(
         let method = methods.of(&event.event.type_name);
         if let Some(method) = method.filter(|_| !history::is_of_host(&event.event)) {
             let mut span = consumer_span(group, &result.address, seq, seq);
-            let mut request = request(methods, method, group, &result.address, event);
+            let mut request = request(service, method, group, &result.address, event);
             request.trace = span.trace();
             let called = caller.call(request).await;
             span.answered(&called);
@@ -112,7 +113,7 @@ fn consumer_span(group: &str, address: &Address, first: Seq, last: Seq) -> Span 
 }
 
 fn request(
-    methods: &ConsumerMethods,
+    service: &Arc<Service>,
     method: &Arc<Method>,
     group: &Arc<str>,
     address: &Address,
@@ -125,21 +126,11 @@ fn request(
         _ => event.data,
     };
     Request {
-        service: methods.service.clone(),
-        method: method.clone(),
-        payload,
         metadata,
         idempotency_key: Some(format!("{group}/{}/{seq}", address.id)),
-        fresh: None,
         deadline: clock::now() + limits::CONSUME_CALL_MAX,
         request_id: format!("{group}-{seq}").into(),
-        trace: Trace::default(),
-        chain: CallChain::default(),
-        has_timeout: false,
-        answer_metadata: None,
-        consistency: Consistency::Leased,
-        sent_by: SentBy::Function,
-        live: None,
+        ..Request::new(service.clone(), method.clone(), payload)
     }
 }
 
@@ -181,7 +172,7 @@ fn any(event: &Message) -> bytes::Bytes {
 /// Gives the view all events of the entity at once. If that fails, it gets them one by one, to find
 /// the one that fails.
 async fn fold(
-    projection: &Projection,
+    projection: &Projection<'_>,
     group: &Arc<str>,
     journal: &Journal,
     entity: EntityEvents,
@@ -260,7 +251,13 @@ impl RowUpdate {
     }
 }
 
-impl Projection {
+/// The code of a view.
+struct Projection<'a> {
+    service: &'a Service,
+    pool: &'a Pool<ViewInstance>,
+}
+
+impl Projection<'_> {
     /// The row of an entity whose history an operator has changed, from the events that count since.
     async fn begin_again(
         &self,
