@@ -81,14 +81,6 @@ impl Verifier {
         Self(Arc::new(Inner { registry, journal, shadow, metrics, nodes, ongoing, verified }))
     }
 
-    fn journal(&self) -> &Journal {
-        &self.0.journal
-    }
-
-    fn slot(&self) -> &ShadowSlot {
-        &self.0.shadow
-    }
-
     /// The verifications of this node that run, and some that have ended. The newest last.
     pub fn verifications(&self) -> Vec<Verification> {
         self.0.ongoing.list()

@@ -52,9 +52,7 @@ impl Entities {
         }
         let address = Address::new(service.journal.clone(), id);
         let _permit = self.inner.loader.permit(&address).await;
-        let component = &service.module.component;
-        let instance = component.instantiate(service.name.as_str(), id, service.limits);
-        let mut instance = instance.map_err(LoadError::from)?;
+        let mut instance = service.instantiate(&address).map_err(LoadError::from)?;
         for batch in events.chunks(limits::REPLAY_BATCH_EVENTS) {
             instance.apply(batch).map_err(LoadError::from)?;
             tokio::task::yield_now().await;

@@ -206,9 +206,7 @@ impl LoadedInstance {
     async fn empty(service: &Service, address: &Address, home: Home<'_>) -> Result<Self, Failure> {
         let (instance, member) = match home {
             Home::Alone => {
-                let (component, name) = (&service.module.component, service.name.as_str());
-                let make = || component.instantiate(name, address.id.as_str(), service.limits);
-                (service.worker_permit().await.run(make)?, None)
+                (service.worker_permit().await.run(|| service.instantiate(address))?, None)
             }
             Home::Shared(groups) => {
                 let (instance, member) = groups.join(service, address).await?;

@@ -17,8 +17,8 @@ use crate::registry::view::ViewSchema;
 use stead_common::telemetry::{CommandMetrics, Metrics};
 use stead_common::{Address, Digest, JournalName, Revision, ServiceName};
 use stead_wasm::{
-    ActionInstance, CallStart, Component, InstanceLimits, Pool, ReplicatedInstance, ViewInstance,
-    WorkerPermit,
+    ActionInstance, CallStart, Component, Failure, Instance, InstanceLimits, Pool,
+    ReplicatedInstance, ViewInstance, WorkerPermit,
 };
 
 /// One revision, ready to serve. Readers keep the `Arc` for the length of a call.
@@ -157,6 +157,11 @@ pub struct InHand {
 }
 
 impl Service {
+    /// An entity before its first event, in a WebAssembly instance of its own.
+    pub(crate) fn instantiate(&self, address: &Address) -> Result<Instance, Failure> {
+        self.module.component.instantiate(self.name.as_str(), address.id.as_str(), self.limits)
+    }
+
     /// Whether a call needs a [permit](Self::worker_permit), because the last ones were slow.
     pub(crate) fn is_slow(&self) -> bool {
         self.module.component.slow_services().has(self.name.as_str())

@@ -135,12 +135,12 @@ impl Candidates<'_> {
         Ok(is_all)
     }
 
-    /// The journals that were written since the feeds ended at `since`. Returns how many.
+    /// The journals that were written since the feeds ended at `since`.
     pub async fn written(
         &self,
         since: &[GroupPosition],
         ends: &[GroupPosition],
-    ) -> Result<usize, StoreError> {
+    ) -> Result<(), StoreError> {
         let mut seen: HashSet<Address> = HashSet::new();
         for end in ends {
             let begin = since.iter().find(|begin| begin.shard == end.shard);
@@ -152,12 +152,12 @@ impl Candidates<'_> {
                 for address in page.writers {
                     let is_read = self.readers.contains_key(&address.journal);
                     if is_read && seen.insert(address.clone()) && !self.send(address).await {
-                        return Ok(seen.len());
+                        return Ok(());
                     }
                 }
                 below = page.below;
             }
         }
-        Ok(seen.len())
+        Ok(())
     }
 }

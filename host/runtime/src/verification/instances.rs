@@ -5,7 +5,6 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 
 use crate::registry::Service;
-use crate::verification::pinpoint;
 use stead_common::Address;
 use stead_common::limits::VERIFY_JOURNALS_PER_INSTANCE_MAX;
 use stead_wasm::{Failure, Instance, SharedInstance};
@@ -25,7 +24,7 @@ impl Instances {
         address: &Address,
     ) -> Result<Instance, Failure> {
         if service.share == 1 {
-            return pinpoint::start(service, address);
+            return service.instantiate(address);
         }
         let is_usable = |(of, shared, used): &(Arc<Service>, SharedInstance, usize)| {
             Arc::ptr_eq(of, service)

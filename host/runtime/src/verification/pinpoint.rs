@@ -34,7 +34,7 @@ pub async fn pinpoint(
     if is_terminated || service.kind == Kind::Value && state.is_none() {
         return Ok(None);
     }
-    let mut instance = match start(service, address) {
+    let mut instance = match service.instantiate(address) {
         Ok(instance) => instance,
         Err(failure) => return unreadable(&last, failure),
     };
@@ -59,7 +59,7 @@ pub async fn pinpoint(
                 Err(_) => {}
             }
         }
-        instance = match start(service, address) {
+        instance = match service.instantiate(address) {
             Ok(instance) => instance,
             Err(failure) => return unreadable(&last, failure),
         };
@@ -79,7 +79,7 @@ async fn first_fault(
     address: &Address,
     mut before: usize,
 ) -> Result<Option<(StoredEvent, Failure)>, StoreError> {
-    let Ok(mut instance) = start(service, address) else { return Ok(None) };
+    let Ok(mut instance) = service.instantiate(address) else { return Ok(None) };
     while let Some(HistoryStep::Events(events)) = history.next().await? {
         let (known, new) = events.split_at(before.min(events.len()));
         before -= known.len();
@@ -99,16 +99,10 @@ fn messages(events: &[StoredEvent]) -> Vec<Message> {
     events.iter().map(|stored| stored.event.clone()).collect()
 }
 
-/// A fresh instance of its own.
-pub fn start(service: &Service, address: &Address) -> Result<Instance, Failure> {
-    let component = &service.module.component;
-    component.instantiate(service.name.as_str(), address.id.as_str(), service.limits)
-}
-
 /// The code must be able to read its own snapshots.
 fn reload(instance: &mut Instance, service: &Service, address: &Address) -> Result<(), Failure> {
     match instance.snapshot()? {
-        Some(state) => start(service, address)?.restore(&state),
+        Some(state) => service.instantiate(address)?.restore(&state),
         None => Ok(()),
     }
 }

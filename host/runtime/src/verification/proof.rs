@@ -60,14 +60,17 @@ impl Proof<'_> {
                 Selection::Scope(VerifyScope::All, _) => candidates.all().await.map(|()| true),
                 Selection::Scope(_, ends) => candidates.newest(ends).await,
                 Selection::Written(since, ends) => {
-                    candidates.written(since, ends).await.map(|_| false)
+                    candidates.written(since, ends).await.map(|()| false)
                 }
             }
         };
         let (started, expected) = (clock::now(), AtomicU64::new(0));
-        let now = |expected| {
-            let elapsed = started.elapsed();
-            VerifyProgress { expected, elapsed, ..tally.progress() }
+        let now = |expected| VerifyProgress {
+            journals: tally.journals.load(Relaxed),
+            events: tally.events.load(Relaxed),
+            unreadable: tally.failed.lock().len() as u64,
+            expected,
+            elapsed: started.elapsed(),
         };
         let counting = async { expected.store(self.expected(selection).await, Relaxed) };
         let telling = async {
@@ -138,17 +141,6 @@ impl Proof<'_> {
             unreadable_count: (unreadable.len() + rest.len()) as u64,
             unreadable,
         })
-    }
-}
-
-impl FoldTally {
-    fn progress(&self) -> VerifyProgress {
-        VerifyProgress {
-            journals: self.journals.load(Relaxed),
-            events: self.events.load(Relaxed),
-            unreadable: self.failed.lock().len() as u64,
-            ..VerifyProgress::default()
-        }
     }
 }
 

@@ -93,13 +93,10 @@ impl ShadowSlot {
         self.0.load_full()
     }
 
-    /// False if another shadow runs.
-    fn take(&self, shadow: Arc<Shadow>) -> bool {
-        self.0.compare_and_swap(&None::<Arc<Shadow>>, Some(shadow)).is_none()
-    }
-
-    fn leave(&self) {
-        self.0.store(None);
+    /// None if another shadow runs.
+    fn take(&self, shadow: Arc<Shadow>) -> Option<RunningShadow<'_>> {
+        let before = self.0.compare_and_swap(&None::<Arc<Shadow>>, Some(shadow));
+        before.is_none().then(|| RunningShadow(&self.0))
     }
 }
 
@@ -186,11 +183,11 @@ impl Shadow {
 }
 
 /// Ends a shadow, also if who asked for it goes away.
-struct RunningShadow<'a>(&'a ShadowSlot);
+struct RunningShadow<'a>(&'a ArcSwapOption<Shadow>);
 
 impl Drop for RunningShadow<'_> {
     fn drop(&mut self) {
-        self.0.leave();
+        self.0.store(None);
     }
 }
 
@@ -227,14 +224,11 @@ impl Verifier {
             left_out: AtomicU64::default(),
             tallies: Mutex::default(),
         });
-        let (runs, journal) = (Arc::downgrade(&shadow), self.journal().clone());
+        let (runs, journal) = (Arc::downgrade(&shadow), self.0.journal.clone());
         let done =
             move |turn: &ShadowedTurn, new| runs.upgrade().map(|it| it.note(turn, new)).is_some();
         worker::start(journal, queued, shadow.sample.clone(), self.beside_commands(), done)?;
-        if !self.slot().take(shadow.clone()) {
-            return Err(DeployError::ShadowRuns);
-        }
-        let _running = RunningShadow(self.slot());
+        let _running = self.0.shadow.take(shadow.clone()).ok_or(DeployError::ShadowRuns)?;
         let began = clock::now();
         let ends_at = began + options.lasts;
         while clock::now() < ends_at && shadow.compared.load(Relaxed) < options.commands_max {

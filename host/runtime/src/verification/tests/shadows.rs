@@ -29,7 +29,7 @@ async fn shadowed(outcomes: Vec<Outcome>) -> ShadowReport {
     let (live, outcomes) = (host.registry.live(), Mutex::new(outcomes));
     let (service, method) = live.method("t.A", "Do").unwrap();
     let send = |_| {
-        let (shadow, address) = (host.verifier.slot().get().unwrap(), Address::new("a", "e0"));
+        let (shadow, address) = (host.verifier.0.shadow.get().unwrap(), Address::new("a", "e0"));
         for outcome in outcomes.lock().drain(..) {
             shadow.take(service, &address, Seq(3), method, &command(b""), &Ok(Ok(outcome)));
         }
