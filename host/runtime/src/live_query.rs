@@ -122,7 +122,7 @@ impl LiveQueries {
         self.0.is_stopping.store(true, Ordering::SeqCst);
         let queries: Vec<_> = self.0.queries.lock().values().filter_map(Weak::upgrade).collect();
         for query in queries {
-            query.end(stopping());
+            query.answers.send(Err(stopping()));
         }
     }
 }

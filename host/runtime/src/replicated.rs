@@ -111,15 +111,12 @@ impl Replicated {
         let (sender, joined) =
             watch::channel(if network.is_none() { Joined::ForAll } else { Joined::Not });
         let mut tasks = vec![
-            AbortOnDropHandle::new(stead_common::spawn(storage.clone().follow_shards())),
-            AbortOnDropHandle::new(stead_common::spawn(upkeep::keep_small(
-                replication.clone(),
-                owned_shards,
-            ))),
+            stead_common::spawn(storage.clone().follow_shards()),
+            stead_common::spawn(upkeep::keep_small(replication.clone(), owned_shards)),
         ];
         if let Some(network) = network {
             let follow = membership::follow(replication.clone(), network, sender);
-            tasks.push(AbortOnDropHandle::new(stead_common::spawn(follow)));
+            tasks.push(stead_common::spawn(follow));
         }
         let turns = (0..REPLICATED_TURNS).map(|_| Mutex::default()).collect();
         let inner = Inner {
@@ -133,7 +130,7 @@ impl Replicated {
             in_flight: InFlight::default(),
             stopping: Default::default(),
             draining: Default::default(),
-            _tasks: tasks,
+            _tasks: tasks.into_iter().map(AbortOnDropHandle::new).collect(),
         };
         Self { inner: Arc::new(inner) }
     }

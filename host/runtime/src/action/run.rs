@@ -12,7 +12,6 @@ use crate::action::host_calls::ActionCalls;
 use crate::action::{Actions, Inner, Input, Output, stopping};
 use crate::entity::CrashReport;
 use crate::output::OutputEntry;
-use crate::registry::{Method, Service};
 use crate::request::Request;
 use stead_common::telemetry::{CrashLabels, Gauged};
 use stead_common::trace::SpanKind;
@@ -30,7 +29,8 @@ impl Actions {
         let result = self.inner.run(request, input, None).await;
         let result = result.map(|reply| reply.unwrap_or_default());
         let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
-        self.inner.metrics_of(&service, &method).answered(code, clock::now() - started);
+        let metrics = method.metrics_of(&service.name, &self.inner.metrics);
+        metrics.answered(code, clock::now() - started);
         result
     }
 
@@ -47,20 +47,12 @@ impl Actions {
         let result = self.inner.run(request, input, Some(output)).await;
         drop(open);
         let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
-        self.inner.metrics_of(&service, &method).ended(code);
+        method.metrics_of(&service.name, &self.inner.metrics).ended(code);
         result.map(drop)
     }
 }
 
 impl Inner {
-    fn metrics_of<'a>(
-        &self,
-        service: &Service,
-        method: &'a Method,
-    ) -> &'a stead_common::telemetry::CommandMetrics {
-        method.metrics_of(&service.name, &self.metrics)
-    }
-
     async fn run(
         self: &Arc<Self>,
         mut request: Request,
@@ -152,7 +144,7 @@ impl Inner {
             })
             .await
         };
-        self.metrics_of(&request.service, &request.method).ran(running, 0);
+        request.method.metrics_of(&request.service.name, &self.metrics).ran(running, 0);
         request.add_answer_metadata(instance.take_answer_metadata());
         request.add_output("", instance.take_output());
         let conclusion = match handled {

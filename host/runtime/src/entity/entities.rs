@@ -92,11 +92,10 @@ impl Entities {
         follow_writes(&runner, &outbox, &timers);
         let mut tasks: Vec<_> = outbox_tasks.into();
         tasks.push(timer_task);
-        tasks.push(AbortOnDropHandle::new(stead_common::spawn(residents::passivate_idle(
-            residents.clone(),
-        ))));
-        let follow = follow_deployments(registry, residents.clone(), revisions);
-        tasks.push(AbortOnDropHandle::new(stead_common::spawn(follow)));
+        let passivate = stead_common::spawn(residents::passivate_idle(residents.clone()));
+        let follow =
+            stead_common::spawn(follow_deployments(registry, residents.clone(), revisions));
+        tasks.extend([passivate, follow].map(AbortOnDropHandle::new));
         let inner = Inner {
             commands,
             residents,

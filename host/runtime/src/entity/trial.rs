@@ -62,30 +62,27 @@ impl Entities {
         };
         let handled = turn.handle();
         let output = turn.instance.take_output();
-        let (end, change) = match turn.conclude(handled) {
-            TurnOutcome::Answered(Ok(answer)) => (TrialEnd::Answered(answer), None),
-            TurnOutcome::Answered(Err(status)) => (TrialEnd::Rejected(status), None),
+        let (mut events, mut effects, mut timers) = (Vec::new(), Vec::new(), Vec::new());
+        let end = match turn.conclude(handled) {
+            TurnOutcome::Answered(Ok(answer)) => TrialEnd::Answered(answer),
+            TurnOutcome::Answered(Err(status)) => TrialEnd::Rejected(status),
             TurnOutcome::Changed(change) => {
-                (TrialEnd::Answered(change.answer.clone()), Some(change))
+                let EntityChange { write, answer, synchronous, .. } = *change;
+                (events, timers) = (write.events, write.timers);
+                for effect in write.effects {
+                    let is_synchronous = synchronous.contains(&effect.id);
+                    effects.push((effect, is_synchronous));
+                }
+                TrialEnd::Answered(answer)
             }
             TurnOutcome::Crashed(failure) => {
                 let during = format!("handle {}", request.method.name);
-                (TrialEnd::Crashed(CrashReport::of(&failure, during)), None)
+                TrialEnd::Crashed(CrashReport::of(&failure, during))
             }
             TurnOutcome::Outdated => {
                 return Err(Status::internal("a command that is tried has no epoch"));
             }
         };
-        let (write, waits_for) = match change.map(|change| *change) {
-            Some(EntityChange { write, synchronous, .. }) => (Some(write), synchronous),
-            None => (None, Vec::new()),
-        };
-        let (events, effects, timers) =
-            write.map(|write| (write.events, write.effects, write.timers)).unwrap_or_default();
-        let effects = effects.into_iter().map(|effect| {
-            let is_synchronous = waits_for.contains(&effect.id);
-            (effect, is_synchronous)
-        });
-        Ok(Trial { seq: loaded.seq, end, output, events, effects: effects.collect(), timers })
+        Ok(Trial { seq: loaded.seq, end, output, events, effects, timers })
     }
 }

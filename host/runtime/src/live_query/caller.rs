@@ -43,7 +43,7 @@ impl LiveCaller {
         if inner.is_stopping.load(Ordering::SeqCst) {
             return Err(stopping());
         }
-        let answers = query.listen(connection);
+        let answers = query.answers.listen(connection);
         Ok(Self { answers, first: None, seen, _query: query, _counted, _reservation })
     }
 

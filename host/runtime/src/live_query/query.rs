@@ -5,13 +5,13 @@ use std::sync::{Arc, Weak};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::live_query::answer::{AnswerRoom, LiveAnswer};
-use crate::live_query::broadcast::{Broadcast, BroadcastListener};
+use crate::live_query::broadcast::Broadcast;
 use crate::live_query::{Inner, QueryKey};
 use crate::request::AnswerId;
 use stead_common::{Code, Status, backoff, clock, limits};
 
 pub struct LiveQuery {
-    answers: Arc<Broadcast>,
+    pub(super) answers: Arc<Broadcast>,
     key: QueryKey,
     inner: Weak<Inner>,
     this: Weak<Self>,
@@ -26,14 +26,6 @@ impl LiveQuery {
             let _task = AbortOnDropHandle::new(stead_common::spawn(task));
             Self { answers, key, inner: Arc::downgrade(inner), this: this.clone(), _task }
         })
-    }
-
-    pub(super) fn listen(&self, connection: u64) -> BroadcastListener {
-        self.answers.listen(connection)
-    }
-
-    pub(super) fn end(&self, status: Status) {
-        self.answers.send(Err(status));
     }
 }
 

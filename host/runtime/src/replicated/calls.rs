@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use crate::registry::descriptor::has_no_side_effects;
-use crate::registry::{Method, Service};
 use crate::replicated::Replicated;
 use crate::replicated::assurance::Assurance;
 use crate::replicated::copies::EditedData;
@@ -46,12 +45,8 @@ impl Replicated {
         let started = clock::now();
         let result = self.run(&request).await;
         let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
-        let (service, method): (&Service, &Method) = (&request.service, &request.method);
-        let metrics = &self.inner.replication.metrics;
-        method
-            .metrics
-            .get_or_init(|| metrics.command(&service.name.to_arc(), &method.name))
-            .answered(code, clock::now() - started);
+        let metrics = request.method.metrics_of(&request.service.name, self.metrics());
+        metrics.answered(code, clock::now() - started);
         result
     }
 
