@@ -297,6 +297,19 @@ impl Copies {
         }
     }
 
+    /// The wanted durable entities that have data. The one that was changed last is first, because the journal is most
+    /// likely to lack its changes.
+    pub fn durable(&self, is_wanted: impl Fn(&Address) -> bool) -> Vec<Address> {
+        let mut found = Vec::new();
+        self.each(|address, copy| {
+            if copy.is_durable && !copy.knowledge.is_empty() && is_wanted(address) {
+                found.push((copy.changed_ms, address.clone()));
+            }
+        });
+        found.sort_unstable_by(|a, b| b.cmp(a));
+        found.into_iter().map(|(_, address)| address).collect()
+    }
+
     /// A hash of each part.
     pub fn hashes(&self) -> Vec<u64> {
         let hashed = |part: &Mutex<Part>| {

@@ -1,6 +1,5 @@
 //! An orderly stop, after which the journal has every change that this node has acknowledged.
 
-use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 
@@ -45,15 +44,7 @@ impl Replicated {
     }
 
     async fn store_all(&self, network: &dyn ReplicaNetwork) {
-        let mut found = Vec::new();
-        self.inner.replication.copies.each(|address, copy| {
-            if copy.is_durable && !copy.knowledge.is_empty() {
-                found.push((copy.changed_ms, address.clone()));
-            }
-        });
-        // The journal is most likely to lack the newest changes.
-        found.sort_unstable_by_key(|(changed_ms, _)| Reverse(*changed_ms));
-        let mut left: Vec<Address> = found.into_iter().map(|(_, address)| address).collect();
+        let mut left = self.inner.replication.copies.durable(|_| true);
         loop {
             let mut by_owner: HashMap<NodeId, Vec<Address>> = HashMap::new();
             for address in left {

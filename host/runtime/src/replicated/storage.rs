@@ -16,7 +16,7 @@ use stead_common::limits::{
     REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS, REPLICATED_EVENTS_MAX, REPLICATED_LOADED_AT_ONCE_MAX,
     REPLICATED_STORE_EVERY, REPLICATED_STORE_RETRY_MAX, REPLICATED_STORE_RETRY_MIN,
 };
-use stead_common::{Address, Fence, Seq, Shard, Status, clock};
+use stead_common::{Address, Fence, Message, Seq, Shard, Status, clock};
 use stead_journal::{AppendError, EntityWrite, Journal, ShardEvent, StoreError};
 
 pub struct ReplicaStorage {
@@ -58,6 +58,17 @@ pub struct NotStoredHere;
 struct StoredReplica {
     knowledge: Knowledge,
     at: StoredAt,
+}
+
+impl StoredAt {
+    /// After a further event, which has all data if `is_whole`.
+    fn after(self, seq: Seq, event: &Message, is_whole: bool) -> Self {
+        let (events, bytes) = match is_whole {
+            true => (0, 0),
+            false => (self.events + 1, self.bytes.saturating_add(event.size() as u32)),
+        };
+        Self { seq, events, bytes, ..self }
+    }
 }
 
 impl ReplicaStorage {
@@ -243,12 +254,7 @@ impl ReplicaStorage {
         changes: &Knowledge,
     ) -> (EntityWrite, StoredAt) {
         let mut event = changes.to_event(false);
-        let mut after = StoredAt {
-            seq: at.seq.plus(1),
-            events: at.events + 1,
-            bytes: at.bytes.saturating_add(event.size() as u32),
-            ..at
-        };
+        let mut after = at.after(at.seq.plus(1), &event, false);
         let mut forget_before = None;
         let copy = replication.copies.get(address).filter(|copy| {
             let is_due = after.events >= REPLICATED_EVENTS_MAX
@@ -257,7 +263,7 @@ impl ReplicaStorage {
         });
         if let Some(copy) = copy {
             event = copy.knowledge.to_event(true);
-            after = StoredAt { events: 0, bytes: 0, ..after };
+            after = at.after(after.seq, &event, true);
             forget_before = Some(after.seq).filter(|seq| seq.0 > 1);
         }
         let new = EntityWrite::new(address.clone(), fence, at.seq, clock::unix_ms());
@@ -327,16 +333,7 @@ impl ReplicaStorage {
                     StoreError::Corrupt { reason: reason.into() }
                 })?;
                 knowledge.merge(&change);
-                let bytes = stored.event.size() as u32;
-                at = match is_whole {
-                    true => StoredAt { seq: stored.seq, events: 0, bytes: 0, ..at },
-                    false => StoredAt {
-                        seq: stored.seq,
-                        events: at.events + 1,
-                        bytes: at.bytes.saturating_add(bytes),
-                        ..at
-                    },
-                };
+                at = at.after(stored.seq, &stored.event, is_whole);
             }
             if !page.more {
                 return Ok((knowledge, at));
@@ -355,16 +352,8 @@ impl ReplicaStorage {
             });
             let gained: HashSet<Shard> = gained.collect();
             let Some(replication) = self.replication() else { return };
-            let mut found = Vec::new();
-            replication.copies.each(|address, copy| {
-                let is_mine = || gained.contains(&owned_shards.shard_of(address));
-                if copy.is_durable && !copy.knowledge.is_empty() && is_mine() {
-                    found.push((copy.changed_ms, address.clone()));
-                }
-            });
-            // What was changed last is most likely to be missing.
-            found.sort_unstable_by(|a, b| b.cmp(a));
-            for (_, address) in found {
+            let is_gained = |address: &Address| gained.contains(&owned_shards.shard_of(address));
+            for address in replication.copies.durable(is_gained) {
                 self.store(&address, |_| {});
             }
         }
