@@ -5,6 +5,7 @@ pub mod server;
 
 mod activity;
 mod connections;
+mod self_wake;
 pub mod tls;
 pub mod tokens;
 mod unread;

@@ -29,6 +29,7 @@ use crate::conversions::Conversions;
 use crate::cors::Cors;
 use crate::incoming::UnreadBody;
 use crate::pages::AllowedHosts;
+use crate::self_wake::SelfWakes;
 use crate::socket::SocketSlot;
 use crate::tokens::TokenVerifier;
 use crate::unread::UnreadAnswers;
@@ -275,17 +276,23 @@ where
     let mut due = clock::now() + options.header_read_timeout;
     let mut timer = pin!(tokio::time::sleep_until(due));
     let (mut is_closing, mut has_yielded) = (false, false);
+    let self_wakes = SelfWakes::new().await;
 
     poll_fn(|cx| {
         // Tokio would run this task right after each stream that has a message. If the other tasks run first, many
         // messages share one write.
-        has_yielded = !has_yielded && activity.is_multiplexing();
+        let is_multiplexing = activity.is_multiplexing();
+        has_yielded = !has_yielded && is_multiplexing;
         if has_yielded {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
         loop {
-            if let Poll::Ready(result) = http.as_mut().poll(cx) {
+            let polled = match is_multiplexing {
+                true => http.as_mut().poll(cx),
+                false => self_wakes.poll(http.as_mut()),
+            };
+            if let Poll::Ready(result) = polled {
                 if let Err(error) = result {
                     tracing::debug!(error, "connection failed");
                 }
