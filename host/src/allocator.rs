@@ -3,7 +3,7 @@
 //! By default it raises its thresholds with each large buffer that is freed. A node would then keep hundreds of
 //! megabytes after a burst of large messages.
 
-use stead_common::limits::{HEAP_KEPT_BYTES_MAX, MAPPED_BUFFER_BYTES_MIN};
+use stead_common::limits::{HEAP_GROWTH_BYTES, HEAP_KEPT_BYTES_MAX, MAPPED_BUFFER_BYTES_MIN};
 
 /// # Safety
 ///
@@ -13,5 +13,6 @@ pub unsafe fn configure() {
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BUFFER_BYTES_MIN as libc::c_int);
         libc::mallopt(libc::M_TRIM_THRESHOLD, HEAP_KEPT_BYTES_MAX as libc::c_int);
+        libc::mallopt(libc::M_TOP_PAD, HEAP_GROWTH_BYTES as libc::c_int);
     }
 }

@@ -541,6 +541,8 @@ pub const ANSWERS_BYTES_MAX: usize = 256 * MIB;
 pub const MAPPED_BUFFER_BYTES_MIN: usize = MIB;
 /// Free memory that it keeps at the end of each heap.
 pub const HEAP_KEPT_BYTES_MAX: usize = 8 * MIB;
+/// A heap grows by this much more than is needed. Each step is a system call.
+pub const HEAP_GROWTH_BYTES: usize = MIB;
 /// Large replies that wait to be converted into answers.
 pub const WAITING_REPLIES_BYTES_MAX: usize = 256 * MIB;
 /// Fields of a reply's message types that get a table, by which JSON is written without decoding.
