@@ -553,6 +553,8 @@ pub const SMALL_BODY_BYTES: usize = 16 * KIB;
 pub const LARGE_MESSAGE_BYTES: usize = 64 * KIB;
 /// HTTP gets the next piece of an answer when the client has room for more.
 pub const ANSWER_PIECE_BYTES: usize = 16 * KIB;
+/// The head and the body of an answer are copied into one buffer if they fit.
+pub const JOINED_WRITE_BYTES_MAX: usize = 2 * KIB;
 /// After this long, an answer must have been read at this rate on average. Otherwise it makes room for others, if they
 /// need it.
 pub const ANSWER_SLOW_START: Duration = Duration::from_secs(1);

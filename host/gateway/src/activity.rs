@@ -8,10 +8,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::wire::Wire;
 use stead_common::clock::{self, Instant};
+use stead_common::limits;
 
 /// Nearly always only the task of the connection uses it.
 pub struct Activity {
@@ -151,6 +153,14 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for WatchedIo<T> {
         cx: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        // The kernel takes one buffer (`send`) faster than a head and a body (`writev`).
+        if let [head, body] = bytes
+            && head.len() + body.len() <= limits::JOINED_WRITE_BYTES_MAX
+        {
+            let mut joined = SmallVec::<[u8; limits::JOINED_WRITE_BYTES_MAX]>::from_slice(head);
+            joined.extend_from_slice(body);
+            return self.poll_write(cx, &joined);
+        }
         let written = Pin::new(&mut self.io).poll_write_vectored(cx, bytes);
         self.wrote(&written);
         written

@@ -37,12 +37,12 @@ impl AnswerTag {
         }
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NOT_MODIFIED;
-        self.describe(response.headers_mut());
+        Self(self.0.clone()).describe(response.headers_mut());
         Some(response)
     }
 
-    pub fn describe(&self, response: &mut HeaderMap) {
-        response.insert(ETAG, self.0.clone());
+    pub fn describe(self, response: &mut HeaderMap) {
+        response.insert(ETAG, self.0);
         // Caches ask each time whether the answer has changed.
         response.insert(CACHE_CONTROL, const { HeaderValue::from_static("private, no-cache") });
     }
