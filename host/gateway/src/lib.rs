@@ -43,7 +43,6 @@ mod query;
 mod raw_body;
 pub mod transcode;
 
-mod access;
 pub mod journal_pages;
 pub mod route;
 pub mod template;

@@ -9,14 +9,13 @@ use prost::Message as _;
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
 
-use crate::access::Access;
 use crate::json_direct::JsonWriter;
 use crate::json_write::EnumFormat;
 use crate::template::{Template, Tree, Variable};
 use crate::{error, transcode};
 use stead_common::{Address, Status, limits, names};
 use stead_runtime::registry::descriptor::{has_no_side_effects, http_pattern, http_rule};
-use stead_runtime::registry::{Kind, Method, Service};
+use stead_runtime::registry::{Access, Kind, Method, Service};
 use stead_runtime::request::Consistency;
 
 const HTTP_BODY: &str = "google.api.HttpBody";

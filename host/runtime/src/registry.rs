@@ -1,5 +1,6 @@
 //! Modules, revisions, and the services that are live.
 
+mod access;
 pub mod canary;
 pub mod comments;
 pub mod compatibility;
@@ -26,6 +27,7 @@ mod wire;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
+pub use access::{Access, CLAIM};
 pub use consume::{Consume, Start};
 pub use deploy::{DeployRequest, Registry, Upload};
 pub use describe::describe_service;

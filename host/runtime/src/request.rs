@@ -18,6 +18,8 @@ use stead_common::{Address, CallChain, Status, limits};
 use stead_journal::{EffectId, Fence, TimerRow};
 use stead_wasm::{AnswerMetadata, Call};
 
+pub use crate::registry::CLAIM;
+
 #[derive(Clone)]
 pub struct Request {
     pub service: Arc<Service>,
@@ -131,9 +133,6 @@ pub enum Consistency {
     /// All nodes have the change.
     All,
 }
-
-/// Metadata with this prefix has the claims of the caller's token. Only the gateway sets it.
-pub const CLAIM: &str = "stead-claim-";
 
 /// Why a command has no reply.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,12 +5,11 @@ use std::collections::{BTreeMap, btree_map::Entry};
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 use stead_proto::admin::v1 as api;
 
-use crate::access::Access;
 use crate::admin::Admin;
 use stead_common::{Status, names};
 use stead_runtime::registry::comments::Comments;
 use stead_runtime::registry::descriptor::is_entity_key;
-use stead_runtime::registry::{ViewMethod, ViewSchema};
+use stead_runtime::registry::{Access, ViewMethod, ViewSchema};
 
 impl Admin {
     pub(super) async fn list_messages(

@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::access::Access;
 use crate::admin::entities::crash_report;
 use crate::admin::errors::{from_deploy, from_store};
 use crate::admin::{Admin, page, verify};
@@ -97,12 +96,7 @@ impl Admin {
 
     fn described(&self, service: &Service) -> api::Service {
         let crash = self.actions.crash(service.name.as_str());
-        let mut described = describe_service(service);
-        for method in &mut described.methods {
-            let known = service.methods.get(&*method.name);
-            method.internal = known.is_some_and(|it| Access::of(&it.descriptor).is_internal);
-        }
-        api::Service { last_crash: crash.map(crash_report), ..described }
+        api::Service { last_crash: crash.map(crash_report), ..describe_service(service) }
     }
 }
 

@@ -15,9 +15,8 @@ use stead_proto::grpc::reflection::v1::{
     ServiceResponse,
 };
 
-use crate::access::Access;
 use stead_common::{Code, Digest};
-use stead_runtime::registry::{Live, Service};
+use stead_runtime::registry::{Access, Live, Service};
 
 /// Cheap to make.
 pub(super) struct Catalogue {
@@ -35,7 +34,7 @@ const OWN_FILES: &str = "grpc/";
 impl Catalogue {
     pub(super) fn of(live: &Live) -> Self {
         let is_public = |service: &&Arc<Service>| {
-            service.methods.values().any(|method| !Access::of(&method.descriptor).is_internal)
+            service.methods.values().any(|method| !method.access.is_internal)
         };
         let services = live.services.values().filter(is_public);
         Self {

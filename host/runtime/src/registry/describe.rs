@@ -32,7 +32,7 @@ fn describe_method(method: &Method) -> api::Method {
         http: descriptor::http_rule(&method.descriptor).map(bindings).unwrap_or_default(),
         client_streams: method.descriptor.is_client_streaming(),
         server_streams: method.descriptor.is_server_streaming(),
-        internal: false,
+        internal: method.access.is_internal,
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 
 use crate::output::OutputLog;
+use crate::registry::access::Access;
 use crate::registry::canary::Canary;
 use crate::registry::consume::Consume;
 use crate::registry::key::KeyReader;
@@ -209,6 +210,7 @@ pub struct Method {
     pub descriptor: MethodDescriptor,
     /// Finds the entity key in the request's binary encoding. None if the service has no entities.
     pub key: Option<KeyReader>,
+    pub access: Arc<Access>,
     /// The unary method that answers this one, if it is a live method of an entity.
     pub answered_by: Option<Arc<str>>,
     /// Its answers depend on nothing but the request and the entity's state.
@@ -246,6 +248,7 @@ impl Method {
             path: format!("/{service}/{name}").into(),
             descriptor: other.descriptor.clone(),
             key: None,
+            access: Arc::default(),
             answered_by: None,
             is_cacheable: false,
             is_streamed_command: false,

@@ -1,19 +1,17 @@
 //! Live methods: an entity answers a method whose response streams now, and again after each change, with
 //! the unary method of the same service that has the same request and response.
 
-use std::sync::Arc;
-
 use prost_reflect::{MethodDescriptor, ServiceDescriptor};
 
 use crate::registry::descriptor;
 
-/// The name of the method that answers a live one. Of several, the one that is declared
+/// The method that answers a live one. Of several, the one that is declared
 /// `NO_SIDE_EFFECTS`, or else the one that is called `Get..` as the live one is called `Watch..`.
 ///
 /// # Errors
 ///
 /// A sentence for the author of the service.
-pub fn answered_by(live: &MethodDescriptor) -> Result<Arc<str>, String> {
+pub fn answered_by(live: &MethodDescriptor) -> Result<MethodDescriptor, String> {
     let service: ServiceDescriptor = live.parent_service().clone();
     let found: Vec<_> = service
         .methods()
@@ -22,7 +20,7 @@ pub fn answered_by(live: &MethodDescriptor) -> Result<Arc<str>, String> {
         .collect();
     let only = |wanted: &dyn Fn(&MethodDescriptor) -> bool| {
         let mut wanted = found.iter().filter(|method| wanted(method));
-        wanted.next().filter(|_| wanted.next().is_none()).map(|method| method.name().into())
+        wanted.next().filter(|_| wanted.next().is_none()).cloned()
     };
     let subject = after_first_word(live.name());
     let answers = only(&|_| true)
@@ -60,7 +58,7 @@ mod tests {
     use super::*;
     use crate::registry::testing::compile;
 
-    fn answers(methods: &str) -> Result<Arc<str>, String> {
+    fn answers(methods: &str) -> Result<String, String> {
         let source = format!(
             r#"syntax = "proto3"; package t;
                message Key {{ string id = 1; }} message Cart {{}} message Other {{}}
@@ -70,7 +68,7 @@ mod tests {
         let pool = descriptor::read(&files).expect("can be read");
         let service = pool.get_service_by_name("t.S").expect("is declared");
         let live = service.methods().next().expect("has methods");
-        answered_by(&live)
+        answered_by(&live).map(|method| method.name().to_owned())
     }
 
     #[test]

@@ -11,6 +11,7 @@ use std::time::Duration;
 use prost_reflect::{DescriptorPool, MethodDescriptor, ServiceDescriptor};
 
 use crate::output::OutputLog;
+use crate::registry::access::Access;
 use crate::registry::consume::Consume;
 use crate::registry::descriptor;
 use crate::registry::document_method::{AWARENESS_JOURNAL, DocumentMethod};
@@ -337,7 +338,11 @@ fn check_method(
     if has_entities && descriptor.is_client_streaming() {
         add("its request streams, which an entity cannot take; make it unary".to_owned());
     } else if has_entities && descriptor.is_server_streaming() && !is_streamed_command {
-        answered_by = live_method::answered_by(&descriptor).map_err(&mut add).ok();
+        let answering = live_method::answered_by(&descriptor).and_then(|answering| {
+            Access::check_live(&descriptor, &answering)?;
+            Ok(answering.name().into())
+        });
+        answered_by = answering.map_err(&mut add).ok();
     }
     match descriptor::try_http_rule(&descriptor) {
         Ok(None) => {}
@@ -386,6 +391,7 @@ fn check_method(
         name: descriptor.name().into(),
         path: format!("/{service}/{}", descriptor.name()).into(),
         key,
+        access: Arc::new(Access::of(&descriptor)),
         answered_by,
         is_cacheable,
         is_streamed_command,

@@ -1,12 +1,14 @@
 //! Who may call a method from outside: `(stead.internal)` and `(stead.allow)` of `stead/options.proto`.
 
 use prost::Message as _;
-use prost_reflect::MethodDescriptor;
+use prost_reflect::{DynamicMessage, MethodDescriptor};
 
 use stead_common::Status;
-use stead_runtime::request::CLAIM;
 
-#[derive(Debug, Default)]
+/// Metadata with this prefix has the claims of the caller's token. Only the gateway sets it.
+pub const CLAIM: &str = "stead-claim-";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Access {
     /// Only functions may call the method.
     pub is_internal: bool,
@@ -22,7 +24,7 @@ struct AccessOptions {
     allow: Option<Allow>,
 }
 
-#[derive(Clone, PartialEq, prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 struct Allow {
     #[prost(int32, tag = "1")]
     callers: i32,
@@ -32,7 +34,7 @@ struct Allow {
 
 const ANYONE: i32 = 1;
 
-#[derive(Clone, PartialEq, prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 struct AllowedClaim {
     #[prost(string, tag = "1")]
     name: String,
@@ -54,16 +56,44 @@ impl AllowedClaim {
     }
 }
 
+impl AccessOptions {
+    fn of(options: &DynamicMessage) -> Self {
+        Self::decode(&*options.encode_to_vec()).unwrap_or_default()
+    }
+}
+
 impl Access {
     pub fn of(method: &MethodDescriptor) -> Self {
-        let read = |options: prost_reflect::DynamicMessage| {
-            AccessOptions::decode(&*options.encode_to_vec()).unwrap_or_default()
-        };
-        let (own, service) = (read(method.options()), read(method.parent_service().options()));
+        let own = AccessOptions::of(&method.options());
+        let service = AccessOptions::of(&method.parent_service().options());
         Self {
             is_internal: own.internal.or(service.internal).unwrap_or_default(),
             allow: own.allow.or(service.allow),
         }
+    }
+
+    /// Refuses a live method that shows to more callers what `answering` keeps from them, unless it has an option of its
+    /// own. The error is a sentence for the author of the service.
+    pub(super) fn check_live(
+        live: &MethodDescriptor,
+        answering: &MethodDescriptor,
+    ) -> Result<(), String> {
+        let own = AccessOptions::of(&live.options());
+        let (open, kept) = (Self::of(live), Self::of(answering));
+        let is_for_anyone = matches!(kept.allow, Some(Allow { callers: ANYONE, .. }));
+        let option = if open.is_internal {
+            return Ok(());
+        } else if kept.is_internal && own.internal.is_none() {
+            "internal"
+        } else if kept.allow != open.allow && own.allow.is_none() && !is_for_anyone {
+            "allow"
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "it shows the answers of {}, which has the option (stead.{option}); give it this option too",
+            answering.name()
+        ))
     }
 
     /// None if callers need no token. Else the claims that it must have.
@@ -120,7 +150,44 @@ impl Access {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::registry::descriptor;
+    use crate::registry::testing::compile;
     use stead_common::Code;
+
+    /// The fault of a live method, with these options on it and on the method that answers it.
+    fn live_fault(live: &str, answering: &str) -> Option<String> {
+        let source = format!(
+            r#"syntax = "proto3"; import "stead/options.proto"; message M {{}}
+               service S {{
+                 rpc Watch(M) returns (stream M) {{ {live} }}
+                 rpc Get(M) returns (M) {{ {answering} }}
+               }}"#
+        );
+        let pool = descriptor::read(&compile(source.leak())).unwrap();
+        let methods: Vec<_> = pool.get_service_by_name("S").unwrap().methods().collect();
+        Access::check_live(&methods[0], &methods[1]).err()
+    }
+
+    #[test]
+    fn a_live_method_is_more_open_than_the_one_that_answers_it_only_if_it_says_so() {
+        let admins = r#"option (stead.allow) = {claims: {name: "roles", values: "admin"}};"#;
+        let anyone = "option (stead.allow) = {callers: ANYONE};";
+        let internal = "option (stead.internal) = true;";
+        assert!(
+            live_fault("", admins).unwrap().contains("Get, which has the option (stead.allow)")
+        );
+        assert!(live_fault(admins, internal).unwrap().contains("(stead.internal)"));
+        for (live, answering) in [
+            ("", ""),
+            ("", anyone),
+            (admins, admins),
+            (anyone, admins),
+            (internal, admins),
+            ("option (stead.internal) = false;", internal),
+        ] {
+            assert_eq!(live_fault(live, answering), None, "{live} / {answering}");
+        }
+    }
 
     fn refused(allow: Option<Allow>, claims: &[(&str, &str)], checks_tokens: bool) -> Option<Code> {
         let access = Access { is_internal: false, allow };
