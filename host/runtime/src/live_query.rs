@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use crate::consumer::Views;
 use crate::live_query::publisher::Publisher;
 use crate::live_query::query::LiveQuery;
-use crate::registry::{Kind, Method, Registry, Service};
+use crate::registry::{Access, Kind, Method, Registry, Service};
 use crate::request::{AnswerId, CLAIM, Consistency, LiveRead, Request};
 use crate::router::Router;
 use stead_common::telemetry::Metrics;
@@ -56,6 +56,8 @@ struct QueryKey {
     service: Arc<str>,
     /// The live method.
     method: Arc<str>,
+    /// The rule that the callers have passed.
+    access: Arc<Access>,
     payload: Bytes,
     /// Of the caller's token. The handler gets no other metadata. None if the caller has claims, but the answer
     /// cannot depend on them.
@@ -105,6 +107,7 @@ impl LiveQueries {
         let key = QueryKey {
             service: request.service.name.to_arc(),
             method: request.method.name.clone(),
+            access: request.method.access.clone(),
             // A clone would keep the whole buffer of the connection.
             payload: Bytes::copy_from_slice(&request.payload),
             claims: (sees_claims || claims.is_empty()).then_some(claims),
@@ -173,6 +176,11 @@ impl Inner {
         let Some((service, method)) = live.method(&key.service, &key.method) else {
             return Err(undeployed(key));
         };
+        if method.access != key.access {
+            return Err(Status::unauthenticated(
+                "a deployment has changed who may call this method; call again",
+            ));
+        }
         if service.view.is_some() {
             let publish = |reply| publish(method, reply);
             return Box::pin(self.views.follow(service, method, &key.payload, self.every, publish))

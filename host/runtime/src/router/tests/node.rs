@@ -137,7 +137,7 @@ impl Cluster {
         let journal = Journal::start(store, owned_shards.clone(), metrics.clone());
         let registry = Registry::open(engine(), journal.clone()).await.unwrap();
         if registry.live().services.is_empty() {
-            deploy(&registry, counter("")).await;
+            deploy(&registry, counter(SERVICE, "")).await;
         }
         let config = EntitiesConfig { hot_entities_max: 100, ..EntitiesConfig::default() };
         let entities = Entities::new(registry.clone(), journal.clone(), metrics.clone(), config);
@@ -200,8 +200,8 @@ impl Cluster {
     }
 }
 
-fn counter(salt: &str) -> Bytes {
-    let description = describe(SERVICE, &[("test.v1.Counter", "counters")]);
+fn counter(source: &'static str, salt: &str) -> Bytes {
+    let description = describe(source, &[("test.v1.Counter", "counters")]);
     let salt = format!("(;items;)(global i32 (i32.const {}))", salt.len());
     let guest = Guest::new().with("handle", HANDLE).replacing("(;items;)", &salt);
     describing(guest, &description)
@@ -246,7 +246,17 @@ pub fn route(owner: &Node, epoch: u64) -> Route {
 impl Node {
     /// Another module of the same code.
     pub async fn redeploy(&self) {
-        deploy(&self.registry, counter("more")).await;
+        deploy(&self.registry, counter(SERVICE, "more")).await;
+    }
+
+    /// The same code with the live method `Watch`, which has these options.
+    pub async fn deploy_live(&self, options: &str) {
+        let methods = format!(
+            "rpc Read(M) returns (M) {{ option idempotency_level = NO_SIDE_EFFECTS; }}
+             rpc Watch(M) returns (stream M) {{ {options} }}"
+        );
+        let source = SERVICE.replace("rpc Read(M) returns (M);", &methods);
+        deploy(&self.registry, counter(source.leak(), "")).await;
     }
 
     /// A module of another service, beside the one that is there.
