@@ -168,7 +168,7 @@ impl Router {
         may_have_run: &mut bool,
     ) -> Result<Bytes, Status> {
         let shard = cluster.owned_shards.shard_of(address);
-        let mut forwards = 0;
+        let (mut forwards, mut owner_due) = (0, None);
         loop {
             let seen = cluster.view_of(shard);
             match self.try_here(request, address, seen).await {
@@ -198,7 +198,12 @@ impl Router {
             let _waiting = cluster.enter(shard, request)?;
             cluster.ask_store();
             let span = request.span(SpanKind::Internal, "wait for an owner ");
-            Box::pin(cluster.changed(shard, seen, request.deadline)).await?;
+            // The deadline of a live read is minutes away, because it waits for a change.
+            let due = *owner_due.get_or_insert_with(|| match request.live {
+                Some(_) => request.deadline.min(clock::now() + limits::LIVE_OWNER_WAIT_MAX),
+                None => request.deadline,
+            });
+            Box::pin(cluster.changed(shard, seen, due)).await?;
             drop(span);
             forwards = 0;
         }

@@ -47,3 +47,5 @@ pub const REMEMBERED_REPLY_BYTES_MIN: usize = 64;
 pub const LIVE_RETRIED_FOR: Duration = Duration::from_secs(30);
 pub const LIVE_RETRY_MIN: Duration = Duration::from_millis(20);
 pub const LIVE_RETRY_MAX: Duration = Duration::from_secs(2);
+/// How long each of these tries waits for a shard's owner.
+pub const LIVE_OWNER_WAIT_MAX: Duration = Duration::from_secs(2);

@@ -42,7 +42,9 @@ async fn follow(inner: Arc<Inner>, key: QueryKey, answers: Arc<Broadcast>, query
     let mut seen = None;
     let (mut tries, mut failing_since) = (0, None);
     loop {
-        let ended = inner.next_answers(&key, seen, |method, reply| {
+        // Only an answer shows that a fault has passed, so after one the owner must not wait for a change.
+        let known = seen.filter(|_| failing_since.is_none());
+        let ended = inner.next_answers(&key, known, |method, reply| {
             let id = AnswerId::of(method, &reply);
             if seen != Some(id) {
                 let answer = LiveAnswer::new(id, reply, &room)?;

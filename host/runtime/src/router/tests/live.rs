@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use crate::consumer::Views;
 use crate::live_query::{LiveCaller, LiveQueries};
-use crate::router::tests::node::{Cluster, Node};
-use stead_common::{Code, Status, limits};
+use crate::router::tests::node::{Cluster, Node, shard};
+use stead_common::{Code, Epoch, Status, limits};
 
 /// A node that owns the entity, and a caller that has got the first answer.
 async fn watching() -> (Node, LiveCaller) {
@@ -36,4 +36,20 @@ async fn a_stream_ends_when_a_deployment_changes_who_may_call() {
     node.deploy_live(r#"option (stead.allow) = {claims: {name: "admin"}};"#).await;
     let status = end_within(&mut caller, 20).await.expect("an end");
     assert_eq!(status.code, Code::Unauthenticated, "{status}");
+}
+
+#[tokio::test]
+async fn a_stream_survives_short_times_without_an_owner_and_ends_in_a_long_one() {
+    let (node, mut caller) = watching().await;
+    tokio::time::pause();
+    for epoch in 1..=2 {
+        node.owned_shards.lose(shard(), Epoch(epoch));
+        assert_eq!(end_within(&mut caller, 10).await, None);
+        node.own(epoch + 1);
+        assert_eq!(end_within(&mut caller, 60).await, None);
+    }
+    node.owned_shards.lose(shard(), Epoch(3));
+    assert_eq!(end_within(&mut caller, 29).await, None);
+    let status = end_within(&mut caller, 10).await.expect("an end");
+    assert!(status.message.contains("no owner"), "{status}");
 }
