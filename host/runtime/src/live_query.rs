@@ -20,6 +20,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::consumer::Views;
+use crate::live_query::answer::AnswerRoom;
 use crate::live_query::publisher::Publisher;
 use crate::live_query::query::LiveQuery;
 use crate::registry::{Access, Kind, Method, Registry, Service};
@@ -44,7 +45,7 @@ struct Inner {
     every: Duration,
     publisher: Publisher,
     queries: Mutex<HashMap<QueryKey, Weak<LiveQuery>>>,
-    /// Counts the large answers of each service, until the last caller has sent them.
+    /// Counts the large requests of each service, and its large answers until the last caller has sent them.
     answers: Arc<FairBudget>,
     callers: Arc<FairBudget>,
     is_stopping: AtomicBool,
@@ -104,12 +105,14 @@ impl LiveQueries {
         claims.retain(|(name, _)| name.starts_with(CLAIM));
         let sees_claims = answering(&request.service, &request.method)
             .is_some_and(|answering| !answering.is_cacheable);
+        let service = request.service.name.to_arc();
+        let room = AnswerRoom { budget: self.0.answers.clone(), service: service.clone() };
         let key = QueryKey {
-            service: request.service.name.to_arc(),
+            service,
             method: request.method.name.clone(),
             access: request.method.access.clone(),
             // A clone would keep the whole buffer of the connection.
-            payload: Bytes::copy_from_slice(&request.payload),
+            payload: room.cover(Bytes::copy_from_slice(&request.payload))?,
             claims: (sees_claims || claims.is_empty()).then_some(claims),
             consistency,
         };

@@ -21,7 +21,7 @@ pub const LIVE_READS_GUARANTEED: usize = 4;
 pub const LIVE_READ_MAX: Duration = Duration::from_secs(10 * 60);
 /// Callers of live methods on a node, and the different calls among them.
 pub const LIVE_CALLERS_MAX: usize = 250_000;
-/// Large answers of live methods that a node holds, in all their encodings.
+/// Large requests of live methods that a node holds, and large answers in all their encodings.
 pub const LIVE_ANSWERS_BYTES_MAX: usize = 512 * MIB;
 /// Live calls that wait at one other node.
 pub const PEER_LIVE_CALLS_MAX: usize = 65_536;

@@ -17,7 +17,7 @@ pub struct LiveAnswer {
     room: AnswerRoom,
 }
 
-/// The share that a service has of the memory for large answers.
+/// The share that a service has of the memory for large requests and answers.
 #[derive(Clone)]
 pub(super) struct AnswerRoom {
     pub(super) budget: Arc<FairBudget>,
@@ -49,14 +49,14 @@ impl LiveAnswer {
 }
 
 impl AnswerRoom {
-    fn cover(&self, bytes: Bytes) -> Result<Bytes, Status> {
+    pub(super) fn cover(&self, bytes: Bytes) -> Result<Bytes, Status> {
         if bytes.len() < limits::SMALL_ANSWER_BYTES {
             return Ok(bytes);
         }
         match self.budget.reserve(&self.service, bytes.len()) {
             Some(reservation) => Ok(budget::keeping(bytes, reservation)),
             None => Err(Status::resource_exhausted(format!(
-                "the node holds too many large live answers of {}; try again later",
+                "the node holds too many large requests and answers of the live methods of {}; try again later",
                 self.service
             ))),
         }

@@ -1,13 +1,15 @@
 use std::future::poll_fn;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+
 use crate::consumer::Views;
 use crate::live_query::{LiveCaller, LiveQueries};
+use crate::request::Request;
 use crate::router::tests::node::{Cluster, Node, shard};
 use stead_common::{Code, Epoch, Status, limits};
 
-/// A node that owns the entity, and a caller that has got the first answer.
-async fn watching() -> (Node, LiveCaller) {
+async fn owner() -> (Node, LiveQueries) {
     let node = Cluster::new().node(1).await;
     node.own(1);
     node.deploy_live("").await;
@@ -18,6 +20,12 @@ async fn watching() -> (Node, LiveCaller) {
         node.metrics.clone(),
         limits::LIVE_EVERY_DEFAULT,
     );
+    (node, queries)
+}
+
+/// The entity's owner, and a caller that has got the first answer.
+async fn watching() -> (Node, LiveCaller) {
+    let (node, queries) = owner().await;
     let mut caller = queries.call(&node.request("Watch"), None, 0).await.unwrap();
     poll_fn(|cx| caller.poll_next(cx)).await.unwrap();
     (node, caller)
@@ -52,4 +60,28 @@ async fn a_stream_survives_short_times_without_an_owner_and_ends_in_a_long_one()
     assert_eq!(end_within(&mut caller, 29).await, None);
     let status = end_within(&mut caller, 10).await.expect("an end");
     assert!(status.message.contains("no owner"), "{status}");
+}
+
+#[tokio::test]
+async fn large_requests_are_held_only_up_to_the_share_of_their_service() {
+    const BYTES: usize = 4 << 20;
+    let (node, queries) = owner().await;
+    let request = |number: usize| {
+        let mut payload = vec![0; BYTES];
+        payload[0] = number as u8;
+        Request { payload: payload.into(), ..node.request("Watch") }
+    };
+    let (mut waiting, held_max) = (Vec::new(), limits::LIVE_ANSWERS_BYTES_MAX * 3 / 4 / BYTES);
+    for number in 0..=held_max {
+        let (queries, request) = (&queries, request(number));
+        let mut call = Box::pin(async move { queries.call(&request, None, 0).await.err() });
+        match (&mut call).now_or_never().flatten() {
+            Some(status) => {
+                assert_eq!((number, status.code), (held_max, Code::ResourceExhausted));
+                return;
+            }
+            None => waiting.push(call),
+        }
+    }
+    panic!("{} requests are held", waiting.len());
 }
