@@ -109,7 +109,8 @@ impl SentMessage {
             Self::Own(reply) => format.message(output, reply),
             Self::Shared(answer) => {
                 let id = answer.id;
-                answer.encoded(format.number(), |reply| format.identified(output, reply, id))
+                answer
+                    .encoded(format.number(), output, |reply| format.identified(output, reply, id))
             }
         }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use prost_reflect::MessageDescriptor;
 
 use crate::request::AnswerId;
 use stead_common::budget;
@@ -13,7 +14,7 @@ pub struct LiveAnswer {
     pub id: AnswerId,
     /// In protobuf's binary encoding.
     pub reply: Bytes,
-    encodings: Mutex<Vec<(u8, Bytes)>>,
+    encodings: Mutex<Vec<(u8, MessageDescriptor, Bytes)>>,
     room: AnswerRoom,
 }
 
@@ -32,18 +33,19 @@ impl LiveAnswer {
     }
 
     /// The answer in another encoding, which is made for the first caller that wants it. The gateway
-    /// numbers the formats.
+    /// numbers the formats. Callers that came before a deployment have another `schema` than later ones.
     pub fn encoded(
         &self,
         format: u8,
+        schema: &MessageDescriptor,
         encode: impl FnOnce(Bytes) -> Result<Bytes, Status>,
     ) -> Result<Bytes, Status> {
         let mut encodings = self.encodings.lock();
-        if let Some((_, encoded)) = encodings.iter().find(|(known, _)| *known == format) {
+        if let Some((.., encoded)) = encodings.iter().find(|it| it.0 == format && it.1 == *schema) {
             return Ok(encoded.clone());
         }
         let encoded = self.room.cover(encode(self.reply.clone())?)?;
-        encodings.push((format, encoded.clone()));
+        encodings.push((format, schema.clone(), encoded.clone()));
         Ok(encoded)
     }
 }
@@ -65,6 +67,8 @@ impl AnswerRoom {
 
 #[cfg(test)]
 mod tests {
+    use prost_reflect::ReflectMessage as _;
+
     use super::*;
 
     #[test]
@@ -75,9 +79,9 @@ mod tests {
         let room = AnswerRoom { budget, service: "s".into() };
         let bytes = |count| Bytes::from(vec![0; count]);
         let new = |count| LiveAnswer::new(AnswerId(1), bytes(count), &room);
-        let answer = new(MIB).unwrap();
-        let unread = answer.encoded(0, |_| Ok(bytes(MIB))).unwrap();
-        assert!(answer.encoded(1, |_| Ok(bytes(MIB))).is_err());
+        let (answer, schema) = (new(MIB).unwrap(), ().descriptor());
+        let unread = answer.encoded(0, &schema, |_| Ok(bytes(MIB))).unwrap();
+        assert!(answer.encoded(1, &schema, |_| Ok(bytes(MIB))).is_err());
         drop(answer);
         let code = new(2 * MIB).err().map(|status| status.code);
         assert_eq!(code, Some(stead_common::Code::ResourceExhausted));
