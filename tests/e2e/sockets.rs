@@ -104,6 +104,20 @@ async fn an_action_streams_both_ways_and_says_how_it_ended() {
 }
 
 #[tokio::test]
+async fn a_method_whose_request_streams_sends_its_one_reply() {
+    let host = Host::with_guest("interop").await;
+    for requests in [2, 0] {
+        let mut socket = open(&host, "/interop.v1.Mirror/Gather", &[]).await.expect("opens");
+        for _ in 0..requests {
+            socket.send(text(&json!({}))).await.expect("sends");
+        }
+        socket.send(Message::text("")).await.expect("sends");
+        assert_eq!(next_json(&mut socket).await["requests"], requests);
+        assert_eq!(closed(&mut socket).await, (1000, String::new()));
+    }
+}
+
+#[tokio::test]
 async fn what_cannot_be_a_socket_is_refused_with_a_reason() {
     let host = Host::with_guest(GUEST).await;
     let refused =

@@ -73,7 +73,7 @@ impl Conversation {
         mut request: Option<Bytes>,
     ) -> Result<(), Broken> {
         let Self { backend, endpoint, context, mut codec, .. } = self;
-        let mut first = None;
+        let (mut first, mut may_send) = (None, endpoint.client_streams);
         if request.is_none() {
             let frame = tokio::time::timeout(limits::BODY_READ_TIMEOUT, arriving.next()).await;
             let late = || Status::deadline_exceeded("the first message did not arrive in time");
@@ -85,7 +85,7 @@ impl Conversation {
                         false => request = Some(message),
                     }
                 }
-                Frame::End if endpoint.client_streams => {}
+                Frame::End if endpoint.client_streams => may_send = false,
                 Frame::End => request = Some(Bytes::new()),
             }
         }
@@ -99,11 +99,22 @@ impl Conversation {
             AnswerSource::live(caller.map_err(Broken::Wrong)?, until)
         } else {
             let (replies, _opened, answers) = Replies::new();
-            let replies = endpoint.server_streams.then_some(replies);
+            let (replies, only_reply) = match endpoint.server_streams {
+                true => (Some(replies), None),
+                false => (None, Some(replies.open())),
+            };
             let running = backend.stream(&endpoint, Streamed { payload, input, replies }, context);
-            AnswerSource::call(answers, stead_common::spawn(running))
+            let running = stead_common::spawn(async move {
+                let reply = running.await?;
+                if let Some(output) = only_reply {
+                    // The client may have gone.
+                    let _ = output.send(reply).await;
+                }
+                Ok(Bytes::new())
+            });
+            AnswerSource::call(answers, running)
         };
-        let mut sender = endpoint.client_streams.then_some(to_function);
+        let mut sender = may_send.then_some(to_function);
         let mut pings = tokio::time::interval(limits::SOCKET_PING_EVERY);
         loop {
             // What the function has not asked for keeps further messages back.
