@@ -10,6 +10,8 @@ use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::proto::{Cart, GetShoppingCart};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::protocol::CloseFrame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
@@ -115,6 +117,16 @@ async fn a_method_whose_request_streams_sends_its_one_reply() {
         assert_eq!(next_json(&mut socket).await["requests"], requests);
         assert_eq!(closed(&mut socket).await, (1000, String::new()));
     }
+}
+
+#[tokio::test]
+async fn the_host_confirms_that_a_client_closes_its_socket() {
+    let host = Host::with_guest(GUEST).await;
+    let mut socket = open(&host, "/carts/ada/live", &[]).await.expect("opens");
+    next_json(&mut socket).await;
+    let bye = CloseFrame { code: CloseCode::Normal, reason: "bye".into() };
+    socket.close(Some(bye)).await.expect("sends");
+    assert_eq!(closed(&mut socket).await, (1000, "bye".to_owned()));
 }
 
 #[tokio::test]

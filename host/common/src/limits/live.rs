@@ -28,6 +28,7 @@ pub const PEER_LIVE_CALLS_MAX: usize = 65_536;
 /// How often the host asks a WebSocket's client whether it is there, and how long it may say nothing.
 pub const SOCKET_PING_EVERY: Duration = Duration::from_secs(30);
 pub const SOCKET_SILENT_MAX: Duration = Duration::from_secs(90);
+/// How long the host waits until the client has confirmed the end of a socket.
 pub const SOCKET_CLOSE_MAX: Duration = Duration::from_secs(5);
 /// A frame that closes a WebSocket has 125 bytes, two of which are the code.
 pub const SOCKET_REASON_BYTES_MAX: usize = 123;

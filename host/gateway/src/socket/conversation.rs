@@ -61,15 +61,15 @@ impl Conversation {
             return;
         };
         let endpoint = self.endpoint.clone();
-        let arriving = SocketMessages { socket, bytes, endpoint, heard_at: clock::now() };
-        let ended = self.converse(&mut sink, arriving, request).await;
-        transport::close(sink, ended).await;
+        let mut arriving = SocketMessages { socket, bytes, endpoint, heard_at: clock::now() };
+        let ended = self.converse(&mut sink, &mut arriving, request).await;
+        transport::close(sink, arriving.socket, ended).await;
     }
 
     async fn converse(
         self,
         sink: &mut SocketSink,
-        mut arriving: SocketMessages,
+        arriving: &mut SocketMessages,
         mut request: Option<Bytes>,
     ) -> Result<(), Broken> {
         let Self { backend, endpoint, context, mut codec, .. } = self;

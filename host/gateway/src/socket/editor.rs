@@ -23,22 +23,24 @@ pub async fn run(
     upgrade: OnUpgrade,
     bodies: Arc<Budget>,
 ) {
-    let Some((mut sink, socket, bytes)) = transport::open(upgrade, &bodies).await else { return };
+    let Some((mut sink, mut socket, bytes)) = transport::open(upgrade, &bodies).await else {
+        return;
+    };
     let broken = match session.await {
         Ok(mut session) => {
-            let Err(broken) = relay(&mut session, &mut sink, socket, bytes).await;
+            let Err(broken) = relay(&mut session, &mut sink, &mut socket, bytes).await;
             session.close().await;
             broken
         }
         Err(status) => Broken::Wrong(status),
     };
-    transport::close(sink, Err(broken)).await;
+    transport::close(sink, socket, Err(broken)).await;
 }
 
 async fn relay(
     session: &mut DocumentSession,
     sink: &mut SocketSink,
-    mut socket: SplitStream<Socket>,
+    socket: &mut SplitStream<Socket>,
     bytes: ArrivingBytes,
 ) -> Result<Infallible, Broken> {
     let (mut heard_at, every) = (clock::now(), limits::DOCUMENT_HEARTBEAT_EVERY);

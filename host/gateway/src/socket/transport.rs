@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
-use futures_util::{SinkExt, StreamExt};
+use futures_util::{SinkExt, StreamExt, TryStreamExt};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use tokio_tungstenite::WebSocketStream;
@@ -88,18 +88,29 @@ pub async fn send_data(
     sent.unwrap_or(Err(Broken::Gone))
 }
 
-/// Tells the client how the call has ended.
-pub async fn close(mut sink: SocketSink, ended: Result<(), Broken>) {
+/// Tells the client how the call has ended, or confirms that the client has closed the socket.
+pub async fn close(
+    mut sink: SocketSink,
+    mut socket: SplitStream<Socket>,
+    ended: Result<(), Broken>,
+) {
     let closing = match ended {
-        Ok(()) => CloseFrame { code: CloseCode::Normal, reason: Utf8Bytes::default() },
-        Err(Broken::Gone) => return,
+        Ok(()) => Some(CloseFrame { code: CloseCode::Normal, reason: Utf8Bytes::default() }),
+        Err(Broken::Gone) => None,
         Err(Broken::Wrong(status)) => {
             let code = ERROR_CODES + status.code.number() as u16;
             let end = status.message.floor_char_boundary(limits::SOCKET_REASON_BYTES_MAX);
-            CloseFrame { code: code.into(), reason: status.message[..end].into() }
+            Some(CloseFrame { code: code.into(), reason: status.message[..end].into() })
         }
     };
-    let close = sink.send(Message::Close(Some(closing)));
+    let close = async {
+        // The library has queued the confirmation.
+        let Some(closing) = closing else { return sink.flush().await };
+        sink.send(Message::Close(Some(closing))).await?;
+        // Unread bytes would reset the connection, and the client could lose the last messages.
+        while socket.try_next().await?.is_some_and(|message| !message.is_close()) {}
+        Ok(())
+    };
     // A client that does not read it learns nothing.
     let _ = tokio::time::timeout(limits::SOCKET_CLOSE_MAX, close).await;
 }
