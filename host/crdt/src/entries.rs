@@ -43,18 +43,16 @@ impl Entries {
     }
 
     /// None unless the entries are sorted.
-    pub(crate) fn sorted(mut entries: Vec<Entry>) -> Option<Self> {
+    pub(crate) fn sorted(entries: Vec<Entry>) -> Option<Self> {
         if !entries.is_sorted_by(|a, b| a.place() < b.place()) {
             return None;
         }
         let mut chunks = Vec::with_capacity(entries.len().div_ceil(CHUNK_ENTRIES));
-        while entries.len() > CHUNK_ENTRIES {
-            let rest = entries.split_off(CHUNK_ENTRIES);
-            chunks.push(Arc::new(std::mem::replace(&mut entries, rest)));
-        }
-        if !entries.is_empty() {
-            entries.shrink_to_fit();
-            chunks.push(Arc::new(entries));
+        let mut entries = entries.into_iter();
+        while entries.len() > 0 {
+            let mut chunk = Vec::with_capacity(entries.len().min(CHUNK_ENTRIES));
+            chunk.extend(entries.by_ref().take(CHUNK_ENTRIES));
+            chunks.push(Arc::new(chunk));
         }
         Some(Self { chunks })
     }
@@ -197,4 +195,18 @@ fn advance<'a>(entries: &mut Peekable<impl Iterator<Item = &'a Entry>>, entry: &
         };
     }
     false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decoded_entries_reserve_no_more_memory_than_they_fill() {
+        let entry =
+            |n: u32| Entry { key: n.to_be_bytes().into(), node: Node::empty(DataType::Flag) };
+        let entries = Entries::sorted((0..1_000).map(entry).collect()).unwrap();
+        assert!(entries.iter().cloned().eq((0..1_000).map(entry)));
+        assert_eq!(entries.chunks.iter().map(|chunk| chunk.capacity()).sum::<usize>(), 1_000);
+    }
 }
