@@ -246,11 +246,20 @@ impl Request {
         self
     }
 
-    /// Why a method that does more cannot answer a live one.
+    /// Whether the host gives the answer again without running the method.
+    pub fn may_only_read(&self) -> bool {
+        // The command of a timer stores that it has fired.
+        self.live.is_some() || self.method.is_cacheable && !matches!(self.sent_by, SentBy::Timer(_))
+    }
+
+    /// Why such a method must not do more.
     pub fn must_only_read(&self) -> Status {
+        let which = match self.live {
+            Some(_) => "a method that answers a live one",
+            None => "a (stead.cacheable) method",
+        };
         Status::failed_precondition(format!(
-            "{} changes the entity or calls other functions, which a method that answers a live one \
-             must not",
+            "{} changes the entity or calls other functions, which {which} must not",
             self.method.path
         ))
     }

@@ -301,11 +301,11 @@ impl Runner {
             canary.note(&guard.actor.address, turn_end(&outcome, took));
         }
         let result = match outcome {
-            TurnOutcome::Changed(_) if request.live.is_some() => {
+            TurnOutcome::Changed(_) if request.may_only_read() => {
                 // The instance has applied what is not stored.
                 return request.must_only_read().into();
             }
-            TurnOutcome::Answered(Ok(Answer::Forward(_))) if request.live.is_some() => {
+            TurnOutcome::Answered(Ok(Answer::Forward(_))) if request.may_only_read() => {
                 from_memory(&live, Err(request.must_only_read()))
             }
             TurnOutcome::Outdated => CallError::NotHere.into(),

@@ -85,3 +85,13 @@ async fn large_requests_are_held_only_up_to_the_share_of_their_service() {
     }
     panic!("{} requests are held", waiting.len());
 }
+
+#[tokio::test]
+async fn a_cacheable_method_that_changes_its_entity_is_refused() {
+    let node = Cluster::new().node(1).await;
+    node.own(1);
+    node.deploy_cacheable("Add").await;
+    let status = node.call("Add").await.unwrap_err();
+    assert!(status.message.contains("a (stead.cacheable) method must not"), "{status}");
+    assert_eq!(node.stored().await, 0);
+}

@@ -259,6 +259,15 @@ impl Node {
         deploy(&self.registry, counter(source.leak(), "")).await;
     }
 
+    /// The same code, in which this method is cacheable.
+    pub async fn deploy_cacheable(&self, method: &str) {
+        let rpc = format!("rpc {method}(M) returns (M)");
+        let options =
+            "option idempotency_level = NO_SIDE_EFFECTS; option (stead.cacheable) = true;";
+        let source = SERVICE.replace(&format!("{rpc};"), &format!("{rpc} {{ {options} }}"));
+        deploy(&self.registry, counter(source.leak(), "")).await;
+    }
+
     /// A module of another service, beside the one that is there.
     pub async fn deploy_another(&self) {
         let description = describe(ANOTHER, &[("test.v1.Another", "others")]);
