@@ -231,6 +231,10 @@ impl Request {
 
     /// The metadata as the function gets it, which runs within the span of `trace`.
     pub fn metadata_for_function(&self, trace: &Trace) -> Vec<(String, String)> {
+        // The answer must not depend on who asks first.
+        if self.method.is_cacheable {
+            return Vec::new();
+        }
         let mut metadata = self.metadata_for_node(trace);
         if self.has_timeout {
             let left = self.deadline.saturating_duration_since(clock::now());

@@ -100,12 +100,11 @@ impl Commands {
         revision: u64,
     ) -> Result<Bytes, CallError> {
         let seen = self.remembered.look(address, revision);
-        // The answer must not depend on who asks first.
-        let request = Request { metadata: Vec::new(), has_timeout: false, ..request.clone() };
+        // Headers count even if this caller is a function, which gets none.
+        let added = request.answer_metadata.clone().unwrap_or_default();
+        let request = Request { answer_metadata: Some(added.clone()), ..request.clone() };
         let reply = self.run(&request, address).await?;
-        let has_metadata =
-            request.answer_metadata.as_ref().is_some_and(|slot| slot.get() != Default::default());
-        if let Some(seen) = seen.filter(|_| !has_metadata) {
+        if let Some(seen) = seen.filter(|_| added.get() == Default::default()) {
             self.remembered.remember(&request.method, &request.payload, seen, &reply);
         }
         Ok(reply)

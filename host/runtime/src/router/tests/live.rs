@@ -95,3 +95,15 @@ async fn a_cacheable_method_that_changes_its_entity_is_refused() {
     assert!(status.message.contains("a (stead.cacheable) method must not"), "{status}");
     assert_eq!(node.stored().await, 0);
 }
+
+#[tokio::test]
+async fn a_cacheable_method_sees_no_metadata_even_if_it_runs_for_each_call() {
+    let node = Cluster::new().node(1).await;
+    node.own(1);
+    node.deploy_cacheable("Metadata").await;
+    let mut request = node.request("Metadata");
+    request.idempotency_key = Some("key".into());
+    request.metadata.push(("who".into(), "\n\x03eve".into()));
+    // Without metadata, the method answers with its request.
+    assert_eq!(node.router.call(request.clone()).await.unwrap(), request.payload);
+}
