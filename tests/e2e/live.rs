@@ -213,11 +213,12 @@ async fn an_answer_of_the_code_before_a_deployment_is_not_remembered() {
     let host = Host::with_guest("chat").await;
     let path = "/chat/tea/messages";
     host.services.post(path, &json!({"author": "Ada", "text": "Tea?"})).await.ok();
-    let before = host.services.get(path).await.ok();
+    let before = host.services.get(path).await;
+    let knowing = host.services.with_header("if-none-match", before.header("etag").expect("a tag"));
     let newer = host.upload_bytes(another_version("chat", 2)).await.ok();
     host.deploy_digest(newer["digest"].as_str().expect("a digest"), false).await.ok();
     host.passivate("chat.Room", "tea").await;
-    assert_eq!(host.services.get(path).await.ok(), before);
+    assert_eq!(knowing.get(path).await.ok(), before.ok());
     assert_eq!(
         host.passivate("chat.Room", "tea").await["wasHot"],
         true,

@@ -2,10 +2,10 @@
 
 use http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::body::Body;
-use crate::route::Endpoint;
+use crate::route::{Callee, Endpoint};
 
 /// Identifies an answer among those of one URL.
 pub struct AnswerTag(HeaderValue);
@@ -13,7 +13,13 @@ pub struct AnswerTag(HeaderValue);
 impl AnswerTag {
     /// None if the method is not `(stead.cacheable)`. `reply` is in protobuf's encoding.
     pub fn of(endpoint: &Endpoint, reply: &[u8]) -> Option<Self> {
-        endpoint.is_cacheable().then(|| Self::of_hash(xxh3_64(reply))).flatten()
+        let Callee::Function { service, method } = &endpoint.callee else { return None };
+        if !method.is_cacheable {
+            return None;
+        }
+        // Another module may show the same bytes as other JSON.
+        let module = u64::from_le_bytes(*service.module.digest.0.first_chunk()?);
+        Self::of_hash(xxh3_64_with_seed(reply, module))
     }
 
     pub fn of_hash(hash: u64) -> Option<Self> {
