@@ -27,6 +27,8 @@ struct Inner {
 
 #[derive(Default)]
 struct Watched {
+    /// Changes only under the lock of the part.
+    watches: AtomicUsize,
     changes: AtomicU64,
     changed: Notify,
 }
@@ -49,7 +51,10 @@ impl ChangeWatchers {
     /// Changes count from now on. A row of a view has the name of its rows in the place of the journal; an
     /// empty key stands for all rows.
     pub fn watch(&self, address: Address) -> ChangeWatch {
-        let watched = self.part(&address).lock().entry(address.clone()).or_default().clone();
+        let mut part = self.part(&address).lock();
+        let watched = part.entry(address.clone()).or_default().clone();
+        watched.watches.fetch_add(1, Ordering::Relaxed);
+        drop(part);
         self.0.count.fetch_add(1, Ordering::SeqCst);
         ChangeWatch { address, watched, watchers: self.clone() }
     }
@@ -123,8 +128,7 @@ impl Drop for ChangeWatch {
     fn drop(&mut self) {
         self.watchers.0.count.fetch_sub(1, Ordering::SeqCst);
         let mut part = self.watchers.part(&self.address).lock();
-        // This one and the map's: others are only made under the lock.
-        if Arc::strong_count(&self.watched) == 2 {
+        if self.watched.watches.fetch_sub(1, Ordering::Relaxed) == 1 {
             part.remove(&self.address);
         }
     }
