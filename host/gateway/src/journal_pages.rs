@@ -15,10 +15,12 @@ use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Value};
 use stead_proto::stream::v1::Chunk;
 use stead_proto::time;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 use crate::transcode;
-use stead_common::{Address, Message, Seq, Status, limits};
+use stead_common::{
+    Address, FairBudget, FairPermits, JournalName, Message, PoolSizes, Seq, Status, limits,
+};
 use stead_journal::{Journal, StoredEvent};
 use stead_runtime::registry::Registry;
 
@@ -31,7 +33,8 @@ pub struct JournalPages(Arc<Inner>);
 struct Inner {
     journal: Journal,
     registry: Registry,
-    reads: Semaphore,
+    reads: Arc<FairPermits<JournalName>>,
+    waiting: Arc<FairBudget>,
     wanted: Mutex<HashMap<WantedPage, watch::Sender<PageOutcome>>>,
 }
 
@@ -112,8 +115,10 @@ impl PageFormat {
 
 impl JournalPages {
     pub fn new(journal: Journal, registry: Registry) -> Self {
-        let reads = Semaphore::new(limits::DURABLE_STREAM_READS_MAX);
-        Self(Arc::new(Inner { journal, registry, reads, wanted: Mutex::default() }))
+        let total = limits::DURABLE_STREAM_READS_MAX;
+        let reads = FairPermits::new(PoolSizes { total, per_user: total, guaranteed: 1 });
+        let waiting = Arc::new(FairBudget::new(limits::DURABLE_STREAM_PAGES_WAITING_MAX));
+        Self(Arc::new(Inner { journal, registry, reads, waiting, wanted: Mutex::default() }))
     }
 
     pub async fn read(&self, wanted: WantedPage) -> Result<JournalPage, Status> {
@@ -130,30 +135,45 @@ impl JournalPages {
         if let Some(outcome) = all.get(&wanted) {
             return Ok(outcome.subscribe());
         }
-        if all.len() >= limits::DURABLE_STREAM_PAGES_WAITING_MAX {
+        let journal = &wanted.address.journal;
+        let Some(place) = self.0.waiting.reserve(&journal.to_arc(), 1) else {
             let sentence =
-                format!("{} reads of journals wait at this node; try again later", all.len());
+                format!("too many reads of {journal} wait at this node; try again later");
             return Err(Status::resource_exhausted(sentence));
-        }
+        };
         let (sender, outcome) = watch::channel(None);
-        all.insert(wanted.clone(), sender);
+        all.insert(wanted.clone(), sender.clone());
         let inner = self.0.clone();
         // On a task of its own, because a client that stops reading must not keep the permit.
         stead_common::spawn(async move {
+            let _place = place;
+            let _permit = tokio::select! {
+                permit = inner.reads.acquire(&wanted.address.journal) => permit,
+                () = inner.abandoned(&wanted, &sender) => return,
+            };
             let page = inner.read(&wanted).await;
-            let sender = inner.wanted.lock().remove(&wanted);
-            if let Some(sender) = sender {
-                sender.send_replace(Some(page));
-            }
+            inner.wanted.lock().remove(&wanted);
+            sender.send_replace(Some(page));
         });
         Ok(outcome)
     }
 }
 
 impl Inner {
+    /// Forgets the page and returns, once all clients that wanted it have left.
+    async fn abandoned(&self, wanted: &WantedPage, sender: &watch::Sender<PageOutcome>) {
+        loop {
+            sender.closed().await;
+            let mut all = self.wanted.lock();
+            if sender.is_closed() {
+                all.remove(wanted);
+                return;
+            }
+        }
+    }
+
     async fn read(&self, wanted: &WantedPage) -> Result<JournalPage, Status> {
         let WantedPage { address, after, last, cut, format } = wanted;
-        let _permit = self.reads.acquire().await;
         let from = Seq(after + 1);
         let count = (last - after).min(limits::DURABLE_STREAM_PAGE_EVENTS as u64) as usize;
         let page =
