@@ -57,6 +57,8 @@ pub struct Replication {
     /// The writers of all members, as votes count them.
     writers: Mutex<Arc<[Replica]>>,
     started: Instant,
+    /// Deletions before this time were forgotten. In milliseconds since 1970.
+    pub forgotten_before_ms: AtomicU64,
 }
 
 pub struct OtherNode {
@@ -87,6 +89,7 @@ impl Replication {
             store,
             writers: Mutex::new([writer].into()),
             started: clock::now(),
+            forgotten_before_ms: AtomicU64::new(0),
         }
     }
 
@@ -177,6 +180,7 @@ impl Replication {
     /// Returns false if the change was refused, which is counted.
     pub fn take_message(&self, message: stead_proto::peer::v1::EntityData) -> bool {
         let reason = match ReplicaChange::of_message(message) {
+            Ok(change) if self.has_forgotten(&change) => return true,
             Ok(change) => match self.take(&change) {
                 Ok(_) => {
                     self.metrics.replicated_changes_received.inc();
@@ -188,6 +192,16 @@ impl Replication {
         };
         self.metrics.replicated_refused.get_or_create(&RefusedLabels { reason }).inc();
         false
+    }
+
+    /// Nodes forget a deletion at different times, and would fetch it from each other for ever.
+    fn has_forgotten(&self, change: &ReplicaChange) -> bool {
+        let is_old = |at_ms| at_ms < self.forgotten_before_ms.load(Relaxed);
+        let is_owner = |it: &Arc<dyn ReplicaNetwork>| it.owner(&change.address) == Some(it.me());
+        change.knowledge.deleted_ms().is_some_and(is_old)
+            && self.copies.get(&change.address).is_none()
+            // The journal may lack it.
+            && !(change.is_durable && self.network.as_ref().is_some_and(is_owner))
     }
 
     fn send_wanted(&self, wanted: &[EntityHash], answer: &mut Exchanged) {

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use stead_crdt::Replica;
@@ -46,6 +47,9 @@ fn forget(replication: &Replication) {
         deleted.sort_unstable();
         oldest = oldest.max(deleted[deleted.len() - REPLICATED_DELETED_MAX]);
     }
+    // The clock may have been set back.
+    oldest = oldest.max(replication.forgotten_before_ms.load(Relaxed)).min(unix_ms);
+    replication.forgotten_before_ms.store(oldest, Relaxed);
     replication.copies.retain(|_, copy| match copy.knowledge.deleted_ms() {
         Some(deleted_ms) => deleted_ms >= oldest,
         None => !copy.knowledge.is_empty() || copy.changed_ms + ms(REPLICATED_EMPTY_KEPT) > now_ms,

@@ -1,6 +1,8 @@
 //! The memory that entities take.
 
-use super::network::{Cluster, Weather, counter};
+use std::time::Duration;
+
+use super::network::{Cluster, GOOD, Weather, counter};
 use crate::replicated::copies::{Copies, CopiesFull};
 use crate::replicated::knowledge::{Knowledge, ReplicaChange};
 use stead_common::Address;
@@ -68,5 +70,23 @@ fn a_type_that_takes_all_its_room_leaves_room_for_another() {
     fill(&copies);
     for n in 0..3 {
         assert_eq!(insert(&copies, Address::new("another", "a"), n), Ok(true));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_that_forget_an_old_deletion_at_different_times_do_not_remind_each_other() {
+    let mut cluster = Cluster::of(1, GOOD).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    cluster.add();
+    for (id, is_durable) in [("in memory", false), ("durable", true)] {
+        let knowledge = Knowledge::Deleted { at_ms: 1 };
+        let deletion =
+            ReplicaChange { address: counter(id), knowledge, is_durable, is_whole: false };
+        cluster.nodes[0].replicated.inner.replication.change(&deletion, None).unwrap();
+    }
+    cluster.equal_within(Duration::from_secs(10)).await;
+    tokio::time::sleep(Duration::from_secs(315)).await;
+    for node in &cluster.nodes {
+        assert_eq!(node.replicated.inner.replication.copies.len(), 0);
     }
 }
