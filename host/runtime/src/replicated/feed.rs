@@ -2,7 +2,6 @@
 //! them. Does no I/O.
 
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -10,7 +9,9 @@ use tokio::sync::{Notify, watch};
 use crate::replicated::knowledge::ReplicaChange;
 use stead_common::Address;
 use stead_common::clock::Instant;
-use stead_common::limits::{REPLICATED_BATCH_BYTES, REPLICATED_QUEUE_BYTES_MAX};
+use stead_common::limits::{
+    REPLICATED_BATCH_BYTES, REPLICATED_CHANGE_BYTES_MAX, REPLICATED_QUEUE_BYTES_MAX,
+};
 
 #[derive(Default)]
 pub struct ReplicaFeed {
@@ -25,7 +26,7 @@ pub struct ReplicaFeed {
 
 #[derive(Default)]
 struct ChangeQueue {
-    changes: HashMap<Address, ReplicaChange>,
+    changes: HashMap<Address, MergedChange>,
     bytes: usize,
     /// The number of the newest change.
     newest: u64,
@@ -33,6 +34,13 @@ struct ChangeQueue {
     refused_up_to: u64,
     /// Changes were dropped: only a comparison brings them to the node.
     has_dropped: bool,
+}
+
+struct MergedChange {
+    change: ReplicaChange,
+    /// About its size, and what that was when it was last looked at as a whole.
+    bytes: usize,
+    counted_bytes: usize,
 }
 
 /// Everything that waited, up to the change with this number.
@@ -70,7 +78,8 @@ impl ReplicaFeed {
             return None;
         }
         queue.bytes = 0;
-        let changes = std::mem::take(&mut queue.changes).into_values().collect();
+        let changes =
+            std::mem::take(&mut queue.changes).into_values().map(|it| it.change).collect();
         let is_incomplete = std::mem::take(&mut queue.has_dropped);
         Some(QueuedChanges { up_to: queue.newest, changes, is_incomplete })
     }
@@ -145,24 +154,40 @@ impl ReplicaFeed {
 
 impl ChangeQueue {
     fn merge(&mut self, change: &ReplicaChange) {
-        match self.changes.entry(change.address.clone()) {
-            Entry::Vacant(first) => {
-                self.bytes += change.bytes();
-                first.insert(change.clone());
+        let bytes = change.bytes();
+        if let Some(queued) = self.changes.get_mut(&change.address) {
+            self.bytes -= queued.bytes;
+            queued.merge(change, bytes);
+            // A change names every key that it has removed, so it can outgrow any entity.
+            if queued.bytes > REPLICATED_CHANGE_BYTES_MAX {
+                self.changes.remove(&change.address);
+                self.has_dropped = true;
+                return;
             }
-            Entry::Occupied(mut queued) => {
-                let queued = queued.get_mut();
-                let before = queued.bytes();
-                queued.knowledge.merge(&change.knowledge);
-                queued.is_durable |= change.is_durable;
-                queued.is_whole |= change.is_whole;
-                self.bytes = self.bytes + queued.bytes() - before;
-            }
+            self.bytes += queued.bytes;
+        } else {
+            self.bytes += bytes;
+            let first = MergedChange { change: change.clone(), bytes, counted_bytes: bytes };
+            self.changes.insert(change.address.clone(), first);
         }
         if self.bytes > REPLICATED_QUEUE_BYTES_MAX {
             self.changes.clear();
             self.bytes = 0;
             self.has_dropped = true;
+        }
+    }
+}
+
+impl MergedChange {
+    fn merge(&mut self, later: &ReplicaChange, bytes: usize) {
+        self.change.knowledge.merge(&later.knowledge);
+        self.change.is_durable |= later.is_durable;
+        self.change.is_whole |= later.is_whole;
+        self.bytes += bytes;
+        // Looking at a large change each time would take longer than the merge.
+        if self.bytes >= self.counted_bytes / 8 * 9 {
+            self.counted_bytes = self.change.bytes();
+            self.bytes = self.counted_bytes;
         }
     }
 }

@@ -112,3 +112,16 @@ async fn a_node_that_is_killed_at_any_time_of_a_majority_write_loses_nothing_ack
         assert!(value == 2 || value == 1 && written.is_err(), "{value}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn more_changes_of_one_entity_than_fit_into_a_message_do_not_block_the_feed() {
+    let cluster = Cluster::of(2, GOOD).await;
+    cluster.nodes[0].add_surely("a", 1, Assurance::All).await.unwrap();
+    cluster.cut(1);
+    cluster.nodes[0].churn("a", 5_000).await;
+    cluster.heal();
+    let replication = &cluster.nodes[0].replicated.inner.replication;
+    let feed = replication.others.read()[&cluster.nodes[1].id].feed.clone();
+    assert_eq!(tokio::time::timeout(Duration::from_secs(10), feed.flushed()).await, Ok(true));
+    assert!(cluster.is_equal());
+}

@@ -16,8 +16,8 @@ use crate::replicated::{ReplicaNetwork, Replicated};
 use stead_common::clock::{self, Instant};
 use stead_common::random::SplitMix64;
 use stead_common::telemetry::Metrics;
-use stead_common::{Address, Code, Epoch, NodeId, Shard, Status};
-use stead_crdt::Clock;
+use stead_common::{Address, Code, Epoch, NodeId, Shard, Status, limits};
+use stead_crdt::{Clock, Edit};
 use stead_journal::memory::MemoryStore;
 use stead_journal::{Journal, OwnedShards};
 
@@ -103,6 +103,9 @@ impl ReplicaNetwork for Wire {
                 return Err(Status::unimplemented(
                     "nodes of this version do not know this request",
                 ));
+            }
+            if request.len() > limits::PEER_REQUEST_BYTES_MAX {
+                return Err(Status::resource_exhausted("the request is too large"));
             }
             let answered = async {
                 let there = wires.carry(me, node).await?;
@@ -307,6 +310,25 @@ impl Node {
             (value.unwrap_or_default(), EditEnd::Undo)
         });
         turn.await.unwrap().result
+    }
+
+    /// Changes the set of a durable entity.
+    pub async fn edit_set(&self, id: &str, change: impl FnOnce(&mut Edit) + Send) {
+        let (address, deadline) = (counter(id), clock::now() + Duration::from_secs(5));
+        let turn = self.replicated.edit(&address, true, deadline, |mut edit, _| {
+            change(&mut edit);
+            ((), EditEnd::Keep(edit))
+        });
+        turn.await.unwrap();
+    }
+
+    /// Adds an element of 1 KiB to a set and removes it again, so many times.
+    pub async fn churn(&self, id: &str, times: u32) {
+        for number in 0..times {
+            let element = number.to_be_bytes().repeat(256);
+            self.edit_set(id, |edit| _ = edit.set_insert(&[b"set"], &element).unwrap()).await;
+            self.edit_set(id, |edit| _ = edit.set_remove(&[b"set"], &element).unwrap()).await;
+        }
     }
 
     pub async fn value(&self, id: &str) -> Result<i64, Status> {
