@@ -11,7 +11,9 @@ use crate::replicated::knowledge::ReplicaChange;
 use crate::replicated::replication::hashed;
 use crate::request::Consistency;
 use stead_common::clock::Instant;
-use stead_common::limits::{REPLICATED_ANSWER_MAX, REPLICATED_RETRY_MAX, REPLICATED_RETRY_MIN};
+use stead_common::limits::{
+    PEER_ANSWER_BYTES_MAX, REPLICATED_ANSWER_MAX, REPLICATED_RETRY_MAX, REPLICATED_RETRY_MIN,
+};
 use stead_common::{Address, NodeId, Status};
 
 /// Each includes the ones before it.
@@ -170,7 +172,7 @@ impl Inner {
                 )
             })?;
             for message in answer.into_iter().flatten() {
-                self.replication.take_message(message);
+                self.replication.take_message(message, PEER_ANSWER_BYTES_MAX);
             }
         }
         Ok(hash() != before)

@@ -10,8 +10,8 @@ use crate::replicated::feed::next_batch;
 use crate::replicated::knowledge::ReplicaChange;
 use crate::replicated::replication::{Replication, address_of, hashed, part_of};
 use stead_common::limits::{
-    REPLICATED_BATCH_BYTES, REPLICATED_COMPARE_ROUNDS_MAX, REPLICATED_SETTLED_AFTER,
-    REPLICATED_WANTED_MAX,
+    PEER_ANSWER_BYTES_MAX, REPLICATED_BATCH_BYTES, REPLICATED_CHANGE_BYTES_MAX,
+    REPLICATED_COMPARE_ROUNDS_MAX, REPLICATED_SETTLED_AFTER, REPLICATED_WANTED_MAX,
 };
 use stead_common::{Address, NodeId, Status, clock};
 
@@ -105,7 +105,8 @@ impl Replication {
             let wanted = rest[..rest.len().min(REPLICATED_WANTED_MAX)].to_vec();
             let answer = self.ask(node, Exchange { wanted, ..Exchange::default() }).await?;
             for message in answer.data {
-                self.take_message(message);
+                // What several nodes have added at the same time may be more than a change.
+                self.take_message(message, PEER_ANSWER_BYTES_MAX);
             }
             let answered = (answer.answered as usize).clamp(1, rest.len());
             rest = &rest[answered..];
@@ -172,14 +173,18 @@ impl Replication {
 
     /// Sends changes in one message. Returns when the node has merged them.
     pub async fn send(&self, node: NodeId, changes: &[ReplicaChange]) -> Result<(), Status> {
-        let messages = changes.iter().map(ReplicaChange::to_message).collect();
+        let mut messages: Vec<_> = changes.iter().map(ReplicaChange::to_message).collect();
+        // The node would refuse these. It fetches them in its own comparison.
+        messages.retain(|message| message.data.len() <= REPLICATED_CHANGE_BYTES_MAX);
+        let sent = messages.len();
         let answer = self.ask(node, Exchange { changes: messages, ..Exchange::default() }).await?;
-        self.metrics.replicated_changes_sent.inc_by(changes.len() as u64);
-        if answer.refused > 0 {
+        self.metrics.replicated_changes_sent.inc_by(sent as u64);
+        let refused = answer.refused as usize + changes.len() - sent;
+        if refused > 0 {
             if let Some(other) = self.others.read().get(&node) {
                 other.feed.note_refusal();
             }
-            tracing::warn!(node = ?node, refused = answer.refused, "a node refused changes of replicated entities");
+            tracing::warn!(node = ?node, refused, "a node refused changes of replicated entities");
         }
         Ok(())
     }

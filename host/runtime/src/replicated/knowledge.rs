@@ -8,7 +8,7 @@ use stead_crdt::{Data, Replica};
 use stead_proto::peer::v1::EntityData;
 use stead_proto::replicated::v1::Change;
 
-use stead_common::limits::{REPLICATED_CHANGE_BYTES_MAX, REPLICATED_ENTRY_BYTES};
+use stead_common::limits::REPLICATED_ENTRY_BYTES;
 use stead_common::{Address, Message};
 
 /// The type of every event of a replicated entity.
@@ -43,7 +43,7 @@ pub struct ReplicaChange {
 pub enum UnreadableChange {
     #[error("it is malformed")]
     Malformed,
-    #[error("it is larger than {REPLICATED_CHANGE_BYTES_MAX} bytes")]
+    #[error("it is too large")]
     Oversized,
 }
 
@@ -185,13 +185,12 @@ impl ReplicaChange {
         }
     }
 
-    pub fn of_message(message: EntityData) -> Result<Self, UnreadableChange> {
+    pub fn of_message(message: EntityData, bytes_max: usize) -> Result<Self, UnreadableChange> {
         let EntityData { journal, id, data, deleted_ms, is_durable, is_whole } = message;
         if !crate::registry::is_journal_name(&journal) || id.is_empty() {
             return Err(UnreadableChange::Malformed);
         }
-        // Events have no such limit: the merged data of several nodes may exceed it.
-        if data.len() > REPLICATED_CHANGE_BYTES_MAX {
+        if data.len() > bytes_max {
             return Err(UnreadableChange::Oversized);
         }
         let knowledge = Knowledge::decode(&data, deleted_ms)?;

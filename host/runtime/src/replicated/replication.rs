@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
 use stead_crdt::{Context, Data, Edit, Replica};
-use stead_proto::peer::v1::{EntityHash, Exchange, Exchanged};
+use stead_proto::peer::v1::{EntityData, EntityHash, Exchange, Exchanged};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::replicated::copies::{Copies, CopiesFull, EditedData};
@@ -18,7 +18,8 @@ use crate::replicated::feed::ReplicaFeed;
 use crate::replicated::knowledge::{Knowledge, ReplicaChange};
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
-    REPLICATED_ANSWER_MAX, REPLICATED_BATCH_BYTES, REPLICATED_LISTED_MAX, REPLICATED_WANTED_MAX,
+    REPLICATED_ANSWER_MAX, REPLICATED_BATCH_BYTES, REPLICATED_CHANGE_BYTES_MAX,
+    REPLICATED_LISTED_MAX, REPLICATED_WANTED_MAX,
 };
 use stead_common::telemetry::{Metrics, RefusedLabels};
 use stead_common::{Address, NodeId, Status};
@@ -168,7 +169,7 @@ impl Replication {
     pub fn answer(&self, request: Exchange) -> Exchanged {
         let mut answer = Exchanged { writer: self.writer().0, ..Exchanged::default() };
         for message in request.changes {
-            answer.refused += u32::from(!self.take_message(message));
+            answer.refused += u32::from(!self.take_message(message, REPLICATED_CHANGE_BYTES_MAX));
         }
         self.send_wanted(&request.wanted, &mut answer);
         if !request.parts.is_empty() {
@@ -178,8 +179,8 @@ impl Replication {
     }
 
     /// Returns false if the change was refused, which is counted.
-    pub fn take_message(&self, message: stead_proto::peer::v1::EntityData) -> bool {
-        let reason = match ReplicaChange::of_message(message) {
+    pub fn take_message(&self, message: EntityData, bytes_max: usize) -> bool {
+        let reason = match ReplicaChange::of_message(message, bytes_max) {
             Ok(change) if self.has_forgotten(&change) => return true,
             Ok(change) => match self.take(&change) {
                 Ok(_) => {

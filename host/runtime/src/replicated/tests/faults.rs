@@ -9,6 +9,7 @@ use super::network::{Cluster, GOOD, SHARDS, counter};
 use crate::replicated::assurance::Assurance;
 use stead_common::limits::REPLICATED_CHANGE_BYTES_MAX;
 use stead_common::{Epoch, Seq};
+use stead_crdt::Edit;
 
 #[tokio::test(start_paused = true)]
 async fn a_malformed_or_oversized_change_is_refused_and_counted_and_the_others_count() {
@@ -124,4 +125,25 @@ async fn more_changes_of_one_entity_than_fit_into_a_message_do_not_block_the_fee
     let feed = replication.others.read()[&cluster.nodes[1].id].feed.clone();
     assert_eq!(tokio::time::timeout(Duration::from_secs(10), feed.flushed()).await, Ok(true));
     assert!(cluster.is_equal());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_node_gets_an_entity_that_concurrent_writes_have_made_larger_than_a_change() {
+    let mut cluster = Cluster::of(3, GOOD).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    (0..3).for_each(|node| cluster.cut(node));
+    for (number, node) in cluster.nodes.iter().enumerate() {
+        let fill = |edit: &mut Edit| {
+            for element in 0..200 {
+                edit.set_insert(&[b"set"], &[number as u8, element].repeat(2_000)).unwrap();
+            }
+        };
+        node.edit_set("a", fill).await;
+    }
+    cluster.heal();
+    cluster.equal_within(Duration::from_secs(10)).await;
+    let all = cluster.nodes[0].replicated.inner.replication.all_of(&counter("a"), 0).unwrap();
+    assert!(all.to_message().data.len() > REPLICATED_CHANGE_BYTES_MAX);
+    cluster.add();
+    cluster.equal_within(Duration::from_secs(10)).await;
 }
