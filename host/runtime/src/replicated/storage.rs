@@ -173,11 +173,22 @@ impl ReplicaStorage {
                 Ok(false) => return,
                 Err(reason) => {
                     failures += 1;
+                    self.bound_changes(address);
                     tracing::debug!(%address, reason, "the journal has not taken a change yet; trying again");
                     let (first, longest) = (REPLICATED_STORE_RETRY_MIN, REPLICATED_STORE_RETRY_MAX);
                     tokio::time::sleep(backoff(failures, first, longest)).await;
                 }
             }
+        }
+    }
+
+    /// Changes name every key that they have removed. Merged with the entity's data, they no longer do.
+    fn bound_changes(&self, address: &Address) {
+        let Some(copy) = self.replication().and_then(|all| all.copies.get(address)) else { return };
+        if let Some(Storing { changes: Some(changes), .. }) = self.storing.lock().get_mut(address)
+            && changes.memory_bytes() > 2 * copy.memory_bytes()
+        {
+            changes.merge(&copy.knowledge);
         }
     }
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::network::{Cluster, GOOD, SHARDS, counter, is_gone};
+use super::network::{Cluster, GOOD, Node, SHARDS, counter, is_gone};
 use crate::replicated::assurance::Assurance;
 use stead_common::limits::REPLICATED_EVENTS_MAX;
 use stead_common::{Epoch, Seq, Shard};
+use stead_crdt::Edit;
 use stead_journal::{EntityStore as _, StoreError};
 
 #[tokio::test(start_paused = true)]
@@ -119,4 +120,27 @@ async fn a_node_that_stops_after_the_owner_waits_until_the_next_owner_has_stored
         let again = Cluster::over(cluster.store.clone(), 1, GOOD).await;
         assert_eq!(again.nodes[0].value("a").await.unwrap(), 5);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_that_wait_for_a_failing_journal_do_not_outgrow_their_entity() {
+    let cluster = Cluster::of(1, GOOD).await;
+    let node = &cluster.nodes[0];
+    let fill = |edit: &mut Edit| {
+        (0..100).for_each(|element| _ = edit.set_insert(&[b"set"], &[element; 100]).unwrap());
+    };
+    node.edit_set("a", fill).await;
+    node.add_surely("a", 1, Assurance::Stored).await.unwrap();
+    for _ in 0..3 {
+        cluster.store.fail_next(StoreError::Unavailable { reason: "a test".into() });
+    }
+    node.churn("a", 500).await;
+    node.add_surely("a", 1, Assurance::Stored).await.unwrap();
+    let page = cluster.store.events(&counter("a"), Seq(1), 1_000, 1 << 22).await.unwrap();
+    let bytes: usize = page.events.iter().map(|stored| stored.event.size()).sum();
+    assert!(bytes < 100_000, "{bytes} bytes");
+    let again = Cluster::over(cluster.store.clone(), 1, GOOD).await;
+    assert_eq!(again.nodes[0].value("a").await.unwrap(), 2);
+    let hash = |node: &Node| node.replicated.inner.replication.copies.hash(&counter("a"));
+    assert_eq!(hash(&again.nodes[0]), hash(node));
 }
