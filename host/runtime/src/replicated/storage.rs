@@ -215,6 +215,7 @@ impl ReplicaStorage {
                     // Newer changes may wait there already.
                     entity.add(&everything);
                 }
+                replication.copies.note_whole(address, Some(stored.at), replication.now_ms());
                 stored.at
             }
         };
@@ -306,6 +307,8 @@ impl ReplicaStorage {
         // The semaphore is never closed.
         let _permit = self.loading.acquire().await;
         let fence = self.fence(address);
+        // Else the journal may lack changes from before this node owned the shard, which `store_next` finds.
+        let is_new = replication.copies.get(address).is_none_or(|copy| copy.knowledge.is_empty());
         let (knowledge, at) = self.read(address, None).await?;
         let change = ReplicaChange {
             address: address.clone(),
@@ -318,7 +321,7 @@ impl ReplicaStorage {
             merged.map_err(|full| StoreError::Read { reason: full.to_string().into() })?;
         }
         let at = fence.map(|fence| StoredAt { epoch: fence.epoch, ..at });
-        replication.copies.note_whole(address, at, replication.now_ms());
+        replication.copies.note_whole(address, at.filter(|_| is_new), replication.now_ms());
         Ok(at.map(|at| StoredReplica { knowledge, at }))
     }
 

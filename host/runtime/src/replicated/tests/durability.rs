@@ -144,3 +144,21 @@ async fn changes_that_wait_for_a_failing_journal_do_not_outgrow_their_entity() {
     let hash = |node: &Node| node.replicated.inner.replication.copies.hash(&counter("a"));
     assert_eq!(hash(&again.nodes[0]), hash(node));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_next_owner_stores_what_the_journal_lacks_even_if_a_command_loads_the_entity_first() {
+    let cluster = Cluster::of(2, GOOD).await;
+    let shard = counter("a").shard(SHARDS);
+    cluster.own(0, shard, Epoch(2));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let hold = cluster.store.hold().await;
+    cluster.nodes[0].add("a", 5).await.unwrap();
+    cluster.equal_within(Duration::from_secs(1)).await;
+    cluster.kill(0);
+    cluster.own(1, shard, Epoch(3));
+    assert_eq!(cluster.nodes[1].value("a").await.unwrap(), 5);
+    drop(hold);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let again = Cluster::over(cluster.store.clone(), 1, GOOD).await;
+    assert_eq!(again.nodes[0].value("a").await.unwrap(), 5);
+}
