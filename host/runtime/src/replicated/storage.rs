@@ -290,12 +290,7 @@ impl ReplicaStorage {
         if replication.copies.get(address).is_some_and(|copy| copy.is_whole) {
             return Ok(());
         }
-        let loaded = self.load(&replication, address).await;
-        loaded.map(drop).map_err(|error| {
-            Status::unavailable(format!(
-                "the entity's data cannot be read: {error}; a retry is safe"
-            ))
-        })
+        self.load(&replication, address).await.map(drop)
     }
 
     /// Reads the journal and merges it. None if the node has lost the entity's shard meanwhile.
@@ -303,13 +298,17 @@ impl ReplicaStorage {
         &self,
         replication: &Arc<Replication>,
         address: &Address,
-    ) -> Result<Option<StoredReplica>, StoreError> {
+    ) -> Result<Option<StoredReplica>, Status> {
         // The semaphore is never closed.
         let _permit = self.loading.acquire().await;
         let fence = self.fence(address);
         // Else the journal may lack changes from before this node owned the shard, which `store_next` finds.
         let is_new = replication.copies.get(address).is_none_or(|copy| copy.knowledge.is_empty());
-        let (knowledge, at) = self.read(address, None).await?;
+        let (knowledge, at) = self.read(address, None).await.map_err(|error| {
+            Status::unavailable(format!(
+                "the entity's data cannot be read: {error}; a retry is safe"
+            ))
+        })?;
         let change = ReplicaChange {
             address: address.clone(),
             knowledge: knowledge.clone(),
@@ -318,7 +317,9 @@ impl ReplicaStorage {
         };
         if !knowledge.is_empty() {
             let merged = replication.copies.merge(&change, replication.now_ms());
-            merged.map_err(|full| StoreError::Read { reason: full.to_string().into() })?;
+            merged.map_err(|full| {
+                Status::resource_exhausted(format!("the entity cannot be loaded: {full}"))
+            })?;
         }
         let at = fence.map(|fence| StoredAt { epoch: fence.epoch, ..at });
         replication.copies.note_whole(address, at.filter(|_| is_new), replication.now_ms());
