@@ -45,7 +45,7 @@ pub async fn run(args: BuildArgs, out: &Printer) -> Result<(), Failed> {
     out.say(&format!("{} ({})", file.path, units::size(file.bytes.len() as u64)));
     if out.is_json() {
         out.json(&json!({
-            "file": path,
+            "file": path.to_string_lossy(),
             "bytes": file.bytes.len(),
             "digest": Digest::of(&file.bytes).to_string(),
         }));

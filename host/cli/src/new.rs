@@ -39,7 +39,7 @@ pub fn run(args: &NewArgs, out: &Printer) -> Result<(), Failed> {
             .map_err(|error| Failed::local(format!("{shown} cannot be created: {error}")))?;
     }
     if out.is_json() {
-        out.json(&json!({ "dir": dir }));
+        out.json(&json!({ "dir": dir.to_string_lossy() }));
         return Ok(());
     }
     out.say(&format!("created {shown}\n\n  cd {shown}\n  stead dev"));

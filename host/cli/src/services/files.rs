@@ -59,7 +59,9 @@ pub async fn write(
         written.and_then(|()| fs::write(&path, text)).map_err(|error| cannot(&path, &error))?;
     }
     if out.is_json() {
-        out.json(&json!({ "dir": dir, "files": files.keys().collect::<Vec<_>>() }));
+        out.json(
+            &json!({ "dir": dir.to_string_lossy(), "files": files.keys().collect::<Vec<_>>() }),
+        );
     } else {
         files.keys().for_each(|name| out.text(&printable(&dir.join(name).to_string_lossy())));
     }
