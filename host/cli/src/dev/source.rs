@@ -3,7 +3,7 @@
 //! It looks at the files again and again, which works on every disk and costs little: installed packages, generated code
 //! and caches are left out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -53,7 +53,12 @@ impl SourceFiles {
 fn look(dir: &Path) -> Versions {
     let mut versions = Versions::new();
     let mut folders = vec![dir.to_owned()];
+    let mut visited = HashSet::new();
     while let Some(folder) = folders.pop() {
+        // Links may lead in a circle.
+        if !fs::canonicalize(&folder).is_ok_and(|real| visited.insert(real)) {
+            continue;
+        }
         // Folders and files may be deleted meanwhile.
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let (name, path) = (entry.file_name(), entry.path());
@@ -90,6 +95,14 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    #[test]
+    fn a_link_to_a_parent_folder_is_not_followed_in_circles() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("index.ts"), "1").unwrap();
+        std::os::unix::fs::symlink(dir.path(), dir.path().join("again")).unwrap();
+        assert_eq!(look(dir.path()).len(), 1);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn only_changes_of_the_source_are_noticed() {
