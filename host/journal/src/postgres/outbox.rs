@@ -63,6 +63,7 @@ impl OutboxStore for PgStore {
         effects(&self.0.listers, query.bind(number(ROWS_READ_BYTES_MAX as u64))).await
     }
 
+    // The id does not tell the shard, so the query looks into each one.
     async fn effect(&self, id: EffectId) -> Result<Option<OutboxRow>, StoreError> {
         let query = sqlx::query(
             "SELECT o.shard_id, o.journal, o.id, o.effect, o.call, o.tries, o.due_ms, o.error, o.parked \
@@ -92,7 +93,6 @@ impl OutboxStore for PgStore {
     }
 }
 
-// The id does not tell the shard, so the query looks into each one.
 /// Ids are bytes, and the empty bytes come before all others.
 fn first_bytes(after: Option<EffectId>) -> Vec<u8> {
     after.map_or(Vec::new(), |id| id.0.to_vec())

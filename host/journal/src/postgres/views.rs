@@ -63,6 +63,7 @@ impl ViewStore for PgStore {
         Ok(found.into_iter().map(listed).collect())
     }
 
+    // There are few names and many rows, so each name is found by a query of its own.
     async fn views(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>, StoreError> {
         let mut names: Vec<String> = Vec::new();
         let mut after = after.unwrap_or_default().to_owned();
@@ -207,5 +208,3 @@ fn statement(
 fn bytes(text: &str) -> Vec<u8> {
     text.as_bytes().to_vec()
 }
-
-// There are few names and many rows, so each name is found by a query of its own.
