@@ -10,6 +10,8 @@ mod broadcast;
 mod caller;
 mod publisher;
 mod query;
+#[cfg(test)]
+mod tests;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};

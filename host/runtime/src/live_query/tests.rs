@@ -1,3 +1,5 @@
+//! Live and cacheable methods on a node of a cluster.
+
 use std::future::poll_fn;
 use std::time::Duration;
 
