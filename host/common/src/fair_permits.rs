@@ -63,7 +63,13 @@ impl<K: Eq + Hash + Clone> FairPermits<K> {
                     return self.permit(user.clone());
                 }
                 let (sender, granted) = oneshot::channel();
-                state.user(user).waiting.push_back(sender);
+                let waiting = &mut state.user(user).waiting;
+                if waiting.len() == waiting.capacity() {
+                    waiting.retain(|sender| !sender.is_closed());
+                    // So that the next look is as far away as the queue is long.
+                    waiting.reserve(waiting.len());
+                }
+                waiting.push_back(sender);
                 granted
             };
             if let Ok(permit) = granted.await {
@@ -82,9 +88,13 @@ impl<K: Eq + Hash + Clone> FairPermits<K> {
         state.user(user).taken -= 1;
         state.forget_if_idle(user);
         while let Some((next, waiting)) = state.next(&self.sizes) {
+            if waiting.is_closed() {
+                state.forget_if_idle(&next);
+                continue;
+            }
             state.take(&next);
             drop(state);
-            // If the user no longer waits, dropping the permit releases it, which looks for the next.
+            // If the user has left just now, dropping the permit releases it, which looks for the next.
             let _ = waiting.send(self.permit(next));
             state = self.state.lock();
         }
@@ -134,6 +144,7 @@ impl<K: Eq + Hash + Clone> Drop for FairPermit<K> {
 
 #[cfg(test)]
 mod tests {
+    use std::task::{Context, Waker};
     use std::time::Duration;
 
     use super::*;
@@ -190,5 +201,21 @@ mod tests {
         assert!(waits(&pool, "a").await);
         drop(taken);
         assert_eq!(pool.state.lock().taken, 0);
+    }
+
+    #[tokio::test]
+    async fn a_crowd_that_has_gone_away_takes_neither_stack_nor_memory() {
+        let pool = FairPermits::new(PoolSizes { total: 1, per_user: 1, guaranteed: 0 });
+        let taken = pool.acquire(&"a").await;
+        let waiter = || {
+            let mut waiter = Box::pin(pool.acquire(&"a"));
+            assert!(waiter.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+            waiter
+        };
+        (0..1_000).for_each(|_| drop(waiter()));
+        assert!(pool.state.lock().users["a"].waiting.len() < 10);
+        drop((0..100_000).map(|_| waiter()).collect::<Vec<_>>());
+        drop(taken);
+        assert!(pool.state.lock().users.is_empty());
     }
 }
