@@ -130,6 +130,14 @@ async fn the_host_confirms_that_a_client_closes_its_socket() {
 }
 
 #[tokio::test]
+async fn a_client_that_sends_too_much_can_still_read_why_its_socket_closes() {
+    let host = Host::with_guest(GUEST).await;
+    let mut socket = open(&host, &format!("/{SERVICE}/WatchCart"), &[]).await.expect("opens");
+    socket.send(Message::binary(vec![0; 16 << 20])).await.expect("sends");
+    assert_eq!(closed(&mut socket).await.0, 4008);
+}
+
+#[tokio::test]
 async fn what_cannot_be_a_socket_is_refused_with_a_reason() {
     let host = Host::with_guest(GUEST).await;
     let refused =

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
-use futures_util::{SinkExt, StreamExt, TryStreamExt};
+use futures_util::{SinkExt, StreamExt};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
+use tokio::io::AsyncWriteExt;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
@@ -89,11 +90,7 @@ pub async fn send_data(
 }
 
 /// Tells the client how the call has ended, or confirms that the client has closed the socket.
-pub async fn close(
-    mut sink: SocketSink,
-    mut socket: SplitStream<Socket>,
-    ended: Result<(), Broken>,
-) {
+pub async fn close(mut sink: SocketSink, socket: SplitStream<Socket>, ended: Result<(), Broken>) {
     let closing = match ended {
         Ok(()) => Some(CloseFrame { code: CloseCode::Normal, reason: Utf8Bytes::default() }),
         Err(Broken::Gone) => None,
@@ -104,12 +101,16 @@ pub async fn close(
         }
     };
     let close = async {
-        // The library has queued the confirmation.
-        let Some(closing) = closing else { return sink.flush().await };
-        sink.send(Message::Close(Some(closing))).await?;
+        match closing {
+            Some(closing) => sink.send(Message::Close(Some(closing))).await.ok()?,
+            // The library has queued the confirmation.
+            None => return sink.flush().await.ok(),
+        }
+        let MeteredIo { mut io, arriving } = socket.reunite(sink).ok()?.into_inner();
+        arriving.arrived();
+        io.shutdown().await.ok()?;
         // Unread bytes would reset the connection, and the client could lose the last messages.
-        while socket.try_next().await?.is_some_and(|message| !message.is_close()) {}
-        Ok(())
+        tokio::io::copy(&mut io, &mut tokio::io::sink()).await.ok().map(drop)
     };
     // A client that does not read it learns nothing.
     let _ = tokio::time::timeout(limits::SOCKET_CLOSE_MAX, close).await;
