@@ -27,7 +27,7 @@ use crate::verification::shadow::ShadowSlot;
 use stead_common::clock::Instant;
 use stead_common::telemetry::{CrashLabels, Metrics, TypeLabels};
 use stead_common::trace::{self, Span, SpanKind, Trace};
-use stead_common::{Address, Fence, Status, clock, limits};
+use stead_common::{Address, Code, Fence, Status, clock, limits};
 use stead_journal::{Commit, EffectId, Journal, NewEffect, OwnedShards, TimerUpdate};
 use stead_wasm::{Answer, CallStart, Failure};
 
@@ -298,7 +298,7 @@ impl Runner {
         if let Some(canary) = &live.canary {
             // The first command after loading is slower than the others.
             let took = (live.turns > 1).then_some(took);
-            canary.note(&guard.actor.address, turn_end(&outcome, took));
+            canary.note(&guard.actor.address, turn_end(request, &outcome, took));
         }
         let result = match outcome {
             TurnOutcome::Changed(_) if request.may_only_read() => {
@@ -439,8 +439,13 @@ fn note_end(span: &mut Span, outcome: &TurnOutcome) {
     }
 }
 
-fn turn_end(outcome: &TurnOutcome, took: Option<Duration>) -> TurnEnd {
+fn turn_end(request: &Request, outcome: &TurnOutcome, took: Option<Duration>) -> TurnEnd {
     match outcome {
+        TurnOutcome::Changed(_) | TurnOutcome::Answered(Ok(Answer::Forward(_)))
+            if request.may_only_read() =>
+        {
+            TurnEnd::Rejected(Code::FailedPrecondition)
+        }
         TurnOutcome::Crashed(_) => TurnEnd::Crashed,
         TurnOutcome::Answered(Err(status)) => TurnEnd::Rejected(status.code),
         TurnOutcome::Answered(Ok(_)) | TurnOutcome::Changed(_) | TurnOutcome::Outdated => {

@@ -93,7 +93,7 @@ impl Replicated {
     ) -> Result<HandledCommand, Status> {
         let mut reads = 0;
         loop {
-            let turn = self.handle(request, address, request.live.is_none()).await?;
+            let turn = self.handle(request, address, !request.may_only_read()).await?;
             reads += 1;
             // If the others know more, the answer may be another one.
             if turn.change.is_some()
@@ -294,7 +294,7 @@ fn only_read(request: &Request, outcome: Outcome, edit: Edit) -> Result<HandledC
     let has_changed =
         edit.finish().is_some() || matches!(outcome.state_change, StateChange::Delete);
     let calls = !outcome.effects.is_empty() || matches!(outcome.answer, Answer::Forward(_));
-    if request.live.is_some() && (has_changed || calls) {
+    if request.may_only_read() && (has_changed || calls) {
         return Err(request.must_only_read());
     }
     if has_changed {
