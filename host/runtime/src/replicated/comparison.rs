@@ -7,12 +7,13 @@ use stead_proto::peer::v1::{EntityHash, Exchange, Exchanged};
 
 use crate::replicated::copies::HashedEntity;
 use crate::replicated::feed::next_batch;
-use crate::replicated::knowledge::ReplicaChange;
+use crate::replicated::knowledge::{ReplicaChange, UnreadableChange};
 use crate::replicated::replication::{Replication, address_of, hashed, part_of};
 use stead_common::limits::{
     PEER_ANSWER_BYTES_MAX, REPLICATED_BATCH_BYTES, REPLICATED_CHANGE_BYTES_MAX,
     REPLICATED_COMPARE_ROUNDS_MAX, REPLICATED_SETTLED_AFTER, REPLICATED_WANTED_MAX,
 };
+use stead_common::telemetry::RefusedLabels;
 use stead_common::{Address, NodeId, Status, clock};
 
 /// Which entities are compared.
@@ -179,12 +180,17 @@ impl Replication {
         let sent = messages.len();
         let answer = self.ask(node, Exchange { changes: messages, ..Exchange::default() }).await?;
         self.metrics.replicated_changes_sent.inc_by(sent as u64);
-        let refused = answer.refused as usize + changes.len() - sent;
+        let oversized = changes.len() - sent;
+        if oversized > 0 {
+            let labels = RefusedLabels { reason: UnreadableChange::Oversized.name() };
+            self.metrics.replicated_refused.get_or_create(&labels).inc_by(oversized as u64);
+        }
+        let refused = answer.refused as usize + oversized;
         if refused > 0 {
             if let Some(other) = self.others.read().get(&node) {
                 other.feed.note_refusal();
             }
-            tracing::warn!(node = ?node, refused, "a node refused changes of replicated entities");
+            tracing::warn!(node = ?node, refused, "a node has not taken changes of replicated entities");
         }
         Ok(())
     }
