@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, items};
 use stead_tests::eventually::becomes;
-use stead_tests::files::{another_version, renamed};
+use stead_tests::files::another_version;
 use stead_tests::streamed::StreamedLines;
 
 use crate::durable_streams::EVE;
@@ -89,26 +89,6 @@ async fn a_stream_survives_a_deployment() {
     host.deploy_digest(newer["digest"].as_str().expect("a digest"), false).await.ok();
     host.add("ada", "tea", 1).await.ok();
     until(&mut ada, &[("tea", 1)]).await;
-}
-
-#[tokio::test]
-async fn a_caller_gets_the_json_of_the_revision_that_it_has_called() {
-    let host = Host::with_guest(GUEST).await;
-    let mut old = host.services.lines("/carts/ada/live", &[]).await;
-    assert_eq!(next(&mut old).await, []);
-    let changed = std::fs::read(renamed(GUEST, "product_id", "article_id")).expect("a module");
-    let newer = host.upload_bytes(changed).await.ok();
-    host.deploy_digest(newer["digest"].as_str().expect("a digest"), true).await.ok();
-    let mut new = host.services.lines("/carts/ada/live", &[]).await;
-    assert_eq!(next(&mut new).await, []);
-    host.services
-        .post("/cart/ada/items/add", &json!({"articleId": "tea", "quantity": 1}))
-        .await
-        .ok();
-    for (lines, field) in [(&mut old, "productId"), (&mut new, "articleId")] {
-        let line = lines.next().await.expect("a cart");
-        assert!(line.contains(field), "{line}");
-    }
 }
 
 #[tokio::test]

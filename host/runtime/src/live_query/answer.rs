@@ -72,6 +72,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn callers_share_an_encoding_only_if_they_have_the_same_schema() {
+        let room = AnswerRoom { budget: Arc::new(FairBudget::new(0)), service: "s".into() };
+        let answer = LiveAnswer::new(AnswerId(1), Bytes::new(), &room).unwrap();
+        let encoded = |schema, text: &'static str| answer.encoded(0, &schema, |_| Ok(text.into()));
+        assert_eq!(encoded(().descriptor(), "old").unwrap(), "old");
+        assert_eq!(encoded(true.descriptor(), "new").unwrap(), "new");
+        assert_eq!(encoded(().descriptor(), "again").unwrap(), "old");
+    }
+
+    #[test]
     fn an_answer_and_its_encodings_count_until_the_last_caller_drops_them() {
         const MIB: usize = 1 << 20;
         // One service has three quarters.
