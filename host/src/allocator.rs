@@ -1,4 +1,4 @@
-//! Has glibc's allocator return large buffers to the kernel.
+//! Has glibc's allocator return large buffers to the kernel, and grow its heaps in large steps.
 //!
 //! By default it raises its thresholds with each large buffer that is freed. A node would then keep hundreds of
 //! megabytes after a burst of large messages.

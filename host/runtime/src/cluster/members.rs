@@ -90,7 +90,7 @@ impl Default for SwimTiming {
     }
 }
 
-/// What gossip says about a node.
+/// The state of a member, as SWIM gossip reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Liveness {
     Alive,

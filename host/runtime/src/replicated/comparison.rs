@@ -106,7 +106,7 @@ impl Replication {
             let wanted = rest[..rest.len().min(REPLICATED_WANTED_MAX)].to_vec();
             let answer = self.ask(node, Exchange { wanted, ..Exchange::default() }).await?;
             for message in answer.data {
-                // What several nodes have added at the same time may be more than a change.
+                // Concurrent writes of several nodes can make an entity larger than the limit of a change.
                 self.take_message(message, PEER_ANSWER_BYTES_MAX);
             }
             let answered = (answer.answered as usize).clamp(1, rest.len());

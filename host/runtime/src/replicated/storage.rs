@@ -302,7 +302,7 @@ impl ReplicaStorage {
         // The semaphore is never closed.
         let _permit = self.loading.acquire().await;
         let fence = self.fence(address);
-        // Else the journal may lack changes from before this node owned the shard, which `store_next` finds.
+        // An older copy may have changes that the journal lacks. Only `store_next` looks for them.
         let is_new = replication.copies.get(address).is_none_or(|copy| copy.knowledge.is_empty());
         let (knowledge, at) = self.read(address, None).await.map_err(|error| {
             Status::unavailable(format!(
