@@ -16,6 +16,18 @@ pub fn duration(duration: Duration) -> prost_types::Duration {
     }
 }
 
+/// Whether a `google.protobuf.Timestamp` is valid: from the year 1 to the year 9999.
+pub fn is_timestamp(seconds: i64, nanos: i32) -> bool {
+    (-62_135_596_800..=253_402_300_799).contains(&seconds) && (0..1_000_000_000).contains(&nanos)
+}
+
+/// Whether a `google.protobuf.Duration` is valid: at most 10,000 years, and both parts have the same
+/// sign.
+pub fn is_duration(seconds: i64, nanos: i32) -> bool {
+    let is_one_sign = seconds == 0 || nanos == 0 || (seconds > 0) == (nanos > 0);
+    seconds.unsigned_abs() <= 315_576_000_000 && nanos.unsigned_abs() < 1_000_000_000 && is_one_sign
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

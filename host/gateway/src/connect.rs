@@ -11,10 +11,11 @@ use crate::body::Body;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
 use crate::incoming::RequestContent;
-use crate::json_write::EnumFormat;
 use crate::protocol::Codec;
 use crate::route::Endpoint;
-use crate::{compression, error, query, stream, transcode};
+use crate::{error, query, stream};
+use stead_codec::json_write::EnumFormat;
+use stead_codec::{compression, transcode};
 use stead_common::budget::{Budget, Reservation};
 use stead_common::{Status, limits};
 

@@ -10,7 +10,7 @@ use prost::Message as _;
 use serde_json::json;
 
 use crate::body::Body;
-use stead_common::{Code, Message, Status, limits};
+use stead_common::{Code, Status, limits};
 
 pub const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 pub const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
@@ -30,30 +30,6 @@ struct RpcStatus {
     message: String,
     #[prost(message, repeated, tag = "3")]
     details: Vec<prost_types::Any>,
-}
-
-/// `google.rpc.BadRequest`
-#[derive(Clone, PartialEq, prost::Message)]
-struct BadRequest {
-    #[prost(message, repeated, tag = "1")]
-    field_violations: Vec<FieldViolation>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct FieldViolation {
-    #[prost(string, tag = "2")]
-    description: String,
-}
-
-pub const BAD_REQUEST: &str = "google.rpc.BadRequest";
-
-/// The request does not fit its method. The detail tells this from an error of the function.
-pub fn bad_request(message: impl Into<String>) -> Status {
-    let mut status = Status::invalid_argument(message);
-    let violation = FieldViolation { description: status.message.clone() };
-    let detail = BadRequest { field_violations: vec![violation] };
-    status.details.push(Message::new(BAD_REQUEST, detail.encode_to_vec()));
-    status
 }
 
 /// A response of trailers only.
@@ -161,6 +137,7 @@ pub fn json_value(status: &Status) -> serde_json::Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use stead_common::Message;
 
     fn with_detail() -> Status {
         let mut status = Status::not_found("no cart “ada”, 100 %\n");

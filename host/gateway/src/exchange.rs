@@ -11,6 +11,7 @@ use http_body::Body as _;
 use http_body_util::BodyExt;
 use tokio::sync::SemaphorePermit;
 
+use crate::answer_metadata;
 use crate::backend::{Backend, CallContext};
 use crate::connections::ConnectionNumber;
 use crate::conversions::Conversions;
@@ -18,7 +19,7 @@ use crate::edge_span::EdgeSpan;
 use crate::head::Head;
 use crate::incoming::RequestContent;
 use crate::route::{Callee, Endpoint, Routes};
-use crate::{answer_metadata, frame};
+use stead_codec::frame;
 use stead_common::budget::{Budget, Reservation};
 use stead_common::clock::{self, Instant};
 use stead_common::{Code, Status, limits};

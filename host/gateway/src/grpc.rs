@@ -11,10 +11,11 @@ use http::{HeaderValue, Method, Response, Version};
 
 use crate::body::Body;
 use crate::exchange::Exchange;
-use crate::frame::{GRPC_ENCODING, GZIP};
 use crate::incoming::RequestContent;
 use crate::stream::format::StreamFormat;
-use crate::{answer_metadata, compression, error, frame, stream};
+use crate::{answer_metadata, error, stream};
+use stead_codec::frame::{GRPC_ENCODING, GZIP};
+use stead_codec::{compression, frame};
 use stead_common::Status;
 use stead_wasm::AnswerMetadata;
 

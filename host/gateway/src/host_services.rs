@@ -9,7 +9,7 @@ use crate::backend::Streamed;
 use crate::health::Health;
 use crate::reflection::{Reflection, host_files};
 use crate::route::{Callee, Endpoint};
-use crate::transcode;
+use stead_codec::transcode;
 use stead_common::Status;
 use stead_common::limits::HEALTH_REQUEST_BYTES_MAX;
 

@@ -14,11 +14,10 @@ use crate::body::Body;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
 use crate::incoming::RequestContent;
-use crate::json_write::EnumFormat;
 use crate::route::{Binding, Endpoint, RequestBody, is_http_body, is_http_body_field};
-use crate::{
-    compression, connect, durable_stream, error, query, raw_body, stream, template, transcode,
-};
+use crate::{connect, durable_stream, error, query, raw_body, stream, template};
+use stead_codec::json_write::EnumFormat;
+use stead_codec::{compression, transcode};
 use stead_common::Status;
 use stead_runtime::entity::RememberedAnswer;
 

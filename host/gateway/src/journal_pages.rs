@@ -17,7 +17,7 @@ use stead_proto::stream::v1::Chunk;
 use stead_proto::time;
 use tokio::sync::watch;
 
-use crate::transcode;
+use stead_codec::transcode;
 use stead_common::{
     Address, FairBudget, FairPermits, JournalName, Message, PoolSizes, Seq, Status, limits,
 };

@@ -33,15 +33,8 @@ mod http_json;
 mod socket;
 mod stream;
 
-mod compression;
-mod frame;
-mod json_direct;
-mod json_fault;
-mod json_read;
-mod json_write;
 mod query;
 mod raw_body;
-pub mod transcode;
 
 pub mod journal_pages;
 pub mod route;

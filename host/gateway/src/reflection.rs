@@ -11,7 +11,7 @@ use prost_reflect::DescriptorPool;
 use stead_proto::grpc::reflection::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
 use crate::backend::Replies;
-use crate::transcode;
+use stead_codec::transcode;
 use stead_common::limits::REFLECTION_REQUEST_BYTES_MAX;
 use stead_common::{Digest, Status};
 use stead_runtime::action::Input;

@@ -9,10 +9,11 @@ use prost::Message as _;
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
 
-use crate::json_direct::JsonWriter;
-use crate::json_write::EnumFormat;
+use crate::error;
 use crate::template::{Template, Tree, Variable};
-use crate::{error, transcode};
+use stead_codec::json_direct::JsonWriter;
+use stead_codec::json_write::EnumFormat;
+use stead_codec::transcode;
 use stead_common::{Address, Status, limits, names};
 use stead_runtime::registry::descriptor::{has_no_side_effects, http_pattern, http_rule};
 use stead_runtime::registry::{Access, Kind, Method, Service};
@@ -209,7 +210,7 @@ impl Routes {
         if method.is_empty() {
             let methods: Vec<_> = methods.map(|name| format!("{found}/{name}")).collect();
             let listed = names::listed(methods.iter().map(String::as_str));
-            return Err(error::bad_request(format!("name one of the methods: {listed}")));
+            return Err(stead_codec::bad_request(format!("name one of the methods: {listed}")));
         }
         let exact = methods.clone().find(|name| *name == method);
         let name = exact.or_else(|| methods.clone().find(|n| n.eq_ignore_ascii_case(method)));

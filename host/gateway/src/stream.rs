@@ -34,7 +34,8 @@ use crate::stream::answer::StreamedAnswer;
 use crate::stream::format::StreamFormat;
 use crate::stream::input::Framed;
 use crate::stream::source::AnswerSource;
-use crate::{answer_metadata, error, frame, grpc};
+use crate::{answer_metadata, error, grpc};
+use stead_codec::frame;
 use stead_common::clock::Instant;
 use stead_common::{Status, limits};
 

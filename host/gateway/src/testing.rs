@@ -256,14 +256,14 @@ impl Port {
 
 pub fn gunzip(bytes: &[u8]) -> Result<Bytes, Status> {
     let budget = Budget::new(2 * limits::BODY_BYTES_MAX);
-    crate::compression::gunzip(bytes, &mut budget.reserve())
+    stead_codec::compression::gunzip(bytes, &mut budget.reserve())
 }
 
 pub fn unframe(body: Bytes, encoding: Option<&str>) -> Result<Bytes, Status> {
     let budget = Budget::new(limits::BODY_BYTES_MAX);
-    crate::frame::unframe(body, encoding, &mut budget.reserve())
+    stead_codec::frame::unframe(body, encoding, &mut budget.reserve())
 }
 
 pub fn framed(message: &[u8]) -> Bytes {
-    crate::frame::frame(message, false, 0).0.freeze()
+    stead_codec::frame::frame(message, false, 0).0.freeze()
 }

@@ -2,12 +2,10 @@
 
 mod connect;
 mod cors;
-mod direct_json;
 mod grpc;
 mod grpc_web;
 mod host_services;
 mod http_json;
-mod mapping;
 mod measure;
 mod refusals;
 mod routing;

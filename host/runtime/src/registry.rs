@@ -35,7 +35,7 @@ pub use document_method::{AWARENESS_JOURNAL, DocumentMethod};
 pub use error::DeployError;
 pub use key::{KeyError, KeyReader};
 pub use live::{InHand, Kind, Live, Method, Module, Service};
-pub use message_schema::{MessageSchema, is_duration, is_timestamp};
+pub use message_schema::MessageSchema;
 pub use modules::LoadedModule;
 pub use plan::{ChangeKind, DeployPlan, ServiceChange, TypeName};
 pub use validate::is_journal_name;

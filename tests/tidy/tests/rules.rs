@@ -15,6 +15,7 @@ const CRATES: &[&str] = &[
     "host/journal/src",
     "host/wasm/src",
     "host/runtime/src",
+    "host/codec/src",
     "host/gateway/src",
     "host/cli/src",
     "host/src",

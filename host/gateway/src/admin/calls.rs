@@ -20,7 +20,7 @@ use crate::route::Callee;
 use crate::services::Services;
 use crate::stream::source::AnswerSource;
 use crate::tokens::TokenVerifier;
-use crate::transcode;
+use stead_codec::transcode;
 use stead_common::{Address, Code, Seq, Status, limits};
 use stead_runtime::action::stream::Messages;
 use stead_runtime::registry::Service;

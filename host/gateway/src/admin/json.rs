@@ -5,8 +5,8 @@ use prost_reflect::{DescriptorPool, DynamicMessage};
 use prost_types::value::Kind;
 use prost_types::{ListValue, Struct, Value};
 
-use crate::json_write::{self, EnumFormat};
-use crate::transcode;
+use stead_codec::json_write::{self, EnumFormat};
+use stead_codec::transcode;
 use stead_common::{Message, Status};
 
 /// A message in protobuf's JSON mapping, or why it has none. `pool` has the types of the live module of the
@@ -67,7 +67,7 @@ mod tests {
     use stead_proto::admin::v1::Module;
 
     use super::*;
-    use crate::transcode;
+    use stead_codec::transcode;
 
     fn pool() -> DescriptorPool {
         DescriptorPool::decode(stead_proto::DESCRIPTORS).unwrap()

@@ -8,7 +8,7 @@ use prost::Message;
 use stead_proto::admin::v1 as api;
 
 use crate::admin::Admin;
-use crate::transcode;
+use stead_codec::transcode;
 use stead_common::{Address, Status, limits};
 use stead_runtime::entity::WorkflowEnd;
 

@@ -7,7 +7,7 @@ use ring::hmac;
 use ring::rand::SystemRandom;
 
 use crate::admin::json;
-use crate::json_write::type_of_url;
+use stead_codec::json_write::type_of_url;
 use stead_common::{Message, Status};
 
 const ANY: &str = "google.protobuf.Any";

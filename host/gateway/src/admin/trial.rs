@@ -8,7 +8,7 @@ use stead_proto::time;
 
 use crate::admin::entities::{crash_report, event};
 use crate::admin::{Admin, json};
-use crate::transcode;
+use stead_codec::transcode;
 use stead_common::{EntityId, Message, Seq, Status, clock, names};
 use stead_journal::{StoredEvent, StoredTimer, TimerUpdate};
 use stead_runtime::entity::TrialEnd;

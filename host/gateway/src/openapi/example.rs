@@ -3,7 +3,7 @@
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
-use crate::json_write::SpecialForm;
+use stead_codec::json_write::SpecialForm;
 use stead_common::limits::{
     OPENAPI_EXAMPLE_DEPTH_MAX, OPENAPI_EXAMPLE_FIELDS_MAX, OPENAPI_FIELDS_VISITED_MAX,
 };

@@ -8,8 +8,8 @@ use prost_reflect::{
 };
 use serde_json::{Value, json};
 
-use crate::json_write::SpecialForm;
 use crate::openapi::object::{ObjectText, list};
+use stead_codec::json_write::SpecialForm;
 use stead_common::limits::{OPENAPI_BYTES_MAX, OPENAPI_ONEOF_MAX};
 use stead_runtime::registry::Module;
 use stead_runtime::registry::comments::Comments;

@@ -18,9 +18,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::frame::{GRPC_ENCODING, GZIP, frame};
+use crate::error;
 use crate::tls::{self, TlsError};
-use crate::{compression, error};
+use stead_codec::compression;
+use stead_codec::frame::{GRPC_ENCODING, GZIP, frame};
 use stead_common::config::{OtlpProtocol, OtlpSignal, OtlpTarget};
 use stead_common::{Code, limits};
 

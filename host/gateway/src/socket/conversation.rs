@@ -20,7 +20,7 @@ use crate::socket::metered::ArrivingBytes;
 use crate::socket::transport::{self, Broken, Socket, SocketSink};
 use crate::stream::format::StreamFormat;
 use crate::stream::source::{AnswerSource, SentMessage};
-use crate::transcode;
+use stead_codec::transcode;
 use stead_common::budget::Budget;
 use stead_common::{Status, clock, limits};
 use stead_runtime::action::Messages;

@@ -10,8 +10,9 @@ use serde_json::json;
 use stead_proto::admin::v1::FeedEvent;
 use stead_proto::google::api::HttpBody;
 
+use crate::error;
 use crate::protocol::Codec;
-use crate::{error, frame, transcode};
+use stead_codec::{frame, transcode};
 use stead_common::Status;
 use stead_runtime::request::AnswerId;
 

@@ -9,10 +9,10 @@ use futures_util::future::BoxFuture;
 use prost::Message as _;
 use prost_reflect::MessageDescriptor;
 
-use crate::frame::{self, PREFIX_BYTES};
 use crate::incoming::RequestContent;
 use crate::stream::read_ahead::ReadAhead;
-use crate::transcode;
+use stead_codec::frame::{self, PREFIX_BYTES};
+use stead_codec::transcode;
 use stead_common::Status;
 use stead_common::budget::Budget;
 use stead_runtime::action::Messages;

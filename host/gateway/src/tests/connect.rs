@@ -1,8 +1,8 @@
 use http::Request;
 use serde_json::json;
 
-use crate::compression;
 use crate::testing::{all, gunzip, open};
+use stead_codec::compression;
 use stead_common::limits;
 
 const PROTO: (&str, &str) = ("content-type", "application/proto");

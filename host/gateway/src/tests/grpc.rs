@@ -6,9 +6,9 @@ use http::Request;
 use prost::Message as _;
 use serde_json::json;
 
-use crate::compression;
-use crate::frame;
 use crate::testing::{Port, all, framed, open, unframe};
+use stead_codec::compression;
+use stead_codec::frame;
 use stead_common::limits;
 
 #[derive(Clone, PartialEq, prost::Message)]

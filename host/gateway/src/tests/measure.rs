@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::testing::{all, message, open};
-use crate::transcode;
+use stead_codec::transcode;
 use stead_common::clock;
 
 const CONNECTIONS: usize = 64;

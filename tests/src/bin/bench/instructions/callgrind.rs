@@ -26,7 +26,7 @@ pub const COMMAND: [&str; 8] = [
 pub const LAYERS: [(&str, &[&str]); 10] = [
     ("HTTP (hyper)", &["hyper", "httparse::", "h2::"]),
     ("tasks and sockets (tokio)", &["tokio::runtime", "tokio::net", "tokio::io", "mio::"]),
-    ("gateway", &["stead_gateway::"]),
+    ("gateway", &["stead_gateway::", "stead_codec::"]),
     ("router, entities, actions", &["stead_runtime::"]),
     ("calls into the guest (wasmtime)", &["stead_wasm::", "wasmtime"]),
     ("the guest", &["0x0"]),

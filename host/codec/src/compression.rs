@@ -84,7 +84,10 @@ pub fn decode(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::gunzip;
+
+    fn gunzip(bytes: &[u8]) -> Result<Bytes, Status> {
+        super::gunzip(bytes, &mut Budget::new(2 * limits::BODY_BYTES_MAX).reserve())
+    }
 
     #[test]
     fn round_trips_what_is_worth_compressing() {

@@ -104,7 +104,10 @@ pub fn from_text(text: &[u8]) -> Result<Bytes, Status> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::unframe;
+
+    fn unframe(body: Bytes, encoding: Option<&str>) -> Result<Bytes, Status> {
+        super::unframe(body, encoding, &mut Budget::new(limits::BODY_BYTES_MAX).reserve())
+    }
 
     fn code(bytes: &'static [u8], encoding: Option<&str>) -> Code {
         unframe(Bytes::from_static(bytes), encoding).unwrap_err().code

@@ -14,7 +14,7 @@ use prost_reflect::{
 use serde_json::ser::{CompactFormatter, Formatter};
 
 use stead_common::limits;
-use stead_runtime::registry::{is_duration, is_timestamp};
+use stead_proto::time::{is_duration, is_timestamp};
 
 /// The types of `google.protobuf`, which every module may put into an `Any`.
 pub static WELL_KNOWN: LazyLock<DescriptorPool> = LazyLock::new(DescriptorPool::global);

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use prost_reflect::prost::Message as _;
 use serde_json::{Value, json};
 
-use crate::testing::message;
+use super::message;
 use crate::transcode;
 
 fn round_trip(value: &Value) -> Value {

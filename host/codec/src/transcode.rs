@@ -10,7 +10,7 @@ use serde::de::{DeserializeSeed, IgnoredAny};
 
 use crate::json_read::{self, MessageSeed};
 use crate::json_write::{self, EnumFormat, SpecialForm};
-use crate::{error, json_fault};
+use crate::{bad_request, json_fault};
 use stead_common::{Code, Status, limits};
 
 /// Reads a JSON object; an empty text is the empty message.
@@ -25,7 +25,7 @@ pub fn from_json(message: &MessageDescriptor, json: &[u8]) -> Result<DynamicMess
     MessageSeed(message)
         .deserialize(&mut reader)
         .and_then(|message| reader.end().map(|()| message))
-        .map_err(|error| error::bad_request(json_fault::explain(message, text, &error)))
+        .map_err(|error| bad_request(json_fault::explain(message, text, &error)))
 }
 
 /// Reads a request of the host's own services.

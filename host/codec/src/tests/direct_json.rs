@@ -3,9 +3,9 @@ use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use serde_json::{Value, json};
 
+use super::message;
 use crate::json_direct::JsonWriter;
 use crate::json_write::EnumFormat;
-use crate::testing::message;
 use crate::transcode;
 
 fn delimited(number: u32, content: &[u8]) -> Vec<u8> {

@@ -1,0 +1,15 @@
+//! How a node encodes messages: protobuf's JSON mapping, gRPC's frames and gzip. Nothing here knows a connection.
+
+mod bad_request;
+pub mod compression;
+pub mod frame;
+pub mod json_direct;
+mod json_fault;
+mod json_read;
+pub mod json_write;
+pub mod transcode;
+
+pub use bad_request::{BAD_REQUEST, bad_request};
+
+#[cfg(test)]
+mod tests;
