@@ -23,6 +23,7 @@ mod task;
 pub mod telemetry;
 pub mod text;
 mod throttle;
+pub mod tls;
 pub mod trace;
 
 pub use backoff::{backoff, jittered};

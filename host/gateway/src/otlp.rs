@@ -26,9 +26,9 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::otlp::client::{CollectorClient, CollectorFault};
-use crate::tls::TlsError;
 use stead_common::config::{OtlpBatches, OtlpConfig, OtlpSignal, OtlpTarget};
 use stead_common::telemetry::{Metrics, ResultLabels};
+use stead_common::tls::TlsError;
 use stead_common::trace::{self, Tracer, attribute};
 use stead_common::{LogThrottle, backoff, clock, limits};
 

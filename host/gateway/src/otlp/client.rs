@@ -11,18 +11,16 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::error;
-use crate::tls::{self, TlsError};
 use stead_codec::compression;
 use stead_codec::frame::{GRPC_ENCODING, GZIP, frame};
 use stead_common::config::{OtlpProtocol, OtlpSignal, OtlpTarget};
+use stead_common::tls::{self, TlsError};
 use stead_common::{Code, limits};
 
 pub(super) struct CollectorClient {
@@ -251,24 +249,8 @@ fn with_path(uri: &Uri, path: &'static str) -> Uri {
 }
 
 fn connector(config: &OtlpTarget) -> Result<TlsConnector, TlsError> {
-    let mut roots = RootCertStore::empty();
-    match &config.certificate {
-        None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
-        Some(file) => {
-            let wrong = |reason: String| TlsError::Certificate { file: file.clone(), reason };
-            let found = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
-            let found: Vec<_> = found.map_err(|error| wrong(error.to_string()))?;
-            if roots.add_parsable_certificates(found).0 == 0 {
-                return Err(wrong("contains no PEM certificate".into()));
-            }
-        }
-    }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(TlsError::Client)?;
-    let builder = builder.with_root_certificates(roots);
-    let mut client = match config.identity.as_ref().map(tls::read).transpose()? {
+    let builder = tls::client(config.certificate.as_deref())?;
+    let mut client = match config.identity.as_ref().map(tls::identity).transpose()? {
         Some((chain, key)) => {
             builder.with_client_auth_cert(chain, key).map_err(TlsError::Client)?
         }

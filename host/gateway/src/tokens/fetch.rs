@@ -8,12 +8,11 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use stead_common::limits;
+use stead_common::{limits, tls};
 
 /// Errors are half a sentence.
 pub(super) async fn get(url: &Uri) -> Result<Bytes, String> {
@@ -31,13 +30,7 @@ async fn fetch(url: &Uri) -> Result<Bytes, String> {
         return exchange(stream, url).await;
     }
     let server = ServerName::try_from(name.to_owned()).map_err(|error| error.to_string())?;
-    let roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| error.to_string())?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
+    let config = tls::client(None).map_err(|error| error.to_string())?.with_no_client_auth();
     let connector = TlsConnector::from(Arc::new(config));
     let stream = connector.connect(server, stream).await.map_err(|error| error.to_string())?;
     exchange(stream, url).await

@@ -157,13 +157,7 @@ fn server_name(name: &str) -> Result<ServerName<'static>, IdentityError> {
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, IdentityError> {
-    let found: Vec<_> = CertificateDer::pem_file_iter(file)
-        .and_then(Iterator::collect)
-        .map_err(|error| unreadable(file, &error))?;
-    match found.is_empty() {
-        true => Err(unreadable(file, &"contains no PEM certificate")),
-        false => Ok(found),
-    }
+    stead_common::tls::certificates(file).map_err(|reason| unreadable(file, &reason))
 }
 
 fn unreadable(file: &Path, reason: &dyn std::fmt::Display) -> IdentityError {
