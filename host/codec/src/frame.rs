@@ -10,6 +10,8 @@ use stead_common::budget::{Budget, Reservation};
 use stead_common::{Code, Status, limits};
 
 pub const PREFIX_BYTES: usize = 5;
+pub const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
+pub const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 pub const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 pub const GZIP: HeaderValue = HeaderValue::from_static("gzip");
 

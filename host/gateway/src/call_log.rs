@@ -7,10 +7,11 @@ use prost_reflect::DynamicMessage;
 use tracing::Level;
 
 use crate::backend::CallContext;
-use crate::otlp::access_log::{self, AccessRecord};
 use crate::route::{Callee, Endpoint};
 use stead_common::clock::{self, Instant};
 use stead_common::{Code, Status};
+use stead_otlp::access_log::{self, AccessRecord};
+use stead_runtime::request::CLAIM;
 
 const TARGET: &str = "stead_calls";
 
@@ -61,8 +62,13 @@ impl LoggedCall {
             }
             Callee::Admin | Callee::Host => return Self(None),
         };
-        let access =
-            access_log::is_on().then(|| AccessRecord::begin(&entity.unwrap_or_default(), context));
+        let access = access_log::is_on().then(|| {
+            let mut metadata = context.metadata.iter();
+            let subject = metadata.find(|(name, _)| name.strip_prefix(CLAIM) == Some("sub"));
+            let user = subject.map_or("", |(_, user)| user);
+            let entity = entity.unwrap_or_default();
+            AccessRecord::begin(&entity, user, &context.request_id, &context.trace)
+        });
         let (method, begin) = (endpoint.path.clone(), clock::now());
         Self(Some(Box::new(CallEntry { method, entity_id, begin, access })))
     }

@@ -111,7 +111,7 @@ impl EdgeSpan {
         } else if !self.is_over {
             let code = response
                 .headers()
-                .get(error::GRPC_STATUS)
+                .get(GRPC_STATUS)
                 .and_then(|value| Code::from_u32(value.to_str().ok()?.parse().ok()?));
             let code = code.unwrap_or(if status.is_success() { Code::Ok } else { Code::Unknown });
             self.span.text("rpc.response.status_code", code.grpc_name());

@@ -10,10 +10,9 @@ use prost::Message as _;
 use serde_json::json;
 
 use crate::body::Body;
+use stead_codec::frame::{GRPC_MESSAGE, GRPC_STATUS};
 use stead_common::{Code, Status, limits};
 
-pub const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
-pub const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 pub const GRPC_DETAILS: HeaderName = HeaderName::from_static("grpc-status-details-bin");
 pub const GRPC_ACCEPT_ENCODING: HeaderName = HeaderName::from_static("grpc-accept-encoding");
 pub const JSON: HeaderValue = HeaderValue::from_static("application/json");

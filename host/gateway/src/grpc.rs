@@ -52,7 +52,7 @@ pub fn ended(exchange: &Exchange<'_>, framed: Bytes) -> Body {
     if trailers.is_empty() {
         return Body::grpc_ok(framed);
     }
-    trailers.insert(error::GRPC_STATUS, HeaderValue::from_static("0"));
+    trailers.insert(frame::GRPC_STATUS, HeaderValue::from_static("0"));
     Body::grpc(Some(framed), trailers)
 }
 

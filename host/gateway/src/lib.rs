@@ -42,7 +42,6 @@ pub mod template;
 
 pub mod admin;
 pub mod error;
-pub mod otlp;
 pub mod services;
 
 mod health;

@@ -16,6 +16,7 @@ const CRATES: &[&str] = &[
     "host/wasm/src",
     "host/runtime/src",
     "host/codec/src",
+    "host/otlp/src",
     "host/gateway/src",
     "host/cli/src",
     "host/src",

@@ -3,7 +3,7 @@
 //! A collector that is slow or away holds up no call. Spans and log records wait in bounded queues, and are dropped and
 //! counted if the collector does not take them in time.
 
-pub(crate) mod access_log;
+pub mod access_log;
 mod client;
 mod metrics;
 
@@ -25,7 +25,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::otlp::client::{CollectorClient, CollectorFault};
+use crate::client::{CollectorClient, CollectorFault};
 use stead_common::config::{OtlpBatches, OtlpConfig, OtlpSignal, OtlpTarget};
 use stead_common::telemetry::{Metrics, ResultLabels};
 use stead_common::tls::TlsError;

@@ -16,9 +16,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::error;
 use stead_codec::compression;
-use stead_codec::frame::{GRPC_ENCODING, GZIP, frame};
+use stead_codec::frame::{GRPC_ENCODING, GRPC_MESSAGE, GRPC_STATUS, GZIP, frame};
 use stead_common::config::{OtlpProtocol, OtlpSignal, OtlpTarget};
 use stead_common::tls::{self, TlsError};
 use stead_common::{Code, limits};
@@ -210,12 +209,12 @@ fn of_grpc(
         let found = trailers.and_then(|trailers| trailers.get(&name));
         found.or_else(|| head.headers.get(&name))?.to_str().ok()
     };
-    let code = text(error::GRPC_STATUS).and_then(|code| Code::from_u32(code.parse().ok()?));
+    let code = text(GRPC_STATUS).and_then(|code| Code::from_u32(code.parse().ok()?));
     match code.unwrap_or(Code::Unknown) {
         // The message follows the five bytes of its frame.
         Code::Ok => Ok(body.get(5..).map(|message| body.slice_ref(message)).unwrap_or_default()),
         code => {
-            let message = text(error::GRPC_MESSAGE).unwrap_or_default();
+            let message = text(GRPC_MESSAGE).unwrap_or_default();
             let may_pass = matches!(
                 code,
                 Code::Cancelled

@@ -8,11 +8,9 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, SeverityNumber};
 use tokio::sync::mpsc;
 
-use crate::backend::CallContext;
 use stead_common::telemetry::{Metrics, ResultLabels};
-use stead_common::trace::attribute;
+use stead_common::trace::{Trace, attribute};
 use stead_common::{Code, clock, limits, text};
-use stead_runtime::request::CLAIM;
 
 static QUEUE: OnceLock<(mpsc::Sender<LogRecord>, Metrics)> = OnceLock::new();
 
@@ -31,25 +29,21 @@ pub fn is_on() -> bool {
 pub struct AccessRecord(LogRecord);
 
 impl AccessRecord {
-    /// `entity` is `JOURNAL/ID`, or empty.
-    pub fn begin(entity: &str, context: &CallContext) -> Self {
+    /// `entity` is `JOURNAL/ID`, and `user` is the subject of the caller's token. Both may be empty.
+    pub fn begin(entity: &str, user: &str, request_id: &str, trace: &Trace) -> Self {
         let mut record = Self(LogRecord {
             time_unix_nano: clock::unix_nanos(),
             event_name: "stead.access".into(),
             ..LogRecord::default()
         });
-        if let Some(span) = context.trace.context() {
+        if let Some(span) = trace.context() {
             record.0.trace_id = span.trace_id().to_bytes().to_vec();
             record.0.span_id = span.span_id().to_bytes().to_vec();
             record.0.flags = span.trace_flags().to_u8().into();
         }
-        let mut metadata = context.metadata.iter();
-        if let Some((_, user)) = metadata.find(|(name, _)| name.strip_prefix(CLAIM) == Some("sub"))
-        {
-            record.text("user.id", user);
-        }
+        record.text("user.id", user);
         record.text("stead.entity", entity);
-        record.text("stead.request.id", &context.request_id);
+        record.text("stead.request.id", request_id);
         record
     }
 
