@@ -1,4 +1,4 @@
-//! The admin API: `stead.admin.v1.Admin` behind the same edge as the services, and what is not a
+//! The admin port: `stead.admin.v1.Admin` behind the same edge as the services, and what is not a
 //! unary call: uploads, probes, metrics and the console.
 //!
 //! `GET /live`, `GET /ready` and the files of the console are open to everybody. All else, `/metrics` included, wants the
@@ -6,33 +6,9 @@
 
 mod auth;
 mod calls;
-mod canary;
-mod cluster;
 mod console;
-mod descriptors;
-mod entities;
-mod errors;
-mod export;
-mod feed;
-mod functions;
-mod histories;
-mod json;
-mod load;
-mod message_types;
-mod methods;
-mod modules;
-mod node;
-mod output;
-mod page;
 mod probe;
-mod pseudonyms;
-mod secrets;
-mod shadow;
-mod trial;
 mod upload;
-mod usage;
-mod verify;
-mod workflow_events;
 
 use std::sync::Arc;
 
@@ -43,22 +19,20 @@ use http::{HeaderValue, Method, Request, Response};
 use prost::Message as _;
 use prost_reflect::DescriptorPool;
 
-use crate::admin::methods::{SERVICE, request};
 use crate::backend::{Backend, CallContext, Streamed};
 use crate::body::Body;
 use crate::call_log::LoggedCall;
-use crate::dispatch;
 use crate::health::Health;
 use crate::host_services::HostServices;
 use crate::incoming::RequestContent;
 use crate::reflection::Reflection;
 use crate::route::{Callee, Endpoint, Routes};
+use crate::{dispatch, error};
+use stead_admin::{Admin, EventFeed, SERVICE, Uploads, request};
 use stead_common::Status;
 use stead_common::config::Secret;
 
 pub use calls::OperatorCalls;
-pub use node::{Admin, Membership, NodeFacts, Readiness};
-pub use usage::UsageHistory;
 
 const ELSEWHERE: &str =
     "this is the admin port; deployed services are on the other one (7832 by default)";
@@ -68,8 +42,8 @@ pub struct AdminBackend {
     admin: Admin,
     calls: OperatorCalls,
     gate: auth::Gate,
-    uploads: upload::Uploads,
-    feed: feed::EventFeed,
+    uploads: Uploads,
+    feed: EventFeed,
     host: HostServices,
     pool: DescriptorPool,
     routes: Arc<Routes>,
@@ -79,8 +53,8 @@ impl AdminBackend {
     pub fn new(admin: Admin, calls: OperatorCalls, token: Option<&Secret>) -> anyhow::Result<Self> {
         let pool = DescriptorPool::decode(stead_proto::DESCRIPTORS)?;
         Ok(Self {
-            uploads: upload::Uploads::new(admin.registry.clone()),
-            feed: feed::EventFeed::new(admin.clone()),
+            uploads: Uploads::new(admin.registry.clone()),
+            feed: EventFeed::new(admin.clone()),
             gate: auth::Gate::new(token),
             host: HostServices {
                 health: Health::new(admin.registry.clone(), admin.readiness.draining()),
@@ -148,15 +122,9 @@ impl Backend for AdminBackend {
                 let method = endpoint.method.clone();
                 Box::pin(async move {
                     match &*method {
-                        "WatchEvents" => feed.watch(payload, context, replies).await?,
+                        "WatchEvents" => feed.watch(payload, context.metadata, replies).await?,
                         "StreamMethod" => calls.stream(request(payload)?, context, replies).await?,
-                        "WatchOutput" => admin.watch_output(request(payload)?, replies).await?,
-                        "ExportHistories" => {
-                            admin.export_histories(request(payload)?, replies).await?
-                        }
-                        "VerifyModules" => admin.verify_modules(request(payload)?, replies).await?,
-                        "ShadowModules" => admin.shadow_modules(request(payload)?, replies).await?,
-                        other => return Err(methods::unknown(other)),
+                        other => admin.stream(other, payload, replies).await?,
                     }
                     Ok(Bytes::new())
                 })
@@ -191,10 +159,11 @@ impl Backend for AdminBackend {
             }
             match request.uri().path() {
                 "/metrics" if reads => Ok(probe::metrics(&self.admin.metrics)),
-                upload::PATH if request.method() == Method::PUT => {
-                    Ok(self.uploads.put(request, &self.pool).await)
+                "/v1/modules" if request.method() == Method::PUT => {
+                    let put = upload::put(&self.uploads, request, &self.pool).await;
+                    Ok(put.unwrap_or_else(|status| error::json(&status)))
                 }
-                feed::PATH | output::PATH => {
+                "/v1/feed" | "/v1/output" => {
                     // Also for clients that do not say so, like curl.
                     let events = HeaderValue::from_static("text/event-stream");
                     request.headers_mut().insert(ACCEPT, events);

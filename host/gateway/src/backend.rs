@@ -7,8 +7,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Request, Response};
 
-use tokio::sync::oneshot;
-
 use crate::body::Body;
 use crate::connections::ConnectionNumber;
 use crate::head::Head;
@@ -18,8 +16,7 @@ use crate::route::{Endpoint, Routes};
 use stead_common::Status;
 use stead_common::clock::Instant;
 use stead_common::trace::Trace;
-use stead_runtime::action::stream::{Answers, channel};
-use stead_runtime::action::{Input, Output};
+use stead_runtime::action::{Input, Replies};
 use stead_runtime::document::DocumentSession;
 use stead_runtime::entity::RememberedAnswer;
 use stead_runtime::live_query::LiveCaller;
@@ -50,28 +47,6 @@ pub struct Streamed {
     pub payload: Bytes,
     pub input: Option<Input>,
     pub replies: Option<Replies>,
-}
-
-/// Where a streamed answer goes.
-pub struct Replies {
-    output: Output,
-    opened: oneshot::Sender<()>,
-}
-
-impl Replies {
-    /// The receiver fails if the call ends without having been accepted.
-    pub fn new() -> (Self, oneshot::Receiver<()>, Answers) {
-        let (output, answers) = channel();
-        let (opened, opening) = oneshot::channel();
-        (Self { output, opened }, opening, answers)
-    }
-
-    /// Accepts the call: the client gets the head of the answer. An error before that is the whole answer.
-    pub fn open(self) -> Output {
-        // A client that went away has dropped the call too.
-        let _ = self.opened.send(());
-        self.output
-    }
 }
 
 /// The deployed services, or the admin API.

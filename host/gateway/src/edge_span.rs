@@ -3,9 +3,10 @@
 use http::request::Parts;
 use http::{Response, Version};
 
+use crate::pages;
 use crate::protocol::{Codec, Protocol};
 use crate::route::{Callee, Endpoint};
-use crate::{error, pages};
+use stead_codec::frame::GRPC_STATUS;
 use stead_common::trace::{self, Span, SpanKind, Trace};
 use stead_common::{Code, Status};
 

@@ -9,8 +9,8 @@ use stead_proto::grpc::health::v1::health_check_response::ServingStatus;
 use stead_proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use tokio::sync::watch;
 
-use crate::backend::Replies;
 use stead_common::{Revision, Status};
+use stead_runtime::action::Replies;
 use stead_runtime::registry::Registry;
 
 #[derive(Clone)]

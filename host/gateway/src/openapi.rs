@@ -27,8 +27,6 @@ use stead_common::limits::{IDEMPOTENCY_KEY_BYTES_MAX, OPENAPI_BYTES_MAX};
 use stead_common::{Code, Digest, Status};
 use stead_runtime::registry::{Live, Service};
 
-pub const PATH: &str = "/openapi.json";
-
 const ABOUT: &str = "\
 Each method has the routes that its `google.api.http` gives it, and a `POST` to its full name. Fields with default values \
 may be left out of requests. All errors have the body `Error`.";

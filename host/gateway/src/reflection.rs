@@ -10,16 +10,16 @@ use prost::Message as _;
 use prost_reflect::DescriptorPool;
 use stead_proto::grpc::reflection::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
-use crate::backend::Replies;
 use stead_codec::transcode;
 use stead_common::limits::REFLECTION_REQUEST_BYTES_MAX;
 use stead_common::{Digest, Status};
 use stead_runtime::action::Input;
+use stead_runtime::action::Replies;
 use stead_runtime::registry::Registry;
 
 use catalogue::{Catalogue, Session};
 
-pub use catalogue::{HOST_POOL, closure, host_files};
+pub use catalogue::host_files;
 
 #[derive(Clone)]
 pub struct Reflection {

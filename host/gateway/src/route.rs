@@ -9,7 +9,6 @@ use prost::Message as _;
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
 
-use crate::error;
 use crate::template::{Template, Tree, Variable};
 use stead_codec::json_direct::JsonWriter;
 use stead_codec::json_write::EnumFormat;

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use http::{Method as HttpMethod, Request as HttpRequest, Response};
 use tokio::sync::watch;
 
-use crate::backend::{Backend, CallContext, Replies, Streamed};
+use crate::backend::{Backend, CallContext, Streamed};
 use crate::body::Body;
 use crate::call_log::LoggedCall;
 use crate::head::Head;
@@ -17,13 +17,15 @@ use crate::health::Health;
 use crate::host_services::HostServices;
 use crate::incoming::RequestContent;
 use crate::journal_pages::JournalPages;
-use crate::openapi::{self, OpenApi};
+use crate::openapi::OpenApi;
 use crate::reflection::Reflection;
 use crate::route::{Callee, Endpoint, Routes};
+use stead_admin::OPENAPI_PATH;
 use stead_common::clock::Instant;
 use stead_common::{CallChain, Status};
 use stead_journal::Journal;
 use stead_runtime::action::Actions;
+use stead_runtime::action::Replies;
 use stead_runtime::consumer::Views;
 use stead_runtime::document::DocumentSession;
 use stead_runtime::entity::RememberedAnswer;
@@ -279,7 +281,7 @@ impl Backend for Services {
     }
 
     fn wants(&self, path: &str) -> bool {
-        path == openapi::PATH && self.openapi.is_some()
+        path == OPENAPI_PATH && self.openapi.is_some()
     }
 
     /// A function that has this path comes first.
@@ -291,7 +293,7 @@ impl Backend for Services {
             // Before the routes: if a deployment comes between the two, the next request makes a new document.
             let live = self.registry.live();
             let routes = self.routes();
-            let is_taken = || routes.templates.find("GET", &[&openapi::PATH[1..]]).is_some();
+            let is_taken = || routes.templates.find("GET", &[&OPENAPI_PATH[1..]]).is_some();
             match &self.openapi {
                 Some(openapi)
                     if matches!(*request.method(), HttpMethod::GET | HttpMethod::HEAD)

@@ -24,7 +24,7 @@ use http::{HeaderName, HeaderValue, Response, Version};
 
 use prost_reflect::MessageDescriptor;
 
-use crate::backend::{Replies, Streamed};
+use crate::backend::Streamed;
 use crate::body::Body;
 use crate::exchange::Exchange;
 use crate::incoming::RequestContent;
@@ -38,6 +38,7 @@ use crate::{answer_metadata, error, grpc};
 use stead_codec::frame;
 use stead_common::clock::Instant;
 use stead_common::{Status, limits};
+use stead_runtime::action::Replies;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");

@@ -26,7 +26,7 @@ use stead_common::{
     InFlight, InFlightPermit, LogThrottle, Status, has_share, limits, random::Seeds,
 };
 
-pub use stream::{Input, Messages, Output};
+pub use stream::{Input, Messages, Output, Replies};
 
 /// The actions of this node. Cheap to clone.
 #[derive(Clone)]

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use crate::node::WASMTIME_VERSION;
 use crate::node::ports::Addresses;
+use stead_admin::Admin;
 use stead_common::config::Config;
 use stead_common::{Revision, log};
-use stead_gateway::admin::Admin;
 
 /// Prints to stderr, or writes one line to JSON logs. `store` is the name of a cluster's store.
 pub fn print(config: &Config, addresses: &Addresses, admin: &Admin, store: &str) {

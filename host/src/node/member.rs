@@ -15,10 +15,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::node::gossip::{Gossip, GossipSenders};
 use crate::node::ports::PeerPort;
+use stead_admin::{Admin, Membership};
 use stead_common::config::{ClusterConfig, Secret};
 use stead_common::telemetry::Metrics;
 use stead_common::{Revision, Status, limits};
-use stead_gateway::admin::{Admin, Membership};
 use stead_journal::postgres::{self, ClusterRecord, PgStore};
 use stead_journal::{Journal, OwnedShards};
 use stead_runtime::cluster::members::{MembersSetup, Meta, SwimTiming};

@@ -17,6 +17,7 @@ const CRATES: &[&str] = &[
     "host/runtime/src",
     "host/codec/src",
     "host/otlp/src",
+    "host/admin/src",
     "host/gateway/src",
     "host/cli/src",
     "host/src",

@@ -12,18 +12,16 @@ use prost::Message as _;
 use prost_reflect::MessageDescriptor;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::entities::event;
-use crate::admin::trial::message;
-use crate::admin::{Admin, methods};
-use crate::backend::{Backend, CallContext, Replies, Streamed};
+use crate::backend::{Backend, CallContext, Streamed};
 use crate::route::Callee;
 use crate::services::Services;
 use crate::stream::source::AnswerSource;
 use crate::tokens::TokenVerifier;
+use stead_admin::{Admin, decoded_message};
 use stead_codec::transcode;
-use stead_common::{Address, Code, Seq, Status, limits};
+use stead_common::{Address, Code, Seq, Status};
+use stead_runtime::action::Replies;
 use stead_runtime::action::stream::Messages;
-use stead_runtime::registry::Service;
 
 /// The functions of the services port, and the check of their callers' tokens.
 #[derive(Clone)]
@@ -40,7 +38,7 @@ impl OperatorCalls {
         payload: Bytes,
         context: CallContext,
     ) -> Result<Bytes, Status> {
-        let request: api::CallMethodRequest = methods::request(payload)?;
+        let request: api::CallMethodRequest = stead_admin::request(payload)?;
         let name = format!("{}/{}", request.service, request.method);
         let endpoint = self.services.routes().by_short_name(&name).map_err(missing)?;
         let Callee::Function { service, .. } = &endpoint.callee else {
@@ -66,7 +64,7 @@ impl OperatorCalls {
         };
         let address = address.unwrap_or_else(|| Address::new("", ""));
         let response = api::CallMethodResponse {
-            reply: Some(message(&endpoint.output, reply)),
+            reply: Some(decoded_message(&endpoint.output, reply)),
             journal: address.journal.to_string(),
             entity_id: address.id.to_string(),
             events,
@@ -104,7 +102,8 @@ impl OperatorCalls {
             }
         }
         let output = replies.open();
-        let send = |reply| output.send(message(&endpoint.output, reply).encode_to_vec().into());
+        let send =
+            |reply| output.send(decoded_message(&endpoint.output, reply).encode_to_vec().into());
         let mut source = if endpoint.is_live() {
             AnswerSource::live(
                 self.services.live(&endpoint, call.payload, context, None).await?,
@@ -160,27 +159,5 @@ fn missing(status: Status) -> Status {
     match status.code {
         Code::Unimplemented => Status::not_found(status.message),
         _ => status,
-    }
-}
-
-impl Admin {
-    /// The call has succeeded, so its answer does not depend on this.
-    async fn events_after(
-        &self,
-        service: &Service,
-        address: &Address,
-        seq: Seq,
-    ) -> Vec<api::Event> {
-        let (most, bytes_max) = (limits::LIST_PAGE_DEFAULT, limits::EVENTS_LISTED_BYTES_MAX);
-        match self.journal.events(address, seq.plus(1), most, bytes_max).await {
-            Ok(page) => {
-                let live = self.registry.live();
-                page.events.into_iter().map(|it| event(&live, Some(service), it)).collect()
-            }
-            Err(error) => {
-                tracing::warn!(%error, "the events of a call cannot be read");
-                Vec::new()
-            }
-        }
     }
 }

@@ -2,8 +2,8 @@
 
 use http::{HeaderValue, Response, StatusCode, header};
 
-use crate::admin::Admin;
 use crate::body::Body;
+use stead_admin::Admin;
 use stead_common::telemetry::Metrics;
 
 pub fn live() -> Response<Body> {

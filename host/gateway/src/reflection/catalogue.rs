@@ -4,7 +4,7 @@
 //! and an answer has all files that the requested one imports: then clients rarely ask by file name.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use prost::encoding::{self, DecodeContext, WireType};
 use prost_reflect::{DescriptorPool, FileDescriptor, MethodDescriptor};
@@ -16,6 +16,7 @@ use stead_proto::grpc::reflection::v1::{
 };
 
 use stead_common::{Code, Digest};
+use stead_runtime::registry::descriptor::{HOST_POOL, closure};
 use stead_runtime::registry::{Access, Live, Service};
 
 /// Cheap to make.
@@ -24,10 +25,6 @@ pub(super) struct Catalogue {
     services: BTreeMap<String, Digest>,
     modules: Vec<(Digest, DescriptorPool)>,
 }
-
-/// The types and services of the host itself.
-pub static HOST_POOL: LazyLock<Option<DescriptorPool>> =
-    LazyLock::new(|| DescriptorPool::decode(stead_proto::DESCRIPTORS).ok());
 
 const OWN_FILES: &str = "grpc/";
 
@@ -256,18 +253,4 @@ fn edit(
         }
     }
     Some(out)
-}
-
-/// A file and all files that it imports, directly or indirectly.
-pub fn closure(file: &FileDescriptor) -> Vec<FileDescriptor> {
-    let mut seen = vec![false; file.parent_pool().files().len()];
-    let mut files = Vec::new();
-    let mut waiting = vec![file.clone()];
-    while let Some(file) = waiting.pop() {
-        if !std::mem::replace(&mut seen[file.index()], true) {
-            waiting.extend(file.dependencies());
-            files.push(file);
-        }
-    }
-    files
 }

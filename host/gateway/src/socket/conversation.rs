@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
 
-use crate::backend::{Backend, CallContext, Replies, Streamed};
+use crate::backend::{Backend, CallContext, Streamed};
 use crate::protocol::Codec;
 use crate::route::Endpoint;
 use crate::socket::metered::ArrivingBytes;
@@ -24,6 +24,7 @@ use stead_codec::transcode;
 use stead_common::budget::Budget;
 use stead_common::{Status, clock, limits};
 use stead_runtime::action::Messages;
+use stead_runtime::action::Replies;
 
 pub struct Conversation {
     pub backend: Arc<dyn Backend>,

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use stead_common::{Status, limits};
 
@@ -39,6 +39,28 @@ pub fn channel() -> (Output, Answers) {
     let (sender, receiver) = mpsc::channel(limits::STREAM_MESSAGES_MAX);
     let room = Arc::new(Semaphore::new(limits::STREAM_BYTES_MAX));
     (Output { messages: sender, room }, Answers { messages: receiver })
+}
+
+/// Where a streamed answer goes.
+pub struct Replies {
+    output: Output,
+    opened: oneshot::Sender<()>,
+}
+
+impl Replies {
+    /// The receiver fails if the call ends without having been accepted.
+    pub fn new() -> (Self, oneshot::Receiver<()>, Answers) {
+        let (output, answers) = channel();
+        let (opened, opening) = oneshot::channel();
+        (Self { output, opened }, opening, answers)
+    }
+
+    /// Accepts the call: the client gets the head of the answer. An error before that is the whole answer.
+    pub fn open(self) -> Output {
+        // A client that went away has dropped the call too.
+        let _ = self.opened.send(());
+        self.output
+    }
 }
 
 /// The caller no longer reads.

@@ -3,14 +3,21 @@
 mod sound;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::LazyLock;
 
 use prost::{DecodeError, Message};
-use prost_reflect::{DescriptorPool, FieldDescriptor, MethodDescriptor, ServiceDescriptor};
+use prost_reflect::{
+    DescriptorPool, FieldDescriptor, FileDescriptor, MethodDescriptor, ServiceDescriptor,
+};
 use stead_proto::google::api::HttpRule;
 use stead_proto::google::api::http_rule::Pattern;
 
 use crate::registry::wire::{self, WireValue};
 use stead_common::limits::{DESCRIPTOR_SET_BYTES_MAX, FAULT_BYTES_MAX};
+
+/// The types and services of the host itself.
+pub static HOST_POOL: LazyLock<Option<DescriptorPool>> =
+    LazyLock::new(|| DescriptorPool::decode(stead_proto::DESCRIPTORS).ok());
 
 /// `(stead.entity_key)`, `(cloudstate.entity_key)` and `(cloudstate.legacy_entity_key)`.
 const ENTITY_KEY_OPTIONS: [u32; 3] = [50800, 1080, 50002];
@@ -140,6 +147,20 @@ pub(super) fn try_http_rule(method: &MethodDescriptor) -> Result<Option<HttpRule
         }
     }
     Ok(rule)
+}
+
+/// A file and all files that it imports, directly or indirectly.
+pub fn closure(file: &FileDescriptor) -> Vec<FileDescriptor> {
+    let mut seen = vec![false; file.parent_pool().files().len()];
+    let mut files = Vec::new();
+    let mut waiting = vec![file.clone()];
+    while let Some(file) = waiting.pop() {
+        if !std::mem::replace(&mut seen[file.index()], true) {
+            waiting.extend(file.dependencies());
+            files.push(file);
+        }
+    }
+    files
 }
 
 #[cfg(test)]

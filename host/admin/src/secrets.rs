@@ -3,14 +3,14 @@
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::admin::Admin;
-use crate::admin::errors::from_store;
+use crate::Admin;
+use crate::errors::from_store;
 use stead_common::Status;
 use stead_common::config::Secret;
 use stead_runtime::secrets::SecretInfo;
 
 impl Admin {
-    pub(super) async fn set_secret(
+    pub(crate) async fn set_secret(
         &self,
         request: api::SetSecretRequest,
     ) -> Result<api::SetSecretResponse, Status> {
@@ -20,7 +20,7 @@ impl Admin {
         Ok(api::SetSecretResponse { not_told: self.tell_of_secrets().await })
     }
 
-    pub(super) async fn list_secrets(&self) -> Result<api::ListSecretsResponse, Status> {
+    pub(crate) async fn list_secrets(&self) -> Result<api::ListSecretsResponse, Status> {
         let secrets = self.secrets.list().await.map_err(from_store)?;
         let secret = |info: SecretInfo| api::Secret {
             name: info.name,
@@ -30,7 +30,7 @@ impl Admin {
         Ok(api::ListSecretsResponse { secrets: secrets.into_iter().map(secret).collect() })
     }
 
-    pub(super) async fn delete_secret(
+    pub(crate) async fn delete_secret(
         &self,
         request: api::DeleteSecretRequest,
     ) -> Result<api::DeleteSecretResponse, Status> {

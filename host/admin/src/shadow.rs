@@ -7,17 +7,17 @@ use prost::Message;
 use stead_proto::admin::v1 as api;
 use tokio::sync::watch;
 
-use crate::admin::errors::from_deploy;
-use crate::admin::modules::digests;
-use crate::admin::{Admin, json};
-use crate::backend::Replies;
+use crate::errors::from_deploy;
+use crate::modules::digests;
+use crate::{Admin, json};
 use stead_common::{Status, limits};
+use stead_runtime::action::Replies;
 use stead_runtime::verification::shadow::ignored::IgnoredField;
 use stead_runtime::verification::shadow::{Difference, ShadowOptions, ShadowReport, ShownPart};
 
 impl Admin {
     /// Ends when the client goes away.
-    pub(super) async fn shadow_modules(
+    pub(crate) async fn shadow_modules(
         &self,
         request: api::ShadowModulesRequest,
         replies: Replies,

@@ -3,15 +3,15 @@
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::admin::Admin;
-use crate::admin::errors::from_deploy;
-use crate::admin::modules::deploy_response;
+use crate::Admin;
+use crate::errors::from_deploy;
+use crate::modules::deploy_response;
 use stead_common::Status;
 use stead_runtime::registry::DeployError;
 use stead_runtime::registry::canary::ShareSummary;
 
 impl Admin {
-    pub(super) async fn get_canary(&self) -> Result<api::Canary, Status> {
+    pub(crate) async fn get_canary(&self) -> Result<api::Canary, Status> {
         let live = self.registry.live();
         let canary = live.canary.as_ref().ok_or_else(|| from_deploy(DeployError::NoCanary))?;
         let rollout = &canary.rollout;
@@ -34,7 +34,7 @@ impl Admin {
         })
     }
 
-    pub(super) async fn take_canary_step(&self) -> Result<api::DeployResponse, Status> {
+    pub(crate) async fn take_canary_step(&self) -> Result<api::DeployResponse, Status> {
         let of = self.registry.live().revision;
         self.verifier.next_step(of).await.map(deploy_response).map_err(from_deploy)
     }

@@ -2,12 +2,12 @@
 
 use stead_proto::admin::v1 as api;
 
-use crate::admin::Admin;
+use crate::Admin;
 use stead_common::{EntityId, Seq, Status, limits};
 use stead_runtime::request::CallError;
 
 impl Admin {
-    pub(super) async fn fork_entity(
+    pub(crate) async fn fork_entity(
         &self,
         request: api::ForkEntityRequest,
     ) -> Result<api::ForkEntityResponse, Status> {
@@ -23,7 +23,7 @@ impl Admin {
         Ok(api::ForkEntityResponse { seq: forked.map_err(CallError::into_status)?.0 })
     }
 
-    pub(super) async fn restore_entity(
+    pub(crate) async fn restore_entity(
         &self,
         request: api::RestoreEntityRequest,
     ) -> Result<api::RestoreEntityResponse, Status> {

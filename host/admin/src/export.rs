@@ -6,14 +6,14 @@ use std::sync::Arc;
 use prost::Message as _;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::Admin;
-use crate::admin::entities::{event, state};
-use crate::admin::errors::from_store;
-use crate::admin::pseudonyms::Pseudonyms;
-use crate::backend::Replies;
+use crate::Admin;
+use crate::entities::{event, state};
+use crate::errors::from_store;
+use crate::pseudonyms::Pseudonyms;
 use stead_common::{Address, JournalName, Message, Seq, Status, clock, limits};
 use stead_journal::{EntityFilter, GroupPosition, StoreError, StoredEvent};
 use stead_runtime::action::Output;
+use stead_runtime::action::Replies;
 use stead_runtime::entity::StateAt;
 use stead_runtime::history;
 use stead_runtime::registry::Service;
@@ -35,7 +35,7 @@ enum Stop {
 
 impl Admin {
     /// Ends when the client goes away.
-    pub(super) async fn export_histories(
+    pub(crate) async fn export_histories(
         &self,
         request: api::ExportHistoriesRequest,
         replies: Replies,

@@ -3,7 +3,7 @@
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::admin::Admin;
+use crate::Admin;
 use stead_common::limits::{LOAD_SAMPLED_EVERY, LOAD_SAMPLES_MAX};
 use stead_common::{Status, clock};
 
@@ -36,7 +36,7 @@ impl Admin {
         }
     }
 
-    pub(super) async fn get_load(&self) -> Result<api::Load, Status> {
+    pub(crate) async fn get_load(&self) -> Result<api::Load, Status> {
         Ok(api::Load { samples: self.usage.load.lock().iter().copied().collect() })
     }
 }

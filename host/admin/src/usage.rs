@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::admin::Admin;
+use crate::Admin;
 use stead_common::Status;
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{
@@ -20,7 +20,7 @@ use stead_runtime::entity::HeavyEntity;
 use stead_runtime::registry::Service;
 
 pub struct UsageHistory {
-    pub(super) load: Mutex<VecDeque<api::LoadSample>>,
+    pub(crate) load: Mutex<VecDeque<api::LoadSample>>,
     /// The totals of each method at some moments of the last minute.
     samples: Mutex<VecDeque<UsageSample>>,
 }
@@ -68,7 +68,7 @@ impl Admin {
     }
 
     /// The usage of this node.
-    pub(super) async fn get_usage(
+    pub(crate) async fn get_usage(
         &self,
         request: api::GetUsageRequest,
     ) -> Result<api::Usage, Status> {
@@ -126,7 +126,7 @@ impl Admin {
     }
 
     /// The usage of all nodes that answer.
-    pub(super) async fn get_usage_of_all(
+    pub(crate) async fn get_usage_of_all(
         &self,
         request: api::GetUsageRequest,
     ) -> Result<api::Usage, Status> {

@@ -3,9 +3,9 @@
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::admin::errors::{from_deploy, from_store};
-use crate::admin::trial::message;
-use crate::admin::{Admin, page};
+use crate::errors::{from_deploy, from_store};
+use crate::json::decoded_message;
+use crate::{Admin, page};
 use stead_common::{Address, Seq, Shard, Status, limits};
 use stead_journal::{EffectId, Laggard, OutboxRow, TimerRow};
 use stead_runtime::consumer::GroupStatus;
@@ -13,7 +13,7 @@ use stead_runtime::registry::Start;
 use stead_runtime::request::CallError;
 
 impl Admin {
-    pub(super) async fn list_dead_letters(
+    pub(crate) async fn list_dead_letters(
         &self,
         request: api::ListDeadLettersRequest,
     ) -> Result<api::ListDeadLettersResponse, Status> {
@@ -32,7 +32,7 @@ impl Admin {
         })
     }
 
-    pub(super) async fn dead_letter(&self, id: &str) -> Result<OutboxRow, Status> {
+    pub(crate) async fn dead_letter(&self, id: &str) -> Result<OutboxRow, Status> {
         let id = effect_id(id)?;
         let row = self.entities.effect(id).await?;
         row.filter(|row| row.is_dead_letter).ok_or_else(|| {
@@ -40,14 +40,14 @@ impl Admin {
         })
     }
 
-    pub(super) async fn get_dead_letter(
+    pub(crate) async fn get_dead_letter(
         &self,
         request: api::GetDeadLetterRequest,
     ) -> Result<api::DeadLetter, Status> {
         let row = self.dead_letter(&request.id).await?;
         let call = &row.call;
         let request = match self.registry.live().method(&call.service, &call.method) {
-            Some((_, called)) => message(&called.descriptor.input(), call.payload.clone()),
+            Some((_, called)) => decoded_message(&called.descriptor.input(), call.payload.clone()),
             None => api::DecodedMessage {
                 data: call.payload.to_vec(),
                 note: format!("no live module has /{}/{}", call.service, call.method),
@@ -57,7 +57,7 @@ impl Admin {
         Ok(api::DeadLetter { effect: Some(effect(&row)), request: Some(request) })
     }
 
-    pub(super) async fn retry_dead_letter(
+    pub(crate) async fn retry_dead_letter(
         &self,
         request: api::RetryDeadLetterRequest,
     ) -> Result<api::RetryDeadLetterResponse, Status> {
@@ -68,7 +68,7 @@ impl Admin {
         Ok(api::RetryDeadLetterResponse {})
     }
 
-    pub(super) async fn drop_dead_letter(
+    pub(crate) async fn drop_dead_letter(
         &self,
         request: api::DropDeadLetterRequest,
     ) -> Result<api::DropDeadLetterResponse, Status> {
@@ -77,7 +77,7 @@ impl Admin {
     }
 
     /// The pending effects and the timers of an entity.
-    pub(super) async fn pending(
+    pub(crate) async fn pending(
         &self,
         address: &Address,
     ) -> Result<(Vec<api::Effect>, Vec<api::EntityTimer>), Status> {
@@ -87,13 +87,13 @@ impl Admin {
         Ok((effects.iter().map(effect).collect(), timers.iter().map(timer).collect()))
     }
 
-    pub(super) async fn list_consumers(&self) -> Result<api::ListConsumersResponse, Status> {
+    pub(crate) async fn list_consumers(&self) -> Result<api::ListConsumersResponse, Status> {
         let groups = self.consumers.status().await.map_err(from_store)?;
         Ok(api::ListConsumersResponse { consumers: groups.into_iter().map(consumer).collect() })
     }
 
     /// Resets the shards that this node reads.
-    pub(super) async fn reset_consumer(
+    pub(crate) async fn reset_consumer(
         &self,
         request: api::ResetConsumerRequest,
     ) -> Result<api::ResetConsumerResponse, Status> {
@@ -111,7 +111,7 @@ impl Admin {
         Ok(api::ResetConsumerResponse { shards })
     }
 
-    pub(super) async fn delete_consumer(
+    pub(crate) async fn delete_consumer(
         &self,
         request: api::DeleteConsumerRequest,
     ) -> Result<api::DeleteConsumerResponse, Status> {
@@ -121,7 +121,7 @@ impl Admin {
         Ok(api::DeleteConsumerResponse {})
     }
 
-    pub(super) async fn skip_event(
+    pub(crate) async fn skip_event(
         &self,
         request: api::SkipEventRequest,
     ) -> Result<api::SkipEventResponse, Status> {
@@ -130,7 +130,7 @@ impl Admin {
         Ok(api::SkipEventResponse {})
     }
 
-    pub(super) fn address_in_group(
+    pub(crate) fn address_in_group(
         &self,
         request: &api::SkipEventRequest,
     ) -> Result<Address, Status> {

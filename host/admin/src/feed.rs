@@ -1,21 +1,20 @@
-//! The feed on the admin port: `WatchEvents`, and `GET /v1/feed` as server-sent events.
+//! The feed of events for external programs: `WatchEvents`.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use prost::Message as _;
 use stead_proto::admin::v1 as api;
 use tokio::sync::Semaphore;
 
-use crate::admin::errors::from_store;
-use crate::admin::{Admin, entities, methods};
-use crate::backend::{CallContext, Replies};
+use crate::errors::from_store;
+use crate::{Admin, entities, methods};
 use stead_common::{Status, limits};
 use stead_journal::StoredEvent;
+use stead_runtime::action::Replies;
 use stead_runtime::consumer::{FedEvent, Feed, FeedFilter, FeedStart};
 use stead_runtime::registry::is_journal_name;
-
-pub const PATH: &str = "/v1/feed";
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -30,13 +29,16 @@ impl EventFeed {
     }
 
     /// Sends events until the node drains: then readers go on elsewhere.
-    pub async fn watch(
+    pub fn watch(
         &self,
         payload: Bytes,
-        context: CallContext,
+        metadata: Vec<(String, String)>,
         replies: Replies,
-    ) -> Result<(), Status> {
-        let request = request(payload, context.metadata)?;
+    ) -> BoxFuture<'_, Result<(), Status>> {
+        Box::pin(async move { self.send(request(payload, metadata)?, replies).await })
+    }
+
+    async fn send(&self, request: api::WatchEventsRequest, replies: Replies) -> Result<(), Status> {
         let start = FeedStart::parse(&request.from).map_err(Status::invalid_argument)?;
         if !start.is_of(self.admin.journal.feeds()) {
             return Err(Status::invalid_argument(

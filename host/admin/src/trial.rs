@@ -6,10 +6,10 @@ use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::try_command_response::End;
 use stead_proto::time;
 
-use crate::admin::entities::{crash_report, event};
-use crate::admin::{Admin, json};
+use crate::entities::{crash_report, event};
+use crate::{Admin, json};
 use stead_codec::transcode;
-use stead_common::{EntityId, Message, Seq, Status, clock, names};
+use stead_common::{EntityId, Seq, Status, clock, names};
 use stead_journal::{StoredEvent, StoredTimer, TimerUpdate};
 use stead_runtime::entity::TrialEnd;
 use stead_runtime::registry::descriptor::is_entity_key;
@@ -18,7 +18,7 @@ use stead_runtime::request::{Request, SentBy};
 use stead_wasm::Answer;
 
 impl Admin {
-    pub(super) async fn try_command(
+    pub(crate) async fn try_command(
         &self,
         request: api::TryCommandRequest,
     ) -> Result<api::TryCommandResponse, Status> {
@@ -54,11 +54,12 @@ impl Admin {
             seq: tried.seq.0,
             end: Some(match tried.end {
                 TrialEnd::Answered(Answer::Reply(reply)) => {
-                    End::Reply(message(&method.descriptor.output(), reply))
+                    End::Reply(json::decoded_message(&method.descriptor.output(), reply))
                 }
-                TrialEnd::Answered(Answer::None) => {
-                    End::Reply(message(&method.descriptor.output(), Default::default()))
-                }
+                TrialEnd::Answered(Answer::None) => End::Reply(json::decoded_message(
+                    &method.descriptor.output(),
+                    Default::default(),
+                )),
                 TrialEnd::Answered(Answer::Forward(call)) => {
                     End::Forward(types.call(call.service, call.method, call.payload))
                 }
@@ -118,7 +119,7 @@ struct MethodTypes<'a> {
 impl MethodTypes<'_> {
     fn call(&self, service: String, method: String, payload: bytes::Bytes) -> api::TriedCall {
         let request = match self.input(&service, &method) {
-            Some(input) => message(&input, payload),
+            Some(input) => json::decoded_message(&input, payload),
             None => api::DecodedMessage {
                 data: payload.into(),
                 note: format!("neither the module nor a live one knows /{service}/{method}"),
@@ -150,13 +151,4 @@ impl MethodTypes<'_> {
             method,
         }
     }
-}
-
-pub(super) fn message(of: &MessageDescriptor, data: bytes::Bytes) -> api::DecodedMessage {
-    let message = Message::new(of.full_name(), data);
-    let (json, note) = match json::decode(Some(of.parent_pool()), &message) {
-        Ok(json) => (Some(json), String::new()),
-        Err(note) => (None, note),
-    };
-    api::DecodedMessage { r#type: of.full_name().into(), json, data: message.data.into(), note }
 }

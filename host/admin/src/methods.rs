@@ -1,22 +1,61 @@
-//! The unary methods by name. In a cluster some are answered by the node that holds the entity, and some by
-//! all nodes together.
+//! The methods by name. In a cluster some are answered by the node that holds the entity, and some by all nodes
+//! together.
+//!
+//! The futures are boxed, so that the methods are compiled here and not in each crate that polls them.
 
 use std::future::Future;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use prost::Message;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::Admin;
+use crate::Admin;
 use stead_codec::transcode;
 use stead_common::{Address, Status, limits};
+use stead_runtime::action::Replies;
 use stead_runtime::entity::WorkflowEnd;
 
 pub const SERVICE: &str = "stead.admin.v1.Admin";
 
 impl Admin {
-    /// The answer to a client.
-    pub(super) async fn call(&self, method: &str, payload: Bytes) -> Result<Bytes, Status> {
+    /// Answers a client's call of a unary method.
+    pub fn call<'a>(
+        &'a self,
+        method: &'a str,
+        payload: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, Status>> {
+        Box::pin(self.answer_of_cluster(method, payload))
+    }
+
+    /// The answer of this node alone: what other nodes ask for.
+    pub fn answer<'a>(
+        &'a self,
+        method: &'a str,
+        payload: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, Status>> {
+        Box::pin(self.answer_of_node(method, payload))
+    }
+
+    /// Answers a call of a method whose reply streams.
+    pub fn stream<'a>(
+        &'a self,
+        method: &'a str,
+        payload: Bytes,
+        replies: Replies,
+    ) -> BoxFuture<'a, Result<(), Status>> {
+        Box::pin(async move {
+            match method {
+                "WatchOutput" => self.watch_output(request(payload)?, replies).await,
+                "ExportHistories" => self.export_histories(request(payload)?, replies).await,
+                "VerifyModules" => self.verify_modules(request(payload)?, replies).await,
+                "ShadowModules" => self.shadow_modules(request(payload)?, replies).await,
+                other => Err(unknown(other)),
+            }
+        })
+    }
+
+    async fn answer_of_cluster(&self, method: &str, payload: Bytes) -> Result<Bytes, Status> {
         match method {
             "ListServices" => run(payload, |()| self.list_services_of_all()).await,
             "ListEntities" => run(payload, |request| self.list_entities_of_all(request)).await,
@@ -36,8 +75,7 @@ impl Admin {
         }
     }
 
-    /// The answer of this node alone: what other nodes ask for.
-    pub async fn answer(&self, method: &str, payload: Bytes) -> Result<Bytes, Status> {
+    async fn answer_of_node(&self, method: &str, payload: Bytes) -> Result<Bytes, Status> {
         match method {
             "Deploy" => run(payload, |request| self.deploy(request)).await,
             "ListRevisions" => run(payload, |request| self.list_revisions(request)).await,
@@ -132,10 +170,11 @@ where
     Ok(handler(request(payload)?).await?.encode_to_vec().into())
 }
 
-pub fn unknown(method: &str) -> Status {
+fn unknown(method: &str) -> Status {
     Status::unimplemented(format!("{SERVICE} has no method {method}"))
 }
 
+/// Decodes the request of a method.
 pub fn request<I: Message + Default>(payload: Bytes) -> Result<I, Status> {
     transcode::from_proto(payload, limits::BODY_BYTES_MAX)
 }

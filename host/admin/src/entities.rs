@@ -7,21 +7,21 @@ use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::list_entities_request::Temperature;
 use stead_proto::time;
 
-use crate::admin::errors::{from_deploy, from_store};
-use crate::admin::modules::digest;
-use crate::admin::page::{self, EntityRow, MergedPage};
-use crate::admin::{Admin, json, workflow_events};
-use crate::reflection::HOST_POOL;
+use crate::errors::{from_deploy, from_store};
+use crate::modules::digest;
+use crate::page::{self, EntityRow, MergedPage};
+use crate::{Admin, json, workflow_events};
 use stead_common::{Address, EntityId, JournalName, Message, Seq, Status, limits};
 use stead_journal::{EntityFilter, EntityPage, LoadedEntity, StoredEvent};
 use stead_runtime::entity::{CrashReport, HotEntity, StateAt, WorkflowEnd};
 use stead_runtime::history;
+use stead_runtime::registry::descriptor::HOST_POOL;
 use stead_runtime::registry::{Kind, Live, Service};
 use stead_runtime::replicated::Knowledge;
 use stead_runtime::request::CallError;
 
 impl Admin {
-    pub(super) async fn list_entities(
+    pub(crate) async fn list_entities(
         &self,
         request: api::ListEntitiesRequest,
     ) -> Result<api::ListEntitiesResponse, Status> {
@@ -57,7 +57,7 @@ impl Admin {
     }
 
     /// NOT_FOUND for an entity type that is neither deployed nor has entities. An empty name is all types.
-    pub(super) async fn check_entity_type(&self, name: &str) -> Result<(), Status> {
+    pub(crate) async fn check_entity_type(&self, name: &str) -> Result<(), Status> {
         let live = self.registry.live();
         let journal = journal_of(&live, name);
         if name.is_empty()
@@ -150,7 +150,7 @@ impl Admin {
     }
 
     /// The number of the newest event of an entity, without reading its snapshot.
-    pub(super) async fn newest(&self, address: &Address) -> Result<Seq, Status> {
+    pub async fn newest(&self, address: &Address) -> Result<Seq, Status> {
         let filter = EntityFilter {
             journal: Some(address.journal.clone()),
             id_prefix: address.id.to_string(),
@@ -163,7 +163,27 @@ impl Admin {
         Ok(found.map_or(Seq::ZERO, |found| found.seq))
     }
 
-    pub(super) async fn get_entity(
+    /// The events that a call has stored. None if they cannot be read: the call has succeeded all the same.
+    pub async fn events_after(
+        &self,
+        service: &Service,
+        address: &Address,
+        seq: Seq,
+    ) -> Vec<api::Event> {
+        let (most, bytes_max) = (limits::LIST_PAGE_DEFAULT, limits::EVENTS_LISTED_BYTES_MAX);
+        match self.journal.events(address, seq.plus(1), most, bytes_max).await {
+            Ok(page) => {
+                let live = self.registry.live();
+                page.events.into_iter().map(|it| event(&live, Some(service), it)).collect()
+            }
+            Err(error) => {
+                tracing::warn!(%error, "the events of a call cannot be read");
+                Vec::new()
+            }
+        }
+    }
+
+    pub(crate) async fn get_entity(
         &self,
         request: api::GetEntityRequest,
     ) -> Result<api::Entity, Status> {
@@ -182,7 +202,7 @@ impl Admin {
         Ok(api::Entity { effects, timers, ..entity(found, hot, crash) })
     }
 
-    pub(super) async fn list_events(
+    pub(crate) async fn list_events(
         &self,
         request: api::ListEventsRequest,
     ) -> Result<api::ListEventsResponse, Status> {
@@ -205,7 +225,7 @@ impl Admin {
         })
     }
 
-    pub(super) async fn get_state(
+    pub(crate) async fn get_state(
         &self,
         request: api::GetStateRequest,
     ) -> Result<api::GetStateResponse, Status> {
@@ -244,7 +264,7 @@ impl Admin {
     }
 
     /// The service of an uploaded module that has the entities of a journal.
-    pub(super) async fn uploaded(
+    pub(crate) async fn uploaded(
         &self,
         module: &str,
         journal: &JournalName,
@@ -262,7 +282,7 @@ impl Admin {
         )))
     }
 
-    pub(super) async fn end_workflow(
+    pub(crate) async fn end_workflow(
         &self,
         request: api::EndWorkflowRequest,
         end: WorkflowEnd,
@@ -278,7 +298,7 @@ impl Admin {
         Ok(api::EndWorkflowResponse {})
     }
 
-    pub(super) async fn passivate(
+    pub(crate) async fn passivate(
         &self,
         request: api::PassivateRequest,
     ) -> Result<api::PassivateResponse, Status> {
@@ -292,12 +312,12 @@ impl Admin {
         Ok(api::PassivateResponse { was_hot: self.entities.passivate(&address).await })
     }
 
-    pub(super) fn address_of(&self, entity_type: &str, id: &str) -> Result<Address, Status> {
+    pub(crate) fn address_of(&self, entity_type: &str, id: &str) -> Result<Address, Status> {
         address(&self.registry.live(), entity_type, id)
     }
 
     /// The journal of the live service with this name; else the name is that of a journal.
-    pub(super) fn journal_named(&self, name: &str) -> JournalName {
+    pub(crate) fn journal_named(&self, name: &str) -> JournalName {
         journal_of(&self.registry.live(), name)
     }
 
@@ -363,7 +383,7 @@ fn summary(live: &Live, row: EntityRow) -> api::EntitySummary {
     }
 }
 
-pub(super) fn crash_report(crash: CrashReport) -> api::Crash {
+pub(crate) fn crash_report(crash: CrashReport) -> api::Crash {
     api::Crash {
         time: Some(time::timestamp(crash.at_ms)),
         what: crash.what.into(),
@@ -393,7 +413,7 @@ fn entity(found: FoundEntity, hot: Option<HotEntity>, crash: Option<CrashReport>
     }
 }
 
-pub(super) fn event(live: &Live, service: Option<&Service>, stored: StoredEvent) -> api::Event {
+pub(crate) fn event(live: &Live, service: Option<&Service>, stored: StoredEvent) -> api::Event {
     let (mut json, note) = decoded(service, &stored.event);
     if let Some(workflow) = service.filter(|service| service.kind == Kind::Workflow) {
         json = json.map(|json| workflow_events::decode(live, workflow, &stored.event, json));
@@ -408,7 +428,7 @@ pub(super) fn event(live: &Live, service: Option<&Service>, stored: StoredEvent)
     }
 }
 
-pub(super) fn state(service: &Service, folded: StateAt) -> api::GetStateResponse {
+pub(crate) fn state(service: &Service, folded: StateAt) -> api::GetStateResponse {
     let seq = folded.seq.0;
     let Some(state) = folded.state else {
         let (json, note) = match service.kind {

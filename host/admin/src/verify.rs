@@ -7,18 +7,18 @@ use stead_proto::peer::v1::{FoldJournals, FoldedJournals};
 use stead_proto::time;
 use tokio::sync::watch;
 
-use crate::admin::Admin;
-use crate::admin::errors::from_deploy;
-use crate::admin::modules::digests;
-use crate::backend::Replies;
+use crate::Admin;
+use crate::errors::from_deploy;
+use crate::modules::digests;
 use stead_common::Status;
+use stead_runtime::action::Replies;
 use stead_runtime::registry::verify_report::UnreadableJournal;
 use stead_runtime::verification::ongoing::{Verification, VerifyOrder, VerifyPurpose};
 use stead_runtime::verification::{VerifyProgress, VerifyScope};
 
 impl Admin {
     /// Ends when the client goes away.
-    pub(super) async fn verify_modules(
+    pub(crate) async fn verify_modules(
         &self,
         request: api::VerifyModulesRequest,
         replies: Replies,
@@ -69,7 +69,7 @@ impl Admin {
     }
 
     /// The verifications of this node.
-    pub(super) async fn list_verifications(
+    pub(crate) async fn list_verifications(
         &self,
     ) -> Result<api::ListVerificationsResponse, Status> {
         let node = self.node_id();
@@ -78,7 +78,7 @@ impl Admin {
         Ok(api::ListVerificationsResponse { verifications })
     }
 
-    pub(super) async fn list_verifications_of_all(
+    pub(crate) async fn list_verifications_of_all(
         &self,
     ) -> Result<api::ListVerificationsResponse, Status> {
         let others =
@@ -98,7 +98,7 @@ impl Admin {
     }
 
     /// Folds journals for another node, which was asked for a verification. Clients cannot call it.
-    pub(super) async fn fold_journals(
+    pub(crate) async fn fold_journals(
         &self,
         request: FoldJournals,
     ) -> Result<FoldedJournals, Status> {
@@ -106,7 +106,7 @@ impl Admin {
     }
 }
 
-pub(super) fn scope(scope: Scope) -> VerifyScope {
+pub(crate) fn scope(scope: Scope) -> VerifyScope {
     match scope {
         Scope::None => VerifyScope::None,
         Scope::Unspecified | Scope::Newest => VerifyScope::Newest,

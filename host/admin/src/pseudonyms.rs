@@ -6,7 +6,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MapKey, ReflectMessage, Valu
 use ring::hmac;
 use ring::rand::SystemRandom;
 
-use crate::admin::json;
+use crate::json;
 use stead_codec::json_write::type_of_url;
 use stead_common::{Message, Status};
 

@@ -8,13 +8,11 @@ use prost::Message as _;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::admin::Admin;
-use crate::backend::Replies;
+use crate::Admin;
 use stead_common::limits::{OUTPUT_NEWEST_DEFAULT, OUTPUT_NEWEST_MAX, OUTPUT_PAGE_BYTES_MAX};
 use stead_common::{NodeId, Status, clock, limits};
+use stead_runtime::action::Replies;
 use stead_runtime::output::{OutputEntry, OutputFilter, OutputPage};
-
-pub const PATH: &str = "/v1/output";
 
 /// None is this node.
 type Source = Option<NodeId>;
@@ -27,7 +25,7 @@ struct Position {
 
 impl Admin {
     /// The output of this node.
-    pub(super) async fn list_output(
+    pub(crate) async fn list_output(
         &self,
         request: api::ListOutputRequest,
     ) -> Result<api::ListOutputResponse, Status> {
@@ -48,7 +46,7 @@ impl Admin {
     }
 
     /// Streams the output of all nodes, until the client ends the call or this node drains.
-    pub(super) async fn watch_output(
+    pub(crate) async fn watch_output(
         &self,
         request: api::WatchOutputRequest,
         replies: Replies,

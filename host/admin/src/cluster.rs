@@ -10,7 +10,7 @@ use prost_types::Timestamp;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::admin::{Admin, Membership, page};
+use crate::{Admin, Membership, page};
 use stead_common::{Address, Code, NodeId, Status, clock, limits};
 use stead_runtime::cluster::ownership::NodeState;
 use stead_runtime::cluster::{ClusterStatus, Liveness, MemberStatus};
@@ -26,13 +26,13 @@ impl Admin {
         })
     }
 
-    pub(super) async fn get_cluster(&self) -> Result<api::Cluster, Status> {
+    pub(crate) async fn get_cluster(&self) -> Result<api::Cluster, Status> {
         let membership = self.membership()?;
         let status = membership.cluster.status();
         Ok(describe(&membership.cluster_id, &status))
     }
 
-    pub(super) async fn drain_node(
+    pub(crate) async fn drain_node(
         &self,
         request: api::DrainNodeRequest,
     ) -> Result<api::DrainNodeResponse, Status> {
@@ -57,7 +57,7 @@ impl Admin {
     }
 
     /// Why `/ready` fails while the node is being drained: load balancers then use other nodes.
-    pub(super) fn giving_away(&self) -> Option<String> {
+    pub fn giving_away(&self) -> Option<String> {
         let status = self.membership.as_deref()?.cluster.status();
         let me = status.members.iter().find(|member| member.row.id == status.me)?;
         (me.row.state == NodeState::Draining)
@@ -65,7 +65,7 @@ impl Admin {
     }
 
     /// The answer of the entity's owner; none if that is this node, or unknown.
-    pub(super) async fn answer_of_owner(
+    pub(crate) async fn answer_of_owner(
         &self,
         address: &Address,
         method: &str,
@@ -79,12 +79,12 @@ impl Admin {
     }
 
     /// Empty on a node that runs alone.
-    pub(super) fn node_id(&self) -> String {
+    pub(crate) fn node_id(&self) -> String {
         self.membership.as_ref().map(|it| it.cluster.node().to_string()).unwrap_or_default()
     }
 
     /// The other members of the cluster.
-    pub(super) fn other_nodes(&self) -> Vec<NodeId> {
+    pub(crate) fn other_nodes(&self) -> Vec<NodeId> {
         let Some(membership) = self.membership.as_deref() else { return Vec::new() };
         let me = membership.cluster.node();
         let members = membership.cluster.status().members.into_iter();
@@ -93,7 +93,7 @@ impl Admin {
     }
 
     /// Asks another node, and returns its answer.
-    pub(super) async fn answer_of<A: Message + Default>(
+    pub(crate) async fn answer_of<A: Message + Default>(
         &self,
         node: NodeId,
         method: &str,
@@ -110,7 +110,7 @@ impl Admin {
     }
 
     /// The answers of all other nodes.
-    pub(super) async fn answers_of_others<A: Message + Default>(
+    pub(crate) async fn answers_of_others<A: Message + Default>(
         &self,
         method: &str,
         request: &impl Message,
@@ -136,7 +136,7 @@ impl Admin {
 
     /// Each node resets the shards that it reads. A shard may be moving between nodes, so the missing
     /// ones are asked for again.
-    pub(super) async fn reset_consumer_of_all(
+    pub(crate) async fn reset_consumer_of_all(
         &self,
         mut request: api::ResetConsumerRequest,
     ) -> Result<api::ResetConsumerResponse, Status> {
@@ -188,7 +188,7 @@ impl Admin {
     }
 
     /// The services of this node, each with its newest crash on any node.
-    pub(super) async fn list_services_of_all(&self) -> Result<api::ListServicesResponse, Status> {
+    pub(crate) async fn list_services_of_all(&self) -> Result<api::ListServicesResponse, Status> {
         let others = self.answers_of_others::<api::ListServicesResponse>("ListServices", &());
         let (own, others) = tokio::join!(self.list_services(), others);
         let mut all = own?;
@@ -202,7 +202,7 @@ impl Admin {
     }
 
     /// Entities of all nodes. An entity is hot if it is in the memory of any node.
-    pub(super) async fn list_entities_of_all(
+    pub(crate) async fn list_entities_of_all(
         &self,
         request: api::ListEntitiesRequest,
     ) -> Result<api::ListEntitiesResponse, Status> {

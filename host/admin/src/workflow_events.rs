@@ -7,7 +7,7 @@ use prost_reflect::MessageDescriptor;
 use prost_types::value::Kind;
 use prost_types::{Struct, Value};
 
-use crate::admin::json;
+use crate::json;
 use stead_common::Message;
 use stead_runtime::registry::{Live, Service, descriptor};
 

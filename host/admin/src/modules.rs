@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::admin::entities::crash_report;
-use crate::admin::errors::{from_deploy, from_store};
-use crate::admin::{Admin, page, verify};
+use crate::entities::crash_report;
+use crate::errors::{from_deploy, from_store};
+use crate::{Admin, page, verify};
 use stead_common::{Digest, Grants, ModuleGrants, Revision, RolloutSteps, Status, text};
 use stead_journal::ModuleRecord;
 use stead_runtime::registry::compatibility::Rule;
@@ -15,7 +15,7 @@ use stead_runtime::registry::plan::{ChangeKind, DeployPlan, ServiceChange};
 use stead_runtime::registry::{DeployRequest, Service, describe_service};
 
 impl Admin {
-    pub(super) async fn deploy(
+    pub(crate) async fn deploy(
         &self,
         request: api::DeployRequest,
     ) -> Result<api::DeployResponse, Status> {
@@ -25,7 +25,7 @@ impl Admin {
         Ok(deploy_response(plan))
     }
 
-    pub(super) async fn roll_back(
+    pub(crate) async fn roll_back(
         &self,
         request: api::RollBackRequest,
     ) -> Result<api::RollBackResponse, Status> {
@@ -35,7 +35,7 @@ impl Admin {
         Ok(api::RollBackResponse { revision: plan.revision.0, changes: changes(plan) })
     }
 
-    pub(super) async fn list_revisions(
+    pub(crate) async fn list_revisions(
         &self,
         request: api::ListRevisionsRequest,
     ) -> Result<api::ListRevisionsResponse, Status> {
@@ -72,7 +72,7 @@ impl Admin {
         })
     }
 
-    pub(super) async fn list_services(&self) -> Result<api::ListServicesResponse, Status> {
+    pub(crate) async fn list_services(&self) -> Result<api::ListServicesResponse, Status> {
         let live = self.registry.live();
         let mut broken_modules = Vec::new();
         if !live.broken.is_empty() {
@@ -100,12 +100,12 @@ impl Admin {
     }
 }
 
-pub(super) fn deploy_response(plan: DeployPlan) -> api::DeployResponse {
+pub(crate) fn deploy_response(plan: DeployPlan) -> api::DeployResponse {
     let (revision, grants) = (plan.revision.0, grants(&plan.grants));
     api::DeployResponse { revision, changes: changes(plan), grants }
 }
 
-pub(super) fn digests(modules: &[String]) -> Result<Vec<Digest>, Status> {
+pub(crate) fn digests(modules: &[String]) -> Result<Vec<Digest>, Status> {
     if modules.is_empty() {
         return Err(Status::invalid_argument(
             "modules is empty; name at least one uploaded module by its digest",
@@ -166,7 +166,7 @@ fn grants(grants: &Grants) -> Vec<api::Grant> {
     grants.0.iter().flat_map(of_module).collect()
 }
 
-pub(super) fn digest(field: &str, text: &str) -> Result<Digest, Status> {
+pub(crate) fn digest(field: &str, text: &str) -> Result<Digest, Status> {
     Digest::parse(text).ok_or_else(|| {
         Status::invalid_argument(format!(
             "{field} is not a SHA-256; write its 64 hexadecimal digits, with or without `sha256:`"

@@ -1,13 +1,13 @@
 //! Stored messages as `google.protobuf.Value`.
 
 use bytes::Bytes;
-use prost_reflect::{DescriptorPool, DynamicMessage};
+use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
 use prost_types::value::Kind;
 use prost_types::{ListValue, Struct, Value};
+use stead_proto::admin::v1 as api;
 
 use stead_codec::json_write::{self, EnumFormat};
-use stead_codec::transcode;
-use stead_common::{Message, Status};
+use stead_common::Message;
 
 /// A message in protobuf's JSON mapping, or why it has none. `pool` has the types of the live module of the
 /// entity, if there is one.
@@ -21,6 +21,16 @@ pub fn decode(pool: Option<&DescriptorPool>, message: &Message) -> Result<Value,
         .and_then(|()| serde_json::from_slice(&json).map_err(|error| error.to_string()))
         .map(from_json)
         .map_err(|error| format!("this {name} has no JSON form: {error}"))
+}
+
+/// A message with its JSON, or a note that says why it has none.
+pub fn decoded_message(of: &MessageDescriptor, data: Bytes) -> api::DecodedMessage {
+    let message = Message::new(of.full_name(), data);
+    let (json, note) = match decode(Some(of.parent_pool()), &message) {
+        Ok(json) => (Some(json), String::new()),
+        Err(note) => (None, note),
+    };
+    api::DecodedMessage { r#type: of.full_name().into(), json, data: message.data.into(), note }
 }
 
 /// The fields of a message, or why the types of the live module do not tell them.
@@ -47,18 +57,6 @@ pub fn from_json(json: serde_json::Value) -> Value {
         }),
     };
     Value { kind: Some(kind) }
-}
-
-/// A message of the admin API in protobuf's JSON mapping.
-pub(super) fn message(
-    pool: &DescriptorPool,
-    name: &str,
-    message: &impl prost::Message,
-) -> Result<Vec<u8>, Status> {
-    let descriptor = pool
-        .get_message_by_name(&format!("stead.admin.v1.{name}"))
-        .ok_or_else(|| Status::internal("the admin API has no descriptor of its answer"))?;
-    transcode::to_json(&descriptor, message.encode_to_vec().into())
 }
 
 #[cfg(test)]

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, btree_map::Entry};
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::Admin;
+use crate::Admin;
 use stead_common::{Status, names};
 use stead_runtime::registry::comments::Comments;
 use stead_runtime::registry::descriptor::is_entity_key;
 use stead_runtime::registry::{Access, ViewMethod, ViewSchema};
 
 impl Admin {
-    pub(super) async fn list_messages(
+    pub(crate) async fn list_messages(
         &self,
         request: api::ListMessagesRequest,
     ) -> Result<api::ListMessagesResponse, Status> {

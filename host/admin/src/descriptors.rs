@@ -7,15 +7,15 @@ use prost::Message as _;
 use prost_types::FileDescriptorProto;
 use stead_proto::admin::v1 as api;
 
-use crate::admin::Admin;
-use crate::reflection::closure;
+use crate::Admin;
 use stead_common::limits::DESCRIPTORS_ANSWERED_BYTES_MAX;
 use stead_common::{Status, names};
 use stead_runtime::registry::Service;
 use stead_runtime::registry::comments::Comments;
+use stead_runtime::registry::descriptor::closure;
 
 impl Admin {
-    pub(super) async fn get_descriptors(
+    pub(crate) async fn get_descriptors(
         &self,
         request: api::GetDescriptorsRequest,
     ) -> Result<api::GetDescriptorsResponse, Status> {

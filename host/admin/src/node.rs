@@ -12,8 +12,7 @@ use stead_proto::peer::v1::{FoldJournals, FoldedJournals};
 use stead_proto::time;
 use tokio::sync::watch;
 
-use crate::admin::UsageHistory;
-use crate::openapi;
+use crate::UsageHistory;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, NodeId, Status, clock, limits};
 use stead_journal::{Journal, OwnedShards};
@@ -27,6 +26,9 @@ use stead_runtime::router::Peers;
 use stead_runtime::secrets::Secrets;
 use stead_runtime::verification::Verifier;
 use stead_runtime::verification::nodes::FoldingNodes;
+
+/// Where the services port describes the deployed services.
+pub const OPENAPI_PATH: &str = "/openapi.json";
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -130,7 +132,7 @@ impl Readiness {
 }
 
 impl Admin {
-    pub(super) async fn get_node(&self) -> Result<Node, Status> {
+    pub(crate) async fn get_node(&self) -> Result<Node, Status> {
         let facts = &*self.facts;
         Ok(Node {
             version: env!("CARGO_PKG_VERSION").into(),
@@ -141,7 +143,7 @@ impl Admin {
             commands_in_flight: self.metrics.commands_in_flight.get().max(0) as u64,
             services_url: facts.services_url.clone(),
             openapi_url: match facts.openapi {
-                true => format!("{}{}", facts.services_url, openapi::PATH),
+                true => format!("{}{}", facts.services_url, OPENAPI_PATH),
                 false => String::new(),
             },
             data_dir: facts.data_dir.display().to_string(),
