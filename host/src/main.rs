@@ -1,9 +1,9 @@
-//! Stead: a host for stateful functions in WebAssembly. This crate assembles a node from the crates
-//! beside it, and gives it to the command line. ARCHITECTURE.md is the map.
+//! Stead: a host for stateful functions in WebAssembly. This crate joins the command line, the node and
+//! the gateway. ARCHITECTURE.md is the map.
 
 #[cfg(target_env = "gnu")]
 mod allocator;
-mod node;
+mod gateway;
 
 fn main() -> std::process::ExitCode {
     #[cfg(target_env = "gnu")]
@@ -11,5 +11,5 @@ fn main() -> std::process::ExitCode {
     unsafe {
         allocator::configure();
     }
-    stead_cli::main(|config| Box::pin(node::run(config)))
+    stead_cli::main(|config| stead_node::run(config, gateway::open))
 }

@@ -20,10 +20,9 @@ use crate::journal_pages::JournalPages;
 use crate::openapi::OpenApi;
 use crate::reflection::Reflection;
 use crate::route::{Callee, Endpoint, Routes};
-use stead_admin::OPENAPI_PATH;
+use stead_admin::{Admin, OPENAPI_PATH};
 use stead_common::clock::Instant;
 use stead_common::{CallChain, Status};
-use stead_journal::Journal;
 use stead_runtime::action::Actions;
 use stead_runtime::action::Replies;
 use stead_runtime::consumer::Views;
@@ -40,6 +39,7 @@ pub struct Services {
     actions: Actions,
     views: Views,
     live_queries: LiveQueries,
+    /// Turns true once, when the node is about to stop.
     draining: watch::Receiver<bool>,
     journal_pages: JournalPages,
     host: HostServices,
@@ -50,26 +50,18 @@ pub struct Services {
 }
 
 impl Services {
-    /// `draining` turns true once, when the node is about to stop. Health checks then fail.
-    pub fn new(
-        registry: Registry,
-        router: Router,
-        actions: Actions,
-        views: Views,
-        live_queries: LiveQueries,
-        journal: Journal,
-        draining: watch::Receiver<bool>,
-    ) -> Self {
+    pub fn new(node: &Admin, router: Router, views: Views, live_queries: LiveQueries) -> Self {
+        let (registry, draining) = (node.registry.clone(), node.readiness.draining());
         let routes = ArcSwap::from_pointee(routes_of(&registry.live()));
         let host = HostServices {
             health: Health::new(registry.clone(), draining.clone()),
             reflection: Reflection::live(registry.clone()),
         };
         Self {
-            journal_pages: JournalPages::new(journal, registry.clone()),
+            journal_pages: JournalPages::new(node.journal.clone(), registry.clone()),
             registry,
             router,
-            actions,
+            actions: node.actions.clone(),
             views,
             live_queries,
             draining,

@@ -18,6 +18,7 @@ const CRATES: &[&str] = &[
     "host/codec/src",
     "host/otlp/src",
     "host/admin/src",
+    "host/node/src",
     "host/gateway/src",
     "host/cli/src",
     "host/src",

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::output::{Printer, Tone, printable};
 
 /// What the host logs. The call's own line says why it failed.
-pub const FILTER: &str = "warn,stead::node::banner=info,stead_calls=debug,stead::guest=debug,\
+pub const FILTER: &str = "warn,stead_node::banner=info,stead_calls=debug,stead::guest=debug,\
                           stead_gateway::exchange=off,stead_gateway::stream=off";
 
 /// Fields of every line, and those that say nothing in the log of one project.

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use crate::node::WASMTIME_VERSION;
-use crate::node::ports::Addresses;
+use crate::WASMTIME_VERSION;
+use crate::ports::Addresses;
 use stead_admin::Admin;
 use stead_common::config::Config;
 use stead_common::{Revision, log};

@@ -1,29 +1,25 @@
 //! A port of the gateway while it serves.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpListener;
+use futures_util::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use stead_gateway::backend::Backend;
-use stead_gateway::server::{self, ServerOptions};
-
 pub struct ServingPort {
-    pub stop: CancellationToken,
+    pub(crate) stop: CancellationToken,
     serving: JoinHandle<()>,
 }
 
 impl ServingPort {
-    pub fn serve(listener: TcpListener, backend: Arc<dyn Backend>, options: ServerOptions) -> Self {
+    /// Runs what `serve` returns, which must end after the token is cancelled.
+    pub fn start(serve: impl FnOnce(CancellationToken) -> BoxFuture<'static, ()>) -> Self {
         let stop = CancellationToken::new();
-        let serving = server::serve(listener, backend, options, stop.clone());
-        Self { stop, serving: stead_common::spawn(serving) }
+        Self { serving: stead_common::spawn(serve(stop.clone())), stop }
     }
 
     /// Waits until the port ends although nobody has stopped it, and returns the reason.
-    pub async fn ended(&mut self) -> String {
+    pub(crate) async fn ended(&mut self) -> String {
         match (&mut self.serving).await {
             Ok(()) => "it ended".into(),
             Err(error) => error.to_string(),
@@ -31,7 +27,7 @@ impl ServingPort {
     }
 
     /// Waits for the connections of a port that was stopped.
-    pub async fn end(self, wait_max: Duration) {
+    pub(crate) async fn end(self, wait_max: Duration) {
         // `ended` may have taken the task's result.
         if self.serving.is_finished() {
             return;

@@ -6,21 +6,15 @@ use std::sync::Arc;
 use anyhow::Context;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::node::member::{ClusterBootstrap, ClusterMember, ServingMember};
-use crate::node::ports::Ports;
-use crate::node::serving_port::ServingPort;
-use crate::node::{WASMTIME_VERSION, banner, process};
+use crate::gateway::{NodeParts, OpenGateway, ServingPorts};
+use crate::member::{ClusterBootstrap, ClusterMember, ServingMember};
+use crate::ports::Ports;
+use crate::{WASMTIME_VERSION, banner, process};
 use stead_admin::{Admin, NodeFacts, Readiness};
 use stead_common::clock::{self, Instant};
 use stead_common::config::Config;
 use stead_common::limits;
 use stead_common::telemetry::Metrics;
-use stead_gateway::admin::{AdminBackend, OperatorCalls};
-use stead_gateway::pages::AllowedHosts;
-use stead_gateway::server::ServerOptions;
-use stead_gateway::services::Services;
-use stead_gateway::tls;
-use stead_gateway::tokens::TokenVerifier;
 use stead_journal::sqlite::SqliteStore;
 use stead_journal::{Journal, OwnedShards};
 use stead_otlp::OtlpExport;
@@ -51,26 +45,25 @@ pub struct RunningNode {
     /// Only a node without a cluster has one.
     pub database: Option<SqliteStore>,
     pub member: Option<ServingMember>,
-    pub services_port: ServingPort,
-    pub admin_port: ServingPort,
+    pub ports: ServingPorts,
     _tasks: [AbortOnDropHandle<()>; 3],
     otlp: OtlpExport,
 }
 
 impl RunningNode {
     /// Sets `joined` as soon as the node is a member of its cluster, even if the start fails later.
-    pub async fn start(config: &Config, joined: &mut Option<Cluster>) -> anyhow::Result<Self> {
+    pub async fn start(
+        config: &Config,
+        open_gateway: OpenGateway,
+        joined: &mut Option<Cluster>,
+    ) -> anyhow::Result<Self> {
         let started_at_ms = clock::unix_ms();
         let mut phases = Phases::new();
         let metrics = Metrics::default();
         let otlp = OtlpExport::start(&config.otlp, &metrics)?;
         process::create_data_dir(&config.data_dir)?;
         let data_dir = config.data_dir.canonicalize().unwrap_or(config.data_dir.clone());
-        let tls = config.tls.as_ref().map(tls::load).transpose()?;
-        let tokens = match &config.jwt {
-            Some(jwt) => Some(Arc::new(TokenVerifier::open(jwt).await?)),
-            None => None,
-        };
+        let gateway = open_gateway(config).await?;
 
         let (journal, database, bootstrap) = match &config.cluster {
             None => {
@@ -177,27 +170,8 @@ impl RunningNode {
                 hot_bytes_max: config.hot_bytes_max,
             }),
         };
-        let live_queries = LiveQueries::new(
-            registry.clone(),
-            router.clone(),
-            views.clone(),
-            metrics.clone(),
-            config.live_every,
-        );
-        let draining = admin.readiness.draining();
-        let services = Services::new(
-            registry,
-            router,
-            actions.clone(),
-            views,
-            live_queries.clone(),
-            admin.journal.clone(),
-            draining,
-        );
-        let services =
-            Arc::new(services.checking_tokens(tokens.is_some()).describing_itself(config.openapi));
-        let calls = OperatorCalls { services: services.clone(), tokens: tokens.clone() };
-        let admin_backend = AdminBackend::new(admin.clone(), calls, config.admin_token.as_ref())?;
+        let live_queries =
+            LiveQueries::new(registry, router.clone(), views.clone(), metrics, config.live_every);
 
         let services_listener = ports.services.listen()?;
         let admin_listener = ports.admin.listen()?;
@@ -210,38 +184,14 @@ impl RunningNode {
             stead_common::spawn(secrets.follow());
         }
         let member = member.map(|member| member.serve(&admin));
-        let names = &config.allowed_hosts[..];
-        // Over TLS, a page of another name would not get past the certificate.
-        let is_local = config.listen.ip().is_loopback() && tls.is_none();
-        let admin_names = if config.admin_token.is_none() { names } else { &[] };
-        let services_port = ServingPort::serve(
-            services_listener,
-            services,
-            ServerOptions {
-                hosts: AllowedHosts::new(is_local, names),
-                tls,
-                cors: config.cors.clone(),
-                tokens,
-                traces: true,
-                connections_max: process::connections_max(),
-                metrics,
-                shutdown_max: limits::DRAIN_MAX,
-                ..ServerOptions::default()
-            },
-        );
-        // Without TLS and CORS, since only local tools use it; its connections have limits of their
-        // own. No page has the token.
-        let admin_port = ServingPort::serve(
-            admin_listener,
-            Arc::new(admin_backend),
-            ServerOptions {
-                hosts: AllowedHosts::new(config.admin_token.is_none(), admin_names),
-                connections_max: limits::ADMIN_CONNECTIONS_MAX,
-                request_bodies_bytes_max: limits::ADMIN_REQUEST_BODIES_BYTES_MAX,
-                shutdown_max: limits::ADMIN_DRAIN_MAX,
-                ..ServerOptions::default()
-            },
-        );
+        let parts = NodeParts {
+            admin: admin.clone(),
+            router,
+            views,
+            live_queries: live_queries.clone(),
+            connections_max: process::connections_max(),
+        };
+        let serving = gateway.serve(config, parts, services_listener, admin_listener)?;
         phases.done("ports");
 
         banner::print(config, &ports.addresses, &admin, &store_name);
@@ -249,23 +199,12 @@ impl RunningNode {
         let usage = stead_common::spawn(admin.clone().follow_usage());
         let load = stead_common::spawn(admin.clone().sample_load());
         let _tasks = [rollout, usage, load].map(AbortOnDropHandle::new);
-        Ok(Self {
-            admin,
-            actions,
-            live_queries,
-            database,
-            member,
-            services_port,
-            admin_port,
-            _tasks,
-            otlp,
-        })
+        Ok(Self { admin, actions, live_queries, database, member, ports: serving, _tasks, otlp })
     }
 
     /// Hands the shards over, lets the work in hand end, and leaves everything on disk.
     pub async fn stop(self) {
-        let Self { admin, actions, live_queries, member, services_port, admin_port, otlp, .. } =
-            self;
+        let Self { admin, actions, live_queries, member, ports, otlp, .. } = self;
         admin.readiness.drain();
         live_queries.stop();
         admin.replicated.prepare_stop().await;
@@ -273,7 +212,7 @@ impl RunningNode {
             member.drain().await;
         }
         admin.consumers.stop();
-        services_port.stop.cancel();
+        ports.services.stop.cancel();
         // Actions end first, because they may call entities.
         if tokio::time::timeout(limits::STREAM_DRAIN_MAX, actions.drain()).await.is_err() {
             actions.stop();
@@ -284,19 +223,19 @@ impl RunningNode {
         if drained.is_err() {
             tracing::warn!("some commands did not end within {:?}", limits::DRAIN_MAX);
         }
-        services_port.end(limits::ADMIN_DRAIN_MAX).await;
+        ports.services.end(limits::ADMIN_DRAIN_MAX).await;
         if let Some(member) = member {
             member.leave().await;
         }
-        admin_port.stop.cancel();
-        admin_port.end(limits::ADMIN_DRAIN_MAX).await;
+        ports.admin.stop.cancel();
+        ports.admin.end(limits::ADMIN_DRAIN_MAX).await;
         admin.journal.close().await;
         otlp.stop().await;
     }
 
     /// Stops a node that can store nothing. Callers who wait get their answers.
     pub async fn abandon(self) {
-        let Self { admin, actions, live_queries, member, services_port, admin_port, .. } = self;
+        let Self { admin, actions, live_queries, member, ports, .. } = self;
         admin.readiness.drain();
         live_queries.stop();
         actions.stop();
@@ -304,10 +243,10 @@ impl RunningNode {
         if let Some(member) = &member {
             member.abandon();
         }
-        services_port.stop.cancel();
-        admin_port.stop.cancel();
-        services_port.end(limits::ADMIN_DRAIN_MAX).await;
-        admin_port.end(limits::ADMIN_DRAIN_MAX).await;
+        ports.services.stop.cancel();
+        ports.admin.stop.cancel();
+        ports.services.end(limits::ADMIN_DRAIN_MAX).await;
+        ports.admin.end(limits::ADMIN_DRAIN_MAX).await;
     }
 }
 

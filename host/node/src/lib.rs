@@ -2,6 +2,7 @@
 
 mod assembly;
 mod banner;
+mod gateway;
 mod gossip;
 mod member;
 mod ports;
@@ -12,15 +13,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use futures_util::future::OptionFuture;
+use futures_util::future::{LocalBoxFuture, OptionFuture};
 
-use crate::node::assembly::RunningNode;
+use crate::assembly::RunningNode;
 use stead_common::config::Config;
 use stead_common::signals::Signals;
 use stead_common::{clock, limits, log};
 
+pub use gateway::{Gateway, NodeParts, OpenGateway, ServingPorts};
+pub use serving_port::ServingPort;
+
 /// The crate has no constant for it. A test compares it with Cargo.lock.
-pub const WASMTIME_VERSION: &str = "48.0.8";
+const WASMTIME_VERSION: &str = "48.0.8";
 
 enum StopReason {
     Signal(&'static str),
@@ -32,7 +36,14 @@ enum StopReason {
 }
 
 /// Serves until a signal comes. Returns an error if the node could not start, or had to stop.
-pub async fn run(config: Config) -> anyhow::Result<()> {
+pub fn run(
+    config: Config,
+    open_gateway: OpenGateway,
+) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(serve(config, open_gateway))
+}
+
+async fn serve(config: Config, open_gateway: OpenGateway) -> anyhow::Result<()> {
     log::init(config.log_json, &config.log_filter);
     // Nothing that is stored or sent has a time before that.
     anyhow::ensure!(
@@ -42,7 +53,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     // Before the start, so that no signal is missed.
     let mut signals = Signals::listen().context("signals cannot be received")?;
     process::raise_open_files();
-    let Some(mut node) = start(&config, &mut signals).await? else { return Ok(()) };
+    let Some(mut node) = start(&config, open_gateway, &mut signals).await? else { return Ok(()) };
     let reason = wait_for_stop(&mut node, &mut signals).await;
     if let Some(file) = &config.ports_file {
         ports::remove_file(file);
@@ -77,10 +88,14 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
 }
 
 /// Returns none if a signal came first.
-async fn start(config: &Config, signals: &mut Signals) -> anyhow::Result<Option<RunningNode>> {
+async fn start(
+    config: &Config,
+    open_gateway: OpenGateway,
+    signals: &mut Signals,
+) -> anyhow::Result<Option<RunningNode>> {
     let mut joined = None;
     let started = tokio::select! {
-        node = RunningNode::start(config, &mut joined) => node.map(Some),
+        node = RunningNode::start(config, open_gateway, &mut joined) => node.map(Some),
         name = signals.next() => {
             tracing::info!("{name} while starting: stopped");
             Ok(None)
@@ -104,8 +119,8 @@ async fn wait_for_stop(node: &mut RunningNode, signals: &mut Signals) -> StopRea
         reason = node.admin.journal.failed() => StopReason::JournalFailed(reason),
         Some(reason) = lost_file => StopReason::JournalFailed(reason),
         Some(reason) = expelled => StopReason::Expelled(reason),
-        reason = node.services_port.ended() => StopReason::PortEnded("services", reason),
-        reason = node.admin_port.ended() => StopReason::PortEnded("admin", reason),
+        reason = node.ports.services.ended() => StopReason::PortEnded("services", reason),
+        reason = node.ports.admin.ended() => StopReason::PortEnded("admin", reason),
     }
 }
 
@@ -130,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_version_of_wasmtime_is_the_locked_one() {
-        let lock = include_str!("../../Cargo.lock");
+        let lock = include_str!("../../../Cargo.lock");
         let entry = format!("name = \"wasmtime\"\nversion = \"{WASMTIME_VERSION}\"\n");
         assert!(lock.contains(&entry), "WASMTIME_VERSION is not what Cargo.lock says");
     }

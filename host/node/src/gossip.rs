@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::node::member;
+use crate::member;
 use stead_common::{NodeId, Revision, limits};
 use stead_runtime::cluster::members::{Member, Members, MembersSetup};
 use stead_runtime::cluster::{Cluster, Liveness};

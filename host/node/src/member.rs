@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 
-use crate::node::gossip::{Gossip, GossipSenders};
-use crate::node::ports::PeerPort;
+use crate::gossip::{Gossip, GossipSenders};
+use crate::ports::PeerPort;
 use stead_admin::{Admin, Membership};
 use stead_common::config::{ClusterConfig, Secret};
 use stead_common::telemetry::Metrics;
