@@ -3,6 +3,7 @@ take the place of the classes that componentize-py generates, so that nothing is
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
 
 
@@ -21,77 +22,57 @@ class _Value:
         return f"{type(self).__name__}({', '.join(map(repr, self._parts()))})"
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Encoded(_Value):
     """A message in its binary encoding, with its type."""
 
-    __slots__ = ("type_name", "data")
-
-    def __init__(self, type_name: str, data: bytes) -> None:
-        self.type_name = type_name
-        self.data = data
+    type_name: str
+    data: bytes
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Entry(_Value):
     """Of metadata or settings."""
 
-    __slots__ = ("name", "value")
-
-    def __init__(self, name: str, value: str) -> None:
-        self.name = name
-        self.value = value
+    name: str
+    value: str
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class EntityType(_Value):
-    __slots__ = ("service", "kind", "journal_name", "snapshot_every", "passivate_after_ms", "settings")
-
-    def __init__(
-        self,
-        service: str,
-        kind: str,
-        journal_name: str,
-        snapshot_every: int,
-        passivate_after_ms: int,
-        settings: list[Entry],
-    ) -> None:
-        self.service = service
-        self.kind = kind
-        self.journal_name = journal_name
-        self.snapshot_every = snapshot_every
-        self.passivate_after_ms = passivate_after_ms
-        self.settings = settings
+    service: str
+    kind: str
+    journal_name: str
+    snapshot_every: int
+    passivate_after_ms: int
+    settings: list[Entry]
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Command(_Value):
-    __slots__ = ("method", "payload", "metadata", "id", "now_ms", "seed")
-
-    def __init__(self, method: str, payload: bytes, metadata: list[Entry], id: str, now_ms: int, seed: int) -> None:
-        self.method = method
-        self.payload = payload
-        self.metadata = metadata
-        self.id = id
-        self.now_ms = now_ms
-        self.seed = seed
+    method: str
+    payload: bytes
+    metadata: list[Entry]
+    id: str
+    now_ms: int
+    seed: int
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Target(_Value):
     """A call of another function."""
 
-    __slots__ = ("service", "method", "payload", "metadata")
-
-    def __init__(self, service: str, method: str, payload: bytes, metadata: list[Entry]) -> None:
-        self.service = service
-        self.method = method
-        self.payload = payload
-        self.metadata = metadata
+    service: str
+    method: str
+    payload: bytes
+    metadata: list[Entry]
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class _Case(_Value):
     """A case of a variant."""
 
-    __slots__ = ("value",)
-
-    def __init__(self, value: Any) -> None:
-        self.value = value
+    value: Any
 
 
 class Reply(_Case):
@@ -150,63 +131,46 @@ RegisterClock = ByTime | ByReverseTime | ByCustom | ByCustomOrNext
 Place = list[bytes]
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Tally(_Value):
     """The votes of the nodes. `voters` are all nodes, voted or not; `mine` is the vote of this node."""
 
-    __slots__ = ("votes_for", "voters", "mine")
-
-    def __init__(self, votes_for: int, voters: int, mine: bool) -> None:
-        self.votes_for = votes_for
-        self.voters = voters
-        self.mine = mine
+    votes_for: int
+    voters: int
+    mine: bool
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Effect(_Value):
-    __slots__ = ("call", "synchronous")
-
-    def __init__(self, call: Target, synchronous: bool) -> None:
-        self.call = call
-        self.synchronous = synchronous
+    call: Target
+    synchronous: bool
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Timer(_Value):
-    __slots__ = ("due", "every_ms", "method", "payload")
-
-    def __init__(self, due: Due, every_ms: int | None, method: str, payload: bytes) -> None:
-        self.due = due
-        self.every_ms = every_ms
-        self.method = method
-        self.payload = payload
+    due: Due
+    every_ms: int | None
+    method: str
+    payload: bytes
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class TimerChange(_Value):
     """Cancels the timer if there is no new one."""
 
-    __slots__ = ("name", "timer")
-
-    def __init__(self, name: str, timer: Timer | None) -> None:
-        self.name = name
-        self.timer = timer
+    name: str
+    timer: Timer | None
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Outcome(_Value):
     """What an entity answers to a command."""
 
-    __slots__ = ("answer", "effects", "events", "state_change", "timers")
-
-    def __init__(
-        self,
-        answer: Answer,
-        effects: list[Effect],
-        events: list[Encoded],
-        state_change: StateChange,
-        timers: list[TimerChange],
-    ) -> None:
-        self.answer = answer
-        self.effects = effects
-        self.events = events
-        self.state_change = state_change
-        self.timers = timers
+    answer: Answer
+    effects: list[Effect]
+    events: list[Encoded]
+    state_change: StateChange
+    timers: list[TimerChange]
 
 
 NO_ANSWER = NoAnswer()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import Generic, TypeVar, cast
 
@@ -29,27 +30,18 @@ def whole_ms(duration: Duration) -> int:
     return max(0, round(duration * 1000))
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Call(Generic[R]):
     """A call of a method that answers `R`. Making one calls nothing: forward to it, give it to an effect or a
     timer, await it as a workflow's step, or call it from an action. The generated clients make them:
     `StockClient.reserve(Reserve(..))`."""
 
-    __slots__ = ("service", "method", "request", "reply", "metadata")
-
-    def __init__(
-        self,
-        service: str,
-        method: str,
-        request: Message | None,
-        reply: type[R] | None,
-        metadata: tuple[tuple[str, str], ...] = (),
-    ) -> None:
-        self.service = service
-        self.method = method
-        self.request = request
-        #: The type of the answer; None for `google.protobuf.Empty`.
-        self.reply = reply
-        self.metadata = metadata
+    service: str
+    method: str
+    request: Message | None
+    #: The type of the answer; None for `google.protobuf.Empty`.
+    reply: type[R] | None
+    metadata: tuple[tuple[str, str], ...] = ()
 
     def _with(self, name: str, value: str) -> Call[R]:
         return Call(self.service, self.method, self.request, self.reply, (*self.metadata, (name, value)))

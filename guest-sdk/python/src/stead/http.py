@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from stead._contract import Entry
 from stead.call import Metadata
 from stead.rejection import Code, Rejected
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class HttpRequest:
     """What an action under test has sent."""
 
-    __slots__ = ("method", "url", "headers", "body", "timeout_ms")
-
-    def __init__(self, method: str, url: str, headers: dict[str, str], body: bytes, timeout_ms: int | None) -> None:
-        self.method = method
-        self.url = url
-        self.headers = headers
-        self.body = body
-        self.timeout_ms = timeout_ms
+    method: str
+    url: str
+    headers: dict[str, str]
+    body: bytes
+    timeout_ms: int | None
 
 
 class HttpResponse:

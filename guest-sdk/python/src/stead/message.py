@@ -11,6 +11,7 @@ value has that of its type, or `None` if the .proto says `optional`, or for a me
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, ClassVar, TypeVar, cast, dataclass_transform
 
@@ -29,29 +30,18 @@ class DecodeError(ValueError):
 Kind = str | Callable[[], type["Message"] | type[Enum]]
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Field:
     """What the codec knows about a field."""
 
-    __slots__ = ("number", "kind", "key", "repeated", "packed", "optional", "oneof", "attribute")
-
-    def __init__(
-        self,
-        number: int,
-        kind: Kind,
-        key: str | None,
-        repeated: bool,
-        packed: bool,
-        optional: bool,
-        oneof: str | None,
-    ) -> None:
-        self.number = number
-        self.kind = kind
-        self.key = key
-        self.repeated = repeated
-        self.packed = packed
-        self.optional = optional
-        self.oneof = oneof
-        self.attribute = ""
+    number: int
+    kind: Kind
+    key: str | None
+    repeated: bool
+    packed: bool
+    optional: bool
+    oneof: str | None
+    attribute: str = ""
 
     def is_set(self, value: Any) -> bool:
         has_presence = self.optional or self.oneof is not None or isinstance(value, Message)

@@ -4,6 +4,7 @@ and implements them."""
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, ClassVar, TypeVar
 
 from stead.message import Message
@@ -11,28 +12,18 @@ from stead.message import Message
 F = TypeVar("F", bound=Callable[..., Any])
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Rpc:
     """A method of a service. `request` and `reply` are None for `google.protobuf.Empty`."""
 
-    __slots__ = ("name", "request", "reply", "streamed_in", "streamed_out", "role", "attribute")
-
-    def __init__(
-        self,
-        name: str,
-        request: type[Message] | None,
-        reply: type[Message] | None,
-        streamed_in: bool,
-        streamed_out: bool,
-        role: str,
-    ) -> None:
-        self.name = name
-        self.request = request
-        self.reply = reply
-        self.streamed_in = streamed_in
-        self.streamed_out = streamed_out
-        #: In a workflow's service: `start`, `signal`, `query` or `cancel`.
-        self.role = role
-        self.attribute = ""
+    name: str
+    request: type[Message] | None
+    reply: type[Message] | None
+    streamed_in: bool
+    streamed_out: bool
+    #: In a workflow's service: `start`, `signal`, `query` or `cancel`.
+    role: str
+    attribute: str = ""
 
 
 def rpc(
