@@ -61,13 +61,4 @@ class ActionScenario(Scenario, Generic[A]):
             request = None
         with host.standing_in():
             result, effects = self._action.handle(self._command(method.rpc.name, request))
-        return Then(
-            self,
-            method,
-            self._now_ms,
-            result,
-            effects=host.effects + effects,
-            sent=host.sent,
-            headers=host.headers,
-            trailers=host.trailers,
-        )
+        return Then(self, method, self._now_ms, result, host, effects=host.effects + effects)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Generic, Self, TypeVar
 
-from stead._contract import Answer, Command, Encoded, Entry, Outcome
+from stead._contract import NO_ANSWER, UNCHANGED, Answer, Command, Encoded, Entry, Outcome
 from stead.entity import EventSourced, EventSourcedInstance
-from stead.function import encoded
+from stead.function import Method, encoded
 from stead.message import Message, encode
 from stead.rejection import Rejected
 from stead.testing.host import FakeHost
@@ -47,6 +47,17 @@ class Scenario:
         payload = b"" if request is None else encode(request)
         return Command(method, payload, self._metadata, "test", self._now_ms, self._seed)
 
+    def _run(
+        self, host: FakeHost, handle: Callable[[Command], Outcome], method: Method, request: Any
+    ) -> tuple[Answer | Rejected, Outcome]:
+        """Runs a command of an entity. The outcome of a rejected command is empty."""
+        with host.standing_in():
+            try:
+                outcome = handle(self._command(method.rpc.name, request))
+            except Rejected as rejected:
+                return rejected, Outcome(NO_ANSWER, [], [], UNCHANGED, [])
+        return outcome.answer, outcome
+
 
 class EntityScenario(Scenario, Generic[E]):
     """An event-sourced entity and its journal."""
@@ -70,27 +81,11 @@ class EntityScenario(Scenario, Generic[E]):
         method = method_of(self._function, handler)
         before = self._replayed(self._journal)
         host = FakeHost()
-        outcome: Outcome | None = None
-        with host.standing_in():
-            try:
-                outcome = self._live.handle(self._command(method.rpc.name, request))  # type: ignore[arg-type]
-                result: Answer | Rejected = outcome.answer
-            except Rejected as rejected:
-                result = rejected
-        events = [] if outcome is None else outcome.events
-        self._journal += events
-        self._check(before, events)
-        return Then(
-            self,
-            method,
-            self._now_ms,
-            result,
-            events=events,
-            effects=[] if outcome is None else outcome.effects,
-            timers=[] if outcome is None else outcome.timers,
-            headers=host.headers,
-            trailers=host.trailers,
-        )
+        result, outcome = self._run(host, self._live.handle, method, request)
+        self._journal += outcome.events
+        self._check(before, outcome.events)
+        effects, events, timers = outcome.effects, outcome.events, outcome.timers
+        return Then(self, method, self._now_ms, result, host, effects=effects, events=events, timers=timers)
 
     @property
     def state(self) -> E:

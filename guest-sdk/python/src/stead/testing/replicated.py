@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Generic, Self, TypeVar
 
-from stead._contract import Answer, Deleted, Outcome
+from stead._contract import Command, Deleted, Outcome
 from stead.rejection import Code, Rejected
 from stead.replicated.entity import Replicated, entity_of, handle
 from stead.testing.data import FakeData
@@ -45,29 +45,18 @@ class ReplicatedScenario(Scenario, Generic[E]):
     def when(self, handler: Callable[[E, Any, C], R], request: C) -> Then[Self, R]:
         """Runs one command: `when(Article.rate, api.Rate(..))`. If it is rejected, its changes are undone."""
         method = method_of(self._function, handler)
-        command = self._command(method.rpc.name, request)  # type: ignore[arg-type]
         host, before = self._host(), dict(self._data.parts)
-        outcome: Outcome | None = None
-        with host.standing_in():
-            try:
-                if self._deleted:
-                    raise Rejected(Code.NOT_FOUND, f"{self._id} was deleted")
-                outcome = handle(self._function, self._id, command)
-                result: Answer | Rejected = outcome.answer
-            except Rejected as rejected:
-                result, self._data.parts = rejected, before
-        if outcome is not None and isinstance(outcome.state_change, Deleted):
+        result, outcome = self._run(host, self._handle, method, request)
+        if isinstance(result, Rejected):
+            self._data.parts = before
+        elif isinstance(outcome.state_change, Deleted):
             self._deleted, self._data.parts = True, {}
-        return Then(
-            self,
-            method,
-            self._now_ms,
-            result,
-            effects=[] if outcome is None else outcome.effects,
-            change=None if outcome is None else outcome.state_change,
-            headers=host.headers,
-            trailers=host.trailers,
-        )
+        return Then(self, method, self._now_ms, result, host, effects=outcome.effects, change=outcome.state_change)
+
+    def _handle(self, command: Command) -> Outcome:
+        if self._deleted:
+            raise Rejected(Code.NOT_FOUND, f"{self._id} was deleted")
+        return handle(self._function, self._id, command)
 
     def _host(self) -> FakeHost:
         host = FakeHost()

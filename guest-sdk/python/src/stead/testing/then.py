@@ -25,6 +25,7 @@ from stead.call import Call
 from stead.function import Method, encoded
 from stead.message import Message, decode
 from stead.rejection import Code, Rejected
+from stead.testing.host import FakeHost
 
 S = TypeVar("S")
 R = TypeVar("R")
@@ -39,14 +40,12 @@ class Then(Generic[S, R]):
         method: Method,
         now_ms: int,
         result: Answer | Rejected,
+        host: FakeHost,
         *,
         effects: list[Effect],
         events: list[Encoded] | None = None,
         change: StateChange | None = None,
         timers: list[TimerChange] | None = None,
-        sent: list[Answer] | None = None,
-        headers: list[tuple[str, str]],
-        trailers: list[tuple[str, str]],
     ) -> None:
         self.scenario = scenario
         self._method = method
@@ -56,9 +55,9 @@ class Then(Generic[S, R]):
         self._events = events or []
         self._change = change
         self._timers = timers or []
-        self._sent = sent or []
-        self._headers = headers
-        self._trailers = trailers
+        self._sent = host.sent
+        self._headers = host.headers
+        self._trailers = host.trailers
 
     @property
     def when(self) -> Any:

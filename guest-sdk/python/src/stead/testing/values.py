@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Generic, Self, TypeVar
 
-from stead._contract import Answer, Outcome, Unchanged
+from stead._contract import Unchanged
 from stead.function import encoded
 from stead.message import Message
 from stead.rejection import Rejected
@@ -38,27 +38,12 @@ class ValueScenario(Scenario, Generic[V]):
         method = method_of(self._function, handler)
         host = FakeHost()
         before = picture(self._live.entity)
-        outcome: Outcome | None = None
-        with host.standing_in():
-            try:
-                outcome = self._live.handle(self._command(method.rpc.name, request))  # type: ignore[arg-type]
-                result: Answer | Rejected = outcome.answer
-            except Rejected as rejected:
-                result = rejected
-        changed = outcome is not None and encoded(self._live.entity.state) != encoded(before[1]["state"])
-        if changed and (outcome is None or isinstance(outcome.state_change, Unchanged)):
+        result, outcome = self._run(host, self._live.handle, method, request)
+        effects, change, timers = outcome.effects, outcome.state_change, outcome.timers
+        changed = not isinstance(result, Rejected) and encoded(self._live.entity.state) != encoded(before[1]["state"])
+        if changed and isinstance(change, Unchanged):
             raise AssertionError("the handler has changed `self.state` itself: pass the new state to `ctx.update`")
-        return Then(
-            self,
-            method,
-            self._now_ms,
-            result,
-            effects=[] if outcome is None else outcome.effects,
-            change=None if outcome is None else outcome.state_change,
-            timers=[] if outcome is None else outcome.timers,
-            headers=host.headers,
-            trailers=host.trailers,
-        )
+        return Then(self, method, self._now_ms, result, host, effects=effects, change=change, timers=timers)
 
     @property
     def state(self) -> Any:
