@@ -43,22 +43,19 @@ class Call(Generic[R]):
     reply: type[R] | None
     metadata: tuple[tuple[str, str], ...] = ()
 
-    def _with(self, name: str, value: str) -> Call[R]:
-        return Call(self.service, self.method, self.request, self.reply, (*self.metadata, (name, value)))
-
     def with_metadata(self, name: str, value: str) -> Call[R]:
         """Adds metadata. `name` is in lower case and does not begin with `stead-`; if it ends in `-bin`, the value
         is in base64."""
-        return self._with(name, value)
+        return Call(self.service, self.method, self.request, self.reply, (*self.metadata, (name, value)))
 
     def with_timeout(self, timeout: Duration) -> Call[R]:
         """Limits each try of an effect; the default is 30 s. A forward has the deadline of its caller."""
-        return self._with(TIMEOUT_MS, str(whole_ms(timeout)))
+        return self.with_metadata(TIMEOUT_MS, str(whole_ms(timeout)))
 
     def with_idempotency_key(self, key: str) -> Call[R]:
         """Calls that an action makes of one entity with the same key, of 1 to 200 bytes, take effect once within
         24 hours. Effects of entities and workflows have keys of their own, and a forward has that of its caller."""
-        return self._with(IDEMPOTENCY_KEY, key)
+        return self.with_metadata(IDEMPOTENCY_KEY, key)
 
     def _target(self) -> Target:
         payload = b"" if self.request is None else encode(self.request)

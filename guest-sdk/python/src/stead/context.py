@@ -104,12 +104,12 @@ class AnyContext:
     def header(self, name: str, value: str) -> None:
         """Adds a header to the answer, even if the call is rejected: a name in lower case, and printable ASCII, or
         base64 if the name ends in `-bin`. The headers of a streamed answer leave with its first message."""
-        _add(_host.current.header, name, value)
+        _or_rejected(_host.current.header, name, value)
 
     def trailer(self, name: str, value: str) -> None:
         """Adds a trailer to the answer. In Connect's unary calls and in HTTP/JSON it is a header with the prefix
         `trailer-`."""
-        _add(_host.current.trailer, name, value)
+        _or_rejected(_host.current.trailer, name, value)
 
     @property
     def now(self) -> datetime:
@@ -128,9 +128,10 @@ class AnyContext:
         return number
 
 
-def _add(add: Callable[[str, str], None], name: str, value: str) -> None:
+def _or_rejected(function: Callable[..., R], *arguments: str) -> R:
+    """Calls a function of the host whose errors are sentences."""
     try:
-        add(name, value)
+        return function(*arguments)
     except ValueError as fault:
         raise Rejected(Code.INTERNAL, str(fault)) from None
 
@@ -275,10 +276,7 @@ class ActionContext(AnyContext):
     def secret(self, name: str) -> str:
         """The present value of a secret, which an operator has stored with `stead secret set NAME` and granted with
         `stead deploy --secret NAME`. Ask for it in each call, because it may change."""
-        try:
-            return _host.current.secret(name)
-        except ValueError as fault:
-            raise Rejected(Code.INTERNAL, str(fault)) from None
+        return _or_rejected(_host.current.secret, name)
 
     def nothing(self) -> Any:
         """Answers with the empty message, or in a stream with none, though the effects are called that were added: `return

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any
 
 from stead._contract import UNCHANGED, Command, Deleted, Encoded, Outcome, StateChange, Updated
 from stead.context import ValueContext
 from stead.function import SHARE_DEFAULT, Function, attribute_types, declare, encoded, find, once, read
 from stead.message import Message
 from stead.rejection import Rejected
-
-S = TypeVar("S", bound=Message)
 
 
 class Value(Function):

@@ -82,7 +82,6 @@ class SourceCodeInfo(Message, name="google.protobuf.SourceCodeInfo"):
 class FileDescriptor(Message, name="google.protobuf.FileDescriptorProto"):
     name: str = _field(1, "string")
     package: str = _field(2, "string")
-    dependency: list[str] = _field(3, "string", repeated=True)
     message_type: list[MessageDescriptor] = _field(4, lambda: MessageDescriptor, repeated=True)
     enum_type: list[EnumDescriptor] = _field(5, lambda: EnumDescriptor, repeated=True)
     service: list[ServiceDescriptor] = _field(6, lambda: ServiceDescriptor, repeated=True)

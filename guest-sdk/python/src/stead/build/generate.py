@@ -18,6 +18,7 @@ from stead.build.descriptor import (
     ServiceDescriptor,
 )
 from stead.build.fault import BuildError
+from stead.message import decode
 
 #: The files of google/protobuf whose messages `stead.wellknown` has.
 PROVIDED = ("any", "duration", "empty", "field_mask", "struct", "timestamp", "wrappers")
@@ -94,8 +95,6 @@ class Generator:
     """Generates a package for a set of files."""
 
     def __init__(self, descriptors: bytes) -> None:
-        from stead.message import decode
-
         self.files = {file.name: file for file in decode(FileDescriptorSet, descriptors).file}
         #: By full name with a leading dot: the file, the class, and whether it is an enum.
         self.types: dict[str, tuple[str, str]] = {}

@@ -81,13 +81,10 @@ class Engine:
         if self.unconfirmed:
             raise ValueError(_strayed(_described(self.unconfirmed[0]), _NOTHING))
 
-    def _take_asked(self) -> list[Message]:
-        asked, self.run.asked = self.run.asked, []
-        return asked
-
     def _advance(self, event: Message) -> list[Message]:
         self.events += 1
         self.causes = (self.causes[0] + 1, self.causes[1] + len(encode(event)))
+        goes_on = True
         match event:
             case v1.StepReplyPart(step=number, data=data):
                 if step := self.run.step(number):
@@ -99,14 +96,12 @@ class Engine:
                 if step := self.run.step(number):
                     step.attempt, step.pausing = attempt, False
                 self.run.call(number)
-                self.causes = (0, 0)
-                return []
+                goes_on = False
             case v1.StepFailed(step=number):
                 if step := self.run.step(number):
                     step.pausing, step.failure = True, event
                 self.run.set_timer(RETRY, number, event.retry_at_ms)
-                self.causes = (0, 0)
-                return []
+                goes_on = False
             case v1.StepCompleted(step=number, code=code):
                 self.run.now_ms = event.at_ms
                 if step := self.run.step(number):
@@ -127,17 +122,17 @@ class Engine:
                 self.run.now_ms = at_ms
                 if self.state == State.RUNNING:
                     self._returned(Rejected(Code.CANCELLED, message))
-                self.causes = (0, 0)
-                return self._take_asked()
+                goes_on = False
             case v1.Terminated(message=message, at_ms=at_ms):
                 self.run.now_ms = at_ms
                 self._complete(Code.ABORTED, message, None)
                 self.run.asked.clear()
-                self.causes = (0, 0)
-                return []
-        self._go_on()
+                goes_on = False
+        if goes_on:
+            self._go_on()
         self.causes = (0, 0)
-        return self._take_asked()
+        asked, self.run.asked = self.run.asked, []
+        return asked
 
     def _start(self, started: v1.Started) -> None:
         self.run.now_ms = started.at_ms

@@ -147,11 +147,10 @@ class Run:
         self.waits[number] = awaited
         return number
 
-    def schedule(self, step: Step) -> int:
+    def schedule(self, step: Step) -> None:
         number = self.wait(step)
         self.asked.append(scheduled(number, step, 1))
         self.call(number)
-        return number
 
     def call(self, number: int) -> None:
         """Adds the effect that makes the present attempt of a step."""
