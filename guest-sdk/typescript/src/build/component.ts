@@ -76,36 +76,28 @@ export function modules(bytes: Uint8Array): Module[] {
 export function withMemory(component: Uint8Array, module: Module, memory: Uint8Array): Uint8Array {
   const data = dataOf(memory);
   const parts: Uint8Array[] = [component.subarray(module.begin, module.begin + HEADER_BYTES)];
-  const add = (id: number, content: Uint8Array) => parts.push(Uint8Array.from([id, ...toLeb(content.length)]), content);
+  const add = (id: number, content: Uint8Array) => parts.push(Uint8Array.of(id), sized(content));
   for (const [id, length] of sections(component, module.begin, module.end)) {
     const content = component.subarray(length.end, length.end + length.value);
     if (id === MEMORY) add(id, Uint8Array.from([1, 0, ...toLeb(memory.length / 65536)]));
-    else if (id === DATA) add(id, joined([Uint8Array.from(toLeb(data.length)), ...data]));
+    else if (id === DATA) add(id, Buffer.concat([Uint8Array.from(toLeb(data.length)), ...data]));
     else if (id === DATA_COUNT) add(id, Uint8Array.from(toLeb(data.length)));
     else add(id, content);
   }
-  let changed: Uint8Array = joined(parts);
-  let end = module.end;
+  // `changed` takes the place of the bytes from `begin` to `end`.
+  let changed: Uint8Array = Buffer.concat(parts);
+  let { begin, end } = module;
   for (const length of module.lengths.toReversed()) {
-    const after = component.subarray(end, length.end + length.value);
-    const inside = joined([component.subarray(length.end, length === module.lengths.at(-1) ? length.end : innerBegin(module, length)), changed, after]);
-    end = length.end + length.value;
-    changed = joined([Uint8Array.from(toLeb(inside.length)), inside]);
+    const sectionEnd = length.end + length.value;
+    changed = sized(component.subarray(length.end, begin), changed, component.subarray(end, sectionEnd));
+    [begin, end] = [length.begin, sectionEnd];
   }
-  return joined([component.subarray(0, module.lengths[0]!.begin), changed, component.subarray(end)]);
+  return Buffer.concat([component.subarray(0, begin), changed, component.subarray(end)]);
 }
 
 /** The component with a custom section at its end. */
 export function withSection(component: Uint8Array, name: string, text: string): Uint8Array {
-  const [title, content] = [name, text].map((part) => new TextEncoder().encode(part));
-  const head = Uint8Array.from(toLeb(title!.length));
-  const length = head.length + title!.length + content!.length;
-  return joined([component, Uint8Array.from([CUSTOM, ...toLeb(length)]), head, title!, content!]);
-}
-
-/** Where the length of the next section inwards begins. */
-function innerBegin(module: Module, length: Length): number {
-  return module.lengths[module.lengths.indexOf(length) + 1]!.begin;
+  return Buffer.concat([component, Uint8Array.of(CUSTOM), sized(sized(Buffer.from(name)), Buffer.from(text))]);
 }
 
 /** Segments for everything in a memory that is not zero. */
@@ -118,7 +110,7 @@ function dataOf(memory: Uint8Array): Uint8Array[] {
   const finish = () => {
     const content = memory.subarray(begin * 4, (last + 1) * 4);
     // An active segment of memory 0: its offset is a constant expression.
-    segments.push(Uint8Array.from([0, 0x41, ...toSignedLeb(begin * 4), 0x0b, ...toLeb(content.length)]), content);
+    segments.push(Buffer.concat([Uint8Array.of(0, 0x41, ...toSignedLeb(begin * 4), 0x0b), sized(content)]));
   };
   for (let at = 0; at < words.length; at++) {
     if (words[at] === 0) continue;
@@ -131,21 +123,11 @@ function dataOf(memory: Uint8Array): Uint8Array[] {
     last = at;
   }
   if (begin >= 0) finish();
-  return pairs(segments);
+  return segments;
 }
 
-function pairs(parts: Uint8Array[]): Uint8Array[] {
-  const joinedPairs = [];
-  for (let at = 0; at < parts.length; at += 2) joinedPairs.push(joined(parts.slice(at, at + 2)));
-  return joinedPairs;
-}
-
-function joined(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
+/** The parts, after their length. */
+function sized(...parts: Uint8Array[]): Uint8Array {
+  const length = parts.reduce((sum, part) => sum + part.length, 0);
+  return Buffer.concat([Uint8Array.from(toLeb(length)), ...parts]);
 }
