@@ -106,15 +106,9 @@ export class WorkflowContext {
         }
       };
       run.schedule({
-        kind: "step",
         name,
         call: timeout === undefined ? call : call.withTimeout(timeout),
         retry,
-        attempt: 1,
-        pausing: false,
-        failure: undefined,
-        parts: [],
-        outcome: undefined,
         undo: typeof compensate === "function" ? (reply) => compensate(call.response.decode(reply)) : compensate,
         undoes: undefined,
         settle,

@@ -10,7 +10,7 @@ import type { Message } from "../contract.js";
 import { type Any, pack } from "../protobuf/google.js";
 import type { MessageType } from "../protobuf/types.js";
 import { Random } from "../random.js";
-import { Code, Rejection } from "../rejection.js";
+import { Code, fromRecord, Rejection } from "../rejection.js";
 import { WorkflowContext } from "./ctx.js";
 import { Compensating, Completed, type HistoryEvent, type Started, State, type Status } from "./messages.js";
 import { encoded, mayPass, RETRY_FOR_EVER, Run, type StepWait } from "./run.js";
@@ -137,8 +137,7 @@ export class Engine {
         if (!step) break;
         const reply = joined([...step.parts, event.reply]);
         step.parts = [];
-        const outcome =
-          event.code === 0 ? { reply } : { rejection: new Rejection((event.code <= 16 ? event.code : Code.Unknown) as Code, event.message) };
+        const outcome = event.code === 0 ? { reply } : { rejection: fromRecord({ code: event.code, message: event.message, details: [] }) };
         finish(step, outcome, event.rejected);
         if (step.undoes !== undefined) this.status.compensated.push(step.name);
         run.woken.push(() => step.settle(outcome));
@@ -265,10 +264,7 @@ export class Engine {
     const [undoes, step] = newest;
     const call = step.undo as Call<any>;
     step.undo = undefined;
-    this.run.schedule({
-      kind: "step", name: step.name, call, retry: RETRY_FOR_EVER, attempt: 1, pausing: false, failure: undefined, parts: [],
-      outcome: undefined, undo: undefined, undoes, settle: () => {},
-    });
+    this.run.schedule({ name: step.name, call, retry: RETRY_FOR_EVER, undo: undefined, undoes, settle: () => {} });
   }
 
   private complete(code: number, message: string, result: Any | undefined): void {

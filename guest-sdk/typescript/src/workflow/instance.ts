@@ -10,9 +10,9 @@ import { Code, decodeRequest, Rejection } from "../rejection.js";
 import { Engine, EVENT_BYTES_MAX, type Program } from "./engine.js";
 import {
   Cancelled, End, type HistoryEvent, Signalled, Started, State, Status, StepCompleted, StepFailed, StepReplyPart, StepResult,
-  StepScheduled, Terminated, TimerFired,
+  Terminated, TimerFired,
 } from "./messages.js";
-import { decoded, encoded, pauseAfter } from "./run.js";
+import { decoded, encoded, pauseAfter, scheduled } from "./run.js";
 
 /** The method under which the host sends the results of steps. */
 export const RESULT = "stead.Result";
@@ -182,12 +182,7 @@ export class WorkflowEntity implements Entity {
     const [kind, digits] = timer.split("-");
     const step = Number(digits);
     const wait = this.engine.run.waits.get(step);
-    if (wait?.kind === "step") {
-      if (kind !== "retry" || !wait.pausing) return [];
-      const { name, call, undoes, attempt } = wait;
-      const { service, method } = call;
-      return [StepScheduled({ step, attempt: attempt + 1, name, service, method, compensation: undoes !== undefined })];
-    }
+    if (wait?.kind === "step") return kind === "retry" && wait.pausing ? [scheduled(step, wait, wait.attempt + 1)] : [];
     const isDue = kind === "due" && wait && (wait.kind === "sleep" || wait.limited);
     return isDue ? [TimerFired({ step, atMs })] : [];
   }

@@ -80,6 +80,11 @@ export function decoded({ typeName, data }: Message): HistoryEvent {
   return Object.assign(type.decode(data), { $type: typeName }) as HistoryEvent;
 }
 
+/** The event with which an attempt of a step begins. */
+export function scheduled(step: number, { name, call, undoes }: StepWait, attempt: number): HistoryEvent {
+  return StepScheduled({ step, attempt, name, service: call.service, method: call.method, compensation: undoes !== undefined });
+}
+
 export class Run {
   /** Unique for each run: the prefix of its idempotency keys. */
   key = "";
@@ -110,12 +115,10 @@ export class Run {
   ) {}
 
   /** Begins a step. */
-  schedule(step: StepWait): void {
-    const number = this.next++;
-    this.waits.set(number, step);
-    const { name, call, undoes } = step;
-    const scheduled = { step: number, attempt: 1, name, service: call.service, method: call.method, compensation: undoes !== undefined };
-    this.asked.push(encoded(StepScheduled(scheduled)));
+  schedule(given: Pick<StepWait, "name" | "call" | "retry" | "undo" | "undoes" | "settle">): void {
+    const step: StepWait = { kind: "step", attempt: 1, pausing: false, failure: undefined, parts: [], outcome: undefined, ...given };
+    const number = this.wait(step);
+    this.asked.push(encoded(scheduled(number, step, 1)));
     this.call(number);
   }
 
@@ -129,7 +132,7 @@ export class Run {
     this.effects.push({ call: targetOf(call), synchronous: false });
   }
 
-  wait(wait: SleepWait | SignalWait): number {
+  wait(wait: Wait): number {
     const number = this.next++;
     this.waits.set(number, wait);
     return number;
