@@ -5,11 +5,9 @@ import { handleCall } from "../action.js";
 import type { Answer } from "../contract.js";
 import type { Init, Method } from "../protobuf/types.js";
 import { fromRecord } from "../rejection.js";
-import { find } from "./entities.js";
+import { type Class, find } from "./entities.js";
 import { FakeHost, Invocation, type Web } from "./fakes.js";
 import { type Happened, Outcome } from "./outcome.js";
-
-type Class = new () => any;
 
 /** An action, with stand-ins for the functions that it calls. */
 export function actionScenario<C extends Class>(action: C): ActionScenario<C> {

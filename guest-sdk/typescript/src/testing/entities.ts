@@ -148,6 +148,11 @@ export function encode(types: readonly MessageType[], event: Typed<object>): Mes
   return { typeName: type.$type, data: type.encode(event) };
 }
 
+/** A message of an unknown type has only its `$type`. */
+export function decode(types: readonly MessageType[], { typeName, data }: Message): object {
+  return { ...types.find((type) => type.$type === typeName)?.decode(data), $type: typeName };
+}
+
 export class EventOutcome<C extends Class> extends Outcome<Scenario<C>> {
   constructor(
     scenario: Scenario<C>,
@@ -161,12 +166,8 @@ export class EventOutcome<C extends Class> extends Outcome<Scenario<C>> {
   /** The command emits these events, in this order, and no others. */
   thenEvents(...events: Typed<object>[]): this {
     this.accepted();
-    const decode = ({ typeName, data }: Message) => {
-      const type = this.types.find((type) => type.$type === typeName)!;
-      return { ...type.decode(data), $type: typeName };
-    };
-    const expected = events.map((event) => decode(encode(this.types, event)));
-    deepStrictEqual(this.events.map(decode), expected, "the command emitted other events");
+    const expected = events.map((event) => decode(this.types, encode(this.types, event)));
+    deepStrictEqual(this.events.map((event) => decode(this.types, event)), expected, "the command emitted other events");
     return this;
   }
 

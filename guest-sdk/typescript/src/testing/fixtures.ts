@@ -7,7 +7,7 @@ import { inspect, isDeepStrictEqual } from "node:util";
 import type { Message } from "../contract.js";
 import { type Registered, registeredFor } from "../functions.js";
 import type { EventSourcedEntity } from "../instance/event-sourced.js";
-import { type Class, picture, Scenario } from "./entities.js";
+import { type Class, decode, picture, Scenario } from "./entities.js";
 
 interface Stored {
   type: string;
@@ -105,11 +105,7 @@ function read(code: Class, { journal, id, events, snapshot, state }: Fixture, ot
 }
 
 function compare({ types }: Registered, old: Message, now: Message): void {
-  const shown = ({ typeName, data }: Message) => {
-    const type = types.find((type) => type.$type === typeName);
-    return type ? { ...type.decode(data), $type: typeName } : { $type: typeName };
-  };
-  const [was, is] = [shown(old), shown(now)];
+  const [was, is] = [decode(types, old), decode(types, now)];
   if (isDeepStrictEqual(was, is)) return;
   const text = (value: object) => inspect(value, { depth: null, breakLength: Infinity });
   throw `the state is ${text(is)}, and was ${text(was)} with the live code; if that is intended, use \`{ otherStates: true }\``;
