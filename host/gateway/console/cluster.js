@@ -1,6 +1,6 @@
 // The nodes, and which of them owns how many shards.
 import { ask, useData } from './api.js';
-import { Command, Copy, Empty, Fault, Head, Loaded, Long, Table, Time, act, confirmed, count, number, right, secondsOf, span } from './parts.js';
+import { Command, Copy, Empty, Fault, Head, Loaded, Long, Table, Time, confirmAndAct, count, number, right, secondsOf, span } from './parts.js';
 import { html } from './preact.js';
 
 function Shards({ cluster: { shards, members } }) {
@@ -21,18 +21,16 @@ export function Cluster() {
       return { alone: error.message };
     }
   }, [], 2000);
-  const drain = (member, cancel) => async () => {
+  const drain = (member, cancel) => () => {
     const name = member.nodeId.slice(0, 8);
-    const isSure = await confirmed({
+    const question = {
       title: cancel ? `Let node ${name} take shards again?` : `Drain node ${name}?`, action: cancel ? 'Cancel the drain' : 'Drain', isDanger: !cancel,
       body: html`<p>${cancel ? 'The cluster gives it a share of the entities.' : `Its ${count(member.shards, 'shard')} move to other nodes. No call fails.`}</p>`,
-    });
-    if (!isSure) return;
-    await act(async () => {
+    };
+    confirmAndAct(question, found.reload, async () => {
       await ask('DrainNode', { node: member.nodeId, cancel });
       return cancel ? `Node ${name} takes shards again` : `Node ${name} gives its shards away`;
     });
-    found.reload();
   };
   return html`<${Head} title="Cluster" />
     <${Loaded} ...${found}>${(cluster) => {

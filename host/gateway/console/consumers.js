@@ -1,19 +1,15 @@
 // Consumer groups and views: how far they are, and which events fail.
 import { ask, useData } from './api.js';
 import { EntityLink } from './entities.js';
-import { Empty, Head, Loaded, Table, Time, act, confirmed, number, right, shortName, to } from './parts.js';
+import { Empty, Head, Loaded, Table, Time, confirmAndAct, number, right, shortName, to } from './parts.js';
 import { html } from './preact.js';
 
 export function Consumers() {
   const found = useData((signal) => ask('ListConsumers', {}, signal), [], 2000);
-  const change = async (question, method, request, done) => {
-    if (!(await confirmed({ isDanger: true, ...question }))) return;
-    await act(async () => {
-      await ask(method, request);
-      return done;
-    });
-    found.reload();
-  };
+  const change = (question, method, request, done) => confirmAndAct({ isDanger: true, ...question }, found.reload, async () => {
+    await ask(method, request);
+    return done;
+  });
   const reset = (group, to, where, body) => () =>
     change({ title: `Have ${group} continue ${where}?`, action: 'Continue', body: html`<p>${body}</p>` }, 'ResetConsumer', { group, to }, `${group} continues ${where}`);
   const remove = (group) => () =>

@@ -1,7 +1,7 @@
 // Calls that ran out of tries: an operator tries them again, or drops them.
 import { ask, useData } from './api.js';
 import { EntityLink } from './entities.js';
-import { Decoded, Empty, Fault, Head, Loaded, PAGE_SIZE, Table, Time, act, confirmed, count, right, shortName, to } from './parts.js';
+import { Decoded, Empty, Fault, Head, Loaded, PAGE_SIZE, Table, Time, act, confirmAndAct, count, right, shortName, to } from './parts.js';
 import { html, useState } from './preact.js';
 
 const AT_ONCE = 8;
@@ -44,17 +44,15 @@ export function DeadLetters({ query: { after = '' } }) {
     });
     isDone();
   };
-  const drop = async () => {
-    const isSure = await confirmed({
+  const drop = () => {
+    const question = {
       title: `Drop ${count(chosen.length, 'dead letter')}?`, action: 'Drop', isDanger: true,
       body: html`<p>The ${chosen.length === 1 ? 'call is' : 'calls are'} never made.</p>`,
-    });
-    if (!isSure) return;
-    await act(async () => {
+    };
+    confirmAndAct(question, isDone, async () => {
       await forEach(chosen, (id) => ask('DropDeadLetter', { id }));
       return `${count(chosen.length, 'dead letter')} dropped`;
     });
-    isDone();
   };
   const all = html`<input type="checkbox" aria-label="All on this page" checked=${chosen.length > 0 && chosen.length === letters.length}
     onChange=${(event) => pick(letters.map(({ id }) => id), event.target.checked)} />`;

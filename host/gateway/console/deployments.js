@@ -1,7 +1,7 @@
 // Revisions, their verification, and the canary.
 import { ask, useData } from './api.js';
 import { NothingDeployed } from './functions.js';
-import { Head, Loaded, Long, PAGE_SIZE, Table, Time, act, bytes, confirmed, count, number, right, secondsOf, span, to } from './parts.js';
+import { Head, Loaded, Long, PAGE_SIZE, Table, Time, bytes, confirmAndAct, count, number, right, secondsOf, span, to } from './parts.js';
 import { html } from './preact.js';
 
 // `[what happened, module]` for each module that is not in both.
@@ -32,25 +32,16 @@ function Share({ title, share, percent }) {
 function Canary({ canary, reload }) {
   const { percents = [] } = canary.steps ?? {};
   const next = percents.find((percent) => percent > canary.percent) ?? 100;
-  const step = async () => {
-    const isSure = await confirmed({ title: `Give the new modules to ${next} % of the entities?`, action: 'Take the step' });
-    if (isSure) {
-      await act(async () => {
-        await ask('TakeCanaryStep');
-        return `${next} % of the entities have the new modules`;
-      });
-      reload();
-    }
-  };
-  const undo = async () => {
-    const isSure = await confirmed({
+  const step = () => confirmAndAct({ title: `Give the new modules to ${next} % of the entities?`, action: 'Take the step' }, reload, async () => {
+    await ask('TakeCanaryStep');
+    return `${next} % of the entities have the new modules`;
+  });
+  const undo = () => {
+    const question = {
       title: 'Undo the canary?', action: 'Undo', isDanger: true,
       body: html`<p>All entities go back to the modules of revision ${canary.fromRevision}. No command is lost.</p>`,
-    });
-    if (isSure) {
-      await act(async () => `Revision ${(await ask('RollBack', { revision: canary.fromRevision })).revision} is live, without the canary`);
-      reload();
-    }
+    };
+    confirmAndAct(question, reload, async () => `Revision ${(await ask('RollBack', { revision: canary.fromRevision })).revision} is live, without the canary`);
   };
   return html`<section class="card" aria-label="Canary">
     <h2>Canary <small>${canary.percent} % of the entities have the new modules</small></h2>
@@ -97,14 +88,12 @@ async function load(pageToken, signal) {
 
 export function Deployments({ query: { after = '' } }) {
   const found = useData((signal) => load(after, signal), [after], 5000);
-  const rollBack = async (revision, live) => {
-    const isSure = await confirmed({
+  const rollBack = (revision, live) => {
+    const question = {
       title: `Roll back to revision ${revision.revision}?`, action: 'Roll back', isDanger: true,
       body: html`<p>Its modules become live again, as a new revision. Compared with the live one:</p><${Changes} of=${changes(live.modules, revision.modules)} />`,
-    });
-    if (!isSure) return;
-    await act(async () => `Revision ${(await ask('RollBack', { revision: revision.revision })).revision} is live, with the modules of revision ${revision.revision}`);
-    found.reload();
+    };
+    confirmAndAct(question, found.reload, async () => `Revision ${(await ask('RollBack', { revision: revision.revision })).revision} is live, with the modules of revision ${revision.revision}`);
   };
   return html`<${Head} title="Deployments" />
     <${Loaded} ...${found}>${({ revisions, canary, live }) => {

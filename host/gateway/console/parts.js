@@ -192,9 +192,6 @@ export const Choice = ({ label, options, value, onChange }) => html`<fieldset cl
 // What the shell shows over the page: a question, and news of what was done.
 const shell = { ask: () => {}, say: () => {} };
 
-// Resolves to whether the user wants it.
-export const confirmed = (question) => new Promise((resolve) => shell.ask({ ...question, resolve }));
-
 // Does something that the user asked for, and says how it ended.
 export async function act(work) {
   try {
@@ -202,6 +199,14 @@ export async function act(work) {
   } catch (error) {
     shell.say({ text: error.message, isFault: true });
   }
+}
+
+// Asks first. Only if the user agrees, it does `work` and then calls `after`.
+export async function confirmAndAct(question, after, work) {
+  const isSure = await new Promise((resolve) => shell.ask({ ...question, resolve }));
+  if (!isSure) return;
+  await act(work);
+  after();
 }
 
 export function Shell() {

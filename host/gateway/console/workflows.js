@@ -2,7 +2,7 @@
 import { ask, useData } from './api.js';
 import { EntityLink } from './entities.js';
 import { NothingDeployed } from './functions.js';
-import { Command, Empty, Fault, Head, Json, Loaded, PAGE_SIZE, Select, Table, Time, act, confirmed, right, shortName, span, to } from './parts.js';
+import { Command, Empty, Fault, Head, Json, Loaded, PAGE_SIZE, Select, Table, Time, confirmAndAct, right, shortName, span, to } from './parts.js';
 import { html, useState } from './preact.js';
 
 const EVENTS_MAX = 1000;
@@ -128,13 +128,12 @@ export function Workflow({ parts: [type, id] }) {
     const entity = await ask('GetEntity', { entityType: type, id }, signal);
     return { entity, ...(await ask('ListEvents', { entityType: type, id, pageSize: EVENTS_MAX }, signal)) };
   }, [], 2000);
-  const end = (method, title, body, done) => async () => {
-    if (!(await confirmed({ title, action: title.replace('?', ''), isDanger: true, body: html`<p>${body}</p>` }))) return;
-    await act(async () => {
+  const end = (method, title, body, done) => () => {
+    const question = { title, action: title.replace('?', ''), isDanger: true, body: html`<p>${body}</p>` };
+    confirmAndAct(question, found.reload, async () => {
       await ask(method, { entityType: type, id, reason: 'ended in the console' });
       return done;
     });
-    found.reload();
   };
   return html`<${Head} title=${id} copied="id" before=${html`<a href=${to('workflows')}>Workflows</a> / ${shortName(type)}`} />
     <${Loaded} ...${found}>${({ entity, events, nextFrom }) => {
