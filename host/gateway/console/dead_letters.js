@@ -1,7 +1,7 @@
 // Calls that ran out of tries: an operator tries them again, or drops them.
 import { ask, useData } from './api.js';
 import { EntityLink } from './entities.js';
-import { Decoded, Empty, Fault, Head, Loaded, PAGE_SIZE, Table, Time, act, confirmAndAct, count, right, shortName, to } from './parts.js';
+import { Decoded, Empty, Fault, Head, Loaded, PAGE_SIZE, Pages, Table, Time, act, confirmAndAct, count, right, shortName, to } from './parts.js';
 import { html, useState } from './preact.js';
 
 const AT_ONCE = 8;
@@ -78,9 +78,6 @@ export function DeadLetters({ query: { after = '' } }) {
             </tr>
             ${opened === letter.id && html`<tr class="under"><td></td><td colspan="6"><${Request} key=${letter.id} id=${letter.id} /></td></tr>`}`)}
         <//>
-        <p class="pages">
-          ${after && html`<a href=${to('dead-letters')}>First page</a>`}
-          ${nextPageToken && html`<a href=${to('dead-letters', { after: nextPageToken })}>Next page</a>`}
-        </p>`;
+        <${Pages} after=${after} next=${nextPageToken} address=${(after) => to('dead-letters', { after })} />`;
     }}<//>`;
 }

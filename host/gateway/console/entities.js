@@ -2,7 +2,7 @@
 import { ask, useData, watch } from './api.js';
 import { difference } from './difference.js';
 import { EventItem, NothingDeployed, Output, hasEntities } from './functions.js';
-import { Choice, Copy, Decoded, Empty, Fault, Head, Lines, Loaded, PAGE_SIZE, Select, Table, Time, act, bytes, count, linesOf, number, right, secondsOf, shortName, span, to } from './parts.js';
+import { Choice, Copy, Decoded, Empty, Fault, Head, Lines, Loaded, PAGE_SIZE, Pages, Select, Table, Time, act, bytes, count, linesOf, number, right, secondsOf, shortName, span, to } from './parts.js';
 import { html, useEffect, useRef, useState } from './preact.js';
 
 const STATES = [['', 'All'], ['HOT', 'In memory'], ['COLD', 'On disk'], ['CRASHED', 'Crashed']];
@@ -58,10 +58,7 @@ export function Entities({ query }) {
             <td class="number quiet">${entity.hot && `${span(secondsOf(entity.idle))} ago`}</td>
           </tr>`)}
         <//>
-        <p class="pages">
-          ${after && html`<a href=${to('entities', { type, prefix, state })}>First page</a>`}
-          ${nextPageToken && html`<a href=${to('entities', { type, prefix, state, after: nextPageToken })}>Next page</a>`}
-        </p>`;
+        <${Pages} after=${after} next=${nextPageToken} address=${(after) => to('entities', { type, prefix, state, after })} />`;
     }}<//>`;
 }
 

@@ -176,6 +176,12 @@ export const Table = ({ label, columns, children }) => html`<div class="scroll" 
   </table>
 </div>`;
 
+// The links below a page of a list. `after` and `next` are the tokens of this page and the next; `address` makes a link of one.
+export const Pages = ({ after, next, address }) => html`<p class="pages">
+  ${after && html`<a href=${address('')}>First page</a>`}
+  ${next && html`<a href=${address(next)}>Next page</a>`}
+</p>`;
+
 // One of many values. `options` are texts, or `[value, text]`.
 export const Select = ({ id, label, options, value, onChange }) => html`<select id=${id} aria-label=${label} onChange=${(event) => onChange(event.target.value)}>
   ${options.map((option) => (Array.isArray(option) ? option : [option, option])).map(([option, text]) => html`<option value=${option} selected=${option === value}>${text}</option>`)}

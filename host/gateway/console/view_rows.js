@@ -1,6 +1,6 @@
 // The rows of a view, by the method with which clients list them.
 import { ask, callFunction, useData } from './api.js';
-import { Empty, Head, Loaded, PAGE_SIZE, Table, shortName, to } from './parts.js';
+import { Empty, Head, Loaded, PAGE_SIZE, Pages, Table, shortName, to } from './parts.js';
 import { html, useState } from './preact.js';
 
 const PAGING = ['orderBy', 'pageSize', 'pageToken'];
@@ -32,10 +32,7 @@ function Rows({ service, table, fields, query }) {
       return html`<${Table} label="Rows" columns=${table.columns.map(title)}>
           ${rows.map((row) => html`<tr>${table.columns.map(({ name }) => html`<td>${cell(row[name])}</td>`)}</tr>`)}
         <//>
-        <p class="pages">
-          ${query.pageToken && html`<a href=${address({})}>First page</a>`}
-          ${json.nextPageToken && html`<a href=${address({ pageToken: json.nextPageToken })}>Next page</a>`}
-        </p>`;
+        <${Pages} after=${query.pageToken} next=${json.nextPageToken} address=${(pageToken) => address({ pageToken })} />`;
     }}<//>`;
 }
 

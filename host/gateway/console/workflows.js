@@ -2,7 +2,7 @@
 import { ask, useData } from './api.js';
 import { EntityLink } from './entities.js';
 import { NothingDeployed } from './functions.js';
-import { Command, Empty, Fault, Head, Json, Loaded, PAGE_SIZE, Select, Table, Time, confirmAndAct, right, shortName, span, to } from './parts.js';
+import { Command, Empty, Fault, Head, Json, Loaded, PAGE_SIZE, Pages, Select, Table, Time, confirmAndAct, right, shortName, span, to } from './parts.js';
 import { html, useState } from './preact.js';
 
 const EVENTS_MAX = 1000;
@@ -98,10 +98,7 @@ export function Workflows({ query: { type = '', prefix = '', after = '' } }) {
             ${page.entities.map((entity) => html`<${Row} key=${entity.id} entity=${entity} />`)}
           <//>`
           : html`<${Empty} title="No workflow has been started"><p><a href=${to('functions', chosen.name)}>Start one</a></p><//>`}
-        <p class="pages">
-          ${after && html`<a href=${to('workflows', { type, prefix })}>First page</a>`}
-          ${page.nextPageToken && html`<a href=${to('workflows', { type, prefix, after: page.nextPageToken })}>Next page</a>`}
-        </p>`;
+        <${Pages} after=${after} next=${page.nextPageToken} address=${(after) => to('workflows', { type, prefix, after })} />`;
     }}<//>`;
 }
 
