@@ -1,6 +1,6 @@
 // The nodes, and which of them owns how many shards.
 import { ask, useData } from './api.js';
-import { Command, Copy, Empty, Fault, Head, Loaded, Long, Table, Time, confirmAndAct, count, number, right, secondsOf, span } from './parts.js';
+import { Command, Empty, Fault, Head, Loaded, Long, Table, Time, confirmAndAct, count, number, right, secondsOf, span } from './parts.js';
 import { html } from './preact.js';
 
 function Shards({ cluster: { shards, members } }) {

@@ -1,7 +1,7 @@
 // Calls that ran out of tries: an operator tries them again, or drops them.
 import { ask, useData } from './api.js';
 import { EntityLink } from './entities.js';
-import { Decoded, Empty, Fault, Head, Loaded, PAGE_SIZE, Pages, Table, Time, act, confirmAndAct, count, right, shortName, to } from './parts.js';
+import { Decoded, Empty, Head, Loaded, PAGE_SIZE, Pages, Table, Time, act, confirmAndAct, count, right, shortName, to } from './parts.js';
 import { html, useState } from './preact.js';
 
 const AT_ONCE = 8;

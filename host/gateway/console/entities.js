@@ -2,7 +2,7 @@
 import { ask, useData, watch } from './api.js';
 import { difference } from './difference.js';
 import { EventItem, NothingDeployed, Output, hasEntities } from './functions.js';
-import { Choice, Copy, Decoded, Empty, Fault, Head, Lines, Loaded, PAGE_SIZE, Pages, Select, Table, Time, act, bytes, count, linesOf, number, right, secondsOf, shortName, span, to } from './parts.js';
+import { Choice, Copy, Decoded, Empty, Head, Lines, Loaded, PAGE_SIZE, Pages, Select, Table, Time, act, bytes, count, linesOf, number, right, secondsOf, shortName, span, to } from './parts.js';
 import { html, useEffect, useRef, useState } from './preact.js';
 
 const STATES = [['', 'All'], ['HOT', 'In memory'], ['COLD', 'On disk'], ['CRASHED', 'Crashed']];

@@ -1,5 +1,5 @@
 // A form for a protobuf message, made from its descriptor. Its value is the message's JSON.
-import { Comment, Select } from './parts.js';
+import { Comment, Select, shortName } from './parts.js';
 import { html, useState } from './preact.js';
 
 const NUMBERS = /^(double|float|[su]?int(32|64)|s?fixed(32|64))$/;
@@ -17,6 +17,7 @@ const ANY_JSON = /^google\.protobuf\.(Any|Struct|Value|ListValue)$/;
 
 const isNumber = (type) => NUMBERS.test(type) || WRAPPED.test(type);
 const isBool = (type) => type === 'bool' || type === 'google.protobuf.BoolValue';
+const isObject = (types, type) => types.messages.has(type) && !(type in TEXTS) && !isNumber(type) && !isBool(type);
 
 // Numbers stay text where JavaScript would change them, and where they are none: the host says so.
 function fromText(type, text) {
@@ -26,7 +27,7 @@ function fromText(type, text) {
 
 export function emptyValue(types, type) {
   if (isBool(type)) return false;
-  if (types.messages.has(type) && !(type in TEXTS) && !isNumber(type)) return {};
+  if (isObject(types, type)) return {};
   return types.enums.get(type)?.[0] ?? '';
 }
 
@@ -61,7 +62,7 @@ function Single({ id, type, value, onChange, types }) {
     return html`<${Select} id=${id} value=${value ?? names[0]} options=${names} onChange=${onChange} />`;
   }
   if (ANY_JSON.test(type)) return html`<${JsonInput} id=${id} value=${value ?? {}} onChange=${onChange} />`;
-  if (types.messages.has(type) && !(type in TEXTS) && !isNumber(type)) {
+  if (isObject(types, type)) {
     return html`<div class="inner"><${Message} id=${id} type=${type} value=${value ?? {}} onChange=${onChange} types=${types} /></div>`;
   }
   return html`<input id=${id} inputmode=${isNumber(type) ? 'decimal' : undefined} autocomplete="off" spellcheck=${false}
@@ -100,7 +101,7 @@ function Entries({ id, field, value, onChange, types }) {
 function Field({ id, field, value, onChange, types }) {
   if (field.repeated) return html`<${List} id=${id} field=${field} value=${value ?? []} onChange=${onChange} types=${types} />`;
   if (field.mapKey) return html`<${Entries} id=${id} field=${field} value=${value ?? {}} onChange=${onChange} types=${types} />`;
-  const isInner = types.messages.has(field.type) && !(field.type in TEXTS) && !isNumber(field.type) && !isBool(field.type);
+  const isInner = isObject(types, field.type);
   // A message may contain itself, so it is opened on demand.
   if (isInner && value === undefined) {
     return html`<button type="button" id=${id} onClick=${() => onChange({})}>Set ${field.name}</button>`;
@@ -112,7 +113,7 @@ function Field({ id, field, value, onChange, types }) {
 }
 
 const typeOf = (field) => {
-  const type = field.type.slice(field.type.lastIndexOf('.') + 1);
+  const type = shortName(field.type);
   return field.mapKey ? `map of ${type}` : field.repeated ? `list of ${type}` : type;
 };
 
@@ -145,7 +146,7 @@ function OneOf({ id, fields, value, onChange, types }) {
 
 export function Message({ id, type, value, onChange, types }) {
   const fields = types.messages.get(type) ?? [];
-  if (!fields.length) return html`<p class="quiet">${type.slice(type.lastIndexOf('.') + 1)} has no fields.</p>`;
+  if (!fields.length) return html`<p class="quiet">${shortName(type)} has no fields.</p>`;
   return rowsOf(fields).map((row) => {
     const [field] = row;
     const own = `${id}-${field.name}`;
