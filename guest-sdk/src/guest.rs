@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::Once;
+use std::thread::LocalKey;
 
 use crate::call::Metadata;
 use crate::context::Invocation;
@@ -128,29 +129,35 @@ fn delivered(command: types::Command, entity_id: Rc<str>) -> Command {
 }
 
 /// The functions without entities that this WebAssembly instance has created, by their services.
-#[derive(Default)]
-struct Kept {
-    actions: Vec<(String, HandleCall)>,
-    views: Vec<(String, UpdateRow)>,
-    replicated: Vec<(String, HandleReplicated)>,
-}
+type Kept<F> = RefCell<Vec<(String, F)>>;
 
 thread_local! {
-    static KEPT: RefCell<Kept> = RefCell::default();
+    static ACTIONS: Kept<HandleCall> = const { RefCell::new(Vec::new()) };
+    static VIEWS: Kept<UpdateRow> = const { RefCell::new(Vec::new()) };
+    static REPLICATED: Kept<HandleReplicated> = const { RefCell::new(Vec::new()) };
+}
+
+/// The function of a service. Its first call creates it.
+fn kept<F: Clone>(
+    all: &'static LocalKey<Kept<F>>,
+    service: String,
+    create: impl FnOnce(&str) -> F,
+) -> F {
+    let known = all.with_borrow(|all| {
+        all.iter().find(|entry| entry.0 == service).map(|entry| entry.1.clone())
+    });
+    known.unwrap_or_else(|| {
+        let created = create(&service);
+        all.with_borrow_mut(|all| all.push((service, created.clone())));
+        created
+    })
 }
 
 impl<M: Module> action::Guest for M {
     fn handle(service: String, command: types::Command) -> action::Conclusion {
-        let known = KEPT.with_borrow(|kept| {
-            kept.actions.iter().find(|entry| entry.0 == service).map(|entry| Rc::clone(&entry.1))
-        });
-        let handle = known.unwrap_or_else(|| {
-            let Some(FunctionCode::Action(create)) = code::<M>(&service) else {
-                panic!("this module has no action {service}")
-            };
-            let created = create();
-            KEPT.with_borrow_mut(|kept| kept.actions.push((service, Rc::clone(&created))));
-            created
+        let handle = kept(&ACTIONS, service, |service| match code::<M>(service) {
+            Some(FunctionCode::Action(create)) => create(),
+            _ => panic!("this module has no action {service}"),
         });
         let conclusion = handle(delivered(command, Rc::from("")));
         action::Conclusion {
@@ -166,17 +173,9 @@ impl<M: Module> replicated::Guest for M {
         entity_id: String,
         command: types::Command,
     ) -> Result<types::Outcome, types::Rejection> {
-        let known = KEPT.with_borrow(|kept| {
-            let found = kept.replicated.iter().find(|entry| entry.0 == service);
-            found.map(|entry| Rc::clone(&entry.1))
-        });
-        let handle = known.unwrap_or_else(|| {
-            let Some(FunctionCode::Replicated(create)) = code::<M>(&service) else {
-                panic!("this module has no replicated entity type {service}")
-            };
-            let created = create();
-            KEPT.with_borrow_mut(|kept| kept.replicated.push((service, Rc::clone(&created))));
-            created
+        let handle = kept(&REPLICATED, service, |service| match code::<M>(service) {
+            Some(FunctionCode::Replicated(create)) => create(),
+            _ => panic!("this module has no replicated entity type {service}"),
         });
         handle(delivered(command, entity_id.into())).map(Into::into).map_err(Into::into)
     }
@@ -189,15 +188,9 @@ impl<M: Module> view::Guest for M {
         row: Option<types::Message>,
         events: Vec<types::Message>,
     ) -> Result<types::StateChange, String> {
-        let known = KEPT.with_borrow(|kept| {
-            kept.views.iter().find(|entry| entry.0 == service).map(|entry| entry.1)
-        });
-        let update = known.unwrap_or_else(|| {
-            let Some(FunctionCode::View(update)) = code::<M>(&service) else {
-                panic!("this module has no view {service}")
-            };
-            KEPT.with_borrow_mut(|kept| kept.views.push((service, update)));
-            update
+        let update = kept(&VIEWS, service, |service| match code::<M>(service) {
+            Some(FunctionCode::View(update)) => update,
+            _ => panic!("this module has no view {service}"),
         });
         let events = events.into_iter().map(Into::into).collect::<Vec<_>>();
         update(&entity_id, row.map(Into::into), &events).map(Into::into)
