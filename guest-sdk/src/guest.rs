@@ -80,6 +80,7 @@ impl<M: Module + 'static> entity::Guest for M {
 }
 
 pub struct Instance<M> {
+    id: Rc<str>,
     entity: RefCell<Box<dyn Entity>>,
     module: PhantomData<M>,
 }
@@ -89,7 +90,8 @@ impl<M: Module + 'static> entity::GuestInstance for Instance<M> {
         let Some(FunctionCode::Entity(create)) = code::<M>(&entity_type) else {
             panic!("this module has no entity type {entity_type}")
         };
-        Self { entity: RefCell::new(create(&entity_id)), module: PhantomData }
+        let entity = RefCell::new(create(&entity_id));
+        Self { id: entity_id.into(), entity, module: PhantomData }
     }
 
     fn restore(&self, state: types::Message) -> Result<(), String> {
@@ -102,9 +104,7 @@ impl<M: Module + 'static> entity::GuestInstance for Instance<M> {
     }
 
     fn handle(&self, command: types::Command) -> Result<types::Outcome, types::Rejection> {
-        let mut entity = self.entity.borrow_mut();
-        let id = entity.id();
-        match entity.handle(delivered(command, id)) {
+        match self.entity.borrow_mut().handle(delivered(command, Rc::clone(&self.id))) {
             Ok(handled) => Ok(handled.into()),
             Err(rejection) => Err(rejection.into()),
         }

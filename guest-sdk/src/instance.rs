@@ -7,8 +7,6 @@ pub(crate) mod event_sourced;
 pub(crate) mod replicated;
 pub(crate) mod value;
 
-use std::rc::Rc;
-
 use crate::context::Invocation;
 use crate::message::EncodedMessage;
 use crate::outcome::Handled;
@@ -23,7 +21,6 @@ pub(crate) struct Command {
 
 /// The contract's `instance`.
 pub(crate) trait Entity {
-    fn id(&self) -> Rc<str>;
     fn restore(&mut self, state: &EncodedMessage) -> Result<(), String>;
     fn apply(&mut self, type_name: &str, data: &[u8]) -> Result<(), String>;
     fn handle(&mut self, command: Command) -> Result<Handled, Rejection>;

@@ -83,15 +83,14 @@ impl EntityType {
     pub fn event_sourced<E: EventSourced>(service: Service<E>, journal: &'static str) -> Self {
         let Service { name, descriptors, dispatch } = service;
         let create: CreateEntity =
-            Box::new(move |id| Box::new(EventSourcedInstance::new(name, dispatch, id)));
+            Box::new(move |_| Box::new(EventSourcedInstance::new(name, dispatch)));
         Self::of(name, "event-sourced", descriptors, journal, FunctionCode::Entity(create))
     }
 
     /// `journal` is 1 to 128 characters of `A-Za-z0-9._-`.
     pub fn value<V: Value>(service: Service<V>, journal: &'static str) -> Self {
         let Service { name, descriptors, dispatch } = service;
-        let create: CreateEntity =
-            Box::new(move |id| Box::new(ValueInstance::new(name, dispatch, id)));
+        let create: CreateEntity = Box::new(move |_| Box::new(ValueInstance::new(name, dispatch)));
         Self::of(name, "value", descriptors, journal, FunctionCode::Entity(create))
     }
 

@@ -1,7 +1,5 @@
 //! An event-sourced entity in memory.
 
-use std::rc::Rc;
-
 use crate::context::Context;
 use crate::entity::EventSourced;
 use crate::event::Events;
@@ -13,22 +11,17 @@ use crate::service::Dispatch;
 
 pub(crate) struct EventSourcedInstance<E> {
     service: &'static str,
-    id: Rc<str>,
     state: E,
     dispatch: Dispatch<E>,
 }
 
 impl<E: EventSourced> EventSourcedInstance<E> {
-    pub(crate) fn new(service: &'static str, dispatch: Dispatch<E>, id: &str) -> Self {
-        Self { service, id: id.into(), state: E::default(), dispatch }
+    pub(crate) fn new(service: &'static str, dispatch: Dispatch<E>) -> Self {
+        Self { service, state: E::default(), dispatch }
     }
 }
 
 impl<E: EventSourced> Entity for EventSourcedInstance<E> {
-    fn id(&self) -> Rc<str> {
-        self.id.clone()
-    }
-
     fn restore(&mut self, state: &EncodedMessage) -> Result<(), String> {
         let snapshot = state.decode::<E::Snapshot>()?;
         self.state.restore(snapshot)

@@ -1,7 +1,6 @@
 //! A value entity in memory.
 
 use std::any::Any;
-use std::rc::Rc;
 
 use crate::context::Context;
 use crate::instance::{Command, Entity};
@@ -13,23 +12,18 @@ use crate::value::{Value, restored};
 
 pub(crate) struct ValueInstance<V> {
     service: &'static str,
-    id: Rc<str>,
     state: V,
     exists: bool,
     dispatch: Dispatch<V>,
 }
 
 impl<V: Value> ValueInstance<V> {
-    pub(crate) fn new(service: &'static str, dispatch: Dispatch<V>, id: &str) -> Self {
-        Self { service, id: id.into(), state: V::default(), exists: false, dispatch }
+    pub(crate) fn new(service: &'static str, dispatch: Dispatch<V>) -> Self {
+        Self { service, state: V::default(), exists: false, dispatch }
     }
 }
 
 impl<V: Value> Entity for ValueInstance<V> {
-    fn id(&self) -> Rc<str> {
-        self.id.clone()
-    }
-
     fn restore(&mut self, state: &EncodedMessage) -> Result<(), String> {
         self.state = restored::<V>(state.decode::<V::State>()?)?;
         self.exists = true;

@@ -39,9 +39,9 @@ pub struct Engine<W: Workflow> {
 }
 
 impl<W: Workflow> Engine<W> {
-    pub fn new(service: &WorkflowService<W>, entity_id: &str) -> Self {
+    pub fn new(service: &WorkflowService<W>, entity_id: Rc<str>) -> Self {
         let run = Run {
-            entity_id: entity_id.into(),
+            entity_id,
             service: service.name,
             timer_method: service.start.method,
             signals: service.signals,

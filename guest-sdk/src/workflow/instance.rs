@@ -39,7 +39,8 @@ pub struct WorkflowInstance<W: Workflow> {
 
 impl<W: Workflow> WorkflowInstance<W> {
     pub fn new(service: WorkflowService<W>, id: &str) -> Self {
-        Self { engine: Engine::new(&service, id), service, id: id.into() }
+        let id = Rc::from(id);
+        Self { engine: Engine::new(&service, Rc::clone(&id)), service, id }
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -237,10 +238,6 @@ impl StepWait {
 }
 
 impl<W: Workflow> Entity for WorkflowInstance<W> {
-    fn id(&self) -> Rc<str> {
-        Rc::clone(&self.id)
-    }
-
     fn restore(&mut self, _state: &EncodedMessage) -> Result<(), String> {
         Err("a workflow has no snapshots".to_owned())
     }
