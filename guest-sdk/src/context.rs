@@ -10,7 +10,7 @@ use crate::call::{CLAIM, Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, Untyped
 use crate::entity::EventSourced;
 use crate::host;
 use crate::http::{HttpRequest, HttpResponse};
-use crate::outcome::{Answer, Effect, Effects, TimerChange};
+use crate::outcome::{Answer, Effect, Effects, Handled, TimerChange};
 use crate::random::split_mix;
 use crate::rejection::{Code, Gone, Rejection};
 use crate::replicated::{Deleted, Replicated, StreamEnded, StreamTurn};
@@ -69,13 +69,6 @@ pub struct Context<E> {
     entity: PhantomData<fn(&E)>,
 }
 
-/// Everything that a command asks the host for, except its answer.
-pub(crate) struct Consequences {
-    pub changes: Option<Box<dyn Any>>,
-    pub effects: Vec<Effect>,
-    pub timers: Vec<TimerChange>,
-}
-
 /// Everything about a command except its method and payload.
 #[derive(Clone, Default)]
 pub(crate) struct Invocation {
@@ -102,9 +95,11 @@ impl<E: 'static> Context<E> {
         }
     }
 
-    pub(crate) fn consequences(self) -> Consequences {
+    /// The changes of the command, and an outcome with its effects and timers. The kind of the
+    /// entity decides what becomes of the changes.
+    pub(crate) fn finish(self) -> (Option<Box<dyn Any>>, Handled) {
         let effects = self.effects.take();
-        Consequences { changes: self.changes, effects, timers: self.timers }
+        (self.changes, Handled { effects, timers: self.timers, ..Handled::default() })
     }
 
     pub(crate) fn effects(&self) -> Effects {

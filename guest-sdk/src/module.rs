@@ -193,7 +193,8 @@ fn run_action<A: Action>(
     let mut ctx = Context::new(command.invocation);
     let answer = dispatch(action, &mut ctx, &command.method, &command.payload)
         .map(|reply| reply.answer(action));
-    Conclusion { answer, effects: ctx.consequences().effects }
+    let (_, Handled { effects, .. }) = ctx.finish();
+    Conclusion { answer, effects }
 }
 
 #[cfg(test)]

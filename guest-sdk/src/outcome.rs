@@ -14,7 +14,7 @@ use crate::rejection::Rejection;
 
 /// The outcome of a command that an entity accepted. The entity has applied its events or its new
 /// state.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct Handled {
     pub answer: Answer<Vec<u8>>,
     pub effects: Vec<Effect>,
@@ -30,10 +30,11 @@ pub(crate) struct Conclusion {
 }
 
 /// The answer as its caller receives it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Answer<R> {
     Reply(R),
     Forward(UntypedCall),
+    #[default]
     None,
 }
 
@@ -49,8 +50,9 @@ pub(crate) struct Effect {
 pub(crate) type Effects = Rc<RefCell<Vec<Effect>>>;
 
 /// A change to the state of a value entity, or to a row of a view.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum StateChange {
+    #[default]
     None,
     Update(EncodedMessage),
     Delete,

@@ -32,9 +32,9 @@ use std::fmt::Debug;
 use prost::Message;
 
 use crate::call::{Call, Metadata};
-use crate::host::AddedMetadata;
-use crate::message::{EncodedMessage, decode};
-use crate::outcome::{Answer, Effect, StateChange, TimerChange};
+use crate::host::{self, AddedMetadata};
+use crate::message::decode;
+use crate::outcome::{Answer, Handled};
 use crate::rejection::{Code, Rejection};
 
 pub use action::ActionScenario;
@@ -49,13 +49,22 @@ pub use workflow::WorkflowScenario;
 pub struct Then<S, R> {
     scenario: S,
     now_ms: u64,
-    emitted: Vec<EncodedMessage>,
-    state: StateChange,
-    effects: Vec<Effect>,
-    timers: Vec<TimerChange>,
+    /// Its answer is in `result`.
+    handled: Handled,
     sent: Vec<Answer<R>>,
     added: AddedMetadata,
     result: Result<Answer<R>, Rejection>,
+}
+
+impl<S, R> Then<S, R> {
+    fn new(
+        now_ms: u64,
+        scenario: S,
+        handled: Handled,
+        result: Result<Answer<R>, Rejection>,
+    ) -> Self {
+        Self { scenario, now_ms, handled, sent: Vec::new(), added: host::take_added(), result }
+    }
 }
 
 impl<S, R: PartialEq + Debug> Then<S, R> {
@@ -93,7 +102,7 @@ impl<S, R: PartialEq + Debug> Then<S, R> {
     #[track_caller]
     pub fn then_effects(self, effects: impl IntoIterator<Item = ExpectedEffect>) -> Self {
         let expected: Vec<_> = effects.into_iter().map(|effect| effect.0).collect();
-        assert_eq!(self.effects, expected, "the command asked for other effects");
+        assert_eq!(self.handled.effects, expected, "the command asked for other effects");
         self
     }
 
@@ -105,8 +114,8 @@ impl<S, R: PartialEq + Debug> Then<S, R> {
     /// The command sets and cancels these timers, in this order, and no others.
     #[track_caller]
     pub fn then_timers(self, timers: impl IntoIterator<Item = ExpectedTimer>) -> Self {
-        let found: Vec<_> =
-            self.timers.iter().map(|change| ExpectedTimer::of(change, self.now_ms)).collect();
+        let changes = self.handled.timers.iter();
+        let found: Vec<_> = changes.map(|change| ExpectedTimer::of(change, self.now_ms)).collect();
         let expected: Vec<_> = timers.into_iter().collect();
         assert_eq!(found, expected, "the command changed other timers");
         self

@@ -5,7 +5,7 @@ use crate::entity::EventSourced;
 use crate::event::Events;
 use crate::instance::{Command, Entity};
 use crate::message::EncodedMessage;
-use crate::outcome::{Handled, StateChange};
+use crate::outcome::Handled;
 use crate::rejection::Rejection;
 use crate::service::Dispatch;
 
@@ -36,19 +36,13 @@ impl<E: EventSourced> Entity for EventSourcedInstance<E> {
         let mut ctx = Context::new(command.invocation);
         let reply = (self.dispatch)(&self.state, &mut ctx, &command.method, &command.payload)?;
         // From here on the command cannot be rejected: the events count.
-        let consequences = ctx.consequences();
-        let emitted = events::<E>(consequences.changes);
+        let (changes, handled) = ctx.finish();
+        let emitted = events::<E>(changes);
         let events = emitted.iter().map(Events::encode).collect();
         for event in emitted {
             self.state.apply(event);
         }
-        Ok(Handled {
-            answer: reply.answer(&self.state),
-            effects: consequences.effects,
-            events,
-            state: StateChange::None,
-            timers: consequences.timers,
-        })
+        Ok(Handled { answer: reply.answer(&self.state), events, ..handled })
     }
 
     fn snapshot(&self) -> Option<EncodedMessage> {

@@ -25,21 +25,15 @@ pub(crate) fn handle<R: Replicated>(
     let answer = reply.answer(entity);
     within_limits()?;
     let streams = ctx.metadata().get(STREAM_TURN).is_some();
-    let consequences = ctx.consequences();
-    let state = match consequences.changes {
+    let (changes, handled) = ctx.finish();
+    let state = match changes {
         Some(changes) if changes.is::<Deleted>() => StateChange::Delete,
         None if streams => {
             StateChange::Update(EncodedMessage { type_name: OPEN_STREAM.into(), data: Vec::new() })
         }
         _ => StateChange::None,
     };
-    Ok(Handled {
-        answer,
-        effects: consequences.effects,
-        events: Vec::new(),
-        state,
-        timers: consequences.timers,
-    })
+    Ok(Handled { answer, state, ..handled })
 }
 
 /// Rejects the command if the host has refused one of its changes.

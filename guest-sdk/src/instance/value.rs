@@ -39,8 +39,8 @@ impl<V: Value> Entity for ValueInstance<V> {
         command.invocation.exists = self.exists;
         let mut ctx = Context::new(command.invocation);
         let reply = (self.dispatch)(&self.state, &mut ctx, &command.method, &command.payload)?;
-        let consequences = ctx.consequences();
-        let change = changed::<V>(consequences.changes);
+        let (changes, handled) = ctx.finish();
+        let change = changed::<V>(changes);
         match &change {
             StateChange::None => {}
             StateChange::Update(state) => {
@@ -53,13 +53,7 @@ impl<V: Value> Entity for ValueInstance<V> {
                 self.exists = false;
             }
         }
-        Ok(Handled {
-            answer: reply.answer(&self.state),
-            effects: consequences.effects,
-            events: Vec::new(),
-            state: change,
-            timers: consequences.timers,
-        })
+        Ok(Handled { answer: reply.answer(&self.state), state: change, ..handled })
     }
 
     fn snapshot(&self) -> Option<EncodedMessage> {

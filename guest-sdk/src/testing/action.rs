@@ -15,7 +15,7 @@ use crate::context::{Context, Invocation, Outcome, Reply};
 use crate::host::{self, Host};
 use crate::http::{HttpRequest, HttpResponse};
 use crate::message::decode;
-use crate::outcome::{Answer, Effect, StateChange};
+use crate::outcome::{Answer, Effect, Handled};
 use crate::rejection::{Code, Gone, Rejection};
 use crate::service::{Handler, Streaming};
 
@@ -152,14 +152,11 @@ impl<A: Action> ActionScenario<A> {
         let result = result.map(|reply| reencoded_reply(reply.answer(&self.action)));
         let mut host = self.host.borrow_mut();
         let mut effects = std::mem::take(&mut host.effects);
-        effects.extend(ctx.consequences().effects);
+        effects.extend(ctx.effects().take());
         let sent = std::mem::take(&mut host.sent).into_iter().map(message).collect();
         drop(host);
-        let now_ms = self.invocation.now_ms;
-        let (emitted, timers) = (Vec::new(), Vec::new());
-        let state = StateChange::None;
-        let added = host::take_added();
-        Then { scenario: self, now_ms, emitted, state, effects, timers, sent, added, result }
+        let handled = Handled { effects, ..Handled::default() };
+        Then { sent, ..Then::new(self.invocation.now_ms, self, handled, result) }
     }
 }
 

@@ -10,10 +10,9 @@ use super::{Then, metadata_of, reencoded, reencoded_reply};
 use crate::context::{Context, Invocation};
 use crate::entity::EventSourced;
 use crate::event::{Events, IntoEvents};
-use crate::host;
 use crate::instance::event_sourced::events;
 use crate::message::EncodedMessage;
-use crate::outcome::StateChange;
+use crate::outcome::Handled;
 use crate::service::Handler;
 
 /// An event-sourced entity and its journal.
@@ -73,21 +72,17 @@ impl<E: EventSourced> Scenario<E> {
         let before = self.replayed_state();
         let mut ctx = Context::new(self.invocation.clone());
         let outcome = handler(&self.state, &mut ctx, command);
-        let (mut emitted, mut effects, mut timers) = Default::default();
+        let mut handled = Handled::default();
         let result = outcome.map(|reply| {
-            let consequences = ctx.consequences();
-            (effects, timers) = (consequences.effects, consequences.timers);
-            let new = events::<E>(consequences.changes);
-            emitted = new.iter().map(Events::encode).collect::<Vec<_>>();
+            let (changes, finished) = ctx.finish();
+            let new = events::<E>(changes);
+            handled = Handled { events: new.iter().map(Events::encode).collect(), ..finished };
             new.into_iter().for_each(|event| self.state.apply(event));
             reencoded_reply(reply.answer(&self.state))
         });
-        self.journal.extend_from_slice(&emitted);
-        self.check_replay(before, &emitted);
-        let now_ms = self.invocation.now_ms;
-        let (state, sent) = (StateChange::None, Vec::new());
-        let added = host::take_added();
-        Then { scenario: self, now_ms, emitted, state, effects, timers, sent, added, result }
+        self.journal.extend_from_slice(&handled.events);
+        self.check_replay(before, &handled.events);
+        Then::new(self.invocation.now_ms, self, handled, result)
     }
 
     /// The entity's state.
@@ -128,7 +123,7 @@ impl<E: EventSourced, R: PartialEq + Debug> Then<Scenario<E>, R> {
     pub fn then_events<V: Into<E::Event>>(self, events: impl IntoIterator<Item = V>) -> Self {
         self.accepted();
         let expected: Vec<_> = events.into_iter().map(|event| event.into().encode()).collect();
-        assert_eq!(self.emitted, expected, "the command emitted other events");
+        assert_eq!(self.handled.events, expected, "the command emitted other events");
         self
     }
 

@@ -6,9 +6,8 @@ use prost::Message;
 
 use super::{Then, metadata_of, reencoded, reencoded_reply};
 use crate::context::{Context, Invocation};
-use crate::host;
 use crate::instance::replicated::within_limits;
-use crate::outcome::StateChange;
+use crate::outcome::{Handled, StateChange};
 use crate::replicated::fake::{FakeData, exchange};
 use crate::replicated::{Deleted, Place, Replicated, take_refusal};
 use crate::service::Handler;
@@ -70,21 +69,18 @@ impl<E: Replicated> ReplicatedScenario<E> {
             let answer = handler(entity, &mut ctx, command)?.answer(entity);
             within_limits().map(|()| reencoded_reply(answer))
         });
-        let (mut state, mut effects, mut timers) = (StateChange::None, Vec::new(), Vec::new());
+        let mut handled = Handled::default();
         if result.is_ok() {
-            let consequences = ctx.consequences();
-            (effects, timers) = (consequences.effects, consequences.timers);
-            if consequences.changes.is_some_and(|changes| changes.is::<Deleted>()) {
-                (state, self.data) = (StateChange::Delete, FakeData::default());
+            let changes;
+            (changes, handled) = ctx.finish();
+            if changes.is_some_and(|changes| changes.is::<Deleted>()) {
+                (handled.state, self.data) = (StateChange::Delete, FakeData::default());
             }
         } else {
             self.data = before;
         }
-        assert!(timers.is_empty(), "a replicated entity has no timers");
-        let now_ms = self.invocation.now_ms;
-        let (emitted, sent) = (Vec::new(), Vec::new());
-        let added = host::take_added();
-        Then { scenario: self, now_ms, emitted, state, effects, timers, sent, added, result }
+        assert!(handled.timers.is_empty(), "a replicated entity has no timers");
+        Then::new(self.invocation.now_ms, self, handled, result)
     }
 
     fn with_data<R>(&mut self, run: impl FnOnce(&E) -> R) -> R {
@@ -109,7 +105,11 @@ impl<E: Replicated, R: PartialEq + Debug> Then<ReplicatedScenario<E>, R> {
     #[track_caller]
     pub fn then_deleted(self) -> Self {
         self.accepted();
-        assert_eq!(self.state, StateChange::Delete, "the command did not delete the entity");
+        assert_eq!(
+            self.handled.state,
+            StateChange::Delete,
+            "the command did not delete the entity"
+        );
         self
     }
 }

@@ -6,10 +6,9 @@ use prost::Message;
 
 use super::{Then, metadata_of, reencoded, reencoded_reply};
 use crate::context::{Context, Invocation};
-use crate::host;
 use crate::instance::value::changed;
 use crate::message::EncodedMessage;
-use crate::outcome::StateChange;
+use crate::outcome::{Handled, StateChange};
 use crate::service::Handler;
 use crate::value::{Value, restored};
 
@@ -63,18 +62,14 @@ impl<V: Value> ValueScenario<V> {
         let command = reencoded("the command", &command);
         let mut ctx = Context::new(self.invocation.clone());
         let outcome = handler(&self.state, &mut ctx, command);
-        let (mut state, mut effects, mut timers) = (StateChange::None, Vec::new(), Vec::new());
+        let mut handled = Handled::default();
         let result = outcome.map(|reply| {
-            let consequences = ctx.consequences();
-            (effects, timers) = (consequences.effects, consequences.timers);
-            state = changed::<V>(consequences.changes);
-            self.store(state.clone());
+            let (changes, finished) = ctx.finish();
+            handled = Handled { state: changed::<V>(changes), ..finished };
+            self.store(handled.state.clone());
             reencoded_reply(reply.answer(&self.state))
         });
-        let now_ms = self.invocation.now_ms;
-        let (emitted, sent) = (Vec::new(), Vec::new());
-        let added = host::take_added();
-        Then { scenario: self, now_ms, emitted, state, effects, timers, sent, added, result }
+        Then::new(self.invocation.now_ms, self, handled, result)
     }
 
     /// The entity's state.
@@ -120,7 +115,7 @@ impl<V: Value, R: PartialEq + Debug> Then<ValueScenario<V>, R> {
     #[track_caller]
     fn then_change(self, expected: &StateChange) -> Self {
         self.accepted();
-        assert_eq!(self.state, *expected, "the command changed the state otherwise");
+        assert_eq!(self.handled.state, *expected, "the command changed the state otherwise");
         self
     }
 }

@@ -8,7 +8,7 @@ use crate::call::TIMER;
 use crate::event::Events;
 use crate::instance::{Command, Entity};
 use crate::message::EncodedMessage;
-use crate::outcome::{Answer, Handled, StateChange};
+use crate::outcome::{Answer, Handled};
 use crate::rejection::{Code, Rejection};
 use crate::workflow::engine::Engine;
 use crate::workflow::history::Event;
@@ -250,22 +250,15 @@ impl<W: Workflow> Entity for WorkflowInstance<W> {
 
     fn handle(&mut self, command: Command) -> Result<Handled, Rejection> {
         self.engine.confirmed().map_err(|fault| Rejection::new(Code::Internal, fault))?;
-        let nothing = |answer| Handled {
-            answer,
-            effects: Vec::new(),
-            events: Vec::new(),
-            state: StateChange::None,
-            timers: Vec::new(),
-        };
         if self.is_query(&command.method) && command.invocation.metadata.get(TIMER).is_none() {
             if self.engine.state() == State::Unspecified {
                 return Err(self.absent());
             }
             let response = self.query(&command.method, &command.payload)?;
-            return Ok(nothing(Answer::Reply(response)));
+            return Ok(Handled { answer: Answer::Reply(response), ..Handled::default() });
         }
         let (events, answer) = self.happens(&command)?;
-        let mut handled = nothing(Answer::None);
+        let mut handled = Handled::default();
         self.engine.run.borrow_mut().command_ms = command.invocation.now_ms;
         // From here on the command cannot be rejected.
         for event in events {
