@@ -32,6 +32,7 @@ use std::fmt::Debug;
 use prost::Message;
 
 use crate::call::{Call, Metadata};
+use crate::context::Invocation;
 use crate::host::{self, AddedMetadata};
 use crate::message::decode;
 use crate::outcome::{Answer, Handled};
@@ -172,6 +173,11 @@ impl<S, R: PartialEq + Debug> Then<S, R> {
 fn has(entries: &[(String, String)], what: &str, name: &str, value: &str) {
     let found = entries.iter().any(|(other, theirs)| other == name && theirs == value);
     assert!(found, "the answer has no {name}: {value} among its {what}: {entries:?}");
+}
+
+/// The invocation of a scenario's commands, until the test changes it.
+fn invocation_of(entity_id: &str) -> Invocation {
+    Invocation { entity_id: entity_id.into(), command_id: "test".into(), ..Invocation::default() }
 }
 
 fn metadata_of<const N: usize>(entries: [(&str, &str); N]) -> Metadata {

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use prost::Message;
 
 use super::fakes::{Fakes, target};
-use super::{Then, metadata_of, reencoded, reencoded_reply};
+use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
 use crate::action::{Action, Requests, Responses};
 use crate::call::{Call, UntypedCall};
 use crate::context::{Context, Invocation, Outcome, Reply};
@@ -29,8 +29,7 @@ pub struct ActionScenario<A> {
 impl<A: Action> ActionScenario<A> {
     #[allow(clippy::new_without_default)]
     pub fn new() -> Self {
-        let invocation = Invocation { command_id: "test".into(), ..Invocation::default() };
-        Self { action: A::default(), invocation, host: Rc::default() }
+        Self { action: A::default(), invocation: invocation_of(""), host: Rc::default() }
     }
 
     /// Answers the next calls of a method: `answering(StockClient::reserve, |request| ..)`. Calls

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 
 use prost::{Message, Name};
 
-use super::{Then, metadata_of, reencoded, reencoded_reply};
+use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
 use crate::context::{Context, Invocation};
 use crate::entity::EventSourced;
 use crate::event::{Events, IntoEvents};
@@ -25,11 +25,7 @@ pub struct Scenario<E> {
 impl<E: EventSourced> Scenario<E> {
     /// An entity before its first event.
     pub fn new(entity_id: &str) -> Self {
-        let invocation = Invocation {
-            entity_id: entity_id.into(),
-            command_id: "test".into(),
-            ..Invocation::default()
-        };
+        let invocation = invocation_of(entity_id);
         Self { invocation, journal: Vec::new(), state: E::default() }
     }
 

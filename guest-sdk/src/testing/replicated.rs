@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use prost::Message;
 
-use super::{Then, metadata_of, reencoded, reencoded_reply};
+use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
 use crate::context::{Context, Invocation};
 use crate::instance::replicated::within_limits;
 use crate::outcome::{Handled, StateChange};
@@ -22,11 +22,7 @@ pub struct ReplicatedScenario<E> {
 impl<E: Replicated> ReplicatedScenario<E> {
     /// An entity without data.
     pub fn new(entity_id: &str) -> Self {
-        let invocation = Invocation {
-            entity_id: entity_id.into(),
-            command_id: "test".into(),
-            ..Invocation::default()
-        };
+        let invocation = invocation_of(entity_id);
         Self { invocation, entity: E::of(Place::default()), data: FakeData::default() }
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use prost::Message;
 
-use super::{Then, metadata_of, reencoded, reencoded_reply};
+use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
 use crate::context::{Context, Invocation};
 use crate::instance::value::changed;
 use crate::message::EncodedMessage;
@@ -21,11 +21,7 @@ pub struct ValueScenario<V> {
 impl<V: Value> ValueScenario<V> {
     /// An entity without a state.
     pub fn new(entity_id: &str) -> Self {
-        let invocation = Invocation {
-            entity_id: entity_id.into(),
-            command_id: "test".into(),
-            ..Invocation::default()
-        };
+        let invocation = invocation_of(entity_id);
         Self { invocation, state: V::default() }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use prost::Message;
 
 use super::fakes::Fakes;
+use super::invocation_of;
 use crate::call::{Call, Metadata, RESULT_TO, TIMER, UntypedCall};
 use crate::context::Invocation;
 use crate::instance::{Command, Entity};
@@ -182,13 +183,7 @@ impl<W: Workflow> WorkflowScenario<W> {
         payload: Vec<u8>,
         metadata: Metadata,
     ) -> Result<Vec<u8>, Rejection> {
-        let invocation = Invocation {
-            entity_id: self.id.as_str().into(),
-            command_id: "test".into(),
-            now_ms: self.now_ms,
-            metadata,
-            ..Invocation::default()
-        };
+        let invocation = Invocation { now_ms: self.now_ms, metadata, ..invocation_of(&self.id) };
         let handled = self.live.handle(Command { method: method.into(), payload, invocation })?;
         self.journal.extend(handled.events);
         self.pending.extend(handled.effects);
