@@ -152,19 +152,7 @@ impl<R: Message + Default> Future for Step<R> {
         let shared = self.ctx.0.clone();
         let mut run = shared.borrow_mut();
         if let Some(StepRequest { name, call, retry, undo }) = self.request.take() {
-            let call = call.into_untyped();
-            let step = StepWait {
-                name,
-                call,
-                retry,
-                attempt: 1,
-                pausing: false,
-                failure: None,
-                reply: Vec::new(),
-                result: None,
-                undo,
-                undoes: None,
-            };
+            let step = StepWait::new(name, call.into_untyped(), retry, undo, None);
             self.number = run.schedule(step, Some(cx.waker().clone()));
             return Poll::Pending;
         }

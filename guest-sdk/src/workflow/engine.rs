@@ -317,19 +317,7 @@ impl<W: Workflow> Engine<W> {
         };
         let name = step.name.clone();
         let Undo::Call(call) = std::mem::take(&mut step.undo) else { return };
-        let undo = StepWait {
-            name,
-            call,
-            retry: Retry::FOR_EVER,
-            attempt: 1,
-            pausing: false,
-            failure: None,
-            reply: Vec::new(),
-            result: None,
-            undo: Undo::Nothing,
-            undoes: Some(number),
-        };
-        run.schedule(undo, None);
+        run.schedule(StepWait::new(name, call, Retry::FOR_EVER, Undo::Nothing, Some(number)), None);
     }
 
     fn complete(&mut self, code: u32, message: String, result: Option<prost_types::Any>) {

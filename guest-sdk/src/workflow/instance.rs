@@ -13,11 +13,11 @@ use crate::rejection::{Code, Rejection};
 use crate::workflow::engine::Engine;
 use crate::workflow::history::Event;
 use crate::workflow::method::MethodAnswer;
-use crate::workflow::run::{Awaited, StepWait, TimerKind, parse_token};
+use crate::workflow::run::{Awaited, TimerKind, parse_token};
 use crate::workflow::service::WorkflowService;
 use crate::workflow::v1::{
     Cancelled, End, Signalled, Started, State, Status, StepCompleted, StepFailed, StepReplyPart,
-    StepResult, StepScheduled, Terminated, TimerFired,
+    StepResult, Terminated, TimerFired,
 };
 use crate::workflow::{EVENT_BYTES_MAX, Progress, SIGNALS_KEPT_MAX, Workflow};
 
@@ -188,7 +188,7 @@ impl<W: Workflow> WorkflowInstance<W> {
         let run = self.engine.run.borrow();
         match (&run.waits.get(&number)?.awaited, kind) {
             (Awaited::Step(step), TimerKind::Retry) if step.pausing => {
-                Some(Event::Scheduled(step.again(number)))
+                Some(step.scheduled(number, step.attempt + 1))
             }
             (Awaited::Sleep { due: false }, TimerKind::Due)
             | (Awaited::Signal { payload: None, limited: true, due: false, .. }, TimerKind::Due) => {
@@ -222,19 +222,6 @@ fn check_size(payload: &[u8]) -> Result<(), Rejection> {
         payload.len()
     );
     Err(Rejection::new(Code::InvalidArgument, text))
-}
-
-impl StepWait {
-    fn again(&self, number: u32) -> StepScheduled {
-        StepScheduled {
-            step: number,
-            attempt: self.attempt + 1,
-            name: self.name.clone(),
-            service: self.call.service.to_string(),
-            method: self.call.method.to_string(),
-            compensation: self.undoes.is_some(),
-        }
-    }
 }
 
 impl<W: Workflow> Entity for WorkflowInstance<W> {

@@ -86,6 +86,42 @@ pub struct StepWait {
     pub undoes: Option<u32>,
 }
 
+impl StepWait {
+    /// A step in its first attempt.
+    pub fn new(
+        name: String,
+        call: UntypedCall,
+        retry: Retry,
+        undo: Undo,
+        undoes: Option<u32>,
+    ) -> Self {
+        Self {
+            name,
+            call,
+            retry,
+            attempt: 1,
+            pausing: false,
+            failure: None,
+            reply: Vec::new(),
+            result: None,
+            undo,
+            undoes,
+        }
+    }
+
+    /// The event that begins this attempt of the step with this number.
+    pub fn scheduled(&self, number: u32, attempt: u32) -> Event {
+        Event::Scheduled(StepScheduled {
+            step: number,
+            attempt,
+            name: self.name.clone(),
+            service: self.call.service.to_string(),
+            method: self.call.method.to_string(),
+            compensation: self.undoes.is_some(),
+        })
+    }
+}
+
 #[derive(Default)]
 pub enum Undo {
     #[default]
@@ -167,13 +203,8 @@ impl Run {
     }
 
     pub fn schedule(&mut self, step: StepWait, waker: Option<Waker>) -> u32 {
-        let name = step.name.clone();
-        let (service, method) = (step.call.service.to_string(), step.call.method.to_string());
-        let compensation = step.undoes.is_some();
+        self.asked.push(step.scheduled(self.next, 1));
         let number = self.wait(Awaited::Step(Box::new(step)), waker);
-        let scheduled =
-            StepScheduled { step: number, attempt: 1, name, service, method, compensation };
-        self.asked.push(Event::Scheduled(scheduled));
         self.call(number);
         number
     }
