@@ -10,7 +10,7 @@ use crate::call::{CLAIM, Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, Untyped
 use crate::entity::EventSourced;
 use crate::host;
 use crate::http::{HttpRequest, HttpResponse};
-use crate::outcome::{Answer, Effect, Effects, Handled, TimerChange};
+use crate::outcome::{Answer, Effect, Effects, Handled, TimerChange, whole_ms};
 use crate::random::split_mix;
 use crate::rejection::{Code, Gone, Rejection};
 use crate::replicated::{Deleted, Replicated, StreamEnded, StreamTurn};
@@ -333,7 +333,7 @@ impl<A: Action> Context<A> {
     ///
     /// The caller went away, or its deadline has passed. Return it with `?`.
     pub fn sleep(&mut self, duration: Duration) -> Result<(), Gone> {
-        host::sleep(duration.as_millis().try_into().unwrap_or(u64::MAX))
+        host::sleep(whole_ms(duration))
     }
 
     /// Answers with the empty message.

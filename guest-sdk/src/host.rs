@@ -15,6 +15,9 @@ mod imports {
     use crate::outcome::{Answer, Effect};
     use crate::rejection::{Gone, Rejection};
 
+    pub(crate) use response::{header, trailer};
+    pub(crate) use secrets::get as secret;
+
     pub(crate) fn receive() -> Result<Option<Vec<u8>>, Gone> {
         calls::receive().map_err(Into::into)
     }
@@ -34,18 +37,6 @@ mod imports {
 
     pub(crate) fn fetch(request: HttpRequest) -> Result<HttpResponse, Rejection> {
         http::fetch(&request.into()).map(Into::into).map_err(Into::into)
-    }
-
-    pub(crate) fn secret(name: &str) -> Result<String, String> {
-        secrets::get(name)
-    }
-
-    pub(crate) fn header(name: &str, value: &str) -> Result<(), String> {
-        response::header(name, value)
-    }
-
-    pub(crate) fn trailer(name: &str, value: &str) -> Result<(), String> {
-        response::trailer(name, value)
     }
 }
 
