@@ -13,7 +13,7 @@ use stead_crdt::{Data, Replica};
 use tokio::sync::watch;
 use xxhash_rust::xxh3::Xxh3Default;
 
-use crate::replicated::knowledge::{Knowledge, ReplicaChange};
+use crate::replicated::knowledge::{Knowledge, ReplicaChange, is_count_due};
 use stead_common::limits::{REPLICATED_BYTES_MAX, REPLICATED_PARTS};
 use stead_common::{Address, Epoch, FairBudget, JournalName, Seq};
 
@@ -170,9 +170,8 @@ impl Copies {
         }
         then(&copy.knowledge);
         copy.changed_ms = now_ms;
-        // Looking at large data each time would take longer than the change.
         let grown = copy.memory_bytes() + knowledge.memory_bytes();
-        let is_known = !is_full && grown < copy.counted_bytes as usize / 8 * 9;
+        let is_known = !is_full && !is_count_due(grown, copy.counted_bytes as usize);
         self.count(address, copy, is_known.then_some(grown));
         part.hash = None;
         if let Some(watched) = part.watched.get(address) {

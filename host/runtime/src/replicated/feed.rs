@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use crate::replicated::knowledge::ReplicaChange;
+use crate::replicated::knowledge::{ReplicaChange, is_count_due};
 use stead_common::Address;
 use stead_common::clock::Instant;
 use stead_common::limits::{
@@ -184,8 +184,7 @@ impl MergedChange {
         self.change.is_durable |= later.is_durable;
         self.change.is_whole |= later.is_whole;
         self.bytes += bytes;
-        // Looking at a large change each time would take longer than the merge.
-        if self.bytes >= self.counted_bytes / 8 * 9 {
+        if is_count_due(self.bytes, self.counted_bytes) {
             self.counted_bytes = self.change.bytes();
             self.bytes = self.counted_bytes;
         }

@@ -8,7 +8,7 @@ use stead_crdt::{Data, Replica};
 use stead_proto::peer::v1::EntityData;
 use stead_proto::replicated::v1::Change;
 
-use stead_common::limits::REPLICATED_ENTRY_BYTES;
+use stead_common::limits::{REPLICATED_ENTRY_BYTES, REPLICATED_RECOUNT_PART};
 use stead_common::{Address, Message};
 
 /// The type of every event of a replicated entity.
@@ -170,6 +170,12 @@ impl Knowledge {
         let change = Change::decode(event.data.clone()).map_err(|_| UnreadableChange::Malformed)?;
         Ok((Self::decode(&change.data, change.deleted_ms)?, change.is_whole))
     }
+}
+
+/// Whether data must be counted again, if their changes have brought them from `counted_bytes` to about `bytes`.
+/// Counting large data after each change would take longer than the change.
+pub fn is_count_due(bytes: usize, counted_bytes: usize) -> bool {
+    bytes >= counted_bytes / REPLICATED_RECOUNT_PART * (REPLICATED_RECOUNT_PART + 1)
 }
 
 impl ReplicaChange {

@@ -13,6 +13,8 @@ pub const REPLICATED_ENTRY_BYTES: usize = 200;
 /// Changes to one entity that another node may send at a time. Two nodes may each have added as much
 /// as an entity may have.
 pub const REPLICATED_CHANGE_BYTES_MAX: usize = 2 * REPLICATED_ENTITY_BYTES_MAX;
+/// Data are counted again once their changes add up to this part of their size.
+pub const REPLICATED_RECOUNT_PART: usize = 8;
 /// Parts of all entities, each compared by one hash.
 pub const REPLICATED_PARTS: u32 = 256;
 /// How long a change waits for others that go to the same node.
