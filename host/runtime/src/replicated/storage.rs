@@ -15,6 +15,7 @@ use stead_common::backoff::backoff;
 use stead_common::limits::{
     REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS, REPLICATED_EVENTS_MAX, REPLICATED_LOADED_AT_ONCE_MAX,
     REPLICATED_STORE_EVERY, REPLICATED_STORE_RETRY_MAX, REPLICATED_STORE_RETRY_MIN,
+    REPLICATED_UNSTORED_FACTOR_MAX,
 };
 use stead_common::{Address, Fence, Message, Seq, Shard, Status, clock};
 use stead_journal::{AppendError, EntityWrite, Journal, ShardEvent, StoreError};
@@ -186,7 +187,7 @@ impl ReplicaStorage {
     fn bound_changes(&self, address: &Address) {
         let Some(copy) = self.replication().and_then(|all| all.copies.get(address)) else { return };
         if let Some(Storing { changes: Some(changes), .. }) = self.storing.lock().get_mut(address)
-            && changes.memory_bytes() > 2 * copy.memory_bytes()
+            && changes.memory_bytes() > REPLICATED_UNSTORED_FACTOR_MAX * copy.memory_bytes()
         {
             changes.merge(&copy.knowledge);
         }

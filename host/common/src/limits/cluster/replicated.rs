@@ -67,6 +67,8 @@ pub const REPLICATED_EVENTS_MAX: u32 = 100;
 /// Pauses after the journal did not take a change.
 pub const REPLICATED_STORE_RETRY_MIN: Duration = Duration::from_millis(50);
 pub const REPLICATED_STORE_RETRY_MAX: Duration = Duration::from_secs(2);
+/// Changes that the journal did not take are merged with the entity's data once they are so many times as large.
+pub const REPLICATED_UNSTORED_FACTOR_MAX: usize = 2;
 /// How long a process has to be gone before what it has written is folded together, and how recently
 /// all nodes must have been compared then.
 pub const REPLICATED_WRITER_GONE_AFTER: Duration = Duration::from_secs(6 * 3_600);
