@@ -128,7 +128,7 @@ impl Inner {
 
     /// Tries once to bring a change to the journal, or else all data of the entity.
     async fn store(&self, address: &Address, change: Option<&ReplicaChange>) -> bool {
-        if self.storage.stored(address).await.is_ok() {
+        if self.storage.stored(address).await {
             return true;
         }
         let Some(network) = &self.replication.network else { return false };

@@ -28,6 +28,7 @@ pub struct ReplicaStorage {
     replication: OnceLock<Weak<Replication>>,
 }
 
+#[derive(Default)]
 struct Storing {
     /// Changes that the journal does not have, merged.
     changes: Option<Knowledge>,
@@ -49,16 +50,6 @@ impl Storing {
             none => *none = Some(change.clone()),
         }
     }
-}
-
-/// This node does not own the entity's shard, or no longer does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NotStoredHere;
-
-/// The data of an entity in the journal.
-struct StoredReplica {
-    knowledge: Knowledge,
-    at: StoredAt,
 }
 
 impl StoredAt {
@@ -114,13 +105,7 @@ impl ReplicaStorage {
         if let Some(entity) = storing.get_mut(address) {
             return with(entity);
         }
-        let mut entity = Storing {
-            changes: None,
-            next: 1,
-            is_writing: false,
-            stored: watch::Sender::new(0),
-            hurry: Arc::default(),
-        };
+        let mut entity = Storing { next: 1, ..Storing::default() };
         let (result, hurry) = (with(&mut entity), entity.hurry.clone());
         storing.insert(address.clone(), entity);
         drop(storing);
@@ -129,9 +114,10 @@ impl ReplicaStorage {
         result
     }
 
-    /// Returns when everything that this node has of the entity is in the journal.
-    pub async fn stored(self: &Arc<Self>, address: &Address) -> Result<(), NotStoredHere> {
-        let fence = self.fence(address).ok_or(NotStoredHere)?;
+    /// Returns when everything that this node has of the entity is in the journal. False if this node does not own
+    /// the entity's shard, or no longer does.
+    pub async fn stored(self: &Arc<Self>, address: &Address) -> bool {
+        let Some(fence) = self.fence(address) else { return false };
         let on_its_way = self.storing.lock().get(address).map(|entity| {
             entity.hurry.notify_one();
             let is_last = entity.changes.is_none() && entity.is_writing;
@@ -145,20 +131,17 @@ impl ReplicaStorage {
                 if copy.is_none_or(|copy| {
                     copy.knowledge.is_empty() || copy.stored().is_some_and(is_stored)
                 }) {
-                    return Ok(());
+                    return true;
                 }
                 self.store(address, |entity| (entity.next, entity.stored.subscribe()))
             }
         };
-        stored.wait_for(|stored| *stored >= number).await.map(drop).map_err(|_| NotStoredHere)
+        stored.wait_for(|stored| *stored >= number).await.is_ok()
     }
 
     /// The same for several entities at once. False if this node does not own the shard of one.
     pub async fn all_stored(self: &Arc<Self>, addresses: &[Address]) -> bool {
-        join_all(addresses.iter().map(|address| self.stored(address)))
-            .await
-            .iter()
-            .all(Result::is_ok)
+        !join_all(addresses.iter().map(|address| self.stored(address))).await.contains(&false)
     }
 
     /// Works through the changes of one entity.
@@ -206,9 +189,8 @@ impl ReplicaStorage {
             Some(at) => at,
             None => {
                 let stored = self.load(&replication, address).await.map_err(|e| e.to_string())?;
-                let Some(stored) = stored else { return Ok(true) };
+                let Some((mut journal, at)) = stored else { return Ok(true) };
                 let everything = replication.copies.get(address).map(|copy| copy.knowledge);
-                let mut journal = stored.knowledge;
                 if let Some(everything) = everything
                     && journal.merge(&everything)
                     && let Some(entity) = self.storing.lock().get_mut(address)
@@ -216,8 +198,8 @@ impl ReplicaStorage {
                     // Newer changes may wait there already.
                     entity.add(&everything);
                 }
-                replication.copies.note_whole(address, Some(stored.at), replication.now_ms());
-                stored.at
+                replication.copies.note_whole(address, Some(at), replication.now_ms());
+                at
             }
         };
         let (changes, number) = {
@@ -299,7 +281,7 @@ impl ReplicaStorage {
         &self,
         replication: &Arc<Replication>,
         address: &Address,
-    ) -> Result<Option<StoredReplica>, Status> {
+    ) -> Result<Option<(Knowledge, StoredAt)>, Status> {
         // The semaphore is never closed.
         let _permit = self.loading.acquire().await;
         let fence = self.fence(address);
@@ -324,7 +306,7 @@ impl ReplicaStorage {
         }
         let at = fence.map(|fence| StoredAt { epoch: fence.epoch, ..at });
         replication.copies.note_whole(address, at.filter(|_| is_new), replication.now_ms());
-        Ok(at.map(|at| StoredReplica { knowledge, at }))
+        Ok(at.map(|at| (knowledge, at)))
     }
 
     /// The data after event `until`, or now.
