@@ -74,7 +74,7 @@ impl ReplicaFeed {
     /// Takes what waits. None if nothing does.
     pub fn take(&self) -> Option<QueuedChanges> {
         let mut queue = self.queue.lock();
-        if queue.changes.is_empty() && !queue.has_dropped {
+        if queue.is_empty() {
             return None;
         }
         queue.bytes = 0;
@@ -101,14 +101,6 @@ impl ReplicaFeed {
         });
     }
 
-    /// Returns once the node has the change with this number.
-    pub async fn confirmed(&self, number: u64) {
-        self.hurry.notify_one();
-        let mut confirmed = self.confirmed.subscribe();
-        // The sender lives as long as this.
-        let _ = confirmed.wait_for(|confirmed| *confirmed >= number).await;
-    }
-
     pub fn note_refusal(&self) {
         let mut queue = self.queue.lock();
         queue.refused_up_to = queue.newest;
@@ -116,15 +108,17 @@ impl ReplicaFeed {
 
     /// Returns once the node has answered all changes so far. False if it may lack the newest all the same.
     pub async fn flushed(&self) -> bool {
-        let newest = self.newest();
-        self.confirmed(newest).await;
+        let newest = self.queue.lock().newest;
+        self.hurry.notify_one();
+        // The sender lives as long as this.
+        let _ = self.confirmed.subscribe().wait_for(|confirmed| *confirmed >= newest).await;
         self.queue.lock().refused_up_to < newest
     }
 
     pub async fn filled(&self) {
         loop {
             let filled = self.filled.notified();
-            if !self.is_empty() {
+            if !self.queue.lock().is_empty() {
                 return;
             }
             filled.await;
@@ -137,22 +131,16 @@ impl ReplicaFeed {
         let _ = tokio::time::timeout_at(until, self.hurry.notified()).await;
     }
 
-    pub fn is_empty(&self) -> bool {
-        let queue = self.queue.lock();
-        queue.changes.is_empty() && !queue.has_dropped
-    }
-
     pub fn bytes(&self) -> usize {
         self.queue.lock().bytes
-    }
-
-    /// The number of the newest change.
-    pub fn newest(&self) -> u64 {
-        self.queue.lock().newest
     }
 }
 
 impl ChangeQueue {
+    fn is_empty(&self) -> bool {
+        self.changes.is_empty() && !self.has_dropped
+    }
+
     fn merge(&mut self, change: &ReplicaChange) {
         let bytes = change.bytes();
         if let Some(queued) = self.changes.get_mut(&change.address) {

@@ -225,8 +225,7 @@ impl Replication {
     pub async fn flush_all(&self, until: Instant) {
         let feeds: Vec<_> = self.others.read().values().map(|other| other.feed.clone()).collect();
         for feed in feeds {
-            let newest = feed.newest();
-            if tokio::time::timeout_at(until, feed.confirmed(newest)).await.is_err() {
+            if tokio::time::timeout_at(until, feed.flushed()).await.is_err() {
                 tracing::warn!(
                     "a node has not confirmed the newest changes of replicated entities"
                 );

@@ -129,11 +129,6 @@ impl Replication {
         Ok(is_news)
     }
 
-    /// Merges a change that another node or the journal had.
-    pub fn take(&self, change: &ReplicaChange) -> Result<bool, CopiesFull> {
-        self.merge(change, None)
-    }
-
     fn merge(
         &self,
         change: &ReplicaChange,
@@ -182,7 +177,7 @@ impl Replication {
     pub fn take_message(&self, message: EntityData, bytes_max: usize) -> bool {
         let reason = match ReplicaChange::of_message(message, bytes_max) {
             Ok(change) if self.has_forgotten(&change) => return true,
-            Ok(change) => match self.take(&change) {
+            Ok(change) => match self.merge(&change, None) {
                 Ok(_) => {
                     self.metrics.replicated_changes_received.inc();
                     return true;
