@@ -327,7 +327,7 @@ async fn a_shard_that_leaves_leaves_its_effects_to_whoever_has_it_next() {
     node.store.set_epoch(shard, Epoch(2));
     // The answer comes, but the effect is not this owner's any more.
     answers.add_permits(1);
-    becomes("nothing in memory", async || node.entities.pending().effects == 0).await;
+    becomes("nothing in memory", async || node.entities.pending_effects() == 0).await;
     assert_eq!(outbox(&node).await, 2);
 
     assert!(owned_shards.grant(shard, Epoch(2)));
@@ -358,7 +358,7 @@ async fn an_effect_that_outlives_its_epoch_is_seen_to_under_the_next_one() {
     assert_eq!(again.idempotency_key, first.idempotency_key);
     assert!(again.fresh.is_none(), "a receipt may exist");
     becomes("an empty outbox", async || outbox(&node).await == 0).await;
-    becomes("nothing in memory", async || node.entities.pending().effects == 0).await;
+    becomes("nothing in memory", async || node.entities.pending_effects() == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -384,5 +384,5 @@ async fn an_effect_whose_write_is_on_its_way_while_an_older_one_is_let_go_is_del
     told.await.unwrap().unwrap();
     answers.add_permits(10);
     becomes("an empty outbox", async || outbox(&node).await == 0).await;
-    becomes("nothing in memory", async || node.entities.pending().effects == 0).await;
+    becomes("nothing in memory", async || node.entities.pending_effects() == 0).await;
 }

@@ -82,7 +82,7 @@ pub use crash::CrashReport;
 pub use entities::{Entities, WeakEntities};
 pub use heavy::{HeavyEntity, TurnCosts};
 pub use inspect::StateAt;
-pub use operate::{PendingCounts, WorkflowEnd};
+pub use operate::WorkflowEnd;
 pub use remembered::RememberedAnswer;
 pub use trial::{Trial, TrialEnd};
 

@@ -42,7 +42,7 @@ pub(super) struct Inner {
     pub(super) residents: Arc<Residents>,
     pub(super) loader: Arc<Loader>,
     pub(super) outbox: Arc<Outbox>,
-    pub(super) timers: Arc<Timers>,
+    _timers: Arc<Timers>,
     /// Permits to evaluate live methods.
     pub(super) live_reads: Arc<FairPermits<JournalName>>,
     pub(super) live_every: Duration,
@@ -101,7 +101,7 @@ impl Entities {
             residents,
             loader,
             outbox,
-            timers,
+            _timers: timers,
             live_reads: FairPermits::new(PoolSizes {
                 total: limits::LIVE_READS_MAX,
                 per_user: limits::LIVE_READS_PER_TYPE_MAX,

@@ -14,15 +14,6 @@ use stead_journal::{
     AppendError, EffectId, EntityWrite, OutboxRow, ShardChange, ShardWrite, StoreError, TimerRow,
 };
 
-/// What this node has in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PendingCounts {
-    /// Effects that are not delivered yet; others may be in the store alone.
-    pub effects: usize,
-    /// Timers that are due within the next minute.
-    pub timers: usize,
-}
-
 /// How an operator ends a workflow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkflowEnd {
@@ -161,8 +152,9 @@ impl Entities {
         self.journal().timers_of(address, limit).await.map_err(unreadable)
     }
 
-    pub fn pending(&self) -> PendingCounts {
-        PendingCounts { effects: self.inner.outbox.len(), timers: self.inner.timers.len() }
+    /// How many effects wait in memory. Others may be in the store alone.
+    pub fn pending_effects(&self) -> usize {
+        self.inner.outbox.len()
     }
 
     /// Delivers a dead letter, as if it had never been tried. Returns once that is stored.

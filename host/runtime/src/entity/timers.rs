@@ -59,11 +59,6 @@ impl Timers {
         }
     }
 
-    /// How many are in memory.
-    pub(super) fn len(&self) -> usize {
-        self.queue.len()
-    }
-
     async fn scan(&self, shards: &[Shard]) -> Result<(), StoreError> {
         let until = clock::unix_ms() + limits::TIMERS_AHEAD.as_millis() as u64;
         let journal = &self.commands.runner.journal;

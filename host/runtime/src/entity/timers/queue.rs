@@ -115,10 +115,6 @@ impl TimerQueue {
         self.timers_max
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.state.lock().known.len()
-    }
-
     /// Lines up the timers that are due. Returns an entity type for each further task that should
     /// fire them.
     pub(super) fn line_up(&self) -> Vec<JournalName> {
@@ -271,7 +267,7 @@ mod tests {
         for number in 0..1_000 {
             queue.push(TimerEntry::new(timer("many", number, None)));
         }
-        assert_eq!(queue.len(), 750);
+        assert_eq!(queue.state.lock().known.len(), 750);
         queue.push(TimerEntry::new(timer("few", 5_000, None)));
         let workers = queue.line_up();
         assert_eq!(workers.len(), limits::TIMERS_PER_TYPE_AT_ONCE_MAX + 1);
@@ -283,7 +279,8 @@ mod tests {
         for _ in 0..limits::TIMERS_PER_TYPE_AT_ONCE_MAX {
             assert!(queue.next_due(&"many".into()).is_none());
         }
-        assert!(queue.state.lock().types.is_empty() && queue.len() == 0);
+        let state = queue.state.lock();
+        assert!(state.types.is_empty() && state.known.is_empty());
     }
 
     #[tokio::test(start_paused = true)]
