@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 use crate::entity::actor::{Offer, Task, TurnResult};
 use crate::entity::admission::{Admission, AdmissionPermit};
 use crate::entity::keys::{forward_key, own_key};
-use crate::entity::remembered::{RememberedAnswer, RememberedAnswers};
+use crate::entity::remembered::RememberedAnswers;
 use crate::entity::residents::Residents;
 use crate::entity::runner::Runner;
 use crate::kind::call::KEY;
-use crate::registry::{Live, Method, Service};
+use crate::registry::Live;
 use crate::request::{CallError, Caller, Consistency, ReplyFuture, Request, SentBy};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
@@ -26,8 +26,9 @@ pub(super) struct Commands {
     pub(super) runner: Arc<Runner>,
     pub(super) residents: Arc<Residents>,
     pub(super) admission: Arc<Admission>,
-    remembered: RememberedAnswers,
-    caller: OnceLock<Arc<dyn Caller>>,
+    pub(super) remembered: RememberedAnswers,
+    /// Without one, calls of functions reach the entities of this process.
+    pub(super) caller: OnceLock<Arc<dyn Caller>>,
 }
 
 impl Commands {
@@ -36,15 +37,8 @@ impl Commands {
         residents: Arc<Residents>,
         admission: Arc<Admission>,
     ) -> Self {
-        let changes = runner.journal.change_watchers().clone();
-        let remembered = RememberedAnswers::new(runner.owned_shards.clone(), changes);
+        let remembered = RememberedAnswers::new(&runner.journal);
         Self { runner, residents, admission, remembered, caller: OnceLock::new() }
-    }
-
-    /// Only the first call counts. Without it, calls of functions reach the entities of this
-    /// process.
-    pub(super) fn set_caller(&self, caller: Arc<dyn Caller>) {
-        let _ = self.caller.set(caller);
     }
 
     /// Runs a command on the entity that its payload names.
@@ -73,24 +67,6 @@ impl Commands {
             false => self.run(request, address).await,
         };
         self.counted(request, started, result)
-    }
-
-    /// Answers a client from memory, and counts the command.
-    pub(super) fn remembered(
-        &self,
-        service: &Service,
-        method: &Method,
-        payload: &[u8],
-        generation: u64,
-        arrived: Instant,
-    ) -> Option<Arc<RememberedAnswer>> {
-        if generation != self.runner.registry.generation() {
-            return None;
-        }
-        let answer = self.remembered.find(method, payload, generation)?;
-        let counters = method.metrics_of(&service.name, &self.runner.metrics);
-        counters.answered(Code::Ok, clock::now() - arrived);
-        Some(answer)
     }
 
     async fn run_and_remember(

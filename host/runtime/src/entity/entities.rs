@@ -24,7 +24,7 @@ use crate::entity::{EntitiesConfig, HotEntity};
 use crate::registry::{Method, Registry, Service};
 use crate::request::{CallError, Caller, Request};
 use stead_common::telemetry::Metrics;
-use stead_common::{Address, FairPermits, JournalName, PoolSizes, Revision, clock, limits};
+use stead_common::{Address, Code, FairPermits, JournalName, PoolSizes, Revision, clock, limits};
 use stead_journal::Journal;
 
 /// Cheap to clone.
@@ -67,8 +67,7 @@ impl Entities {
         config: EntitiesConfig,
     ) -> Self {
         let owned_shards = journal.owned_shards().clone();
-        let live_answer_ids =
-            RememberedAnswers::new(owned_shards.clone(), journal.change_watchers().clone());
+        let live_answer_ids = RememberedAnswers::new(&journal);
         let crashes = Arc::new(Crashes::default());
         let loader = Arc::new(Loader::new(journal.clone(), crashes.clone()));
         let budget =
@@ -117,7 +116,7 @@ impl Entities {
     /// Says how functions on other nodes, and of other kinds, are reached. Only the first call
     /// counts; without it, calls reach the entities of this process.
     pub fn set_caller(&self, caller: Arc<dyn Caller>) {
-        self.inner.commands.set_caller(caller);
+        let _ = self.inner.commands.caller.set(caller);
     }
 
     /// Runs a command and returns the serialized reply once everything that it saw is durable.
@@ -153,7 +152,14 @@ impl Entities {
         generation: u64,
         arrived: clock::Instant,
     ) -> Option<Arc<RememberedAnswer>> {
-        self.inner.commands.remembered(service, method, payload, generation, arrived)
+        let Commands { runner, remembered, .. } = &*self.inner.commands;
+        if generation != runner.registry.generation() {
+            return None;
+        }
+        let answer = remembered.find(method, payload, generation)?;
+        let counters = method.metrics_of(&service.name, &runner.metrics);
+        counters.answered(Code::Ok, clock::now() - arrived);
+        Some(answer)
     }
 
     /// The entities that took most in the last minute, the heaviest first.
@@ -163,7 +169,7 @@ impl Entities {
 
     /// How many entities of a type are in memory, and the bytes that they take.
     pub fn taken(&self, journal: &JournalName) -> (usize, usize) {
-        self.inner.residents.taken(journal)
+        self.inner.residents.budget.taken(journal)
     }
 
     /// The size of an entity's linear memory; 0 if it is not in memory.
@@ -198,7 +204,7 @@ impl Entities {
     }
 
     pub fn hot_count(&self) -> usize {
-        self.inner.residents.count()
+        self.inner.residents.budget.entities()
     }
 
     pub fn crash(&self, address: &Address) -> Option<CrashReport> {
@@ -267,7 +273,8 @@ async fn follow_deployments(
 ) {
     while revisions.changed().await.is_ok() {
         let live = registry.live();
-        residents.forgive_all();
+        // Entities that could not be loaded may be tried again at once.
+        residents.all().iter().for_each(|actor| actor.forgive());
         for actor in residents.all() {
             let Some(service) = actor.service_at_rest() else { continue };
             let is_live = live

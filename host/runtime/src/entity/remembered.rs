@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::registry::Method;
 use crate::request::{Consistency, Request, SentBy};
 use stead_common::{Address, Fence, Status, limits};
-use stead_journal::{ChangeWatch, ChangeWatchers, OwnedShards};
+use stead_journal::{ChangeWatch, ChangeWatchers, Journal, OwnedShards};
 
 const PARTS: usize = 64;
 
@@ -55,7 +55,9 @@ pub(super) struct SeenState {
 }
 
 impl RememberedAnswers {
-    pub(super) fn new(owned_shards: OwnedShards, changes: ChangeWatchers) -> Self {
+    pub(super) fn new(journal: &Journal) -> Self {
+        let (owned_shards, changes) =
+            (journal.owned_shards().clone(), journal.change_watchers().clone());
         let parts = std::array::from_fn(|_| Mutex::default());
         Self { owned_shards, changes, hasher: RandomState::default(), parts }
     }

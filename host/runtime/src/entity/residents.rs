@@ -19,14 +19,14 @@ use crate::entity::sharing::{InstanceGroup, InstanceGroups};
 use crate::registry::Service;
 use stead_common::clock::Instant;
 use stead_common::telemetry::{Metrics, TypeLabels};
-use stead_common::{Address, JournalName, Shard, clock, limits};
+use stead_common::{Address, Shard, clock, limits};
 use stead_journal::OwnedShards;
 
 pub(super) struct Residents {
     owned_shards: OwnedShards,
     /// By shard.
     actors: Vec<Mutex<HashMap<Address, Arc<Actor>>>>,
-    budget: Arc<MemoryBudget>,
+    pub(super) budget: Arc<MemoryBudget>,
     pub(super) groups: InstanceGroups,
     ring: Mutex<VecDeque<Arc<Actor>>>,
     /// When to look whether an actor has been idle for long enough; the number tells equal times
@@ -57,16 +57,6 @@ impl Residents {
             idle_check_no: AtomicU64::new(0),
             metrics,
         }
-    }
-
-    /// How many instances are in memory.
-    pub(super) fn count(&self) -> usize {
-        self.budget.entities()
-    }
-
-    /// How many instances of a type are in memory, and the bytes that they take.
-    pub(super) fn taken(&self, journal: &JournalName) -> (usize, usize) {
-        self.budget.taken(journal)
     }
 
     pub(super) fn find(&self, address: &Address) -> Option<Arc<Actor>> {
@@ -140,11 +130,6 @@ impl Residents {
         drop(live);
         self.metrics.passivations.get_or_create(&TypeLabels { service }).inc();
         self.forget(actor);
-    }
-
-    /// Lets entities that could not be loaded be tried again at once.
-    pub(super) fn forgive_all(&self) {
-        self.all().iter().for_each(|actor| actor.forgive());
     }
 
     fn forget(&self, actor: &Arc<Actor>) {
@@ -221,7 +206,7 @@ impl Residents {
     pub(super) fn enter(&self, actor: &Arc<Actor>, passivate_after: Duration) {
         let listed = &actor.listed;
         listed.passivate_after_ms.store(passivate_after.as_millis() as u64, Ordering::Relaxed);
-        let room = 2 * self.count() + limits::RESIDENTS_SLACK;
+        let room = 2 * self.budget.entities() + limits::RESIDENTS_SLACK;
         let mut ring = self.ring.lock();
         if ring.len() > room {
             ring.retain(|actor| stays(actor, &actor.listed.in_ring));
@@ -283,7 +268,7 @@ pub(super) async fn passivate_idle(residents: Arc<Residents>) {
         residents.drop_idle();
         if first == 0 {
             let actors: usize = residents.actors.iter().map(|actors| actors.lock().len()).sum();
-            has_cold = actors != residents.count();
+            has_cold = actors != residents.budget.entities();
         }
         if !has_cold {
             continue;
