@@ -33,11 +33,7 @@ impl Entities {
 
     /// Drops the instances of a shard that left; busy ones after their turn.
     pub fn drop_shard(&self, shard: Shard) {
-        for actor in self.inner.residents.of_shard(shard) {
-            if !self.inner.residents.passivate(&actor) {
-                actor.retire();
-            }
-        }
+        self.inner.residents.passivate_all(self.inner.residents.of_shard(shard));
     }
 
     /// Loads entities of this node's shards for which no command waits yet. Returns when all are

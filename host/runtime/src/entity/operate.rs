@@ -99,9 +99,7 @@ impl Entities {
             }
             Err(error) => Err(error),
         };
-        if let Some(guard) = guard.finish() {
-            self.inner.commands.runner.spawn(guard);
-        }
+        self.inner.commands.runner.finish(guard);
         stored
     }
 

@@ -117,12 +117,18 @@ impl Residents {
     /// Drops the instance if the entity is at rest and its writes have ended; otherwise nothing
     /// happens.
     pub(super) fn passivate(&self, actor: &Arc<Actor>) -> bool {
-        let live = actor.evict(None);
-        let is_hot = live.is_some();
-        if let Some(live) = live {
-            self.drop_instance(actor, *live);
+        let Some(live) = actor.evict(None) else { return false };
+        self.drop_instance(actor, *live);
+        true
+    }
+
+    /// Drops the instances; busy ones after their turn.
+    pub(super) fn passivate_all(&self, actors: impl IntoIterator<Item = Arc<Actor>>) {
+        for actor in actors {
+            if !self.passivate(&actor) {
+                actor.retire();
+            }
         }
-        is_hot
     }
 
     fn drop_instance(&self, actor: &Arc<Actor>, live: LiveInstance) {
@@ -155,7 +161,7 @@ impl Residents {
                 Some(Evicted { group: Some(group) })
                     if !has_room() && self.budget.is_short_of_memory() =>
                 {
-                    self.evict_group(&group);
+                    self.passivate_all(group.members().iter().filter_map(|it| self.find(it)));
                 }
                 Some(_) => {}
                 None if self.budget.takes_little(journal) => break,
@@ -192,14 +198,6 @@ impl Residents {
         let mut ring = self.ring.lock();
         ring.extend(sample.into_iter().filter(|actor| stays(actor, &actor.listed.in_ring)));
         evicted
-    }
-
-    fn evict_group(&self, group: &InstanceGroup) {
-        for actor in group.members().iter().filter_map(|address| self.find(address)) {
-            if !self.passivate(&actor) {
-                actor.retire();
-            }
-        }
     }
 
     /// Lists a new resident. Its actor is busy, which the lists take for hot.

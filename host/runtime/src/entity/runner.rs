@@ -93,10 +93,17 @@ impl Runner {
     pub(super) fn run(self: &Arc<Self>, mut guard: TurnGuard, request: &Request) -> TurnResult {
         let result = self.turn(&mut guard, request);
         guard.release();
-        if let Some(guard) = guard.rest_without_room().and_then(TurnGuard::finish) {
-            self.spawn(guard);
+        if let Some(guard) = guard.rest_without_room() {
+            self.finish(guard);
         }
         result
+    }
+
+    /// Ends the right to run turns, or passes it to a task if others wait.
+    pub(super) fn finish(self: &Arc<Self>, guard: TurnGuard) {
+        if let Some(guard) = guard.finish() {
+            self.spawn(guard);
+        }
     }
 
     /// Has a task work through the mailbox.
@@ -112,9 +119,7 @@ impl Runner {
                 return guard.give_up(failures, retry_at, &error);
             }
         }
-        if let Some(guard) = guard.finish() {
-            self.spawn(guard);
-        }
+        self.finish(guard);
     }
 
     async fn work(self: Arc<Self>, mut guard: TurnGuard) {
