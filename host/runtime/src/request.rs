@@ -16,7 +16,7 @@ use stead_common::clock::{self, Instant};
 use stead_common::trace::{Span, SpanKind, Trace};
 use stead_common::{Address, CallChain, Status, limits};
 use stead_journal::{EffectId, Fence, TimerRow};
-use stead_wasm::{AnswerMetadata, Call};
+use stead_wasm::{AnswerMetadata, Call, Command};
 
 pub use crate::registry::CLAIM;
 
@@ -241,6 +241,19 @@ impl Request {
             metadata.push((TIMEOUT.to_owned(), left.as_millis().to_string()));
         }
         metadata
+    }
+
+    /// The command for a function that runs in an instance of a pool. Without an idempotency key, its id is `random_id`.
+    pub fn command(&self, now_ms: u64, seed: u64, random_id: impl FnOnce() -> u64) -> Command {
+        Command {
+            method: self.method.name.clone(),
+            payload: self.payload.clone(),
+            metadata: self.metadata_for_function(&self.trace),
+            id: self.idempotency_key.clone().unwrap_or_else(|| format!("{:016x}", random_id())),
+            now_ms,
+            seed,
+            trace: self.trace.clone(),
+        }
     }
 
     /// For a forward, which another function answers for the same caller.

@@ -17,7 +17,7 @@ use stead_common::telemetry::{CrashLabels, Gauged};
 use stead_common::trace::SpanKind;
 use stead_common::{Code, Status, clock, limits};
 use stead_wasm::{
-    ActionInstance, Answer, CallStart, Command, Conclusion, Failure, HostCalls, Pool, PoolError,
+    ActionInstance, Answer, CallStart, Conclusion, Failure, HostCalls, Pool, PoolError,
 };
 
 impl Actions {
@@ -103,18 +103,8 @@ impl Inner {
             }
             Err(PoolError::Failed(failure)) => return Err(self.crashed(&request, "", &failure)),
         };
-        let command = Command {
-            method: request.method.name.clone(),
-            payload: request.payload.clone(),
-            metadata: request.metadata_for_function(&request.trace),
-            id: request
-                .idempotency_key
-                .clone()
-                .unwrap_or_else(|| format!("{:016x}", self.seeds.next_u64())),
-            now_ms: clock::unix_ms(),
-            seed: self.seeds.next_u64(),
-            trace: request.trace.clone(),
-        };
+        let random = || self.seeds.next_u64();
+        let command = request.command(clock::unix_ms(), random(), random);
         let request = Arc::new(request);
         let output = output.map(Arc::new);
         let broken = Arc::new(Mutex::new(None));

@@ -19,9 +19,7 @@ use stead_common::limits::{
 };
 use stead_common::{Address, Code, Status, has_share};
 use stead_crdt::Edit;
-use stead_wasm::{
-    Answer, Command, Effect, Failure, Outcome, PoolError, ReplicatedInstance, StateChange,
-};
+use stead_wasm::{Answer, Effect, Failure, Outcome, PoolError, StateChange};
 
 /// The result of a command, and the change that it made.
 pub struct ReplicaTurn<R> {
@@ -149,7 +147,9 @@ impl Replicated {
         let is_durable = request.service.is_durable;
         let turn = self.edit(address, is_durable, request.deadline, |edit, now_ms| {
             let seed = self.inner.seeds.next_u64();
-            let handled = call(&mut instance, request, address, edit, now_ms, seed);
+            let command = request.command(now_ms, seed, || seed);
+            let handled =
+                instance.handle(request.service.name.as_str(), address.id.as_str(), &command, edit);
             request.add_answer_metadata(instance.take_answer_metadata());
             request.add_output(address.id.as_str(), instance.take_output());
             match handled {
@@ -311,26 +311,6 @@ pub enum EditEnd {
     Keep(Edit),
     Undo,
     Delete,
-}
-
-fn call(
-    instance: &mut ReplicatedInstance,
-    request: &Request,
-    address: &Address,
-    edit: Edit,
-    now_ms: u64,
-    seed: u64,
-) -> Result<(Result<Outcome, stead_wasm::Rejection>, Edit), Failure> {
-    let command = Command {
-        method: request.method.name.clone(),
-        payload: request.payload.clone(),
-        metadata: request.metadata_for_function(&request.trace),
-        id: request.idempotency_key.clone().unwrap_or_else(|| format!("{seed:016x}")),
-        now_ms,
-        seed,
-        trace: request.trace.clone(),
-    };
-    instance.handle(request.service.name.as_str(), address.id.as_str(), &command, edit)
 }
 
 /// Checks what a handler asks for before anything is changed.
