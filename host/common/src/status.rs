@@ -55,6 +55,11 @@ impl Code {
         TABLE.get(number as usize).map(|row| row.0)
     }
 
+    /// The code with which a call has ended.
+    pub fn of<T>(result: &Result<T, Status>) -> Self {
+        result.as_ref().err().map_or(Self::Ok, |status| status.code)
+    }
+
     pub fn number(self) -> u32 {
         self as u32
     }

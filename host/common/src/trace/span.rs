@@ -90,7 +90,7 @@ impl Span {
     pub fn answered<T>(&mut self, answer: &Result<T, Status>) {
         let Some(open) = &mut self.0 else { return };
         let is_caller = open.message.kind == i32::from(SpanKind::Client);
-        let code = answer.as_ref().err().map_or(Code::Ok, |status| status.code);
+        let code = Code::of(answer);
         self.text("rpc.response.status_code", code.grpc_name());
         if let Err(status) = answer
             && (is_caller || is_fault(code))

@@ -28,9 +28,8 @@ impl Actions {
         let (service, method) = (request.service.clone(), request.method.clone());
         let result = self.inner.run(request, input, None).await;
         let result = result.map(|reply| reply.unwrap_or_default());
-        let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
         let metrics = method.metrics_of(&service.name, &self.inner.metrics);
-        metrics.answered(code, clock::now() - started);
+        metrics.answered(Code::of(&result), clock::now() - started);
         result
     }
 
@@ -46,8 +45,7 @@ impl Actions {
         let (service, method) = (request.service.clone(), request.method.clone());
         let result = self.inner.run(request, input, Some(output)).await;
         drop(open);
-        let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
-        method.metrics_of(&service.name, &self.inner.metrics).ended(code);
+        method.metrics_of(&service.name, &self.inner.metrics).ended(Code::of(&result));
         result.map(drop)
     }
 }

@@ -309,8 +309,7 @@ impl Commands {
                 Err(Status::internal(format!("{from} forwards to {target}, which is not deployed")))
             }
         };
-        let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
-        let labels = ResultLabels { result: code.name() };
+        let labels = ResultLabels { result: Code::of(&result).name() };
         self.runner.metrics.command_forwards.get_or_create(&labels).inc();
         Ok(result?)
     }

@@ -42,9 +42,8 @@ impl Replicated {
     pub async fn call(&self, request: Request) -> Result<Bytes, Status> {
         let started = clock::now();
         let result = self.run(&request).await;
-        let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
         let metrics = request.method.metrics_of(&request.service.name, self.metrics());
-        metrics.answered(code, clock::now() - started);
+        metrics.answered(Code::of(&result), clock::now() - started);
         result
     }
 

@@ -84,7 +84,7 @@ impl<'a> StreamedCommand<'a> {
         let result = self.serve(output, cancelled).await;
         let code = match ended.is_closed() {
             true => Code::Cancelled,
-            false => result.as_ref().err().map_or(Code::Ok, |status| status.code),
+            false => Code::of(&result),
         };
         self.request.method.metrics_of(&self.request.service.name, metrics).ended(code);
         // The caller may be gone.
