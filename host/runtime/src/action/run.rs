@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use crate::action::host_calls::ActionCalls;
 use crate::action::{Actions, Inner, Input, Output, stopping};
 use crate::entity::CrashReport;
-use crate::output::OutputEntry;
 use crate::request::Request;
 use stead_common::telemetry::{CrashLabels, Gauged};
 use stead_common::trace::SpanKind;
@@ -182,10 +181,8 @@ impl Inner {
     pub(super) fn crashed(&self, request: &Request, entity_id: &str, failure: &Failure) -> Status {
         let (service, method) = (request.service.name.to_arc(), &request.method.name);
         let report = CrashReport::of(failure, format!("handle {method}"));
-        let entry = report.entry(service.clone(), entity_id);
-        let request_id = request.request_id.clone();
+        report.add_output(&request.service, entity_id, request.request_id.clone());
         let what = if entity_id.is_empty() { "action" } else { "entity" };
-        request.service.output.add(OutputEntry { request_id, ..entry });
         if let Some(left_out) = self.crash_warnings.admit(&service, clock::now()) {
             tracing::warn!(
                 service = &*service,

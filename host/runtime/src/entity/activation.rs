@@ -205,7 +205,7 @@ impl Activator {
             ..CrashReport::of(failure, "activation".into())
         };
         let address = &guard.actor.address;
-        service.output.add(report.entry(service.name.to_arc(), address.id.as_str()));
+        report.add_output(service, address.id.as_str(), Arc::default());
         self.crashes.record(address, report);
         (failures, wait)
     }

@@ -6,6 +6,7 @@ use indexmap::IndexMap;
 use parking_lot::Mutex;
 
 use crate::output::OutputEntry;
+use crate::registry::Service;
 use stead_common::{Address, LogThrottle, clock, limits, text};
 use stead_wasm::Failure;
 
@@ -47,16 +48,17 @@ impl CrashReport {
         }
     }
 
-    /// As `stead logs` shows it.
-    pub fn entry(&self, service: Arc<str>, entity_id: &str) -> OutputEntry {
-        OutputEntry {
-            service,
+    /// Has `stead logs` show it.
+    pub fn add_output(&self, service: &Service, entity_id: &str, request_id: Arc<str>) {
+        service.output.add(OutputEntry {
+            service: service.name.to_arc(),
             entity_id: entity_id.into(),
             during: self.during.as_str().into(),
+            request_id,
             crash: Some(self.what),
             text: self.reason.clone(),
             ..OutputEntry::default()
-        }
+        });
     }
 }
 

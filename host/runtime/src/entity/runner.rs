@@ -19,7 +19,6 @@ use crate::entity::ids::Ids;
 use crate::entity::instance::LiveInstance;
 use crate::entity::receipts;
 use crate::entity::turn::{EntityChange, Turn, TurnOutcome};
-use crate::output::OutputEntry;
 use crate::registry::Registry;
 use crate::registry::canary::TurnEnd;
 use crate::request::{CallError, Request};
@@ -416,10 +415,7 @@ impl Runner {
     ) {
         let (address, service) = (&guard.actor.address, live.service.name.to_arc());
         let report = CrashReport::of(failure, during);
-        live.service.output.add(OutputEntry {
-            request_id: request.request_id.clone(),
-            ..report.entry(service.clone(), address.id.as_str())
-        });
+        report.add_output(&live.service, address.id.as_str(), request.request_id.clone());
         if let Some(left_out) = self.crashes.warnings.admit(&service, clock::now()) {
             tracing::warn!(
                 %address, what = report.what, during = report.during, reason = report.reason,
