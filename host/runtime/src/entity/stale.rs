@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use crate::entity::entities::Entities;
 use crate::entity::load::Home;
-use crate::entity::turn::{Turn, TurnOutcome};
+use crate::entity::turn::TurnOutcome;
 use crate::request::{CallError, Request};
-use stead_common::{Address, Epoch, Fence, Status, clock};
+use stead_common::{Address, Status, clock};
 use stead_wasm::{Answer, Failure};
 
 impl Entities {
@@ -38,22 +38,7 @@ impl Entities {
             tokio::time::timeout_at(request.deadline, load).await.map_err(|_| {
                 Status::deadline_exceeded("the deadline passed before the entity was read")
             })??;
-        let runner = &commands.runner;
-        let turn = Turn {
-            request,
-            trace: request.trace.clone(),
-            address: &address,
-            instance: &mut loaded.instance,
-            service: &request.service,
-            seq: loaded.seq,
-            // Nothing is stored.
-            fence: Fence { shard: runner.owned_shards.shard_of(&address), epoch: Epoch(0) },
-            ids: &runner.ids,
-            now_ms: clock::unix_ms(),
-            next_snapshot: &mut clock::now(),
-            shadow: None,
-        };
-        match turn.run() {
+        match self.unstored_turn(request, &address, &mut loaded, &mut clock::now()).run() {
             TurnOutcome::Answered(Ok(Answer::Reply(reply))) => Ok(reply),
             TurnOutcome::Answered(Ok(Answer::None)) => Ok(Bytes::new()),
             TurnOutcome::Answered(Err(status)) => Err(status),

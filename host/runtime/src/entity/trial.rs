@@ -3,7 +3,7 @@
 use crate::entity::crash::CrashReport;
 use crate::entity::entities::Entities;
 use crate::entity::inspect::check_reached;
-use crate::entity::load::Home;
+use crate::entity::load::{Home, LoadedInstance};
 use crate::entity::turn::{EntityChange, Turn, TurnOutcome};
 use crate::request::Request;
 use stead_common::{Address, EntityId, Epoch, Fence, Message, Seq, Status, clock, limits};
@@ -45,21 +45,8 @@ impl Entities {
         let _permit = loader.permit(&address).await;
         let mut loaded = loader.load(service, &address, at, Home::Alone).await?;
         check_reached(loaded.seq, at)?;
-        let runner = &self.inner.commands.runner;
-        let mut turn = Turn {
-            request,
-            trace: request.trace.clone(),
-            address: &address,
-            instance: &mut loaded.instance,
-            service,
-            seq: loaded.seq,
-            // Nothing is stored.
-            fence: Fence { shard: runner.owned_shards.shard_of(&address), epoch: Epoch(0) },
-            ids: &runner.ids,
-            now_ms: clock::unix_ms(),
-            next_snapshot: &mut (clock::now() + limits::CALL_DEADLINE_MAX),
-            shadow: None,
-        };
+        let mut next_snapshot = clock::now() + limits::CALL_DEADLINE_MAX;
+        let mut turn = self.unstored_turn(request, &address, &mut loaded, &mut next_snapshot);
         let handled = turn.handle();
         let output = turn.instance.take_output();
         let (mut events, mut effects, mut timers) = (Vec::new(), Vec::new(), Vec::new());
@@ -84,5 +71,29 @@ impl Entities {
             }
         };
         Ok(Trial { seq: loaded.seq, end, output, events, effects, timers })
+    }
+
+    /// A turn whose write is never stored, so its fence has no epoch.
+    pub(super) fn unstored_turn<'a>(
+        &'a self,
+        request: &'a Request,
+        address: &'a Address,
+        loaded: &'a mut LoadedInstance,
+        next_snapshot: &'a mut clock::Instant,
+    ) -> Turn<'a> {
+        let runner = &self.inner.commands.runner;
+        Turn {
+            request,
+            trace: request.trace.clone(),
+            address,
+            instance: &mut loaded.instance,
+            service: &request.service,
+            seq: loaded.seq,
+            fence: Fence { shard: runner.owned_shards.shard_of(address), epoch: Epoch(0) },
+            ids: &runner.ids,
+            now_ms: clock::unix_ms(),
+            next_snapshot,
+            shadow: None,
+        }
     }
 }
