@@ -9,6 +9,7 @@ use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
 use crate::entity::keys;
+use crate::kind::call::to_stored;
 use crate::request::{CallError, Request};
 use stead_common::{Status, limits};
 use stead_journal::{Commit, Receipt, StoredCall};
@@ -36,7 +37,7 @@ pub(super) fn issue(request: &Request, answer: &Answer, now_ms: u64) -> Option<R
     let (content, reply) = match answer {
         Answer::Reply(reply) => (ReceiptContent::Reply, reply.clone()),
         Answer::None => (ReceiptContent::Reply, Bytes::new()),
-        Answer::Forward(call) => (ReceiptContent::Forward, encode(call)),
+        Answer::Forward(call) => (ReceiptContent::Forward, to_stored(call.clone()).encode().into()),
     };
     Some(Receipt {
         key: key.clone(),
@@ -67,11 +68,6 @@ pub(super) fn answer(request: &Request, receipt: &Receipt) -> Result<Answer, Cal
     )
     .with_http(422)
     .into())
-}
-
-fn encode(call: &Call) -> Bytes {
-    let Call { service, method, payload, metadata } = call.clone();
-    StoredCall { service, method, payload, metadata, ..StoredCall::default() }.encode().into()
 }
 
 fn decode(bytes: &Bytes) -> Option<Call> {

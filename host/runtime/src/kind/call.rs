@@ -35,16 +35,7 @@ pub(super) fn effect(
         let only_for = "the effects of a workflow";
         return Err(Violation::OptionNotAllowed { option: RESULT_TO, only_for });
     }
-    let Call { service, method, payload, metadata } = without_options(call);
-    let call = StoredCall {
-        service,
-        method,
-        payload,
-        metadata,
-        timeout_ms,
-        result_to,
-        ..StoredCall::default()
-    };
+    let call = StoredCall { timeout_ms, result_to, ..to_stored(without_options(call)) };
     Ok(PlannedEffect { call, synchronous })
 }
 
@@ -56,6 +47,10 @@ pub(super) fn forward(call: Call) -> Result<Call, Violation> {
     }
     text(&call, KEY)?;
     Ok(without_options(call))
+}
+
+pub fn to_stored(Call { service, method, payload, metadata }: Call) -> StoredCall {
+    StoredCall { service, method, payload, metadata, ..StoredCall::default() }
 }
 
 /// The key stays: it counts when the call is made.
