@@ -99,10 +99,9 @@ pub(super) fn take(outbox: &Arc<Outbox>, write: FollowUp) -> Vec<oneshot::Receiv
 
 /// Delivers a dead letter after all. The store knows already.
 pub(super) fn revive(outbox: &Arc<Outbox>, row: OutboxRow, fence: Fence) {
-    let batch = EffectBatch::read(row, fence);
+    let effect = PendingEffect::read(row, fence);
     let mut state = outbox.state.lock();
-    let is_new = batch.effects.iter().all(|effect| state.remember(effect));
-    if is_new && !outbox.is_stopped() {
-        lanes::enqueue(outbox, &mut state, batch);
+    if state.remember(&effect) && !outbox.is_stopped() {
+        lanes::enqueue(outbox, &mut state, EffectBatch::of(effect));
     }
 }

@@ -75,8 +75,8 @@ impl PendingEffect {
 }
 
 impl EffectBatch {
-    pub(super) fn read(row: OutboxRow, fence: Fence) -> Self {
-        let effect = PendingEffect::read(row, fence);
+    /// Of an effect that was read from the store.
+    pub(super) fn of(effect: PendingEffect) -> Self {
         Self { source: effect.source.clone(), commit: None, effects: vec![effect] }
     }
 

@@ -70,7 +70,7 @@ fn follow(outbox: &Outbox, events: Vec<ShardEvent>) {
                     shard.is_leaving = true;
                     // Commands must not wait for what is not begun here.
                     let held = shard.loading.as_mut().map(ShardLoading::skip_held);
-                    remove(&mut state, held.unwrap_or_default());
+                    state.remove_all(held.unwrap_or_default());
                 }
             }
         }
@@ -93,14 +93,8 @@ fn make_room(outbox: &Outbox) {
         }
         shard.reload_released();
     }
-    remove(&mut state, held);
+    state.remove_all(held);
     outbox.count_known(&state);
-}
-
-fn remove(state: &mut State, batches: Vec<EffectBatch>) {
-    for effect in batches.iter().flat_map(|batch| &batch.effects) {
-        state.remove(&effect.to_ref());
-    }
 }
 
 /// The shards to read a page of, all after the same effect; none if there is nothing to read, or no
@@ -201,19 +195,14 @@ fn take_page(outbox: &Arc<Outbox>, fences: &[Fence], rows: Vec<OutboxRow>) -> Ve
 fn add(outbox: &Arc<Outbox>, state: &mut State, row: OutboxRow, epoch: Epoch) {
     let fence = Fence { shard: row.shard, epoch };
     let wait = Duration::from_millis(row.due_ms.saturating_sub(clock::unix_ms()));
-    if !wait.is_zero() {
-        let effect = PendingEffect::read(row, fence);
-        state.remember(&effect);
-        let at = clock::now() + wait.min(limits::EFFECT_BACKOFF_MAX);
-        state.retries.insert((at, effect.id), effect);
-        outbox.signals.retry.notify_one();
-        return;
+    let effect = PendingEffect::read(row, fence);
+    state.remember(&effect);
+    if wait.is_zero() {
+        return enqueue(outbox, state, EffectBatch::of(effect));
     }
-    let batch = EffectBatch::read(row, fence);
-    for effect in &batch.effects {
-        state.remember(effect);
-    }
-    enqueue(outbox, state, batch);
+    let at = clock::now() + wait.min(limits::EFFECT_BACKOFF_MAX);
+    state.retries.insert((at, effect.id), effect);
+    outbox.signals.retry.notify_one();
 }
 
 /// Everything of these shards was read, except for effects that had no room meanwhile. Returns the

@@ -203,7 +203,7 @@ impl State {
         self.known.get(&id).map(|(epoch, _)| *epoch)
     }
 
-    pub(super) fn remove(&mut self, effect: &EffectRef) {
+    fn remove(&mut self, effect: &EffectRef) {
         if self.epoch_of(effect.id) != Some(effect.fence.epoch) {
             return;
         }
@@ -215,6 +215,12 @@ impl State {
             if taken.effects == 0 {
                 self.types.remove(&journal);
             }
+        }
+    }
+
+    pub(super) fn remove_all(&mut self, batches: Vec<EffectBatch>) {
+        for effect in batches.iter().flat_map(|batch| &batch.effects) {
+            self.remove(&effect.to_ref());
         }
     }
 
@@ -239,9 +245,7 @@ impl State {
             // The store has what an earlier epoch has left.
             let earlier = self.shards.insert(fence.shard, ShardEffects::new(fence.epoch));
             let held = earlier.and_then(|shard| shard.loading).map(ShardLoading::into_held);
-            for effect in held.iter().flatten().flat_map(|batch| &batch.effects) {
-                self.remove(&effect.to_ref());
-            }
+            self.remove_all(held.unwrap_or_default());
         }
         self.shards.get_mut(&fence.shard).filter(|shard| shard.epoch == fence.epoch)
     }
