@@ -28,27 +28,20 @@ impl HostCalls for ActionCalls {
             let Some(input) = &mut self.input else { return Ok(None) };
             let idle = clock::now() + limits::STREAM_IDLE_MAX;
             let until = idle.min(self.request.deadline);
-            match tokio::time::timeout_at(until, input.next()).await {
+            let end = match tokio::time::timeout_at(until, input.next()).await {
                 Ok(Some(Ok(message))) => {
                     self.actions.metrics.stream_messages_in.inc();
-                    Ok(Some(message))
-                }
-                Ok(Some(Err(status))) => {
-                    self.input = None;
-                    Err(self.gone(status))
-                }
-                Ok(None) => {
-                    self.input = None;
-                    Ok(None)
+                    return Ok(Some(message));
                 }
                 Err(_) if clock::now() >= self.request.deadline => {
-                    Err(CallerGone::DeadlineExceeded)
+                    return Err(CallerGone::DeadlineExceeded);
                 }
-                Err(_) => {
-                    self.input = None;
-                    Err(self.gone(idle_for("sent nothing")))
-                }
-            }
+                Ok(None) => Ok(None),
+                Ok(Some(Err(status))) => Err(self.gone(status)),
+                Err(_) => Err(self.gone(idle_for("sent nothing"))),
+            };
+            self.input = None;
+            end
         }
         .boxed()
     }
