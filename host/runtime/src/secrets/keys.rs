@@ -78,12 +78,7 @@ impl SecretKeys {
         let payload = Payload { msg: value.as_bytes(), aad: name.as_bytes() };
         let encrypted = key.cipher.encrypt(&XNonce::from(nonce), payload);
         let encrypted = encrypted.map_err(|_| io::Error::other("the value cannot be encrypted"))?;
-        let mut sealed = Vec::with_capacity(HEAD + encrypted.len());
-        sealed.push(VERSION);
-        sealed.extend_from_slice(&key.id);
-        sealed.extend_from_slice(&nonce);
-        sealed.extend_from_slice(&encrypted);
-        Ok(sealed)
+        Ok([&[VERSION][..], &key.id, &nonce, &encrypted].concat())
     }
 
     /// The value, and whether it is encrypted with an earlier key.
