@@ -155,6 +155,7 @@ Examples:
   stead serve --listen 127.0.0.1:0 --admin 127.0.0.1:0 --ports-file ports.json
   stead serve --listen 0.0.0.0:443 --tls-certificate cert.pem --tls-key key.pem";
 
+// A field is named as the key of its setting, with `_` for `.`: the configuration finds it by that name.
 #[derive(Debug, Args)]
 #[command(after_help = SERVE_HELP)]
 pub struct ServeArgs {

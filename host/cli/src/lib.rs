@@ -47,7 +47,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
 
 use crate::args::{Cli, CliCommand, StoreCommand};
 use crate::failed::Failed;
@@ -59,7 +59,9 @@ use stead_wasm::compile;
 pub type RunNode = fn(Config) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
 pub fn main(run_node: RunNode) -> ExitCode {
-    let cli = Cli::parse();
+    let matches = Cli::command().get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let typed = matches.subcommand().map_or(&matches, |(_, typed)| typed);
     match cli.command {
         CliCommand::InternalValidate => return compile::validate_main(),
         CliCommand::InternalCompile => return compile::compile_main(),
@@ -67,7 +69,7 @@ pub fn main(run_node: RunNode) -> ExitCode {
         _ => {}
     }
     let out = Printer::new(cli.format);
-    match run(cli.command, run_node, &out).and_then(|()| out.finish()) {
+    match run(cli.command, typed, run_node, &out).and_then(|()| out.finish()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failed) => {
             out.fail(&failed);
@@ -76,9 +78,14 @@ pub fn main(run_node: RunNode) -> ExitCode {
     }
 }
 
-fn run(command: CliCommand, run_node: RunNode, out: &Printer) -> Result<(), Failed> {
+fn run(
+    command: CliCommand,
+    typed: &ArgMatches,
+    run_node: RunNode,
+    out: &Printer,
+) -> Result<(), Failed> {
     match command {
-        CliCommand::Serve(args) => serve::run(*args, run_node),
+        CliCommand::Serve(args) => serve::run(*args, typed, run_node),
         CliCommand::New(args) => new::run(&args, out),
         CliCommand::Dev(args) => on_runtime(dev::run(args, out)),
         CliCommand::Build(args) => on_runtime(build::run(args, out)),

@@ -1,5 +1,10 @@
 //! `stead serve`: runs a node with the settings from flags, environment and file.
 
+use std::ffi::OsStr;
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Id};
+
 use crate::RunNode;
 use crate::args::ServeArgs;
 use crate::failed::Failed;
@@ -7,15 +12,15 @@ use stead_common::config::{Config, Overrides};
 use stead_common::log;
 use stead_journal::OpenError;
 
-pub fn run(args: ServeArgs, run_node: RunNode) -> Result<(), Failed> {
+pub fn run(args: ServeArgs, typed: &ArgMatches, run_node: RunNode) -> Result<(), Failed> {
     if args.until_stdin_ends {
         let watch = std::thread::Builder::new().name("stdin".into());
         watch
             .spawn(stop_at_the_end_of_stdin)
             .map_err(|error| Failed::local(format!("cannot start threads: {error}")))?;
     }
-    let config =
-        Config::resolve(overrides(args)).map_err(|error| Failed::usage(error.to_string()))?;
+    let config = Config::resolve(overrides(args, typed))
+        .map_err(|error| Failed::usage(error.to_string()))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("stead")
@@ -41,81 +46,69 @@ fn stop_at_the_end_of_stdin() {
     let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::TERM);
 }
 
-fn overrides(args: ServeArgs) -> Overrides {
-    let access = args.access;
-    let list = |values: Vec<String>| (!values.is_empty()).then(|| values.join(","));
-    Overrides {
-        config: args.config,
-        data: args.data,
-        cache: args.cache,
-        listen: args.listen,
-        admin: args.admin,
-        ports_file: args.ports_file,
-        tls_certificate: args.tls_certificate,
-        tls_key: args.tls_key,
-        cors_allowed_origins: list(access.cors_allowed_origins),
-        cors_max_age: access.cors_max_age,
-        allowed_hosts: list(access.allowed_hosts),
-        jwt_keys: access.jwt_keys,
-        jwt_issuer: list(access.jwt_issuer),
-        jwt_audience: list(access.jwt_audience),
-        openapi: access.openapi,
-        hot_entities: args.hot_entities,
-        hot_memory: args.hot_memory,
-        effect_tries: args.effect_tries,
-        live_every: args.live_every,
-        store: args.store,
-        peer: args.peer,
-        advertise: args.advertise,
-        join: list(args.join),
-        zone: args.zone,
-        capacity: args.capacity,
-        shards: args.shards,
-        fast_failover: args.fast_failover.then(|| "true".into()),
-        peer_tls_certificate: args.peer_tls_certificate,
-        peer_tls_key: args.peer_tls_key,
-        peer_tls_ca: args.peer_tls_ca,
-        version_for_tests: args.version_for_tests,
-        log_format: args.log_format,
-        log_filter: args.log_filter,
-        collector: args.collector,
-    }
+/// The flags that were typed. The configuration finds each by the key of its setting, and parses it.
+fn overrides(args: ServeArgs, typed: &ArgMatches) -> Overrides {
+    let names = typed.ids().map(Id::as_str);
+    let given = names.filter(|name| typed.value_source(name) == Some(ValueSource::CommandLine));
+    let flags = given.filter_map(|name| {
+        let values: Vec<_> = typed.get_raw(name)?.map(OsStr::to_string_lossy).collect();
+        Some((name.to_owned(), values.join(",")))
+    });
+    let ServeArgs { config, version_for_tests, .. } = args;
+    Overrides { config, version_for_tests, flags: flags.collect() }
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
+    use std::collections::HashMap;
+
+    use clap::{Args, CommandFactory, FromArgMatches};
 
     use super::*;
-    use crate::args::{Cli, CliCommand};
+    use crate::args::Cli;
+    use stead_common::config::SETTING_KEYS;
 
-    fn parsed(line: &str) -> Overrides {
-        match Cli::parse_from(line.split(' ')).command {
-            CliCommand::Serve(args) => overrides(*args),
-            other => panic!("{other:?}"),
-        }
+    fn parsed(line: &str) -> HashMap<String, String> {
+        let matches = Cli::command().get_matches_from(line.split(' '));
+        let typed = matches.subcommand_matches("serve").unwrap();
+        overrides(ServeArgs::from_arg_matches(typed).unwrap(), typed).flags
+    }
+
+    #[test]
+    fn every_flag_has_a_setting_and_only_secrets_have_no_flag() {
+        let serve = ServeArgs::augment_args(clap::Command::new("serve"));
+        let mut flags: Vec<_> = serve.get_arguments().map(|flag| flag.get_id().as_str()).collect();
+        flags.retain(|flag| !["config", "until_stdin_ends", "version_for_tests"].contains(flag));
+        flags.extend(["admin_token", "cluster_key", "cluster_key_previous"]);
+        flags.sort_unstable();
+        let mut keys = SETTING_KEYS.map(|key| key.replace('.', "_"));
+        keys.sort_unstable();
+        assert_eq!(keys[..], flags[..]);
     }
 
     #[test]
     fn no_flag_overrides_nothing() {
-        let overrides = parsed("stead serve");
-        assert_eq!(overrides.cors_allowed_origins, None);
-        assert_eq!((overrides.data, overrides.listen), (None, None));
+        assert_eq!(parsed("stead serve"), HashMap::new());
+    }
+
+    #[test]
+    fn a_flag_without_a_value_is_true() {
+        assert_eq!(parsed("stead serve --fast-failover")["fast_failover"], "true");
     }
 
     #[test]
     fn repeated_origins_become_one_list() {
-        let overrides = parsed("stead serve --cors-origin https://a --cors-origin https://b");
-        assert_eq!(overrides.cors_allowed_origins.as_deref(), Some("https://a,https://b"));
+        let flags = parsed("stead serve --cors-origin https://a --cors-origin https://b");
+        assert_eq!(flags["cors_allowed_origins"], "https://a,https://b");
     }
 
     #[test]
     fn short_spellings_of_flags_are_taken() {
         let line = "stead serve --tls-cert c --tls-key k --hot-entities-max 5 --hot-bytes-max 1GiB --log debug";
-        let overrides = parsed(line);
-        assert_eq!(overrides.tls_certificate.as_deref(), Some("c"));
-        assert_eq!(overrides.hot_entities.as_deref(), Some("5"));
-        assert_eq!(overrides.hot_memory.as_deref(), Some("1GiB"));
-        assert_eq!(overrides.log_filter.as_deref(), Some("debug"));
+        let flags = parsed(line);
+        assert_eq!(flags["tls_certificate"], "c");
+        assert_eq!(flags["hot_entities"], "5");
+        assert_eq!(flags["hot_memory"], "1GiB");
+        assert_eq!(flags["log_filter"], "debug");
     }
 }

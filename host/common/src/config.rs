@@ -49,6 +49,7 @@ mod otlp;
 mod tls_files;
 mod value;
 
+use std::collections::HashMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -57,6 +58,7 @@ use std::time::Duration;
 use crate::config::layers::Layers;
 use crate::limits;
 
+pub use layers::SETTING_KEYS;
 pub use otlp::{OtlpBatches, OtlpConfig, OtlpProtocol, OtlpSignal, OtlpTarget};
 pub use tls_files::TlsFiles;
 
@@ -181,45 +183,10 @@ pub struct CorsConfig {
 pub struct Overrides {
     /// `--config`
     pub config: Option<PathBuf>,
-    pub data: Option<String>,
-    pub listen: Option<String>,
-    pub admin: Option<String>,
-    pub cache: Option<String>,
-    pub ports_file: Option<String>,
-    pub tls_certificate: Option<String>,
-    pub tls_key: Option<String>,
-    /// Separated by commas.
-    pub cors_allowed_origins: Option<String>,
-    pub cors_max_age: Option<String>,
-    /// Separated by commas.
-    pub allowed_hosts: Option<String>,
-    pub jwt_keys: Option<String>,
-    /// Separated by commas, like the audiences.
-    pub jwt_issuer: Option<String>,
-    pub jwt_audience: Option<String>,
-    pub openapi: Option<String>,
-    pub hot_entities: Option<String>,
-    pub hot_memory: Option<String>,
-    pub effect_tries: Option<String>,
-    pub live_every: Option<String>,
-    pub store: Option<String>,
-    pub peer: Option<String>,
-    pub advertise: Option<String>,
-    /// Separated by commas.
-    pub join: Option<String>,
-    pub zone: Option<String>,
-    pub capacity: Option<String>,
-    pub shards: Option<String>,
-    pub fast_failover: Option<String>,
-    pub peer_tls_certificate: Option<String>,
-    pub peer_tls_key: Option<String>,
-    pub peer_tls_ca: Option<String>,
     /// Tests of updates pretend to be another version of Stead.
     pub version_for_tests: Option<String>,
-    /// `text` or `json`
-    pub log_format: Option<String>,
-    pub log_filter: Option<String>,
-    pub collector: Option<String>,
+    /// By the name of the flag with `_` for `-`, as in `tls_key`. Lists are separated by commas.
+    pub flags: HashMap<String, String>,
 }
 
 /// Why the configuration was refused. Nothing was started.
@@ -291,7 +258,7 @@ impl Config {
     /// Reads the environment and the configuration file of this process.
     pub fn resolve(overrides: Overrides) -> Result<Self, ConfigError> {
         let environment = |name: &str| std::env::var_os(name);
-        let named = overrides.config.clone().or_else(|| {
+        let named = overrides.config.or_else(|| {
             environment("STEAD_CONFIG").filter(|path| !path.is_empty()).map(PathBuf::from)
         });
         let file = match named {
@@ -302,13 +269,12 @@ impl Config {
             }
         };
         let file = file.as_ref().map(|(text, path)| (path.as_path(), text.as_str()));
-        let version = overrides.version_for_tests.clone();
-        let layers = Layers::new(overrides, &environment, file)?;
+        let layers = Layers::new(overrides.flags, &environment, file)?;
         let mut config = Self::from_layers(&layers)?;
         let collector = layers.get("collector", value::collector)?;
         config.otlp = otlp::resolve(collector, &environment)
             .map_err(|wrong| ConfigError::Invalid { origin: wrong.name, reason: wrong.reason })?;
-        if let (Some(cluster), Some(version)) = (&mut config.cluster, version) {
+        if let (Some(cluster), Some(version)) = (&mut config.cluster, overrides.version_for_tests) {
             cluster.version = version;
         }
         Ok(config)
@@ -490,7 +456,11 @@ mod tests {
             environment.iter().find(|(key, _)| *key == name).map(|(_, text)| OsString::from(text))
         };
         let file = (Path::new("/etc/stead/stead.toml"), file);
-        Config::from_layers(&Layers::new(overrides, &environment, Some(file))?)
+        Config::from_layers(&Layers::new(overrides.flags, &environment, Some(file))?)
+    }
+
+    fn flag(name: &str, value: &str) -> Overrides {
+        Overrides { flags: [(name.into(), value.into())].into(), ..Overrides::default() }
     }
 
     fn refusal(overrides: Overrides, environment: &[(&str, &str)], file: &str) -> String {
@@ -510,7 +480,7 @@ mod tests {
     fn flags_win_over_environment_over_file() {
         let file = "listen = '127.0.0.1:1'\nadmin = '127.0.0.1:2'\ndata = 'here'";
         let environment = [("STEAD_LISTEN", "127.0.0.1:3"), ("STEAD_ADMIN", "127.0.0.1:4")];
-        let overrides = Overrides { listen: Some("127.0.0.1:5".into()), ..Overrides::default() };
+        let overrides = flag("listen", "127.0.0.1:5");
         let config = resolve(overrides, &environment, file).unwrap();
         assert_eq!(config.listen.port(), 5);
         assert_eq!(config.admin.port(), 4);
@@ -570,7 +540,7 @@ mod tests {
 
     #[test]
     fn a_bad_value_names_its_flag_or_variable() {
-        let overrides = Overrides { listen: Some("nowhere".into()), ..Overrides::default() };
+        let overrides = flag("listen", "nowhere");
         let text = refusal(overrides, &[], "");
         assert!(text.starts_with("--listen: \"nowhere\" is not an address"), "{text}");
         let text = refusal(Overrides::default(), &[("STEAD_HOT_MEMORY", "4 apples")], "");

@@ -1,11 +1,12 @@
 //! Finds each setting: in its flag, else in its variable, else in the file.
 
+use std::collections::HashMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
-use crate::config::{ConfigError, Overrides};
+use crate::config::ConfigError;
 
 /// A setting before it is parsed.
 pub(super) struct RawSetting {
@@ -15,9 +16,44 @@ pub(super) struct RawSetting {
     origin: String,
 }
 
-/// The key of a setting in `stead.toml`, and the value of its flag. The name of the variable
-/// follows from the key.
-type KeyAndFlag = (&'static str, Option<String>);
+/// The keys of all settings in `stead.toml`. The names of flag and variable follow from the key.
+pub const SETTING_KEYS: [&str; 35] = [
+    "data",
+    "cache",
+    "listen",
+    "admin",
+    "ports_file",
+    "admin_token",
+    "tls.certificate",
+    "tls.key",
+    "cors.allowed_origins",
+    "cors.max_age",
+    "allowed_hosts",
+    "jwt.keys",
+    "jwt.issuer",
+    "jwt.audience",
+    "openapi",
+    "hot.entities",
+    "hot.memory",
+    "effect_tries",
+    "live_every",
+    "store",
+    "peer",
+    "advertise",
+    "join",
+    "zone",
+    "capacity",
+    "shards",
+    "fast_failover",
+    "cluster_key",
+    "cluster_key_previous",
+    "peer_tls.certificate",
+    "peer_tls.key",
+    "peer_tls.ca",
+    "log.format",
+    "log.filter",
+    "collector",
+];
 
 pub(super) struct Layers {
     settings: Vec<(&'static str, RawSetting)>,
@@ -25,53 +61,17 @@ pub(super) struct Layers {
 
 impl Layers {
     pub(super) fn new(
-        flags: Overrides,
+        mut flags: HashMap<String, String>,
         environment: &dyn Fn(&str) -> Option<OsString>,
         file: Option<(&Path, &str)>,
     ) -> Result<Self, ConfigError> {
-        let rows: [KeyAndFlag; 35] = [
-            ("data", flags.data),
-            ("cache", flags.cache),
-            ("listen", flags.listen),
-            ("admin", flags.admin),
-            ("ports_file", flags.ports_file),
-            ("admin_token", None),
-            ("tls.certificate", flags.tls_certificate),
-            ("tls.key", flags.tls_key),
-            ("cors.allowed_origins", flags.cors_allowed_origins),
-            ("cors.max_age", flags.cors_max_age),
-            ("allowed_hosts", flags.allowed_hosts),
-            ("jwt.keys", flags.jwt_keys),
-            ("jwt.issuer", flags.jwt_issuer),
-            ("jwt.audience", flags.jwt_audience),
-            ("openapi", flags.openapi),
-            ("hot.entities", flags.hot_entities),
-            ("hot.memory", flags.hot_memory),
-            ("effect_tries", flags.effect_tries),
-            ("live_every", flags.live_every),
-            ("store", flags.store),
-            ("peer", flags.peer),
-            ("advertise", flags.advertise),
-            ("join", flags.join),
-            ("zone", flags.zone),
-            ("capacity", flags.capacity),
-            ("shards", flags.shards),
-            ("fast_failover", flags.fast_failover),
-            ("cluster_key", None),
-            ("cluster_key_previous", None),
-            ("peer_tls.certificate", flags.peer_tls_certificate),
-            ("peer_tls.key", flags.peer_tls_key),
-            ("peer_tls.ca", flags.peer_tls_ca),
-            ("log.format", flags.log_format),
-            ("log.filter", flags.log_filter),
-            ("collector", flags.collector),
-        ];
         let mut in_file = match file {
-            Some((path, text)) => parse(path, text, &rows)?,
+            Some((path, text)) => parse(path, text)?,
             None => Vec::new(),
         };
         let mut settings = Vec::new();
-        for (key, flag) in rows {
+        for key in SETTING_KEYS {
+            let flag = flags.remove(&key.replace('.', "_"));
             let found = match (flag, variable(key, environment)?) {
                 (Some(text), _) => Some(RawSetting {
                     value: Value::String(text),
@@ -129,27 +129,19 @@ fn variable(
 }
 
 /// The settings of a file with their full keys.
-fn parse(
-    path: &Path,
-    text: &str,
-    rows: &[KeyAndFlag],
-) -> Result<Vec<(String, RawSetting)>, ConfigError> {
+fn parse(path: &Path, text: &str) -> Result<Vec<(String, RawSetting)>, ConfigError> {
     let table: Table = text.parse().map_err(|error: toml::de::Error| ConfigError::Syntax {
         path: path.to_owned(),
         reason: error.to_string(),
     })?;
     let mut flat = Vec::new();
-    flatten("", table, rows, &mut flat);
+    flatten("", table, &mut flat);
     let base = path.parent();
     flat.into_iter()
         .map(|(key, value)| {
-            if !rows.iter().any(|(known, _)| *known == key) {
-                let known: Vec<&str> = rows.iter().map(|(known, _)| *known).collect();
-                return Err(ConfigError::UnknownKey {
-                    path: path.to_owned(),
-                    key,
-                    known: known.join(", "),
-                });
+            if !SETTING_KEYS.contains(&key.as_str()) {
+                let known = SETTING_KEYS.join(", ");
+                return Err(ConfigError::UnknownKey { path: path.to_owned(), key, known });
             }
             let origin = format!("{}, key `{key}`", path.display());
             Ok((key, RawSetting { value, base: base.map(Path::to_owned), origin }))
@@ -157,13 +149,13 @@ fn parse(
         .collect()
 }
 
-fn flatten(prefix: &str, table: Table, rows: &[KeyAndFlag], into: &mut Vec<(String, Value)>) {
+fn flatten(prefix: &str, table: Table, into: &mut Vec<(String, Value)>) {
     for (name, value) in table {
         let key = format!("{prefix}{name}");
         match value {
             // If a setting is a table, it stays one, so that parsing it fails.
-            Value::Table(inner) if !rows.iter().any(|(known, _)| *known == key) => {
-                flatten(&format!("{key}."), inner, rows, into);
+            Value::Table(inner) if !SETTING_KEYS.contains(&key.as_str()) => {
+                flatten(&format!("{key}."), inner, into);
             }
             value => into.push((key, value)),
         }
