@@ -9,7 +9,7 @@ use wasmtime::component::Linker;
 use wasmtime::{AsContextMut, StoreContextMut};
 
 use crate::bindings::stead::function::{calls, types};
-use crate::contract::{CallerGone, HostCalls};
+use crate::contract::HostCalls;
 use crate::convert;
 use crate::failure::Interrupt;
 use crate::store::StoreData;
@@ -48,7 +48,7 @@ pub fn add_to_linker(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
 async fn receive(mut store: StoreContextMut<'_, StoreData>) -> wasmtime::Result<ReceiveResult> {
     let received = host_calls(&mut store)?.receive().await;
     resume(&mut store);
-    Ok((received.map(|message| message.map(Vec::from)).map_err(gone),))
+    Ok((received.map(|message| message.map(Vec::from)),))
 }
 
 async fn send(
@@ -64,7 +64,7 @@ async fn send(
     let sent = host_calls.send(answer, effects).await;
     resume(&mut store);
     let sent = sent.map_err(|reason| wasmtime::Error::new(Interrupt::Malformed(reason)))?;
-    Ok((sent.map_err(gone),))
+    Ok((sent,))
 }
 
 async fn call(
@@ -83,7 +83,7 @@ async fn sleep(
 ) -> wasmtime::Result<SleepResult> {
     let slept = host_calls(&mut store)?.sleep(Duration::from_millis(ms)).await;
     resume(&mut store);
-    Ok((slept.map_err(gone),))
+    Ok((slept,))
 }
 
 /// Passes on what the guest has printed, so that it can be seen while the guest waits.
@@ -112,13 +112,6 @@ fn host_calls<'a>(
 pub fn resume(store: &mut StoreContextMut<'_, StoreData>) {
     store.data_mut().resume();
     store.as_context_mut().set_epoch_deadline(1);
-}
-
-fn gone(gone: CallerGone) -> calls::Gone {
-    match gone {
-        CallerGone::Cancelled => calls::Gone::Cancelled,
-        CallerGone::DeadlineExceeded => calls::Gone::DeadlineExceeded,
-    }
 }
 
 fn forbidden<T>() -> wasmtime::Result<T> {

@@ -9,6 +9,10 @@ use futures_util::future::BoxFuture;
 use stead_common::trace::Trace;
 use stead_common::{Code, Message, Status};
 
+// The host has nothing to check or to change in these, so it uses them as they are generated.
+pub use crate::bindings::stead::function::calls::Gone as CallerGone;
+pub use crate::bindings::stead::function::types::{Due, EntityType, Setting};
+
 /// The interfaces that a component implements beside `discovery`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Interfaces {
@@ -26,22 +30,6 @@ pub struct Description {
     pub file_descriptor_set: Vec<u8>,
     pub entity_types: Vec<EntityType>,
     pub sdk: String,
-}
-
-#[derive(Clone, Debug)]
-pub struct EntityType {
-    pub service: String,
-    pub kind: String,
-    pub journal_name: String,
-    pub snapshot_every: u32,
-    pub passivate_after_ms: u32,
-    pub settings: Vec<Setting>,
-}
-
-#[derive(Clone, Debug)]
-pub struct Setting {
-    pub name: String,
-    pub value: String,
 }
 
 /// The limits of one instance.
@@ -157,14 +145,6 @@ pub struct Timer {
     pub payload: Bytes,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Due {
-    /// After the command's `now_ms`.
-    AfterMs(u64),
-    /// Since 1970.
-    AtMs(u64),
-}
-
 /// The functions of the host that an action may call while it runs. A future that is dropped
 /// before it is ready MUST leave nothing half done that the caller could notice.
 pub trait HostCalls: Send {
@@ -190,11 +170,4 @@ pub trait HostCalls: Send {
 
     /// Adds to the answer before its next message.
     fn add_metadata(&mut self, metadata: AnswerMetadata);
-}
-
-/// Why the caller of an action sends and receives nothing more.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CallerGone {
-    Cancelled,
-    DeadlineExceeded,
 }

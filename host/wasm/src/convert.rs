@@ -8,8 +8,8 @@ use bytes::Bytes;
 use crate::bindings::stead::function::{calls, types};
 use crate::bindings::{action, discovery, entity};
 use crate::contract::{
-    Answer, Call, Command, Conclusion, Description, Due, Effect, EntityType, Interfaces, Outcome,
-    Rejection, Setting, StateChange, Timer, TimerChange,
+    Answer, Call, Command, Conclusion, Description, Effect, Interfaces, Outcome, Rejection,
+    StateChange, Timer, TimerChange,
 };
 use crate::failure::Failure;
 use stead_common::{Code, Message, limits, text};
@@ -55,24 +55,12 @@ pub fn description(
     interfaces: Interfaces,
 ) -> Result<Description, Failure> {
     at_most("entity types", answer.entity_types.len(), limits::ENTITY_TYPES_PER_MODULE_MAX)?;
-    let entity_types = answer.entity_types.into_iter().map(|entity_type| EntityType {
-        service: entity_type.service,
-        kind: entity_type.kind,
-        journal_name: entity_type.journal_name,
-        snapshot_every: entity_type.snapshot_every,
-        passivate_after_ms: entity_type.passivate_after_ms,
-        settings: entity_type.settings.into_iter().map(setting).collect(),
-    });
     Ok(Description {
         interfaces,
         file_descriptor_set: answer.file_descriptor_set,
-        entity_types: entity_types.collect(),
+        entity_types: answer.entity_types,
         sdk: answer.sdk,
     })
-}
-
-fn setting(setting: types::Setting) -> Setting {
-    Setting { name: setting.name, value: setting.value }
 }
 
 /// The answer of `restore` and `apply`, which a guest may refuse.
@@ -191,11 +179,7 @@ fn timer_change(change: types::TimerChange) -> Result<TimerChange, Failure> {
             limits::EVENT_BYTES_MAX
         )));
     }
-    let due = match timer.due {
-        types::Due::AfterMs(ms) => Due::AfterMs(ms),
-        types::Due::AtMs(ms) => Due::AtMs(ms),
-    };
-    let types::Timer { every_ms, method, payload, .. } = timer;
+    let types::Timer { due, every_ms, method, payload } = timer;
     Ok(TimerChange {
         name,
         timer: Some(Timer { due, every_ms, method, payload: Bytes::from(payload) }),
