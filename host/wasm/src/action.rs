@@ -105,11 +105,6 @@ impl ActionInstance {
     pub fn take_output(&mut self) -> Option<String> {
         self.store.data_mut().take_output()
     }
-
-    /// Linear memory in use, in bytes.
-    pub fn memory_bytes(&self) -> usize {
-        self.store.data().memory.bytes
-    }
 }
 
 #[cfg(test)]

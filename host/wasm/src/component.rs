@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use wasmtime::Store;
-use wasmtime::component::InstancePre;
+use wasmtime::component::{Instance, InstancePre};
 
 use crate::bindings::{action, discovery, entity, replicated, view};
 use crate::contract::{Description, InstanceLimits, Interfaces};
@@ -37,6 +37,8 @@ struct Inner {
     replicated: Option<replicated::GuestIndices>,
     granted: Granted,
 }
+
+type Started<T> = Result<(Store<StoreData>, T), Failure>;
 
 impl Component {
     pub(crate) fn link(
@@ -117,19 +119,15 @@ impl Component {
             memory_bytes_max: limits::GUEST_MEMORY_BYTES_DEFAULT,
             deadline: limits::GUEST_DEADLINE_DEFAULT,
         };
-        let mut store = self.store(limits, "discovery");
-        let described = store::call(&mut store, limits::GUEST_HOSTCALL_BYTES_MAX, |store| {
-            let instance = self.inner.synchronous.instantiate(&mut *store)?;
-            self.inner.discovery.load(&mut *store, &instance)?.call_describe(store)
+        let (_, described) = self.start(limits, "discovery", |store, instance| {
+            self.inner.discovery.load(&mut *store, instance)?.call_describe(store)
         })?;
         convert::description(described, self.inner.info.interfaces)
     }
 
-    pub(crate) fn entity(
-        &self,
-    ) -> Result<(&InstancePre<StoreData>, &entity::GuestIndices), Failure> {
+    pub(crate) fn entity(&self, limits: InstanceLimits, service: &str) -> Started<entity::Guest> {
         let Some(indices) = &self.inner.entity else { return Err(not_exported("entity")) };
-        Ok((&self.inner.synchronous, indices))
+        self.start(limits, service, |store, instance| indices.load(store, instance))
     }
 
     /// The last value says whether calls may wait, and so have to run on a fiber.
@@ -143,19 +141,36 @@ impl Component {
         })
     }
 
-    pub(crate) fn view(&self) -> Result<(&InstancePre<StoreData>, &view::GuestIndices), Failure> {
+    pub(crate) fn view(&self, limits: InstanceLimits, service: &str) -> Started<view::Guest> {
         let Some(indices) = &self.inner.view else { return Err(not_exported("view")) };
-        Ok((&self.inner.synchronous, indices))
+        self.start(limits, service, |store, instance| indices.load(store, instance))
     }
 
     pub(crate) fn replicated(
         &self,
-    ) -> Result<(&InstancePre<StoreData>, &replicated::GuestIndices), Failure> {
+        limits: InstanceLimits,
+        service: &str,
+    ) -> Started<replicated::Guest> {
         let Some(indices) = &self.inner.replicated else { return Err(not_exported("replicated")) };
-        Ok((&self.inner.synchronous, indices))
+        self.start(limits, service, |store, instance| indices.load(store, instance))
     }
 
-    pub(crate) fn store(&self, limits: InstanceLimits, service: &str) -> Store<StoreData> {
+    /// A fresh instance whose calls never wait. `load` gets from it what the caller needs.
+    fn start<T>(
+        &self,
+        limits: InstanceLimits,
+        service: &str,
+        load: impl FnOnce(&mut Store<StoreData>, &Instance) -> wasmtime::Result<T>,
+    ) -> Started<T> {
+        let mut store = self.store(limits, service);
+        let loaded = store::call(&mut store, limits::GUEST_HOSTCALL_BYTES_MAX, |store| {
+            let instance = self.inner.synchronous.instantiate(&mut *store)?;
+            load(store, &instance)
+        })?;
+        Ok((store, loaded))
+    }
+
+    fn store(&self, limits: InstanceLimits, service: &str) -> Store<StoreData> {
         let engine = self.inner.synchronous.engine();
         let mut store = store::new(engine, limits, service.into(), self.inner.long_calls.clone());
         if self.inner.info.imports_wasi {

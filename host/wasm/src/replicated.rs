@@ -26,12 +26,7 @@ impl Pooled for ReplicatedInstance {
         service: &str,
         limits: InstanceLimits,
     ) -> Result<Self, Failure> {
-        let (pre, indices) = component.replicated()?;
-        let mut store = component.store(limits, service);
-        let guest = store::call(&mut store, limits::GUEST_HOSTCALL_BYTES_MAX, |store| {
-            let instance = pre.instantiate(&mut *store)?;
-            indices.load(store, &instance)
-        })?;
+        let (store, guest) = component.replicated(limits, service)?;
         Ok(Self { store, guest, spent: false })
     }
 

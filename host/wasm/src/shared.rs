@@ -52,15 +52,9 @@ impl SharedInstance {
         entity_type: &str,
         limits: InstanceLimits,
     ) -> Result<Self, Failure> {
-        let (pre, indices) = component.entity()?;
-        let mut store = component.store(limits, entity_type);
-        let (guest, memories) = resident::memories_made(|| {
-            store::call(&mut store, limits::GUEST_HOSTCALL_BYTES_MAX, |store| {
-                let instance = pre.instantiate(&mut *store)?;
-                indices.load(store, &instance)
-            })
-        });
-        let running = Running { store, guest: guest? };
+        let (started, memories) = resident::memories_made(|| component.entity(limits, entity_type));
+        let (store, guest) = started?;
+        let running = Running { store, guest };
         let inner = Inner {
             entity_type: entity_type.into(),
             memories,
