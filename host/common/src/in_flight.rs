@@ -1,6 +1,7 @@
 //! Counts work that is in progress, such as the calls of a node, so that a drain can wait for its
 //! end.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -32,15 +33,7 @@ impl InFlight {
 
     /// Returns when no work is in progress. The caller has to make sure that no new work enters.
     pub async fn emptied(&self) {
-        loop {
-            let empty = self.0.empty.notified();
-            tokio::pin!(empty);
-            empty.as_mut().enable();
-            if self.count() == 0 {
-                return;
-            }
-            empty.await;
-        }
+        wait_until(&self.0.empty, || self.count() == 0).await;
     }
 }
 
@@ -49,6 +42,19 @@ impl Drop for InFlightPermit {
         if self.0.count.fetch_sub(1, Ordering::SeqCst) == 1 {
             self.0.empty.notify_waiters();
         }
+    }
+}
+
+/// Returns once `is_done` holds. Whoever may have made it hold must call `notify_waiters`.
+pub async fn wait_until(changed: &Notify, is_done: impl Fn() -> bool) {
+    loop {
+        // Waits from before the check on, so that a change right after the check is not missed.
+        let mut change = pin!(changed.notified());
+        change.as_mut().enable();
+        if is_done() {
+            return;
+        }
+        change.await;
     }
 }
 

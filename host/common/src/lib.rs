@@ -35,7 +35,7 @@ pub use id::{
     Address, Digest, EntityId, Epoch, Fence, Incarnation, JournalName, NodeId, Revision, Seq,
     ServiceName, Shard,
 };
-pub use in_flight::{InFlight, InFlightPermit};
+pub use in_flight::{InFlight, InFlightPermit, wait_until};
 pub use message::Message;
 pub use rollout::{Rollout, RolloutSteps};
 pub use status::{Code, Status};

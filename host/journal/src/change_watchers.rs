@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::store::{EntityWrite, ShardChange, ShardWrite};
-use stead_common::Address;
+use stead_common::{Address, wait_until};
 
 const PARTS: usize = 64;
 
@@ -112,15 +112,7 @@ impl ChangeWatch {
 
     /// Returns once there are more changes than `seen`.
     pub async fn after(&self, seen: u64) {
-        loop {
-            let changed = self.watched.changed.notified();
-            tokio::pin!(changed);
-            changed.as_mut().enable();
-            if self.count() != seen {
-                return;
-            }
-            changed.await;
-        }
+        wait_until(&self.watched.changed, || self.count() != seen).await;
     }
 }
 

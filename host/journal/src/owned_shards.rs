@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::{Notify, watch};
 
 use stead_common::clock::{self, BootTime};
-use stead_common::{Address, Epoch, Fence, Shard};
+use stead_common::{Address, Epoch, Fence, Shard, wait_until};
 
 /// The shards of a node without a cluster. They only spread its entities over locks.
 pub const ALONE_SHARDS: u32 = 64;
@@ -203,15 +203,7 @@ impl OwnedShards {
     /// Waits until all commands have left the shard. Close it first.
     pub async fn emptied(&self, shard: Shard) {
         let Some(slot) = self.slot(shard) else { return };
-        loop {
-            let empty = slot.empty.notified();
-            tokio::pin!(empty);
-            empty.as_mut().enable();
-            if slot.inside.load(Ordering::SeqCst) == 0 {
-                return;
-            }
-            empty.await;
-        }
+        wait_until(&slot.empty, || slot.inside.load(Ordering::SeqCst) == 0).await;
     }
 
     /// Allows answers from memory until this time. Only [`end_lease`](Self::end_lease) shortens a

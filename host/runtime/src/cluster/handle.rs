@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::grants::GrantedEpochs;
@@ -96,7 +96,7 @@ impl Cluster {
             incarnation: watch::Sender::new(registration.incarnation),
             store: tokio::sync::Mutex::new(store),
             poll_now: Notify::new(),
-            failed: watch::Sender::new(None),
+            failed: SetOnce::new(),
             leaving: watch::Sender::new(false),
             main: tokio::runtime::Handle::current(),
             stop: CancellationToken::new(),
@@ -189,14 +189,6 @@ impl Cluster {
 
     /// Returns when this process must end because another one has its identity.
     pub async fn failed(&self) -> Arc<str> {
-        let mut failed = self.0.failed.subscribe();
-        loop {
-            if let Some(reason) = failed.borrow_and_update().clone() {
-                return reason;
-            }
-            if failed.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
+        self.0.failed.wait().await.clone()
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::grants::GrantedEpochs;
@@ -44,7 +44,7 @@ pub struct ThisNode {
     pub store: tokio::sync::Mutex<OwnershipStore>,
     /// Makes the next poll happen now.
     pub poll_now: Notify,
-    pub failed: watch::Sender<Option<Arc<str>>>,
+    pub failed: SetOnce<Arc<str>>,
     /// Whether this process wants to give its shards away, even if the store says that it is
     /// active.
     pub leaving: watch::Sender<bool>,
@@ -157,7 +157,8 @@ impl ThisNode {
         tracing::error!(reason, "this node cannot stay a member");
         self.give_up();
         self.stop.cancel();
-        self.failed.send_replace(Some(reason.into()));
+        // A node fails only once.
+        let _ = self.failed.set(reason.into());
     }
 
     pub fn row(&self) -> Option<NodeRow> {
