@@ -40,25 +40,8 @@ pub struct KeyReader {
 struct KeyField {
     name: Box<str>,
     number: u32,
-    form: Form,
+    kind: Kind,
     default: FieldDefault,
-}
-
-/// How a value of the field's type is encoded. Enums are `Int32`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
-    String,
-    Bool,
-    Int32,
-    Int64,
-    Uint32,
-    Uint64,
-    Sint32,
-    Sint64,
-    Fixed32,
-    Fixed64,
-    Sfixed32,
-    Sfixed64,
 }
 
 /// The value of one key field in a request.
@@ -128,35 +111,37 @@ impl KeyReader {
 
 impl KeyReader {
     fn part<'a>(&self, field: &KeyField, value: WireValue<'a>) -> Result<KeyPart<'a>, KeyError> {
-        let part = match (field.form, value) {
-            (Form::String, WireValue::Bytes(bytes)) => {
+        let part = match (&field.kind, value) {
+            (Kind::String, WireValue::Bytes(bytes)) => {
                 let text = std::str::from_utf8(bytes)
                     .map_err(|_| self.invalid(format!("field {} is not UTF-8", field.name)))?;
                 KeyPart::Text(text)
             }
-            (Form::Fixed32, WireValue::Fixed32(bytes)) => {
+            (Kind::Fixed32, WireValue::Fixed32(bytes)) => {
                 KeyPart::Unsigned(u32::from_le_bytes(bytes).into())
             }
-            (Form::Sfixed32, WireValue::Fixed32(bytes)) => {
+            (Kind::Sfixed32, WireValue::Fixed32(bytes)) => {
                 KeyPart::Signed(i32::from_le_bytes(bytes).into())
             }
-            (Form::Fixed64, WireValue::Fixed64(bytes)) => {
+            (Kind::Fixed64, WireValue::Fixed64(bytes)) => {
                 KeyPart::Unsigned(u64::from_le_bytes(bytes))
             }
-            (Form::Sfixed64, WireValue::Fixed64(bytes)) => {
+            (Kind::Sfixed64, WireValue::Fixed64(bytes)) => {
                 KeyPart::Signed(i64::from_le_bytes(bytes))
             }
             // Longer varints than the type needs are cut, as every protobuf implementation does.
-            (Form::Bool, WireValue::Varint(value)) => KeyPart::Unsigned((value != 0).into()),
-            (Form::Int32, WireValue::Varint(value)) => KeyPart::Signed((value as i32).into()),
-            (Form::Int64, WireValue::Varint(value)) => KeyPart::Signed(value as i64),
-            (Form::Uint32, WireValue::Varint(value)) => KeyPart::Unsigned((value as u32).into()),
-            (Form::Uint64, WireValue::Varint(value)) => KeyPart::Unsigned(value),
-            (Form::Sint32, WireValue::Varint(value)) => {
+            (Kind::Bool, WireValue::Varint(value)) => KeyPart::Unsigned((value != 0).into()),
+            (Kind::Int32 | Kind::Enum(_), WireValue::Varint(value)) => {
+                KeyPart::Signed((value as i32).into())
+            }
+            (Kind::Int64, WireValue::Varint(value)) => KeyPart::Signed(value as i64),
+            (Kind::Uint32, WireValue::Varint(value)) => KeyPart::Unsigned((value as u32).into()),
+            (Kind::Uint64, WireValue::Varint(value)) => KeyPart::Unsigned(value),
+            (Kind::Sint32, WireValue::Varint(value)) => {
                 let value = value as u32;
                 KeyPart::Signed(((value >> 1) as i32 ^ -((value & 1) as i32)).into())
             }
-            (Form::Sint64, WireValue::Varint(value)) => {
+            (Kind::Sint64, WireValue::Varint(value)) => {
                 KeyPart::Signed((value >> 1) as i64 ^ -((value & 1) as i64))
             }
             _ => {
@@ -215,23 +200,13 @@ impl KeyField {
         if descriptor.containing_oneof().is_some_and(|oneof| !oneof.is_synthetic()) {
             return refuse("in a oneof, so that a request may be without it");
         }
-        let form = match descriptor.kind() {
-            Kind::String => Form::String,
-            Kind::Bool => Form::Bool,
-            Kind::Int32 | Kind::Enum(_) => Form::Int32,
-            Kind::Int64 => Form::Int64,
-            Kind::Uint32 => Form::Uint32,
-            Kind::Uint64 => Form::Uint64,
-            Kind::Sint32 => Form::Sint32,
-            Kind::Sint64 => Form::Sint64,
-            Kind::Fixed32 => Form::Fixed32,
-            Kind::Fixed64 => Form::Fixed64,
-            Kind::Sfixed32 => Form::Sfixed32,
-            Kind::Sfixed64 => Form::Sfixed64,
+        let kind = descriptor.kind();
+        match kind {
             Kind::Float | Kind::Double => return refuse("a floating-point number"),
             Kind::Bytes => return refuse("bytes"),
             Kind::Message(_) => return refuse("a message"),
-        };
+            _ => {}
+        }
         let default = match descriptor.default_value() {
             Value::String(text) => FieldDefault::Text(text.into()),
             Value::Bool(value) => FieldDefault::Unsigned(value.into()),
@@ -241,7 +216,7 @@ impl KeyField {
             Value::U64(value) => FieldDefault::Unsigned(value),
             _ => return refuse("of a type that has no default"),
         };
-        Ok(Self { name: descriptor.name().into(), number: descriptor.number(), form, default })
+        Ok(Self { name: descriptor.name().into(), number: descriptor.number(), kind, default })
     }
 }
 
