@@ -125,9 +125,7 @@ impl ModuleGrants {
 
 /// The error is a sentence.
 pub fn check_secret_name(name: &str) -> Result<(), String> {
-    let is_fine = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    if !name.is_empty() && name.len() <= limits::SECRET_NAME_BYTES_MAX && name.bytes().all(is_fine)
-    {
+    if text::is_plain_name(name, limits::SECRET_NAME_BYTES_MAX) {
         return Ok(());
     }
     Err(format!(

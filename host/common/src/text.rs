@@ -17,6 +17,20 @@ pub fn printable(text: &str, bytes_max: usize) -> String {
     clip(text.trim(), bytes_max).chars().filter(|c| *c == '\n' || !is_control(*c)).collect()
 }
 
+/// Whether a name has 1 to `bytes_max` of the characters `A-Za-z0-9._-`.
+pub fn is_plain_name(name: &str, bytes_max: usize) -> bool {
+    let may_be = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (1..=bytes_max).contains(&name.len()) && name.bytes().all(may_be)
+}
+
+/// Whether a name consists of identifiers of protobuf, with dots between them.
+pub fn is_protobuf_name(name: &str) -> bool {
+    name.split('.').all(|part| {
+        part.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+            && part.bytes().next().is_some_and(|first| !first.is_ascii_digit())
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

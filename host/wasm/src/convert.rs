@@ -239,11 +239,7 @@ fn message(
 }
 
 fn is_type_name(name: &str) -> bool {
-    let part = |part: &str| {
-        part.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-            && part.bytes().next().is_some_and(|first| !first.is_ascii_digit())
-    };
-    name.len() <= limits::TYPE_NAME_BYTES_MAX && name.split('.').all(part)
+    name.len() <= limits::TYPE_NAME_BYTES_MAX && text::is_protobuf_name(name)
 }
 
 fn at_most(what: &str, found: usize, max: usize) -> Result<(), Failure> {

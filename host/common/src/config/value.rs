@@ -10,6 +10,7 @@ use tracing_subscriber::EnvFilter;
 use crate::config::layers::RawSetting;
 use crate::config::{KeySource, Secret, otlp};
 use crate::limits::{CLUSTER_KEY_BYTES_MIN, ZONE_BYTES_MAX};
+use crate::text::is_plain_name;
 
 pub(super) fn path(setting: &RawSetting) -> Result<PathBuf, String> {
     let text = text(setting)?;
@@ -78,8 +79,7 @@ pub(super) fn join(setting: &RawSetting) -> Result<Vec<String>, String> {
 
 pub(super) fn zone(setting: &RawSetting) -> Result<String, String> {
     let text = text(setting)?;
-    let fine = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
-    if text.len() > ZONE_BYTES_MAX || !fine {
+    if !text.is_empty() && !is_plain_name(text, ZONE_BYTES_MAX) {
         return Err(format!(
             "a zone has at most {ZONE_BYTES_MAX} letters, digits, `-`, `_` and `.`"
         ));

@@ -6,6 +6,7 @@ use prost_reflect::MethodDescriptor;
 
 use crate::registry::wire::{self, WireValue};
 use stead_common::limits::{GROUP_NAME_BYTES_MAX, JOURNAL_NAME_BYTES_MAX};
+use stead_common::text;
 
 /// `(stead.consume)`
 const CONSUME_OPTION: u32 = 50802;
@@ -69,8 +70,7 @@ impl Consume {
         let Some(option) = read(method)? else { return Ok(None) };
         let mut faults = Vec::new();
         let name = |what: &str, name: &str, max: usize, faults: &mut Vec<String>| {
-            let may_be = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-            if !(1..=max).contains(&name.len()) || !name.bytes().all(may_be) {
+            if !text::is_plain_name(name, max) {
                 faults.push(format!(
                     "(stead.consume).{what} is {name:?}; it must be 1 to {max} characters of A-Za-z0-9._-"
                 ));

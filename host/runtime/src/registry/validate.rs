@@ -26,7 +26,7 @@ use stead_common::limits::{
     ENTITY_TYPES_PER_MODULE_MAX, FAULTS_TOLD_MAX, JOURNAL_NAME_BYTES_MAX, METHODS_PER_SERVICE_MAX,
     PASSIVATE_AFTER_DEFAULT, SDK_NAME_BYTES_MAX, SNAPSHOT_EVERY_DEFAULT, TEMPLATES_PER_METHOD_MAX,
 };
-use stead_common::{Digest, JournalName, ServiceName};
+use stead_common::{Digest, JournalName, ServiceName, text};
 use stead_wasm::{Component, Description, EntityType, Interfaces, Pool, needs_newer_host};
 
 /// Packages whose services the host itself serves.
@@ -83,8 +83,7 @@ pub fn check(description: &Description) -> Result<CheckedDescription, Vec<String
     }
     match pool {
         Some(pool) if faults.is_empty() => {
-            let mut sdk = description.sdk.clone();
-            sdk.truncate(sdk.floor_char_boundary(SDK_NAME_BYTES_MAX));
+            let sdk = text::clip(&description.sdk, SDK_NAME_BYTES_MAX).to_owned();
             Ok(CheckedDescription { sdk, pool, entity_types: checked })
         }
         _ => Err(faults.told()),
@@ -288,8 +287,7 @@ fn kind(entity_type: &EntityType, interfaces: Interfaces, faults: &mut Faults) -
 }
 
 pub fn is_journal_name(name: &str) -> bool {
-    let may_be = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-    (1..=JOURNAL_NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(may_be)
+    text::is_plain_name(name, JOURNAL_NAME_BYTES_MAX)
 }
 
 fn check_methods(

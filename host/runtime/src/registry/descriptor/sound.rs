@@ -9,6 +9,7 @@ use prost_reflect::{Cardinality, DescriptorPool, Kind, MessageDescriptor};
 
 use crate::registry::wire::{self, WireValue};
 use stead_common::limits::{DESCRIPTOR_FILES_MAX, DESCRIPTOR_IMPORT_PATHS_MAX};
+use stead_common::text;
 
 /// `FileDescriptorProto.source_code_info`
 const SOURCE_CODE_INFO: u32 = 9;
@@ -190,12 +191,7 @@ fn shape(message: &MessageDescriptor) -> Vec<(u32, String, String, Cardinality)>
 
 /// Names of services and methods become paths, metric labels and log fields.
 fn check_name(name: &str) -> Result<(), String> {
-    let is_identifier = |part: &str| {
-        !part.is_empty()
-            && !part.starts_with(|c: char| c.is_ascii_digit())
-            && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-    };
-    if !name.split('.').all(is_identifier) {
+    if !text::is_protobuf_name(name) {
         return Err(format!("{name:?} is not a name for a service or a method"));
     }
     Ok(())
