@@ -115,10 +115,12 @@ impl AdminConnection {
         if services.iter().any(|service| service.journal == typed) {
             return Ok(typed.into());
         }
-        let names = services.iter().map(|service| &*service.name);
-        match names::by_end(typed, names) {
-            Ok(found) => Ok(found.unwrap_or(typed).into()),
-            Err(status) => Err(Failed::refused(status.message)),
-        }
+        Ok(full_name(&services, typed)?.unwrap_or(typed).into())
     }
+}
+
+/// The name of the service that is called `typed`, or whose name ends in it.
+pub fn full_name<'a>(services: &'a [api::Service], typed: &str) -> Result<Option<&'a str>, Failed> {
+    let names = services.iter().map(|service| &*service.name);
+    names::by_end(typed, names).map_err(|status| Failed::refused(status.message))
 }

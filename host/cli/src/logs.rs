@@ -3,12 +3,11 @@
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::{AdminApi, AdminConnection};
+use crate::admin::{AdminApi, AdminConnection, full_name};
 use crate::args::LogsArgs;
 use crate::failed::Failed;
 use crate::output::{Printer, Tone, printable};
 use crate::render;
-use stead_common::names;
 
 pub async fn run(args: LogsArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
@@ -50,10 +49,7 @@ async fn service(admin: &mut AdminConnection, typed: &str) -> Result<String, Fai
     if let Some(service) = services.iter().find(|service| service.journal == typed) {
         return Ok(service.name.clone());
     }
-    match names::by_end(typed, services.iter().map(|service| &*service.name)) {
-        Ok(found) => Ok(found.unwrap_or(typed).into()),
-        Err(status) => Err(Failed::refused(status.message)),
-    }
+    Ok(full_name(&services, typed)?.unwrap_or(typed).into())
 }
 
 fn render_entry(entry: &api::OutputEntry) -> Value {

@@ -6,13 +6,12 @@ mod proto_text;
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
-use crate::admin::AdminConnection;
+use crate::admin::{AdminConnection, full_name};
 use crate::args::ServicesArgs;
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
 use crate::render;
 use crate::units::short;
-use stead_common::names;
 
 pub use proto_text::camel_case;
 
@@ -20,11 +19,8 @@ pub async fn run(args: ServicesArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
     let mut answer = admin.services().await?;
     if let Some(typed) = &args.service {
-        let known = answer.services.iter().map(|service| &*service.name);
         let missing = || Failed::refused(format!("the host has no service {typed}"));
-        let found =
-            names::by_end(typed, known).map_err(|status| Failed::refused(status.message))?;
-        let found = found.ok_or_else(missing)?.to_owned();
+        let found = full_name(&answer.services, typed)?.ok_or_else(missing)?.to_owned();
         answer.services.retain(|service| service.name == found);
     }
     if let Some(dir) = &args.proto {

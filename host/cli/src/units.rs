@@ -41,9 +41,7 @@ pub fn roughly(duration: Duration) -> String {
 
 /// `2026-11-21T19:42:50.123Z`
 pub fn time(unix_ms: u64) -> String {
-    let seconds = (unix_ms / 1_000) as i64;
-    let nanos = ((unix_ms % 1_000) * 1_000_000) as i32;
-    prost_types::Timestamp { seconds, nanos }.to_string()
+    stead_proto::time::timestamp(unix_ms).to_string()
 }
 
 /// Reads `500ms`, `5s`, `2m` or a number of seconds.

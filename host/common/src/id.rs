@@ -131,9 +131,7 @@ impl Digest {
     /// Reads 64 hexadecimal digits, with or without the prefix `sha256:`.
     pub fn parse(text: &str) -> Option<Self> {
         let digits = text.strip_prefix("sha256:").unwrap_or(text);
-        let mut bytes = [0; 32];
-        hex::decode_to_slice(digits, &mut bytes).ok()?;
-        Some(Self(bytes))
+        hex::FromHex::from_hex(digits).ok().map(Self)
     }
 
     /// The first 12 hexadecimal digits, for people.
@@ -187,9 +185,7 @@ impl NodeId {
     /// Reads the 36 characters of a UUID, or its 32 hexadecimal digits alone.
     pub fn parse(text: &str) -> Option<Self> {
         let digits: String = text.chars().filter(|c| *c != '-').collect();
-        let mut bytes = [0; 16];
-        hex::decode_to_slice(digits, &mut bytes).ok()?;
-        Some(Self(bytes))
+        hex::FromHex::from_hex(digits).ok().map(Self)
     }
 
     /// The first 8 hexadecimal digits, for people.

@@ -153,10 +153,7 @@ impl Router {
 
     /// Runs a streamed command of a replicated entity, as [`Replicated::stream`] does.
     pub async fn stream(&self, request: Request, output: Output) -> Result<(), Status> {
-        match self.replicated.get() {
-            Some(replicated) => replicated.stream(request, output).await,
-            None => Err(Status::unavailable("the node is starting; a retry is safe")),
-        }
+        self.replicated()?.stream(request, output).await
     }
 
     /// Sets `may_have_run` once a connection has broken while the command was running.

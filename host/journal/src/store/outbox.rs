@@ -24,9 +24,7 @@ impl EffectId {
 
     /// Reads 32 hexadecimal digits.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut bytes = [0; 16];
-        hex::decode_to_slice(text, &mut bytes).ok()?;
-        Some(Self(bytes))
+        hex::FromHex::from_hex(text).ok().map(Self)
     }
 }
 

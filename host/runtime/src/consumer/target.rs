@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::StreamExt;
+use stead_proto::time::timestamp;
 
 use crate::consumer::entity_events::EntityEvents;
 use crate::consumer::subscription::{ConsumerMethods, EventTarget, Subscription};
@@ -147,16 +148,11 @@ pub fn cloud_event(
         entry("ce-id", format!("{}/{}/{seq}", address.journal, address.id)),
         entry("ce-source", format!("/{}", address.journal)),
         entry("ce-type", event.type_name.to_string()),
-        entry("ce-time", time(at_ms)),
+        entry("ce-time", timestamp(at_ms).to_string()),
         entry("ce-subject", address.id.to_string()),
         entry("ce-sequence", seq.to_string()),
         entry("ce-datacontenttype", "application/protobuf".into()),
     ]
-}
-
-fn time(unix_ms: u64) -> String {
-    let (seconds, nanos) = ((unix_ms / 1_000) as i64, (unix_ms % 1_000 * 1_000_000) as i32);
-    prost_types::Timestamp { seconds, nanos }.to_string()
 }
 
 /// The event as a `google.protobuf.Any`.

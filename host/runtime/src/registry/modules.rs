@@ -14,10 +14,10 @@ use crate::registry::error::DeployError;
 use crate::registry::live::{Module, Service};
 use crate::registry::plan::{self, Outline, TypeName};
 use crate::registry::validate::{self, template};
-use stead_common::limits::{IDLE_MODULES_MAX, MODULE_BYTES_MAX, MODULES_DESCRIBED_AT_ONCE_MAX};
+use stead_common::limits::{IDLE_MODULES_MAX, MODULES_DESCRIBED_AT_ONCE_MAX};
 use stead_common::{Digest, ServiceName};
 use stead_journal::Journal;
-use stead_wasm::{Component, Engine, Failure, ModuleError};
+use stead_wasm::{Component, Engine, Failure};
 
 /// A module that can be made live.
 pub struct LoadedModule {
@@ -98,10 +98,6 @@ impl Modules {
         name: &str,
         bytes: Bytes,
     ) -> Result<Arc<LoadedModule>, DeployError> {
-        if bytes.len() > MODULE_BYTES_MAX {
-            let bytes = bytes.len();
-            return Err(ModuleError::TooLarge { bytes, max: MODULE_BYTES_MAX }.into());
-        }
         if let Some(loaded) = self.recent(digest) {
             return Ok(loaded);
         }
