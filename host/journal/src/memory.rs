@@ -18,7 +18,7 @@ use crate::memory::side_tables::SideTables;
 use crate::store::{
     CatalogueStore, EntityFilter, EntityPage, EntityStore, EntitySummary, EntityWrite, EventPage,
     Fence, LoadedEntity, ModuleRecord, Receipt, RevisionRecord, SecretRecord, ShardStore,
-    ShardWrite, Snapshot, Store, StoredEvent, revision_conflict,
+    ShardWrite, Snapshot, Store, StoreTables, StoredEvent, revision_conflict,
 };
 use stead_common::limits::SNAPSHOTS_KEPT;
 use stead_common::{Address, Digest, EntityId, Epoch, JournalName, Revision, Seq, Shard};
@@ -176,6 +176,8 @@ impl State {
         self.side_tables.write(write);
     }
 }
+
+impl StoreTables for MemoryStore {}
 
 #[async_trait]
 impl Store for MemoryStore {

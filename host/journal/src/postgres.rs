@@ -43,7 +43,7 @@ use crate::error::{OpenError, StoreError};
 use crate::owned_shards::OwnedShards;
 use crate::postgres::inner::Inner;
 use crate::postgres::lane::Lane;
-use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store};
+use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store, StoreTables};
 use stead_common::config::Secret;
 use stead_common::limits::{
     STORE_CLOSE_MAX, STORE_FEED_READERS, STORE_FENCES_AT_ONCE_MAX, STORE_LANES_MAX,
@@ -126,6 +126,8 @@ impl Inner {
         }
     }
 }
+
+impl StoreTables for PgStore {}
 
 #[async_trait]
 impl Store for PgStore {

@@ -45,7 +45,7 @@ use tokio::sync::Notify;
 
 use crate::error::{OpenError, StoreError};
 use crate::sqlite::inner::Inner;
-use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store};
+use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store, StoreTables};
 use stead_common::limits::{
     PACK_AT_CLOSE_MAX, PACK_RETRY_AFTER, RECEIPT_SWEEP_EVERY, RECEIPT_SWEEP_ROWS,
 };
@@ -153,6 +153,8 @@ impl Inner {
         drop(self.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
 }
+
+impl StoreTables for SqliteStore {}
 
 #[async_trait]
 impl Store for SqliteStore {

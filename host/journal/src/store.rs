@@ -117,18 +117,3 @@ pub trait StoreTables:
     + 'static
 {
 }
-
-impl<T> StoreTables for T where
-    T: ShardStore
-        + EntityStore
-        + OutboxStore
-        + TimerStore
-        + FeedStore
-        + ViewStore
-        + CatalogueStore
-        + SecretStore
-        + Send
-        + Sync
-        + 'static
-{
-}

@@ -11,6 +11,13 @@ use crate::store::{
 };
 use stead_common::{Address, Digest, Grants, Revision, Rollout, Seq, Shard};
 
+pub const MODULES: &str =
+    "SELECT digest, name, bytes, uploaded_at_ms FROM module ORDER BY uploaded_at_ms, digest";
+pub const REVISIONS: &str = "SELECT revision, modules, created_at_ms, note, grants, rollout \
+    FROM deployment ORDER BY revision";
+pub const NEWEST_REVISION: &str = "SELECT revision, modules, created_at_ms, note, grants, rollout \
+    FROM deployment ORDER BY revision DESC LIMIT 1";
+
 /// A type that both databases have for columns.
 pub trait ColumnValue<'r>:
     Decode<'r, Sqlite> + Type<Sqlite> + Decode<'r, Postgres> + Type<Postgres>

@@ -9,7 +9,7 @@ use crate::postgres::fault::{self, PgFault};
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::rows;
 use crate::store::{CatalogueStore, ModuleRecord, RevisionRecord, revision_conflict};
-use crate::stored_row::{module, module_record, revision_record};
+use crate::stored_row::{self, module, module_record, revision_record};
 use stead_common::limits::{STORE_MODULE_MAX, STORE_READ_MAX};
 use stead_common::{Digest, Rollout};
 
@@ -38,9 +38,7 @@ impl CatalogueStore for PgStore {
     }
 
     async fn modules(&self) -> Result<Vec<ModuleRecord>, StoreError> {
-        let query = sqlx::query(
-            "SELECT digest, name, bytes, uploaded_at_ms FROM module ORDER BY uploaded_at_ms, digest",
-        );
+        let query = sqlx::query(stored_row::MODULES);
         rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(module_record).collect()
     }
 
@@ -78,17 +76,12 @@ impl CatalogueStore for PgStore {
     }
 
     async fn revisions(&self) -> Result<Vec<RevisionRecord>, StoreError> {
-        let query = sqlx::query(
-            "SELECT revision, modules, created_at_ms, note, grants, rollout FROM deployment ORDER BY revision",
-        );
+        let query = sqlx::query(stored_row::REVISIONS);
         rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(revision_record).collect()
     }
 
     async fn newest_revision(&self) -> Result<Option<RevisionRecord>, StoreError> {
-        let query = sqlx::query(
-            "SELECT revision, modules, created_at_ms, note, grants, rollout FROM deployment \
-             ORDER BY revision DESC LIMIT 1",
-        );
+        let query = sqlx::query(stored_row::NEWEST_REVISION);
         rows(&self.0.listers, query, STORE_READ_MAX).await?.first().map(revision_record).transpose()
     }
 }

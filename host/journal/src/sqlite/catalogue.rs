@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::error::StoreError;
 use crate::sqlite::inner::SqliteStore;
 use crate::store::{CatalogueStore, ModuleRecord, RevisionRecord, revision_conflict};
-use crate::stored_row::{module, module_record, revision_record};
+use crate::stored_row::{self, module, module_record, revision_record};
 use stead_common::{Digest, Rollout};
 
 #[async_trait]
@@ -35,9 +35,7 @@ impl CatalogueStore for SqliteStore {
     }
 
     async fn modules(&self) -> Result<Vec<ModuleRecord>, StoreError> {
-        let query = sqlx::query(
-            "SELECT digest, name, bytes, uploaded_at_ms FROM module ORDER BY uploaded_at_ms, digest",
-        );
+        let query = sqlx::query(stored_row::MODULES);
         let rows = self.0.readers.all(query).await?;
         rows.iter().map(module_record).collect()
     }
@@ -63,18 +61,13 @@ impl CatalogueStore for SqliteStore {
     }
 
     async fn revisions(&self) -> Result<Vec<RevisionRecord>, StoreError> {
-        let query = sqlx::query(
-            "SELECT revision, modules, created_at_ms, note, grants, rollout FROM deployment ORDER BY revision",
-        );
+        let query = sqlx::query(stored_row::REVISIONS);
         let rows = self.0.readers.all(query).await?;
         rows.iter().map(revision_record).collect()
     }
 
     async fn newest_revision(&self) -> Result<Option<RevisionRecord>, StoreError> {
-        let query = sqlx::query(
-            "SELECT revision, modules, created_at_ms, note, grants, rollout FROM deployment \
-             ORDER BY revision DESC LIMIT 1",
-        );
+        let query = sqlx::query(stored_row::NEWEST_REVISION);
         self.0.readers.optional(query).await?.as_ref().map(revision_record).transpose()
     }
 }
