@@ -106,7 +106,7 @@ pub async fn copy(
     let lanes = (0..target.lanes()).map(|_| LaneBatch::default()).collect();
     let mut copy = Copy { source, target, fence, lanes, counts: CopyCounts::default() };
     let groups = if consumers { copy.groups_of_source().await? } else { Vec::new() };
-    copy.for_entities(async |copy, address| {
+    copy.for_items(addresses, async |copy, address| {
         copy.entity(&address).await?;
         copy.counts.entities += 1;
         done(CopyPhase::Copying);
@@ -124,7 +124,7 @@ pub async fn copy(
     }
     copy.flush_all().await?;
     copy.groups(&groups).await?;
-    copy.for_entities(async |copy, address| {
+    copy.for_items(addresses, async |copy, address| {
         copy.compare(&address).await?;
         done(CopyPhase::Verifying);
         Ok(())
@@ -137,9 +137,7 @@ pub async fn copy(
         copy.compare_groups().await?;
         copy.compare_views().await?;
     }
-    if count_entities(target).await.map_err(CopyError::Target)? != copy.counts.entities {
-        return Err(different("the number of entities"));
-    }
+    same("the number of entities", &copy.counts.entities, count_entities(target).await)?;
     copy.secrets().await?;
     copy.catalogue().await?;
     Ok(copy.counts)
@@ -162,23 +160,6 @@ struct Copy<'a, F> {
 }
 
 impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
-    async fn for_entities(
-        &mut self,
-        mut each: impl AsyncFnMut(&mut Self, Address) -> Result<(), CopyError>,
-    ) -> Result<(), CopyError> {
-        let mut filter = EntityFilter { limit: LIST_PAGE_MAX, ..EntityFilter::default() };
-        loop {
-            let page = self.source.entities(&filter).await.map_err(CopyError::Source)?;
-            filter.after = page.entities.last().map(|entity| entity.address.clone());
-            for entity in page.entities {
-                each(self, entity.address).await?;
-            }
-            if !page.more {
-                return Ok(());
-            }
-        }
-    }
-
     /// Goes through a list of the source. `page` gets the last item of the page before.
     async fn for_items<R: Clone>(
         &mut self,
@@ -347,9 +328,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
         let mut last = None;
         loop {
             let source = page(self.source, last.as_ref()).await.map_err(CopyError::Source)?;
-            if source != page(self.target, last.as_ref()).await.map_err(CopyError::Target)? {
-                return Err(different(what));
-            }
+            same(what, &source, page(self.target, last.as_ref()).await)?;
             last = source.into_iter().next_back();
             if last.is_none() {
                 return Ok(());
@@ -364,10 +343,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
             self.target.put_secret(record).await.map_err(CopyError::Target)?;
             self.counts.secrets += 1;
         }
-        match self.target.secrets().await.map_err(CopyError::Target)? == secrets {
-            true => Ok(()),
-            false => Err(different("the list of secrets")),
-        }
+        same("the list of secrets", &secrets, self.target.secrets().await)
     }
 
     async fn catalogue(&mut self) -> Result<(), CopyError> {
@@ -388,15 +364,26 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
             self.target.put_revision(record).await.map_err(CopyError::Target)?;
             self.counts.revisions += 1;
         }
-        match self.target.revisions().await.map_err(CopyError::Target)? == revisions {
-            true => Ok(()),
-            false => Err(different("the list of revisions")),
-        }
+        same("the list of revisions", &revisions, self.target.revisions().await)
     }
+}
+
+async fn addresses(store: &dyn Store, after: Option<&Address>) -> Result<Vec<Address>, StoreError> {
+    let filter = EntityFilter { after: after.cloned(), limit: LIST_PAGE_MAX, ..Default::default() };
+    Ok(store.entities(&filter).await?.entities.into_iter().map(|entity| entity.address).collect())
 }
 
 fn place(last: &(Address, Receipt)) -> (&Address, &str) {
     (&last.0, &last.1.key)
+}
+
+/// Compares what the source has with what was read from the target.
+fn same<T: PartialEq>(
+    what: &str,
+    source: &T,
+    target: Result<T, StoreError>,
+) -> Result<(), CopyError> {
+    if target.map_err(CopyError::Target)? == *source { Ok(()) } else { Err(different(what)) }
 }
 
 fn different(what: &str) -> CopyError {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use crate::StoreError;
-use crate::copy::{Copy, CopyError, different};
+use crate::copy::{Copy, CopyError, different, same};
 use crate::store::{
     Checkpoint, EffectId, Fence, GroupPosition, Laggard, NewEffect, OutboxRow, RowChange,
     ShardChange, Store, TimerRow, TimerUpdate,
@@ -143,10 +143,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
 
     pub async fn compare_groups(&self) -> Result<(), CopyError> {
         let source = names(self.source).await.map_err(CopyError::Source)?;
-        match names(self.target).await.map_err(CopyError::Target)? == source {
-            true => Ok(()),
-            false => Err(different("the list of consumer groups")),
-        }
+        same("the list of consumer groups", &source, names(self.target).await)
     }
 
     pub async fn compare_effects(&self) -> Result<(), CopyError> {
@@ -196,9 +193,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
 
     pub async fn compare_views(&self) -> Result<(), CopyError> {
         let all = views(self.source).await.map_err(CopyError::Source)?;
-        if views(self.target).await.map_err(CopyError::Target)? != all {
-            return Err(different("the list of views"));
-        }
+        same("the list of views", &all, views(self.target).await)?;
         for view in all {
             let page = async |store: &dyn Store, after: Option<&RowChange>| {
                 store.list_view(&view, after.map(|row| row.key.as_str()), LIST_PAGE_MAX).await
