@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 
 use crate::steps;
 
@@ -103,38 +103,30 @@ pub fn ensure_node() -> anyhow::Result<()> {
 
 /// Checks for the PostgreSQL server programs, and installs them if apt and root are there.
 pub fn ensure_postgres() -> anyhow::Result<()> {
-    if has_postgres() {
-        return Ok(());
-    }
-    apt_install(&["postgresql"], "for the PostgreSQL servers that tests start")?;
-    if has_postgres() {
-        return Ok(());
-    }
-    bail!(
+    ensure!(
+        is_provided(has_postgres, &["postgresql"], "for the PostgreSQL servers that tests start")?,
         "PostgreSQL's `initdb` was not found; clusters for tests and demos need a private server. \
          Install it with `apt-get install postgresql`, `dnf install postgresql-server` or \
          `brew install postgresql`"
-    )
+    );
+    Ok(())
 }
 
 /// Checks for valgrind, and installs it if apt and root are there.
 pub fn ensure_valgrind() -> anyhow::Result<()> {
-    if !runs("valgrind", "--version") {
-        apt_install(&["valgrind"], "to count the instructions of the host")?;
-    }
-    if !runs("valgrind", "--version") {
-        bail!(
-            "`valgrind` was not found; it counts the instructions of the host. Install it with \
-             `apt-get install valgrind` or `dnf install valgrind`"
-        );
-    }
+    let has_valgrind = || runs("valgrind", "--version");
+    ensure!(
+        is_provided(has_valgrind, &["valgrind"], "to count the instructions of the host")?,
+        "`valgrind` was not found; it counts the instructions of the host. Install it with \
+         `apt-get install valgrind` or `dnf install valgrind`"
+    );
     Ok(())
 }
 
 /// Installs Chromium if apt and root are there. Without it, the tests of the console are skipped.
 pub fn find_chromium() {
-    let installed = || apt_install(&["chromium"], "for the tests of the console");
-    if !runs("chromium", "--version") && installed().is_err() | !runs("chromium", "--version") {
+    let has_chromium = || runs("chromium", "--version");
+    if !is_provided(has_chromium, &["chromium"], "for the tests of the console").unwrap_or(false) {
         steps::detail("tests of the console are skipped: they need `apt-get install chromium`");
     }
 }
@@ -143,15 +135,11 @@ pub fn find_chromium() {
 pub fn ensure_clang() -> anyhow::Result<()> {
     const NOTHING: [&str; 6] = ["--target=wasm32", "-c", "-xc", "/dev/null", "-o", "/dev/null"];
     let compiles = || output(Command::new("clang").args(NOTHING)).is_ok();
-    if !compiles() {
-        apt_install(&["clang"], "for the engine of the TypeScript SDK")?;
-    }
-    if !compiles() {
-        bail!(
-            "the TypeScript SDK needs a clang that compiles to WebAssembly; install one with \
-             `apt-get install clang`, `dnf install clang` or `brew install llvm`"
-        );
-    }
+    ensure!(
+        is_provided(compiles, &["clang"], "for the engine of the TypeScript SDK")?,
+        "the TypeScript SDK needs a clang that compiles to WebAssembly; install one with \
+         `apt-get install clang`, `dnf install clang` or `brew install llvm`"
+    );
     ensure_target("wasm32-unknown-unknown")
 }
 
@@ -166,18 +154,13 @@ pub fn ensure_clang_for_wasm() -> anyhow::Result<()> {
         "protobuf-compiler",
         "libprotobuf-dev",
     ];
-    if has_clang_for_wasm() {
-        return Ok(());
-    }
-    apt_install(&PACKAGES, "for the cart in C")?;
-    if has_clang_for_wasm() {
-        return Ok(());
-    }
-    bail!(
+    ensure!(
+        is_provided(has_clang_for_wasm, &PACKAGES, "for the cart in C")?,
         "make, protoc, or clang with a C library for WebAssembly was not found; install them with \
          `apt-get install {}`",
         PACKAGES.join(" ")
-    )
+    );
+    Ok(())
 }
 
 /// Compiles nothing, but with all that belongs to the compilers.
@@ -198,10 +181,17 @@ fn has_clang_for_wasm() -> bool {
         && output(Command::new("protoc").args(PROTOC)).is_ok()
 }
 
-/// Installs Debian packages if apt and root are there.
-fn apt_install(packages: &[&str], what_for: &str) -> anyhow::Result<()> {
+/// Whether a tool is there. If it is missing, installs its Debian packages if apt and root are there.
+fn is_provided(
+    is_there: impl Fn() -> bool,
+    packages: &[&str],
+    what_for: &str,
+) -> anyhow::Result<bool> {
+    if is_there() {
+        return Ok(true);
+    }
     if !runs("apt-get", "--version") || output(Command::new("id").arg("-u"))?.trim() != "0" {
-        return Ok(());
+        return Ok(false);
     }
     let _lock = lock_installations()?;
     let mut apt = Command::new("apt-get");
@@ -212,7 +202,7 @@ fn apt_install(packages: &[&str], what_for: &str) -> anyhow::Result<()> {
         output(Command::new("apt-get").arg("update"))?;
         output(&mut apt)?;
     }
-    Ok(())
+    Ok(is_there())
 }
 
 /// Looks in Debian's directory too, which is not in PATH.
