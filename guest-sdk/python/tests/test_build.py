@@ -12,7 +12,9 @@ from conftest import COUNTER, Project
 from stead.build import __main__ as build
 from stead.build import component, interpreter, snapshot
 from stead.build.binary import sections
+from stead.build.descriptor import MethodDescriptor, MethodOptions, ServiceDescriptor
 from stead.build.fault import BuildError
+from stead.build.generate import _roles
 
 
 def code_of(binary: bytes) -> list[bytes]:
@@ -181,3 +183,10 @@ def test_what_an_entity_answers_is_freed(project: Project) -> None:
         answer = host.call("[method]instance.handle", entity, b"Add", b"", 0, 0, b"id", 0, 0)
         host._exported("cabi_post_stead:function/entity@0.1.0#[method]instance.handle")(host.store, answer)
     assert host.memory.data_len(host.store) - before < 10_000_000
+
+
+def test_a_live_method_of_a_workflow_needs_no_role() -> None:
+    status = ".stead.workflow.v1.Status"
+    start = MethodDescriptor(name="Begin", output_type=status, options=MethodOptions(workflow_role=1))
+    watch = MethodDescriptor(name="Watch", output_type=status, server_streaming=True)
+    assert _roles("flow.proto", "test.Flow", ServiceDescriptor(name="Flow", method=[start, watch])) == ["start", ""]

@@ -356,4 +356,4 @@ def _roles(file: str, full_name: str, service: ServiceDescriptor) -> list[str]:
             )
     if said.count(1) != 1:
         raise BuildError(f"{file}: {full_name}: one method starts the workflow, with (stead.workflow_role) = START")
-    return [ROLES[role] for role in said]
+    return [ROLES.get(role, "") for role in said]
