@@ -174,6 +174,20 @@ def test_a_failure_that_may_pass_is_tried_again_after_a_pause_that_doubles() -> 
     assert flow.result() == Note(text="input 1 t at last")
 
 
+class Patient(Workflow, service("Patient"), journal="patient"):
+    async def run(self, ctx: WorkflowContext, request: Note) -> Note:
+        return await ctx.step("first", call("First"), pause=5)
+
+
+def test_a_pause_holds_without_a_number_of_retries() -> None:
+    flow = scenario(Patient, "one").answering(to("First"), refuses(Code.UNAVAILABLE))
+    flow.send(begin())
+    flow.advance(4.999)
+    assert flow.calls == ["First"]
+    flow.advance(0.001)
+    assert flow.calls == ["First", "First"]
+
+
 def test_a_failure_is_undone_in_reverse_order_each_until_it_is_done() -> None:
     undone: list[str] = []
     refused = [1]

@@ -38,7 +38,7 @@ class WorkflowContext:
         compensate: Call[Any] | Callable[[R], Call[Any]] | None = None,
         timeout: Duration | None = None,
         retries: int | None = None,
-        pause: Duration = 0.1,
+        pause: Duration | None = None,
     ) -> Awaitable[R]:
         """Calls another function when it is awaited: `await ctx.step("charge", AccountClient.charge(..))`. The result is
         stored before the code continues; a step that has a result is never called again. Raises `Rejected` if the
@@ -57,8 +57,9 @@ class WorkflowContext:
         `name` is shown in the status. It must not change while workflows with this step run.
         """
         retrying = run.DEFAULT
-        if retries is not None:
-            retrying = Retrying(retries, whole_ms(pause), max(whole_ms(pause), 60_000))
+        if retries is not None or pause is not None:
+            pause_ms = retrying.pause_ms if pause is None else whole_ms(pause)
+            retrying = Retrying(retrying.retries if retries is None else retries, pause_ms, max(pause_ms, 60_000))
         if timeout is not None:
             call = call.with_timeout(timeout)
         return _Step(self._run, name, call, retrying, compensate)
