@@ -152,6 +152,9 @@ class Profile(Value, Profiles, journal="profile"):
     def set(self, ctx: ValueContext[Note], request: Note) -> None:
         if request.text == "cheat":
             self.state.text = "cheated"
+        elif request.text == "cheat and reject":
+            self.state.text = "cheated, then rejected"
+            reject()
         elif request.text == "late":
             ctx.update(request)
             return ctx.reply_with(reject)
@@ -166,8 +169,9 @@ def test_a_value_is_what_was_stored() -> None:
     assert stored.scenario.state == note("a")
     call = Call("test.Profiles", "Set", Note(), None)
     stored.when(Profile.set, note("twice")).then_unchanged().then_timers(timer("end", 3_600_000, call))
-    with pytest.raises(AssertionError, match=r"pass the new state to `ctx\.update`"):
-        stored.when(Profile.set, note("cheat"))
+    for cheat in ("cheat", "cheat and reject"):
+        with pytest.raises(AssertionError, match=r"pass the new state to `ctx\.update`"):
+            stored.when(Profile.set, note(cheat))
 
 
 @pytest.mark.parametrize(("function", "handler"), [(Text, Text.add), (Profile, Profile.set)])

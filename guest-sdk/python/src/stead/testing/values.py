@@ -8,7 +8,6 @@ from typing import Any, Generic, Self, TypeVar
 from stead._contract import Unchanged
 from stead.function import encoded
 from stead.message import Message
-from stead.rejection import Rejected
 from stead.testing.entities import Scenario
 from stead.testing.host import FakeHost
 from stead.testing.picture import picture
@@ -40,7 +39,7 @@ class ValueScenario(Scenario, Generic[V]):
         before = picture(self._live.entity)
         result, outcome = self._run(host, self._live.handle, method, request)
         effects, change, timers = outcome.effects, outcome.state_change, outcome.timers
-        changed = not isinstance(result, Rejected) and encoded(self._live.entity.state) != encoded(before[1]["state"])
+        changed = encoded(self._live.entity.state) != encoded(before[1]["state"])
         if changed and isinstance(change, Unchanged):
             raise AssertionError("the handler has changed `self.state` itself: pass the new state to `ctx.update`")
         return Then(self, method, self._now_ms, result, host, effects=effects, change=change, timers=timers)
