@@ -101,7 +101,9 @@ pub(super) fn take(outbox: &Arc<Outbox>, write: FollowUp) -> Vec<oneshot::Receiv
 pub(super) fn revive(outbox: &Arc<Outbox>, row: OutboxRow, fence: Fence) {
     let effect = PendingEffect::read(row, fence);
     let mut state = outbox.state.lock();
-    if state.remember(&effect) && !outbox.is_stopped() {
+    let is_new = state.remember(&effect);
+    outbox.count_known(&state);
+    if is_new && !outbox.is_stopped() {
         lanes::enqueue(outbox, &mut state, EffectBatch::of(effect));
     }
 }

@@ -162,7 +162,10 @@ impl Outbox {
             false => limits::EFFECTS_AT_ONCE_PER_SERVICE_MAX,
         };
         let mut services = self.services.lock();
-        if !services.contains_key(service) && services.len() >= limits::EFFECT_SERVICES_MAX {
+        if let Some(known) = services.get(service) {
+            return known.clone();
+        }
+        if services.len() >= limits::EFFECT_SERVICES_MAX {
             services.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
         }
         let full = services.len() >= limits::EFFECT_SERVICES_MAX;
