@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::kind::call::{RESERVED, TIMEOUT};
+use crate::kind::call::{RESERVED, TIMEOUT, command_id};
 use crate::output::OutputEntry;
 use crate::registry::{Live, Method, Service};
 use stead_common::clock::{self, Instant};
@@ -245,11 +245,12 @@ impl Request {
 
     /// The command for a function that runs in an instance of a pool. Without an idempotency key, its id is `random_id`.
     pub fn command(&self, now_ms: u64, seed: u64, random_id: impl FnOnce() -> u64) -> Command {
+        let key = self.idempotency_key.as_deref();
         Command {
             method: self.method.name.clone(),
             payload: self.payload.clone(),
             metadata: self.metadata_for_function(&self.trace),
-            id: self.idempotency_key.clone().unwrap_or_else(|| format!("{:016x}", random_id())),
+            id: key.map_or_else(|| format!("{:016x}", random_id()), command_id),
             now_ms,
             seed,
             trace: self.trace.clone(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::action::Inner;
-use crate::kind::call::{KEY, TIMEOUT};
+use crate::kind::call::{KEY, TIMEOUT, key_of_action};
 use crate::request::Request;
 use stead_common::telemetry::EffectLabels;
 use stead_common::{Status, clock, limits};
@@ -97,7 +97,7 @@ impl Inner {
                     let ms = value.parse().unwrap_or(u64::MAX);
                     timeout = timeout.min(std::time::Duration::from_millis(ms));
                 }
-                KEY => idempotency_key = Some(value),
+                KEY => idempotency_key = Some(key_of_action(value)),
                 _ => {
                     metadata.retain(|(other, _)| *other != name);
                     metadata.push((name, value));

@@ -125,7 +125,7 @@ impl Turn<'_> {
             return format!("timer-{}-{}", hex::encode(row.timer.token), row.timer.due_ms);
         }
         match self.request.idempotency_key.as_deref() {
-            Some(key) => key.trim_start_matches('\u{1}').to_owned(),
+            Some(key) => kind::call::command_id(key),
             None => self.ids.command_id(),
         }
     }

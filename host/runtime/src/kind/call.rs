@@ -1,7 +1,7 @@
 //! Calls of other functions, and what their metadata tells the host.
 
 use crate::kind::decision::{PlannedEffect, Violation};
-use stead_common::{limits, text};
+use stead_common::{Digest, limits, text};
 use stead_journal::StoredCall;
 use stead_wasm::Call;
 
@@ -14,6 +14,23 @@ pub const KEY: &str = "stead-idempotency-key";
 
 /// Metadata with this prefix is the host's and does not reach the function.
 pub const RESERVED: &str = "stead-";
+
+/// Idempotency keys of the host begin with this. Those of clients cannot.
+pub const HOST_KEY: char = '\u{1}';
+
+/// The id that a function sees for a command with this key.
+pub fn command_id(key: &str) -> String {
+    key.trim_start_matches(HOST_KEY).to_owned()
+}
+
+/// The key that an action has given a call reaches the target as it is, like the key of a client. Only its hash does if
+/// the key is too long, or if it could be taken for a key of the host.
+pub fn key_of_action(key: String) -> String {
+    match key.len() > limits::IDEMPOTENCY_KEY_BYTES_MAX || key.starts_with(HOST_KEY) {
+        true => format!("{HOST_KEY}a{}", Digest::of(key.as_bytes())),
+        false => key,
+    }
+}
 
 pub(super) fn effect(
     effect: stead_wasm::Effect,
