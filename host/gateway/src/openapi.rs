@@ -183,7 +183,7 @@ fn describe(live: &Live, routes: &Routes, checks_tokens: bool) -> String {
         .with_text("version", &live.revision.to_string())
         .with_text("description", &format!("{ABOUT}{left_out}\n\n{}", code_table()));
     let mut endpoints = services.iter().flat_map(|service| &service.endpoints);
-    let wants_tokens = endpoints.any(|it| it.access.wanted_claims(checks_tokens).is_some());
+    let wants_tokens = endpoints.any(|it| it.wanted_claims(checks_tokens).is_some());
     ObjectText::new()
         .with_text("openapi", "3.1.0")
         .with("info", info)

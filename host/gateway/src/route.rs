@@ -15,7 +15,7 @@ use stead_codec::json_write::EnumFormat;
 use stead_codec::transcode;
 use stead_common::{Address, Status, limits, names};
 use stead_runtime::registry::descriptor::{has_no_side_effects, http_pattern, http_rule};
-use stead_runtime::registry::{Access, Kind, Method, Service};
+use stead_runtime::registry::{Kind, Method, Service};
 use stead_runtime::request::Consistency;
 
 const HTTP_BODY: &str = "google.api.HttpBody";
@@ -37,7 +37,6 @@ pub struct Endpoint {
     pub no_side_effects: bool,
     /// `stead.consistency`: the default for callers without the header.
     pub consistency: Option<Consistency>,
-    pub access: Access,
     json_writer: OnceLock<JsonWriter>,
 }
 
@@ -91,6 +90,12 @@ impl Endpoint {
         }
     }
 
+    /// The claims that a caller's token must have, in words. None if callers need no token.
+    pub fn wanted_claims(&self, checks_tokens: bool) -> Option<String> {
+        let Callee::Function { method, .. } = &self.callee else { return None };
+        method.access.wanted_claims(checks_tokens)
+    }
+
     /// None for functions without entities, and for a request without a key, which the call refuses.
     pub fn address(&self, payload: &[u8]) -> Option<Address> {
         let Callee::Function { service, method } = &self.callee else { return None };
@@ -113,7 +118,6 @@ impl Endpoint {
             server_streams: descriptor.is_server_streaming(),
             no_side_effects: has_no_side_effects(&descriptor),
             consistency: consistency(&descriptor),
-            access: Access::of(&descriptor),
             json_writer: OnceLock::new(),
             descriptor,
             service,

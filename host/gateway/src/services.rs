@@ -81,17 +81,29 @@ impl Services {
     pub fn describing_itself(self, is_described: bool) -> Self {
         Self { openapi: is_described.then(Arc::default), ..self }
     }
+
+    /// Checks the caller's access. A refusal ends the call in the log.
+    fn admit(
+        &self,
+        logged: LoggedCall,
+        method: &Method,
+        context: &CallContext,
+    ) -> Result<LoggedCall, Status> {
+        match method.access.check(&method.path, &context.metadata, self.checks_tokens) {
+            Ok(()) => Ok(logged),
+            Err(status) => logged.end(Err(status)),
+        }
+    }
 }
 
 fn routes_of(live: &Live) -> Routes {
     let endpoints = live.services.values().flat_map(|service| {
-        service.methods.values().map(|method| {
+        service.methods.values().filter(|method| !method.access.is_internal).map(|method| {
             let (service, method) = (service.clone(), method.clone());
             let descriptor = method.descriptor.clone();
             Endpoint::new(descriptor, Callee::Function { service, method })
         })
     });
-    let endpoints = endpoints.filter(|endpoint| !endpoint.access.is_internal);
     let mut routes = Routes::new(endpoints.chain(HostServices::endpoints()));
     routes.with_answer_metadata =
         live.modules.iter().any(|module| module.component.sets_answer_metadata());
@@ -151,12 +163,8 @@ impl Backend for Services {
             let Callee::Function { service, method } = &endpoint.callee else {
                 return self.host.call(endpoint, payload);
             };
-            let logged = LoggedCall::begin(endpoint, &payload, &context);
-            let access = &endpoint.access;
-            if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens)
-            {
-                return logged.end(Err(status));
-            }
+            let logged =
+                self.admit(LoggedCall::begin(endpoint, &payload, &context), method, &context)?;
             let answer = if service.kind == Kind::View {
                 Box::pin(self.views.call(service, method, &payload)).await
             } else {
@@ -186,7 +194,7 @@ impl Backend for Services {
         {
             return None;
         }
-        endpoint.access.check(&endpoint.path, &head.metadata, self.checks_tokens).ok()?;
+        method.access.check(&method.path, &head.metadata, self.checks_tokens).ok()?;
         self.router.entities().remembered(service, method, payload, generation, arrived)
     }
 
@@ -205,14 +213,14 @@ impl Backend for Services {
             true => LoggedCall::default(),
             false => LoggedCall::begin(endpoint, &payload, &context),
         };
-        let access = &endpoint.access;
-        if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
-            return Box::pin(ready(logged.end(Err(status))));
-        }
+        let admitted = self.admit(logged, method, &context);
         let connection = context.connection;
         let request = request(endpoint, service, method, payload, context);
         let live_queries = self.live_queries.clone();
-        Box::pin(async move { logged.end(live_queries.call(&request, seen, connection).await) })
+        Box::pin(async move {
+            let logged = admitted?;
+            logged.end(live_queries.call(&request, seen, connection).await)
+        })
     }
 
     fn document(
@@ -225,11 +233,8 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return Err(Status::internal("a method of the host has no document"));
         };
-        let logged = LoggedCall::begin(endpoint, &payload, &context);
-        let access = &endpoint.access;
-        if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
-            return logged.end(Err(status));
-        }
+        let logged =
+            self.admit(LoggedCall::begin(endpoint, &payload, &context), method, &context)?;
         let request = request(endpoint, service, method, payload, context);
         let (router, registry) = (self.router.clone(), self.registry.clone());
         let draining = self.draining.clone();
@@ -247,12 +252,12 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return self.host.stream(endpoint, call);
         };
-        let logged = LoggedCall::begin(endpoint, &call.payload, &context);
-        let access = &endpoint.access;
-        if let Err(status) = access.check(&endpoint.path, &context.metadata, self.checks_tokens) {
-            return Box::pin(ready(logged.end(Err(status))));
-        }
         let Streamed { payload, input, replies } = call;
+        let logged = LoggedCall::begin(endpoint, &payload, &context);
+        let logged = match self.admit(logged, method, &context) {
+            Ok(logged) => logged,
+            Err(status) => return Box::pin(ready(Err(status))),
+        };
         let output = replies.map(Replies::open);
         let request = request(endpoint, service, method, payload, context);
         let (actions, router) = (self.actions.clone(), self.router.clone());

@@ -182,7 +182,7 @@ impl Described<'_> {
         let Self { endpoint, module, service, checks_tokens } = self;
         let method = &endpoint.descriptor;
         let comment = module.comment(&method.parent_service().parent_file(), method.path());
-        let claims = endpoint.access.wanted_claims(*checks_tokens);
+        let claims = endpoint.wanted_claims(*checks_tokens);
         let wants = claims.as_deref().filter(|claims| !claims.is_empty());
         let wants = wants.map(|claims| format!("The token needs the claims {claims}."));
         let described = [comment, wants.unwrap_or_default()].join("\n\n");
