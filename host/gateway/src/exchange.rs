@@ -128,14 +128,8 @@ impl Exchange<'_> {
         let answer = answer.unwrap_or_else(|| {
             Err(Status::deadline_exceeded("the call took longer than its deadline allows"))
         });
-        if let Err(status) = &answer
-            && !status.is_rejection
-            && matches!(status.code, Code::Internal | Code::Unknown | Code::DataLoss)
-        {
-            // The caller knows the request id, which leads to the log lines about the cause.
-            let (request_id, path) = (&*self.request_id, &*endpoint.path);
-            let (code, reason) = (status.code.name(), &*status.message);
-            tracing::warn!(request_id, path, code, reason, "a call failed");
+        if let Err(status) = &answer {
+            log_failure(status, &self.request_id, &endpoint.path);
         }
         self.span.answered(&answer);
         if let Ok(reply) = &answer
@@ -200,6 +194,17 @@ impl Exchange<'_> {
             self.converting = self.conversions.for_request().await;
         }
         result
+    }
+}
+
+/// Logs errors that the caller cannot have caused. The caller knows the request id, which leads to the log lines about
+/// the cause.
+pub fn log_failure(status: &Status, request_id: &str, path: &str) {
+    if !status.is_rejection
+        && matches!(status.code, Code::Internal | Code::Unknown | Code::DataLoss)
+    {
+        let (code, reason) = (status.code.name(), &*status.message);
+        tracing::warn!(request_id, path, code, reason, "a call failed");
     }
 }
 

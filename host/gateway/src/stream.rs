@@ -26,7 +26,7 @@ use prost_reflect::MessageDescriptor;
 
 use crate::backend::Streamed;
 use crate::body::Body;
-use crate::exchange::Exchange;
+use crate::exchange::{Exchange, log_failure};
 use crate::incoming::RequestContent;
 use crate::protocol::Codec;
 use crate::route::Endpoint;
@@ -227,7 +227,7 @@ async fn one(
     let result = exchange.backend.stream(endpoint, call, context).await;
     exchange.span.answered(&result);
     if let Err(status) = &result {
-        answer::note(status, &exchange.request_id, &endpoint.path);
+        log_failure(status, &exchange.request_id, &endpoint.path);
     }
     result
 }
@@ -285,7 +285,7 @@ async fn start_live(
     let has_timeout = context.has_timeout;
     let caller = exchange.backend.live(endpoint, payload, context, seen).await;
     let caller = caller.inspect_err(|status| {
-        answer::note(status, &exchange.request_id, &endpoint.path);
+        log_failure(status, &exchange.request_id, &endpoint.path);
     })?;
     let until = has_timeout.then_some(deadline);
     Ok(StreamedAnswer::new(format, AnswerSource::live(caller, until), endpoint, exchange))

@@ -16,7 +16,7 @@ use stead_proto::google::api::HttpBody;
 use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::body::Body;
-use crate::exchange::Exchange;
+use crate::exchange::{Exchange, log_failure};
 use crate::route::Endpoint;
 use crate::stream::format::StreamFormat;
 use crate::stream::source::{AnswerSource, SentMessage};
@@ -69,7 +69,8 @@ impl StreamedAnswer {
         let within = if self.source.is_live() { Duration::ZERO } else { within };
         let first = poll_fn(|cx| self.source.poll_next(cx));
         if let Ok(first) = tokio::time::timeout(within, first).await {
-            self.first = first.inspect_err(|status| note(status, &self.request_id, &self.path))?;
+            self.first =
+                first.inspect_err(|status| log_failure(status, &self.request_id, &self.path))?;
         }
         Ok(self)
     }
@@ -97,7 +98,7 @@ impl StreamedAnswer {
     fn end(&mut self, status: Option<&Status>) -> Option<Frame<Bytes>> {
         self.ended = true;
         if let Some(status) = status {
-            note(status, &self.request_id, &self.path);
+            log_failure(status, &self.request_id, &self.path);
         }
         let mut trailers = answer_metadata::trailers(&self.answer_metadata);
         if let StreamFormat::Grpc { .. } = self.format {
@@ -135,15 +136,5 @@ impl StreamedAnswer {
             }
         };
         Poll::Ready(frame.map(Ok))
-    }
-}
-
-/// Logs errors that the caller cannot have caused.
-pub fn note(status: &Status, request_id: &str, path: &str) {
-    if !status.is_rejection
-        && matches!(status.code, Code::Internal | Code::Unknown | Code::DataLoss)
-    {
-        let (code, reason) = (status.code.name(), &*status.message);
-        tracing::warn!(request_id, path, code, reason, "a call failed");
     }
 }
