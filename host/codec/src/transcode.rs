@@ -28,6 +28,11 @@ pub fn from_json(message: &MessageDescriptor, json: &[u8]) -> Result<DynamicMess
         .map_err(|error| bad_request(json_fault::explain(message, text, &error)))
 }
 
+/// The same in protobuf's binary encoding.
+pub fn to_proto(message: &MessageDescriptor, json: &[u8]) -> Result<Bytes, Status> {
+    Ok(from_json(message, json)?.encode_to_vec().into())
+}
+
 /// Reads a request of the host's own services.
 pub fn from_proto<M: Message + Default>(bytes: Bytes, bytes_max: usize) -> Result<M, Status> {
     if bytes.len() > bytes_max {

@@ -5,8 +5,6 @@ use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
 use http::{HeaderName, Response};
 
-use prost::Message as _;
-
 use crate::body::Body;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
@@ -14,8 +12,8 @@ use crate::incoming::RequestContent;
 use crate::protocol::Codec;
 use crate::route::Endpoint;
 use crate::{error, query, stream};
+use stead_codec::compression;
 use stead_codec::json_write::EnumFormat;
-use stead_codec::{compression, transcode};
 use stead_common::budget::{Budget, Reservation};
 use stead_common::{Status, limits};
 
@@ -48,7 +46,7 @@ async fn called(
     check_version(exchange.head.connect_version)?;
     let body = exchange.read(body, false).await?;
     let body = compression::decode(body, exchange.head.content_encoding, &mut exchange.held)?;
-    let payload = payload(endpoint, codec, body)?;
+    let payload = codec.to_proto(&endpoint.input, body)?;
     let reply = exchange.call(endpoint, payload, deadline).await?;
     encode(endpoint, codec, reply)
 }
@@ -67,7 +65,7 @@ async fn lines(
     }
     let body = exchange.read(body, false).await?;
     let body = compression::decode(body, exchange.head.content_encoding, &mut exchange.held)?;
-    let payload = payload(endpoint, codec, body)?;
+    let payload = codec.to_proto(&endpoint.input, body)?;
     stream::http(exchange, endpoint, payload).await
 }
 
@@ -83,7 +81,7 @@ pub async fn get(exchange: &mut Exchange<'_>, endpoint: &Endpoint) -> Response<B
             let sentence = format!("{} streams; call it with a POST", endpoint.path);
             return Err(Status::unimplemented(sentence).with_http(405));
         }
-        let payload = payload(endpoint, codec, message)?;
+        let payload = codec.to_proto(&endpoint.input, message)?;
         let query = exchange.parts.uri.query().unwrap_or_default().to_owned();
         exchange.head.metadata.push((QUERY.to_owned(), query));
         let reply = exchange.call(endpoint, payload, deadline).await?;
@@ -98,13 +96,6 @@ pub async fn get(exchange: &mut Exchange<'_>, endpoint: &Endpoint) -> Response<B
         tag.describe(response.headers_mut());
     }
     response
-}
-
-fn payload(endpoint: &Endpoint, codec: Codec, body: Bytes) -> Result<Bytes, Status> {
-    match codec {
-        Codec::Proto => Ok(body),
-        Codec::Json => Ok(transcode::from_json(&endpoint.input, &body)?.encode_to_vec().into()),
-    }
 }
 
 fn encode(endpoint: &Endpoint, codec: Codec, reply: Bytes) -> Result<Bytes, Status> {

@@ -1,10 +1,26 @@
 //! The protocols of a port, told apart by content type.
 
+use bytes::Bytes;
+use prost_reflect::MessageDescriptor;
+
+use stead_codec::transcode;
+use stead_common::Status;
+
 /// How a message is encoded where the protocol leaves the choice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Codec {
     Proto,
     Json,
+}
+
+impl Codec {
+    /// A client's message in protobuf's binary encoding.
+    pub fn to_proto(self, input: &MessageDescriptor, message: Bytes) -> Result<Bytes, Status> {
+        match self {
+            Self::Proto => Ok(message),
+            Self::Json => transcode::to_proto(input, &message),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,8 +22,6 @@ use bytes::Bytes;
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, Response, Version};
 
-use prost_reflect::MessageDescriptor;
-
 use crate::backend::Streamed;
 use crate::body::Body;
 use crate::exchange::{Exchange, log_failure};
@@ -69,7 +67,7 @@ pub async fn grpc(
     let deadline = exchange.stream_deadline()?;
     let encoding = exchange.head.grpc_encoding;
     let call = match endpoint.client_streams {
-        true => streamed(exchange, body, encoding, None),
+        true => streamed(exchange, endpoint, body, encoding, Codec::Proto),
         false => whole(exchange.read_message(body, encoding, is_text).await?),
     };
     let body = if endpoint.server_streams {
@@ -130,12 +128,11 @@ async fn connected(
     }
     let format = StreamFormat::Connect { codec };
     let encoding = exchange.head.connect_content_encoding;
-    let json = (codec == Codec::Json).then(|| endpoint.input.clone());
     let call = if endpoint.client_streams {
-        streamed(exchange, body, encoding, json)
+        streamed(exchange, endpoint, body, encoding, codec)
     } else {
         let message = exchange.read_message(body, encoding, false).await?;
-        whole(input::to_proto(json.as_ref(), message)?)
+        whole(codec.to_proto(&endpoint.input, message)?)
     };
     if !endpoint.server_streams {
         let reply = one(exchange, endpoint, call, deadline).await?;
@@ -205,14 +202,15 @@ fn whole(payload: Bytes) -> Streamed {
     Streamed { payload, input: None, replies: None }
 }
 
-/// A call whose request is an unread stream. `json` is the type of messages that are JSON.
+/// A call whose request is an unread stream.
 fn streamed(
     exchange: &Exchange<'_>,
+    endpoint: &Endpoint,
     body: RequestContent,
     encoding: Option<&str>,
-    json: Option<MessageDescriptor>,
+    codec: Codec,
 ) -> Streamed {
-    let input = Framed::new(body, encoding, json, exchange.bodies.clone());
+    let input = Framed::new(body, encoding, codec, endpoint.input.clone(), exchange.bodies.clone());
     Streamed { payload: Bytes::new(), input: Some(Box::new(input)), replies: None }
 }
 

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, header};
 use prost::Message as _;
-use prost_reflect::MessageDescriptor;
 use stead_proto::admin::v1 as api;
 
 use crate::backend::{Backend, CallContext, Streamed};
@@ -50,7 +49,7 @@ impl OperatorCalls {
             )));
         }
         let context = CallContext { metadata: self.claims(&request.token).await?, ..context };
-        let input = encoded(&endpoint.input, &request.request_json)?;
+        let input = transcode::to_proto(&endpoint.input, request.request_json.as_bytes())?;
 
         let address = endpoint.address(&input);
         let before = match &address {
@@ -87,7 +86,8 @@ impl OperatorCalls {
             )));
         }
         let context = CallContext { metadata: self.claims(&request.token).await?, ..context };
-        let messages = request.requests_json.iter().map(|json| encoded(&endpoint.input, json));
+        let messages = request.requests_json.iter().map(String::as_bytes);
+        let messages = messages.map(|json| transcode::to_proto(&endpoint.input, json));
         let messages: Vec<_> = messages.collect::<Result<_, _>>()?;
         let mut call = Streamed { payload: Bytes::new(), input: None, replies: None };
         match &messages[..] {
@@ -148,10 +148,6 @@ impl Messages for GivenMessages {
     fn next(&mut self) -> BoxFuture<'_, Option<Result<Bytes, Status>>> {
         Box::pin(async { self.0.next().map(Ok) })
     }
-}
-
-fn encoded(of: &MessageDescriptor, json: &str) -> Result<Bytes, Status> {
-    Ok(transcode::from_json(of, json.as_bytes())?.encode_to_vec().into())
 }
 
 /// The method is missing at the services port, not here.

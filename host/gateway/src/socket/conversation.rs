@@ -8,7 +8,6 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::SplitStream;
 use hyper::upgrade::OnUpgrade;
-use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
@@ -176,9 +175,8 @@ impl SocketMessages {
             return match message {
                 Message::Text(text) if text.is_empty() => Ok(Frame::End),
                 Message::Text(text) => {
-                    let message = transcode::from_json(&self.endpoint.input, text.as_bytes());
-                    let message = message.map_err(Broken::Wrong)?.encode_to_vec();
-                    Ok(Frame::Message(message.into(), Codec::Json))
+                    let message = transcode::to_proto(&self.endpoint.input, text.as_bytes());
+                    Ok(Frame::Message(message.map_err(Broken::Wrong)?, Codec::Json))
                 }
                 Message::Binary(message) => Ok(Frame::Message(message, Codec::Proto)),
                 Message::Close(_) => Err(Broken::Gone),

@@ -5,14 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-
-use prost::Message as _;
 use prost_reflect::MessageDescriptor;
 
 use crate::incoming::RequestContent;
+use crate::protocol::Codec;
 use crate::stream::read_ahead::ReadAhead;
 use stead_codec::frame::{self, PREFIX_BYTES};
-use stead_codec::transcode;
 use stead_common::Status;
 use stead_common::budget::Budget;
 use stead_runtime::action::Messages;
@@ -21,8 +19,8 @@ use stead_runtime::action::Messages;
 pub struct Framed {
     body: ReadAhead,
     encoding: Option<String>,
-    /// The type of messages that are JSON.
-    json: Option<MessageDescriptor>,
+    codec: Codec,
+    input: MessageDescriptor,
     budget: Arc<Budget>,
     ended: bool,
 }
@@ -31,11 +29,12 @@ impl Framed {
     pub fn new(
         body: RequestContent,
         encoding: Option<&str>,
-        json: Option<MessageDescriptor>,
+        codec: Codec,
+        input: MessageDescriptor,
         budget: Arc<Budget>,
     ) -> Self {
         let body = ReadAhead::start(body, budget.clone());
-        Self { body, encoding: encoding.map(str::to_owned), json, budget, ended: false }
+        Self { body, encoding: encoding.map(str::to_owned), codec, input, budget, ended: false }
     }
 
     async fn read(&mut self) -> Result<Option<Bytes>, Status> {
@@ -48,7 +47,7 @@ impl Framed {
             Ok(framed) => {
                 let mut held = self.budget.reserve();
                 let message = frame::unframe(framed, self.encoding.as_deref(), &mut held)?;
-                to_proto(self.json.as_ref(), message).map(Some)
+                self.codec.to_proto(&self.input, message).map(Some)
             }
             Err(rest) if rest.is_empty() => Ok(None),
             Err(rest) => Err(Status::internal(format!(
@@ -70,13 +69,5 @@ impl Messages for Framed {
             next
         }
         .boxed()
-    }
-}
-
-/// A message in protobuf's binary encoding. `json` is the type of a message that is JSON.
-pub fn to_proto(json: Option<&MessageDescriptor>, message: Bytes) -> Result<Bytes, Status> {
-    match json {
-        Some(descriptor) => Ok(transcode::from_json(descriptor, &message)?.encode_to_vec().into()),
-        None => Ok(message),
     }
 }
