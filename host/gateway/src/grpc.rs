@@ -12,6 +12,7 @@ use http::{HeaderValue, Method, Response, Version};
 use crate::body::Body;
 use crate::exchange::Exchange;
 use crate::incoming::RequestContent;
+use crate::stream::FramedReply;
 use crate::stream::format::StreamFormat;
 use crate::{answer_metadata, error, stream};
 use stead_codec::frame::{GRPC_ENCODING, GZIP};
@@ -29,8 +30,8 @@ pub async fn serve(exchange: &mut Exchange<'_>, body: RequestContent) -> Respons
     }
     let gzip = compression::accepts_gzip(exchange.head.grpc_accept_encoding);
     match reply(exchange, body, StreamFormat::Grpc { gzip }).await {
-        Ok(GrpcReply::Streamed(response)) => response,
-        Ok(GrpcReply::One(reply)) => {
+        Ok(FramedReply::Streamed(body)) => respond(body, "application/grpc", gzip),
+        Ok(FramedReply::One(reply)) => {
             let (framed, compressed) = frame::frame(&reply, gzip, 0);
             respond(ended(exchange, framed.freeze()), "application/grpc", compressed)
         }
@@ -47,7 +48,7 @@ pub async fn serve(exchange: &mut Exchange<'_>, body: RequestContent) -> Respons
 }
 
 /// The only message of an answer, and its trailers.
-pub fn ended(exchange: &Exchange<'_>, framed: Bytes) -> Body {
+fn ended(exchange: &Exchange<'_>, framed: Bytes) -> Body {
     let mut trailers = answer_metadata::trailers(&exchange.answer_metadata);
     if trailers.is_empty() {
         return Body::grpc_ok(framed);
@@ -63,25 +64,21 @@ pub async fn serve_web(
 ) -> Response<Body> {
     let gzip = compression::accepts_gzip(exchange.head.grpc_accept_encoding);
     let (mut out, mut compressed) = (BytesMut::new(), false);
-    let failure = match reply(exchange, body, StreamFormat::GrpcWeb { gzip, text }).await {
-        Ok(GrpcReply::Streamed(response)) => return response,
-        Ok(GrpcReply::One(reply)) => {
+    let format = StreamFormat::GrpcWeb { gzip, text };
+    let failure = match reply(exchange, body, format).await {
+        Ok(FramedReply::Streamed(body)) => return respond(body, format.content_type(), gzip),
+        Ok(FramedReply::One(reply)) => {
             (out, compressed) = frame::frame(&reply, gzip, TRAILERS_ROOM);
             None
         }
         Err(status) => Some(status),
     };
     let added = answer_metadata::trailers(&exchange.answer_metadata);
-    let format = StreamFormat::GrpcWeb { gzip, text: false };
-    let trailers = format.end_with(failure.as_ref(), &added);
-    out.extend_from_slice(&trailers);
-    match text {
-        true => {
-            let text = BASE64_STANDARD.encode(&out);
-            respond(Body::full(text), "application/grpc-web-text+proto", compressed)
-        }
-        false => respond(Body::full(out.freeze()), "application/grpc-web+proto", compressed),
-    }
+    // The message and the trailers become one text.
+    let binary = StreamFormat::GrpcWeb { gzip, text: false };
+    out.extend_from_slice(&binary.end_with(failure.as_ref(), &added));
+    let body = if text { BASE64_STANDARD.encode(&out).into() } else { out.freeze() };
+    respond(Body::full(body), format.content_type(), compressed)
 }
 
 pub fn respond(body: Body, content_type: &'static str, compressed: bool) -> Response<Body> {
@@ -94,26 +91,20 @@ pub fn respond(body: Body, content_type: &'static str, compressed: bool) -> Resp
     response
 }
 
-enum GrpcReply {
-    One(Bytes),
-    Streamed(Response<Body>),
-}
-
 async fn reply(
     exchange: &mut Exchange<'_>,
     body: RequestContent,
     format: StreamFormat,
-) -> Result<GrpcReply, Status> {
+) -> Result<FramedReply, Status> {
     check(exchange)?;
     let endpoint = exchange.endpoint()?;
     if endpoint.streams() {
-        let response = Box::pin(stream::grpc(exchange, &endpoint, format, body)).await;
-        return response.map(GrpcReply::Streamed);
+        return Box::pin(stream::grpc(exchange, &endpoint, format, body)).await;
     }
     let deadline = exchange.deadline()?;
     let is_text = matches!(format, StreamFormat::GrpcWeb { text: true, .. });
     let payload = exchange.read_message(body, exchange.head.grpc_encoding, is_text).await?;
-    exchange.call(&endpoint, payload, deadline).await.map(GrpcReply::One)
+    exchange.call(&endpoint, payload, deadline).await.map(FramedReply::One)
 }
 
 /// Refuses a request before its body is read.

@@ -33,7 +33,6 @@ use crate::stream::format::StreamFormat;
 use crate::stream::input::Framed;
 use crate::stream::source::AnswerSource;
 use crate::{answer_metadata, error, grpc};
-use stead_codec::frame;
 use stead_common::clock::Instant;
 use stead_common::{Status, limits};
 use stead_runtime::action::Replies;
@@ -41,50 +40,30 @@ use stead_runtime::action::Replies;
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
+/// The answer in a protocol that frames its messages.
+pub enum FramedReply {
+    /// The only message, without its frame.
+    One(Bytes),
+    Streamed(Body),
+}
+
 /// gRPC or gRPC-Web, of a method that streams.
 pub async fn grpc(
     exchange: &mut Exchange<'_>,
     endpoint: &Endpoint,
     format: StreamFormat,
     body: RequestContent,
-) -> Result<Response<Body>, Status> {
-    let (mut gzip, is_text) = match format {
-        StreamFormat::Grpc { gzip } => (gzip, false),
-        StreamFormat::GrpcWeb { gzip, text } => (gzip, text),
-        StreamFormat::Connect { .. }
-        | StreamFormat::Lines
-        | StreamFormat::Events
-        | StreamFormat::Socket { .. }
-        | StreamFormat::Raw => (false, false),
-    };
-    let is_web = matches!(format, StreamFormat::GrpcWeb { .. });
-    if is_web && endpoint.needs_both_directions() || is_text && endpoint.client_streams {
+) -> Result<FramedReply, Status> {
+    if let StreamFormat::GrpcWeb { text, .. } = format
+        && (endpoint.needs_both_directions() || text && endpoint.client_streams)
+    {
         return Err(Status::unimplemented(format!(
             "the request of {} streams, which gRPC-Web cannot; use gRPC, or Connect over HTTP/2",
             endpoint.path
         )));
     }
     let deadline = exchange.stream_deadline()?;
-    let encoding = exchange.head.grpc_encoding;
-    let call = match endpoint.client_streams {
-        true => streamed(exchange, endpoint, body, encoding, Codec::Proto),
-        false => whole(exchange.read_message(body, encoding, is_text).await?),
-    };
-    let body = if endpoint.server_streams {
-        start(exchange, endpoint, format, call, deadline).await?.into_body()
-    } else {
-        let reply = one(exchange, endpoint, call, deadline).await?;
-        let (mut framed, compressed) = frame::frame(&reply, gzip, 0);
-        gzip = compressed;
-        if is_web {
-            let added = answer_metadata::trailers(&exchange.answer_metadata);
-            framed.extend_from_slice(&format.end_with(None, &added));
-            Body::full(framed.freeze())
-        } else {
-            grpc::ended(exchange, framed.freeze())
-        }
-    };
-    Ok(grpc::respond(body, format.content_type(), gzip))
+    framed(exchange, endpoint, format, body, deadline).await
 }
 
 /// Connect's streaming form. Errors are in the last envelope, so the HTTP status is always 200.
@@ -127,21 +106,49 @@ async fn connected(
         return Err(Status::unimplemented("a streamed request needs HTTP/2"));
     }
     let format = StreamFormat::Connect { codec };
-    let encoding = exchange.head.connect_content_encoding;
+    match framed(exchange, endpoint, format, body, deadline).await? {
+        FramedReply::Streamed(body) => Ok(body),
+        FramedReply::One(reply) => {
+            let mut answer = format.message(&endpoint.output, reply)?.to_vec();
+            let added = answer_metadata::trailers(&exchange.answer_metadata);
+            answer.extend_from_slice(&format.end_with(None, &added));
+            Ok(Body::full(answer))
+        }
+    }
+}
+
+/// A call by gRPC, gRPC-Web or Connect, which frame their messages alike.
+async fn framed(
+    exchange: &mut Exchange<'_>,
+    endpoint: &Endpoint,
+    format: StreamFormat,
+    body: RequestContent,
+    deadline: Instant,
+) -> Result<FramedReply, Status> {
+    let (codec, encoding) = match format {
+        StreamFormat::Connect { codec } => (codec, exchange.head.connect_content_encoding),
+        _ => (Codec::Proto, exchange.head.grpc_encoding),
+    };
     let call = if endpoint.client_streams {
-        streamed(exchange, endpoint, body, encoding, codec)
+        let budget = exchange.bodies.clone();
+        let input = Framed::new(body, encoding, codec, endpoint.input.clone(), budget);
+        Streamed { payload: Bytes::new(), input: Some(Box::new(input)), replies: None }
     } else {
-        let message = exchange.read_message(body, encoding, false).await?;
+        let is_text = matches!(format, StreamFormat::GrpcWeb { text: true, .. });
+        let message = exchange.read_message(body, encoding, is_text).await?;
         whole(codec.to_proto(&endpoint.input, message)?)
     };
-    if !endpoint.server_streams {
-        let reply = one(exchange, endpoint, call, deadline).await?;
-        let mut answer = format.message(&endpoint.output, reply)?.to_vec();
-        let added = answer_metadata::trailers(&exchange.answer_metadata);
-        answer.extend_from_slice(&format.end_with(None, &added));
-        return Ok(Body::full(answer));
+    if endpoint.server_streams {
+        let answer = start(exchange, endpoint, format, call, deadline).await?;
+        return Ok(FramedReply::Streamed(answer.into_body()));
     }
-    Ok(start(exchange, endpoint, format, call, deadline).await?.into_body())
+    let context = exchange.context(endpoint, deadline);
+    let reply = exchange.backend.stream(endpoint, call, context).await;
+    exchange.span.answered(&reply);
+    if let Err(status) = &reply {
+        log_failure(status, &exchange.request_id, &endpoint.path);
+    }
+    reply.map(FramedReply::One)
 }
 
 /// HTTP/JSON: lines of JSON, or server-sent events if the client accepts them. An error before the first
@@ -151,7 +158,6 @@ pub async fn http(
     endpoint: &Endpoint,
     payload: Bytes,
 ) -> Result<Response<Body>, Status> {
-    check_http(endpoint)?;
     let deadline = exchange.stream_deadline()?;
     let accept = exchange.parts.headers.get_all(ACCEPT).iter();
     let events = accept.filter_map(|value| value.to_str().ok()).any(|value| {
@@ -200,34 +206,6 @@ pub fn check_http(endpoint: &Endpoint) -> Result<(), Status> {
 /// A call whose request is one message.
 fn whole(payload: Bytes) -> Streamed {
     Streamed { payload, input: None, replies: None }
-}
-
-/// A call whose request is an unread stream.
-fn streamed(
-    exchange: &Exchange<'_>,
-    endpoint: &Endpoint,
-    body: RequestContent,
-    encoding: Option<&str>,
-    codec: Codec,
-) -> Streamed {
-    let input = Framed::new(body, encoding, codec, endpoint.input.clone(), exchange.bodies.clone());
-    Streamed { payload: Bytes::new(), input: Some(Box::new(input)), replies: None }
-}
-
-/// The one answer of a call whose request streams.
-async fn one(
-    exchange: &mut Exchange<'_>,
-    endpoint: &Endpoint,
-    call: Streamed,
-    deadline: Instant,
-) -> Result<Bytes, Status> {
-    let context = exchange.context(endpoint, deadline);
-    let result = exchange.backend.stream(endpoint, call, context).await;
-    exchange.span.answered(&result);
-    if let Err(status) = &result {
-        log_failure(status, &exchange.request_id, &endpoint.path);
-    }
-    result
 }
 
 /// Starts the call and waits until it is accepted.
