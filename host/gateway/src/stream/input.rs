@@ -10,7 +10,7 @@ use prost_reflect::MessageDescriptor;
 use crate::incoming::RequestContent;
 use crate::protocol::Codec;
 use crate::stream::read_ahead::ReadAhead;
-use stead_codec::frame::{self, PREFIX_BYTES};
+use stead_codec::frame;
 use stead_common::Status;
 use stead_common::budget::Budget;
 use stead_runtime::action::Messages;
@@ -38,23 +38,10 @@ impl Framed {
     }
 
     async fn read(&mut self) -> Result<Option<Bytes>, Status> {
-        let next = self.body.next(|unread| {
-            let Some(length) = frame::announced(unread)? else { return Ok(None) };
-            let bytes = PREFIX_BYTES + length;
-            Ok((unread.len() >= bytes).then(|| unread.split_to(bytes).freeze()))
-        });
-        match next.await? {
-            Ok(framed) => {
-                let mut held = self.budget.reserve();
-                let message = frame::unframe(framed, self.encoding.as_deref(), &mut held)?;
-                self.codec.to_proto(&self.input, message).map(Some)
-            }
-            Err(rest) if rest.is_empty() => Ok(None),
-            Err(rest) => Err(Status::internal(format!(
-                "the request ends after {} bytes of a message",
-                rest.len()
-            ))),
-        }
+        let Some(framed) = self.body.next_frame().await? else { return Ok(None) };
+        let mut held = self.budget.reserve();
+        let message = frame::unframe(framed, self.encoding.as_deref(), &mut held)?;
+        self.codec.to_proto(&self.input, message).map(Some)
     }
 }
 

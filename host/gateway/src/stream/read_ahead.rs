@@ -5,19 +5,20 @@
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::incoming::RequestContent;
+use stead_codec::frame::{self, PREFIX_BYTES};
 use stead_common::budget::{Budget, Reservation};
 use stead_common::{Code, Status, limits};
 
 pub struct ReadAhead {
     shared: Arc<StreamBacklog>,
-    reader: JoinHandle<()>,
+    _reader: AbortOnDropHandle<()>,
 }
 
 struct StreamBacklog {
@@ -50,39 +51,37 @@ impl ReadAhead {
             has_room: Notify::new(),
         });
         let reader = stead_common::spawn(shared.clone().read(body));
-        Self { shared, reader }
+        Self { shared, _reader: AbortOnDropHandle::new(reader) }
     }
 
-    /// Waits until `take` finds something in the bytes that have arrived. None at the end, with what is left.
-    pub async fn next<T>(
-        &self,
-        mut take: impl FnMut(&mut BytesMut) -> Result<Option<T>, Status>,
-    ) -> Result<Result<T, BytesMut>, Status> {
+    /// Waits until the next frame has arrived as a whole. None at the end.
+    pub async fn next_frame(&self) -> Result<Option<Bytes>, Status> {
         loop {
             {
                 let mut unread = self.shared.unread.lock();
-                if let Some(taken) = take(&mut unread.bytes)? {
-                    let left = unread.bytes.len();
+                if let Some(length) = frame::announced(&unread.bytes)?
+                    && let Some(left) = unread.bytes.len().checked_sub(PREFIX_BYTES + length)
+                {
+                    let framed = unread.bytes.split_to(PREFIX_BYTES + length).freeze();
                     unread.kept.resize(left)?;
                     unread.is_wanted = false;
                     self.shared.has_room.notify_one();
-                    return Ok(Ok(taken));
+                    return Ok(Some(framed));
                 }
-                match unread.end.take() {
-                    Some(Ok(())) => return Ok(Err(std::mem::take(&mut unread.bytes))),
-                    Some(Err(status)) => return Err(status),
-                    None => unread.is_wanted = true,
+                if let Some(end) = unread.end.take() {
+                    end?;
+                    return match std::mem::take(&mut unread.bytes).len() {
+                        0 => Ok(None),
+                        bytes => Err(Status::internal(format!(
+                            "the request ends after {bytes} bytes of a message"
+                        ))),
+                    };
                 }
+                unread.is_wanted = true;
             }
             self.shared.has_room.notify_one();
             self.shared.has_arrived.notified().await;
         }
-    }
-}
-
-impl Drop for ReadAhead {
-    fn drop(&mut self) {
-        self.reader.abort();
     }
 }
 
