@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderValue, header};
 use prost::Message as _;
 use stead_proto::admin::v1 as api;
 
-use crate::backend::{Backend, CallContext, Streamed};
+use crate::backend::{Backend, CallContext};
 use crate::route::Callee;
 use crate::services::Services;
 use crate::stream::source::AnswerSource;
@@ -89,41 +89,23 @@ impl OperatorCalls {
         let messages = request.requests_json.iter().map(String::as_bytes);
         let messages = messages.map(|json| transcode::to_proto(&endpoint.input, json));
         let messages: Vec<_> = messages.collect::<Result<_, _>>()?;
-        let mut call = Streamed { payload: Bytes::new(), input: None, replies: None };
-        match &messages[..] {
+        let (payload, input) = match &messages[..] {
             _ if endpoint.client_streams => {
-                call.input = Some(Box::new(GivenMessages(messages.into_iter())))
+                (Bytes::new(), Some(Box::new(GivenMessages(messages.into_iter())) as _))
             }
-            [only] => call.payload = only.clone(),
+            [only] => (only.clone(), None),
             _ => {
                 let sentence =
                     format!("{name} takes one message, and requests_json has {}", messages.len());
                 return Err(Status::invalid_argument(sentence));
             }
-        }
-        let output = replies.open();
-        let send =
-            |reply| output.send(decoded_message(&endpoint.output, reply).encode_to_vec().into());
-        let mut source = if endpoint.is_live() {
-            AnswerSource::live(
-                self.services.live(&endpoint, call.payload, context, None).await?,
-                None,
-            )
-        } else if endpoint.server_streams {
-            let (replies, _, answers) = Replies::new();
-            call.replies = Some(replies);
-            AnswerSource::call(
-                answers,
-                stead_common::spawn(self.services.stream(&endpoint, call, context)),
-            )
-        } else {
-            let reply = self.services.stream(&endpoint, call, context).await?;
-            // The operator may have left.
-            let _ = send(reply).await;
-            return Ok(());
         };
+        let output = replies.open();
+        let mut source =
+            AnswerSource::open(&*self.services, &endpoint, payload, input, context, None).await?;
         while let Some(sent) = poll_fn(|cx| source.poll_next(cx)).await? {
-            if send(sent.reply().clone()).await.is_err() {
+            let reply = decoded_message(&endpoint.output, sent.reply().clone());
+            if output.send(reply.encode_to_vec().into()).await.is_err() {
                 break;
             }
         }

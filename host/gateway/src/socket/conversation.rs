@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
 
-use crate::backend::{Backend, CallContext, Streamed};
+use crate::backend::{Backend, CallContext};
 use crate::protocol::Codec;
 use crate::route::Endpoint;
 use crate::socket::metered::ArrivingBytes;
@@ -23,7 +23,6 @@ use stead_codec::transcode;
 use stead_common::budget::Budget;
 use stead_common::{Status, clock, limits};
 use stead_runtime::action::Messages;
-use stead_runtime::action::Replies;
 
 pub struct Conversation {
     pub backend: Arc<dyn Backend>,
@@ -77,7 +76,7 @@ impl Conversation {
         if request.is_none() {
             let frame = tokio::time::timeout(limits::BODY_READ_TIMEOUT, arriving.next()).await;
             let late = || Status::deadline_exceeded("the first message did not arrive in time");
-            match frame.map_err(|_| Broken::Wrong(late()))?? {
+            match frame.map_err(|_| late())?? {
                 Frame::Message(message, its) => {
                     codec.get_or_insert(its);
                     match endpoint.client_streams {
@@ -93,27 +92,9 @@ impl Conversation {
         let (to_function, input) = mpsc::channel(1);
         let input = endpoint.client_streams.then(|| Box::new(SocketInput(input)) as _);
         let payload = request.unwrap_or_default();
-        let mut source = if endpoint.is_live() {
-            let until = context.has_timeout.then_some(context.deadline);
-            let caller = backend.live(&endpoint, payload, context, None).await;
-            AnswerSource::live(caller.map_err(Broken::Wrong)?, until)
-        } else {
-            let (replies, _opened, answers) = Replies::new();
-            let (replies, only_reply) = match endpoint.server_streams {
-                true => (Some(replies), None),
-                false => (None, Some(replies.open())),
-            };
-            let running = backend.stream(&endpoint, Streamed { payload, input, replies }, context);
-            let running = stead_common::spawn(async move {
-                let reply = running.await?;
-                if let Some(output) = only_reply {
-                    // The client may have gone.
-                    let _ = output.send(reply).await;
-                }
-                Ok(Bytes::new())
-            });
-            AnswerSource::call(answers, running)
-        };
+        let until = context.has_timeout.then_some(context.deadline);
+        let mut source =
+            AnswerSource::open(&*backend, &endpoint, payload, input, context, until).await?;
         let mut sender = may_send.then_some(to_function);
         let mut pings = tokio::time::interval(limits::SOCKET_PING_EVERY);
         loop {
@@ -132,11 +113,11 @@ impl Conversation {
             };
             match next {
                 Next::Answer(message) => {
-                    let Some(message) = message.map_err(Broken::Wrong)? else { return Ok(()) };
+                    let Some(message) = message? else { return Ok(()) };
                     let format = StreamFormat::Socket { codec };
-                    let message = message.encode(format, &endpoint.output);
+                    let message = message.encode(format, &endpoint.output)?;
                     let kind = if codec == Codec::Json { Data::Text } else { Data::Binary };
-                    transport::send_data(sink, kind, &[], message.map_err(Broken::Wrong)?).await?;
+                    transport::send_data(sink, kind, &[], message).await?;
                 }
                 Next::Frame(Frame::Message(message, _)) if sender.is_some() => {
                     first = Some(message)
@@ -175,8 +156,8 @@ impl SocketMessages {
             return match message {
                 Message::Text(text) if text.is_empty() => Ok(Frame::End),
                 Message::Text(text) => {
-                    let message = transcode::to_proto(&self.endpoint.input, text.as_bytes());
-                    Ok(Frame::Message(message.map_err(Broken::Wrong)?, Codec::Json))
+                    let message = transcode::to_proto(&self.endpoint.input, text.as_bytes())?;
+                    Ok(Frame::Message(message, Codec::Json))
                 }
                 Message::Binary(message) => Ok(Frame::Message(message, Codec::Proto)),
                 Message::Close(_) => Err(Broken::Gone),

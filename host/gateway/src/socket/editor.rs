@@ -62,7 +62,7 @@ async fn relay(
                 answers
             }
             changed = session.changed() => {
-                changed.map_err(Broken::Wrong)?;
+                changed?;
                 session.news().await
             }
             _ = heartbeats.tick() => {
@@ -73,7 +73,7 @@ async fn relay(
                 session.heartbeat().await.map(|heartbeat| vec![heartbeat])
             }
         };
-        for ToEditor { head, body } in answers.map_err(Broken::Wrong)? {
+        for ToEditor { head, body } in answers? {
             transport::send_data(sink, Data::Binary, &head, body).await?;
         }
         // An editor that never pauses must not keep the thread.

@@ -31,6 +31,12 @@ pub enum Broken {
     Wrong(Status),
 }
 
+impl From<Status> for Broken {
+    fn from(status: Status) -> Self {
+        Self::Wrong(status)
+    }
+}
+
 impl From<Error> for Broken {
     fn from(error: Error) -> Self {
         match error {

@@ -9,18 +9,22 @@ use bytes::Bytes;
 use prost_reflect::MessageDescriptor;
 use tokio::task::JoinHandle;
 use tokio::time::Sleep;
+use tokio_util::task::AbortOnDropHandle;
 
+use crate::backend::{Backend, CallContext, Streamed};
+use crate::route::Endpoint;
 use crate::stream::format::StreamFormat;
 use stead_common::Status;
 use stead_common::clock::Instant;
 use stead_runtime::action::stream::Answers;
+use stead_runtime::action::{Input, Replies};
 use stead_runtime::live_query::{LiveAnswer, LiveCaller};
 
 pub enum AnswerSource {
     Call {
         answers: Answers,
-        /// None once it has ended.
-        running: Option<RunningCall>,
+        /// None once it has ended. Dropping it cancels the call.
+        running: Option<AbortOnDropHandle<Result<Bytes, Status>>>,
     },
     Live {
         caller: Box<LiveCaller>,
@@ -29,9 +33,6 @@ pub enum AnswerSource {
     },
 }
 
-/// The call, cancelled when this is dropped.
-pub struct RunningCall(JoinHandle<Result<Bytes, Status>>);
-
 /// A message on its way to the client.
 pub enum SentMessage {
     Own(Bytes),
@@ -39,15 +40,39 @@ pub enum SentMessage {
     Shared(Arc<LiveAnswer>),
 }
 
-impl Drop for RunningCall {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
 impl AnswerSource {
+    /// Begins a call of any method that streams. The reply of a method that has only one is the only message.
+    /// A live method is answered `until` then.
+    pub async fn open(
+        backend: &dyn Backend,
+        endpoint: &Endpoint,
+        payload: Bytes,
+        input: Option<Input>,
+        context: CallContext,
+        until: Option<Instant>,
+    ) -> Result<Self, Status> {
+        if endpoint.is_live() {
+            return Ok(Self::live(backend.live(endpoint, payload, context, None).await?, until));
+        }
+        let (replies, _opened, answers) = Replies::new();
+        let (replies, only_reply) = match endpoint.server_streams {
+            true => (Some(replies), None),
+            false => (None, Some(replies.open())),
+        };
+        let running = backend.stream(endpoint, Streamed { payload, input, replies }, context);
+        let running = stead_common::spawn(async move {
+            let reply = running.await?;
+            if let Some(output) = only_reply {
+                // The client may have gone.
+                let _ = output.send(reply).await;
+            }
+            Ok(Bytes::new())
+        });
+        Ok(Self::call(answers, running))
+    }
+
     pub fn call(answers: Answers, running: JoinHandle<Result<Bytes, Status>>) -> Self {
-        Self::Call { answers, running: Some(RunningCall(running)) }
+        Self::Call { answers, running: Some(AbortOnDropHandle::new(running)) }
     }
 
     pub fn live(caller: LiveCaller, until: Option<Instant>) -> Self {
@@ -67,7 +92,7 @@ impl AnswerSource {
                     return Poll::Ready(Ok(Some(SentMessage::Own(message))));
                 }
                 let Some(call) = running else { return Poll::Ready(Ok(None)) };
-                let ended = ready!(Pin::new(&mut call.0).poll(cx));
+                let ended = ready!(Pin::new(call).poll(cx));
                 *running = None;
                 Poll::Ready(match ended {
                     Ok(result) => result.map(|_| None),
