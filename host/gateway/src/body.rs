@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue};
-use http_body::{Body as _, Frame, SizeHint};
-use http_body_util::BodyExt;
-use http_body_util::combinators::UnsyncBoxBody;
+use futures_util::stream::{BoxStream, Stream};
+use http::{HeaderMap, HeaderValue};
+use http_body::{Frame, SizeHint};
 
 use crate::connections::ConnectionNumber;
 use crate::unread::{UnreadAnswer, UnreadAnswers};
+use stead_codec::frame::GRPC_STATUS;
 use stead_common::{Status, limits};
 
 pub struct Body(Content);
@@ -35,7 +35,7 @@ enum Content {
 }
 
 struct Streaming {
-    body: UnsyncBoxBody<Bytes, Status>,
+    frames: BoxStream<'static, Result<Frame<Bytes>, Status>>,
     /// Where large messages wait, and on behalf of which connection.
     answers: Option<(Arc<UnreadAnswers>, ConnectionNumber)>,
     /// The rest of a large message.
@@ -45,12 +45,9 @@ struct Streaming {
 
 impl Body {
     /// A body that streams.
-    pub fn new<B>(body: B) -> Self
-    where
-        B: http_body::Body<Data = Bytes, Error = Status> + Send + 'static,
-    {
+    pub fn new(frames: impl Stream<Item = Result<Frame<Bytes>, Status>> + Send + 'static) -> Self {
         Self(Content::Stream(Box::new(Streaming {
-            body: body.boxed_unsync(),
+            frames: Box::pin(frames),
             answers: None,
             rest: None,
             _until_sent: None,
@@ -111,14 +108,14 @@ fn is_large(bytes: &Bytes) -> bool {
 
 fn grpc_ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(1);
-    trailers.insert(HeaderName::from_static("grpc-status"), HeaderValue::from_static("0"));
+    trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));
     trailers
 }
 
 impl Streaming {
     fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         if self.rest.is_none() {
-            let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
+            let frame = ready!(self.frames.as_mut().poll_next(cx));
             let large = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
             let (Some(bytes), Some((answers, connection))) =
                 (large.filter(|bytes| is_large(bytes)), &self.answers)
@@ -164,9 +161,7 @@ impl http_body::Body for Body {
             Content::Full(bytes) => bytes.is_none(),
             Content::Grpc { ended, .. } => *ended,
             Content::Large { answer, trailers } => answer.left == 0 && trailers.is_none(),
-            Content::Stream(streaming) => {
-                streaming.rest.is_none() && streaming.body.is_end_stream()
-            }
+            Content::Stream(_) => false,
         }
     }
 
@@ -178,8 +173,7 @@ impl http_body::Body for Body {
             Content::Large { answer, trailers: None } => SizeHint::with_exact(answer.left as u64),
             // An exact hint would add a content-length, after which clients expect no trailers.
             Content::Grpc { .. } | Content::Large { .. } => SizeHint::default(),
-            Content::Stream(streaming) if streaming.rest.is_some() => SizeHint::default(),
-            Content::Stream(streaming) => streaming.body.size_hint(),
+            Content::Stream(_) => SizeHint::default(),
         }
     }
 }

@@ -15,7 +15,6 @@ use http::header::{
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
-use http_body_util::StreamBody;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::backend::CallContext;
@@ -65,7 +64,7 @@ async fn command(
     let mut response = Response::new(Body::empty());
     match exchange.parts.method {
         // With an empty body the answer would say that GET has no bytes.
-        Method::HEAD => *response.body_mut() = Body::new(StreamBody::new(stream::empty())),
+        Method::HEAD => *response.body_mut() = Body::new(stream::empty()),
         _ => *response.status_mut() = extent.write_status,
     }
     let is_created = response.status() == StatusCode::CREATED;

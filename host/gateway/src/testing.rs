@@ -133,9 +133,7 @@ impl Backend for Scripted {
             match request.uri().path() {
                 "/probe" => Ok(Response::new(Body::full("alive"))),
                 "/probe/large" => Ok(Response::new(Body::full(vec![b'x'; LARGE_ANSWER_BYTES]))),
-                "/probe/endless" => Ok(Response::new(Body::new(http_body_util::StreamBody::new(
-                    futures_util::stream::pending::<Result<http_body::Frame<Bytes>, Status>>(),
-                )))),
+                "/probe/endless" => Ok(Response::new(Body::new(futures_util::stream::pending()))),
                 _ => Err(request),
             }
         })

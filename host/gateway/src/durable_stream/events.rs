@@ -7,7 +7,6 @@ use futures_util::{StreamExt as _, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Response};
 use http_body::Frame;
-use http_body_util::StreamBody;
 use serde_json::json;
 
 use crate::body::Body;
@@ -32,7 +31,7 @@ pub fn answer(reader: StreamReader, cursor: u64) -> Response<Body> {
         let text = data + &control_event(&reader, cursor);
         Some((Ok(Frame::data(Bytes::from(text))), (reader, false)))
     });
-    let mut response = Response::new(Body::new(StreamBody::new(frames.fuse())));
+    let mut response = Response::new(Body::new(frames.fuse()));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));

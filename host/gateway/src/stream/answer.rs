@@ -9,7 +9,6 @@ use bytes::Bytes;
 use futures_util::stream;
 use http::HeaderValue;
 use http_body::Frame;
-use http_body_util::StreamBody;
 use prost::Message as _;
 use prost_reflect::MessageDescriptor;
 use stead_proto::google::api::HttpBody;
@@ -111,7 +110,7 @@ impl StreamedAnswer {
     }
 
     pub fn into_body(mut self) -> Body {
-        Body::new(StreamBody::new(stream::poll_fn(move |cx| self.poll_frame(cx))))
+        Body::new(stream::poll_fn(move |cx| self.poll_frame(cx)))
     }
 
     fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
