@@ -5,6 +5,7 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::body::Body;
+use crate::head;
 use crate::route::{Callee, Endpoint};
 
 /// Identifies an answer among those of one URL.
@@ -34,11 +35,8 @@ impl AnswerTag {
         if !request.contains_key(IF_NONE_MATCH) {
             return None;
         }
-        let known = request.get_all(IF_NONE_MATCH).into_iter();
-        let mut known =
-            known.filter_map(|tags| tags.to_str().ok()).flat_map(|tags| tags.split(','));
         let tag = opaque(self.0.to_str().ok()?);
-        if !known.any(|known| matches!(known.trim(), "*") || opaque(known) == tag) {
+        if !head::items(request, IF_NONE_MATCH).any(|known| known == "*" || opaque(known) == tag) {
             return None;
         }
         let mut response = Response::new(Body::empty());
@@ -56,7 +54,6 @@ impl AnswerTag {
 
 /// Without the mark of weak tags.
 fn opaque(tag: &str) -> &str {
-    let tag = tag.trim();
     tag.strip_prefix("W/").unwrap_or(tag)
 }
 

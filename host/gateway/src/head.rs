@@ -175,6 +175,12 @@ pub fn check_host<B>(request: &Request<B>) -> Result<(), Status> {
     Err(Status::invalid_argument(fault))
 }
 
+/// The items of a header that is a list, which may have several lines.
+pub fn items(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
+    let lists = headers.get_all(name).into_iter().filter_map(|list| list.to_str().ok());
+    lists.flat_map(|list| list.split(',')).map(str::trim)
+}
+
 fn digits(text: &str, most: usize) -> Option<u64> {
     let plain = text.bytes().all(|byte| byte.is_ascii_digit()) && text.len() <= most;
     text.parse().ok().filter(|_| plain)

@@ -22,7 +22,7 @@ use crate::openapi::object::{ObjectText, list};
 use crate::openapi::operations::{Described, DescribedRoute, Operation, PathNames};
 use crate::openapi::schemas::{DescribedModule, Schemas, ambiguous};
 use crate::route::{Callee, Endpoint, Routes};
-use crate::{connect, error};
+use crate::{connect, error, head};
 use stead_common::limits::{IDEMPOTENCY_KEY_BYTES_MAX, OPENAPI_BYTES_MAX};
 use stead_common::{Code, Digest, Status};
 use stead_runtime::registry::{Live, Service};
@@ -69,8 +69,7 @@ impl OpenApi {
         let Ok(document) = made.await else {
             return error::json(&Status::internal("the services could not be described"));
         };
-        let known = request.get_all(IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
-        let mut known = known.flat_map(|list| list.split(',')).map(str::trim);
+        let mut known = head::items(request, IF_NONE_MATCH);
         let is_known = known.any(|tag| tag == "*" || tag.trim_start_matches("W/") == document.etag);
         let mut response = Response::new(Body::empty());
         if is_known {

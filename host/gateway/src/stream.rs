@@ -32,7 +32,7 @@ use crate::stream::answer::StreamedAnswer;
 use crate::stream::format::StreamFormat;
 use crate::stream::input::Framed;
 use crate::stream::source::AnswerSource;
-use crate::{answer_metadata, error, grpc};
+use crate::{answer_metadata, error, grpc, head};
 use stead_common::clock::Instant;
 use stead_common::{Status, limits};
 use stead_runtime::action::Replies;
@@ -159,12 +159,9 @@ pub async fn http(
     payload: Bytes,
 ) -> Result<Response<Body>, Status> {
     let deadline = exchange.stream_deadline()?;
-    let accept = exchange.parts.headers.get_all(ACCEPT).iter();
-    let events = accept.filter_map(|value| value.to_str().ok()).any(|value| {
-        value.split(',').any(|item| {
-            let name = item.split(';').next().unwrap_or_default().trim();
-            name.eq_ignore_ascii_case("text/event-stream")
-        })
+    let events = head::items(&exchange.parts.headers, ACCEPT).any(|item| {
+        let name = item.split(';').next().unwrap_or_default().trim();
+        name.eq_ignore_ascii_case("text/event-stream")
     });
     let format = if events { StreamFormat::Events } else { StreamFormat::Lines };
     let answer = start(exchange, endpoint, format, whole(payload), deadline).await?;

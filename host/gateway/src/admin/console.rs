@@ -12,6 +12,7 @@ use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use sha2::{Digest as _, Sha256};
 
 use crate::body::Body;
+use crate::head;
 
 const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-policy");
 
@@ -76,15 +77,11 @@ impl ConsoleFile {
     }
 
     pub fn answer(&'static self, request: &HeaderMap) -> Response<Body> {
-        let known = request.get_all(IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
-        let mut known = known.flat_map(|list| list.split(',')).map(str::trim);
-        let is_known = known.any(|tag| tag.strip_prefix("W/").unwrap_or(tag) == self.etag);
-        let mut response = match is_known {
-            true => Response::new(Body::empty()),
-            false => Response::new(Body::full(self.content)),
-        };
-        if is_known {
-            *response.status_mut() = StatusCode::NOT_MODIFIED;
+        let mut known = head::items(request, IF_NONE_MATCH);
+        let mut response = Response::new(Body::empty());
+        match known.any(|tag| tag.strip_prefix("W/").unwrap_or(tag) == self.etag) {
+            true => *response.status_mut() = StatusCode::NOT_MODIFIED,
+            false => *response.body_mut() = Body::full(self.content),
         }
         let headers = response.headers_mut();
         for (name, value) in [

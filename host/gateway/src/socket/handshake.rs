@@ -5,6 +5,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
+use crate::head;
 use crate::protocol::Codec;
 use stead_common::Status;
 
@@ -42,7 +43,8 @@ impl Handshake {
             .and_then(|key| HeaderValue::try_from(derive_accept_key(key.as_bytes())).ok())
             .ok_or_else(|| Status::invalid_argument("there is no header sec-websocket-key"))?;
         let known = [(JSON, Codec::Json), (PROTO, Codec::Proto)];
-        let chosen = offered(headers).find_map(|name| known.iter().find(|known| known.0 == name));
+        let mut offered = head::items(headers, SEC_WEBSOCKET_PROTOCOL);
+        let chosen = offered.find_map(|name| known.iter().find(|known| known.0 == name));
         Ok(Self {
             accept,
             protocol: chosen.map(|(name, _)| *name),
@@ -53,12 +55,7 @@ impl Handshake {
 
 /// The token that a client offers as a sub-protocol.
 pub fn bearer(headers: &HeaderMap) -> Option<&str> {
-    offered(headers).find_map(|name| name.strip_prefix(BEARER))
-}
-
-fn offered(headers: &HeaderMap) -> impl Iterator<Item = &str> {
-    let lists = headers.get_all(SEC_WEBSOCKET_PROTOCOL).into_iter();
-    lists.filter_map(|list| list.to_str().ok()).flat_map(|list| list.split(',')).map(str::trim)
+    head::items(headers, SEC_WEBSOCKET_PROTOCOL).find_map(|name| name.strip_prefix(BEARER))
 }
 
 /// Tells a client that was refused which version the host speaks.
