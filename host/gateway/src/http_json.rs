@@ -36,7 +36,7 @@ pub async fn serve(exchange: &mut Exchange<'_>, body: RequestContent) -> Respons
     };
     match reply(exchange, binding, &segments, body).await {
         Ok(response) => response,
-        Err(status) => unacceptable(error::json(&status), &status),
+        Err(status) => failure(&status),
     }
 }
 
@@ -61,7 +61,7 @@ async fn refuse(exchange: &mut Exchange<'_>, segments: &[&str]) -> Response<Body
             endpoint.path
         );
         let status = Status::invalid_argument(sentence).with_http(415);
-        return unacceptable(error::json(&status), &status);
+        return failure(&status);
     }
     if let Some(endpoint) = by_name
         && endpoint.no_side_effects
@@ -90,8 +90,9 @@ async fn refuse(exchange: &mut Exchange<'_>, segments: &[&str]) -> Response<Body
     response
 }
 
-/// Adds the accepted content types to a 415.
-fn unacceptable(mut response: Response<Body>, status: &Status) -> Response<Body> {
+/// A 415 names the accepted content types.
+fn failure(status: &Status) -> Response<Body> {
+    let mut response = error::json(status);
     if status.http == Some(415) {
         let known = "application/json, application/proto, application/grpc+proto, \
                      application/grpc-web+proto, application/grpc-web-text+proto";
@@ -117,7 +118,7 @@ async fn reply(
         RequestBody::None => {
             // Else HTTP/2 would keep what the client sends all the same.
             drop(body);
-            read_url(exchange.parts, binding, segments)?
+            from_url(exchange.parts, binding, segments)?
         }
         body_rule => {
             let bytes = exchange.read(body, false).await?;
@@ -155,11 +156,7 @@ async fn reply(
 }
 
 /// The request of a method whose path and query say all.
-pub fn from_url(parts: &Parts, binding: &Binding, segments: &[&str]) -> Result<Bytes, Status> {
-    Ok(read_url(parts, binding, segments)?.0)
-}
-
-fn read_url(
+pub fn from_url(
     parts: &Parts,
     binding: &Binding,
     segments: &[&str],

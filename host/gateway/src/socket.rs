@@ -111,7 +111,7 @@ fn call(exchange: &Exchange<'_>) -> Result<(Arc<Endpoint>, Option<Bytes>), Statu
     let document = post.filter(|binding| document_method(&binding.endpoint).is_some());
     match document.or_else(|| templates.find("GET", &segments)) {
         Some(binding) => {
-            let message = http_json::from_url(exchange.parts, binding, &segments)?;
+            let (message, _) = http_json::from_url(exchange.parts, binding, &segments)?;
             Ok((binding.endpoint.clone(), Some(message)))
         }
         None => Ok((exchange.endpoint()?, None)),

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 
 use foldhash::fast::RandomState;
+use percent_encoding::percent_decode_str;
 use smallvec::SmallVec;
 
 pub use stead_runtime::registry::http_template::{PathSegment, Template, Variable};
@@ -39,13 +40,6 @@ impl<T> Default for Tree<T> {
 pub type TakeTemplate<'a, 't, T> = dyn FnMut(&[PathSegment], Option<&'a str>, &'a str, &'a T) + 't;
 
 impl<T> Tree<T> {
-    pub fn is_empty(&self) -> bool {
-        self.literals.is_empty()
-            && self.one.is_none()
-            && self.rest.is_empty()
-            && self.ends.is_empty()
-    }
-
     /// Fails with the existing value if the method already has an equal template.
     pub fn insert(&mut self, method: &str, template: &Template, value: T) -> Result<(), &T> {
         let mut node = self;
@@ -206,21 +200,12 @@ pub fn decode(text: &str) -> Result<String, &'static str> {
     if !text.contains('%') {
         return Ok(text.into());
     }
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&byte, later)) = rest.split_first() {
-        rest = later;
-        if byte != b'%' {
-            bytes.push(byte);
-            continue;
-        }
-        let mut decoded = [0];
-        let digits = rest.get(..2).ok_or("% must be followed by two hexadecimal digits")?;
-        hex::decode_to_slice(digits, &mut decoded)
-            .map_err(|_| "% must be followed by two hexadecimal digits")?;
-        bytes.push(decoded[0]);
-        rest = &rest[2..];
+    let is_escape = |after: &str| after.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(is_escape) {
+        return Err("% must be followed by two hexadecimal digits");
     }
+    let mut bytes = Vec::with_capacity(text.len());
+    bytes.extend(percent_decode_str(text));
     String::from_utf8(bytes).map_err(|_| "is not UTF-8 after percent-decoding")
 }
 
