@@ -17,7 +17,7 @@ pub fn decode(pool: Option<&DescriptorPool>, message: &Message) -> Result<Value,
     };
     let (name, message) = (&message.type_name, dynamic(pool, message)?);
     let mut json = Vec::new();
-    json_write::message(&mut json, &message, EnumFormat::Names)
+    json_write::message(&mut json, &message, EnumFormat::Names.into())
         .and_then(|()| serde_json::from_slice(&json).map_err(|error| error.to_string()))
         .map(from_json)
         .map_err(|error| format!("this {name} has no JSON form: {error}"))

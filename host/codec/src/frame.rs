@@ -82,12 +82,16 @@ pub fn unknown_encoding(name: &str) -> Status {
 pub fn frame(message: &[u8], may_compress: bool, room: usize) -> (BytesMut, bool) {
     let compressed = if may_compress { compression::gzip(message) } else { None };
     let is_compressed = compressed.is_some();
-    let message = compressed.as_deref().unwrap_or(message);
-    let mut out = BytesMut::with_capacity(PREFIX_BYTES + message.len() + room);
-    out.put_u8(is_compressed.into());
-    out.put_u32(message.len() as u32);
-    out.put_slice(message);
-    (out, is_compressed)
+    (flagged(is_compressed.into(), compressed.as_deref().unwrap_or(message), room), is_compressed)
+}
+
+/// A frame with these flags, and room for more bytes behind it.
+pub fn flagged(flags: u8, bytes: &[u8], room: usize) -> BytesMut {
+    let mut out = BytesMut::with_capacity(PREFIX_BYTES + bytes.len() + room);
+    out.put_u8(flags);
+    out.put_u32(bytes.len() as u32);
+    out.put_slice(bytes);
+    out
 }
 
 /// Decodes base64. Clients may join pieces that were padded one by one.

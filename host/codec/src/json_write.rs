@@ -17,7 +17,7 @@ use stead_common::limits;
 use stead_proto::time::{is_duration, is_timestamp};
 
 /// The types of `google.protobuf`, which every module may put into an `Any`.
-pub static WELL_KNOWN: LazyLock<DescriptorPool> = LazyLock::new(DescriptorPool::global);
+static WELL_KNOWN: LazyLock<DescriptorPool> = LazyLock::new(DescriptorPool::global);
 
 /// Up to here every integer has an exact f64.
 const WHOLE_MAX: f64 = 9_007_199_254_740_992.0;
@@ -101,9 +101,8 @@ impl From<EnumFormat> for JsonStyle {
 pub fn message(
     out: &mut Vec<u8>,
     message: &DynamicMessage,
-    style: impl Into<JsonStyle>,
+    style: JsonStyle,
 ) -> Result<(), String> {
-    let style = style.into();
     let style = JsonStyle { depth: style.depth + 1, ..style };
     let descriptor = message.descriptor();
     match SpecialForm::of(&descriptor) {
@@ -226,9 +225,8 @@ pub fn value(
     out: &mut Vec<u8>,
     value: &Value,
     kind: &Kind,
-    style: impl Into<JsonStyle>,
+    style: JsonStyle,
 ) -> Result<(), String> {
-    let style = style.into();
     match value {
         Value::Bool(value) => out.extend_from_slice(if *value { b"true" } else { b"false" }),
         Value::I32(value) => number(out, |out| CompactFormatter.write_i32(out, *value)),
@@ -378,7 +376,7 @@ mod tests {
         let descriptor = WELL_KNOWN.get_message_by_name("google.protobuf.Any").unwrap();
         let any = DynamicMessage::decode(descriptor, Bytes::from(any.encode_to_vec())).unwrap();
         let mut json = Vec::new();
-        message(&mut json, &any, EnumFormat::Names).unwrap();
+        message(&mut json, &any, EnumFormat::Names.into()).unwrap();
         let json = String::from_utf8(json).unwrap();
         assert_eq!(json.matches(type_url).count(), limits::JSON_NESTING_MAX);
     }

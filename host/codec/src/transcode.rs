@@ -74,7 +74,7 @@ pub fn to_json_with(
     enums: EnumFormat,
 ) -> Result<Vec<u8>, Status> {
     let mut out = Vec::with_capacity(bytes.len() * 2 + 64);
-    json_write::message(&mut out, &decode(message, bytes)?, enums).map_err(unwritable)?;
+    json_write::message(&mut out, &decode(message, bytes)?, enums.into()).map_err(unwritable)?;
     Ok(out)
 }
 
@@ -91,7 +91,7 @@ pub fn field_to_json(
         return Ok(b"null".to_vec());
     }
     let mut out = Vec::new();
-    json_write::value(&mut out, &message.get_field(field), &field.kind(), enums)
+    json_write::value(&mut out, &message.get_field(field), &field.kind(), enums.into())
         .map_err(unwritable)?;
     Ok(out)
 }

@@ -138,7 +138,7 @@ impl StreamFormat {
             Self::GrpcWeb { text: is_text, .. } => {
                 let mut text = BytesMut::new();
                 error::grpc_web_trailers(status, trailers, &mut text);
-                in_text(is_text, flagged(GRPC_WEB_END, &text))
+                in_text(is_text, frame::flagged(GRPC_WEB_END, &text, 0).freeze())
             }
             Self::Connect { .. } => {
                 let mut end = json!({});
@@ -150,7 +150,7 @@ impl StreamFormat {
                         trailers.get_all(name).iter().filter_map(|value| value.to_str().ok());
                     end["metadata"][name.as_str()] = values.collect();
                 }
-                flagged(CONNECT_END, end.to_string().as_bytes())
+                frame::flagged(CONNECT_END, end.to_string().as_bytes(), 0).freeze()
             }
             Self::Lines => match status {
                 // No field of a protobuf message is called so.
@@ -167,14 +167,6 @@ impl StreamFormat {
             },
         }
     }
-}
-
-fn flagged(flags: u8, bytes: &[u8]) -> Bytes {
-    let mut out = BytesMut::with_capacity(frame::PREFIX_BYTES + bytes.len());
-    out.put_u8(flags);
-    out.put_u32(bytes.len() as u32);
-    out.put_slice(bytes);
-    out.freeze()
 }
 
 /// Each piece is padded on its own, which clients accept in the middle.
