@@ -12,6 +12,7 @@ mod upload;
 
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, CONTENT_TYPE};
@@ -31,6 +32,7 @@ use crate::{dispatch, error};
 use stead_admin::{Admin, EventFeed, SERVICE, Uploads, request};
 use stead_common::Status;
 use stead_common::config::Secret;
+use stead_runtime::registry::descriptor::HOST_POOL;
 
 pub use calls::OperatorCalls;
 
@@ -45,13 +47,12 @@ pub struct AdminBackend {
     uploads: Uploads,
     feed: EventFeed,
     host: HostServices,
-    pool: DescriptorPool,
     routes: Arc<Routes>,
 }
 
 impl AdminBackend {
     pub fn new(admin: Admin, calls: OperatorCalls, token: Option<&Secret>) -> anyhow::Result<Self> {
-        let pool = DescriptorPool::decode(stead_proto::DESCRIPTORS)?;
+        let pool = HOST_POOL.as_ref().context("the admin API has no descriptors")?;
         Ok(Self {
             uploads: Uploads::new(admin.registry.clone()),
             feed: EventFeed::new(admin.clone()),
@@ -60,10 +61,9 @@ impl AdminBackend {
                 health: Health::new(admin.registry.clone(), admin.readiness.draining()),
                 reflection: Reflection::one(SERVICE, pool.clone()),
             },
-            routes: Arc::new(routes(&pool)),
+            routes: Arc::new(routes(pool)),
             admin,
             calls,
-            pool,
         })
     }
 }
@@ -160,7 +160,7 @@ impl Backend for AdminBackend {
             match request.uri().path() {
                 "/metrics" if reads => Ok(probe::metrics(&self.admin.metrics)),
                 "/v1/modules" if request.method() == Method::PUT => {
-                    let put = upload::put(&self.uploads, request, &self.pool).await;
+                    let put = upload::put(&self.uploads, request).await;
                     Ok(put.unwrap_or_else(|status| error::json(&status)))
                 }
                 "/v1/feed" | "/v1/output" => {

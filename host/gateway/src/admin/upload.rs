@@ -5,7 +5,6 @@ use http::request::Parts;
 use http::{Request, Response, header};
 use http_body_util::BodyExt;
 use prost::Message as _;
-use prost_reflect::DescriptorPool;
 use stead_proto::admin::v1 as api;
 
 use crate::body::Body;
@@ -14,19 +13,20 @@ use crate::{error, query};
 use stead_admin::Uploads;
 use stead_codec::transcode;
 use stead_common::Status;
+use stead_runtime::registry::descriptor::HOST_POOL;
 
 pub async fn put(
     uploads: &Uploads,
     request: Request<RequestContent>,
-    pool: &DescriptorPool,
 ) -> Result<Response<Body>, Status> {
     let (parts, body) = request.into_parts();
     let pieces = body.into_data_stream().map(|piece| {
         piece.map_err(|error| Status::invalid_argument(format!("the upload broke off: {error}")))
     });
     let uploaded = uploads.put(header_of(&parts)?, pieces.boxed()).await?;
-    let descriptor = pool
-        .get_message_by_name("stead.admin.v1.UploadModuleResponse")
+    let descriptor = HOST_POOL
+        .as_ref()
+        .and_then(|pool| pool.get_message_by_name("stead.admin.v1.UploadModuleResponse"))
         .ok_or_else(|| Status::internal("the admin API has no descriptor of its answer"))?;
     let json = transcode::to_json(&descriptor, uploaded.encode_to_vec().into())?;
     let mut response = Response::new(Body::full(json));
