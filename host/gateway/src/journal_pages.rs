@@ -116,7 +116,8 @@ impl PageFormat {
 impl JournalPages {
     pub fn new(journal: Journal, registry: Registry) -> Self {
         let total = limits::DURABLE_STREAM_READS_MAX;
-        let reads = FairPermits::new(PoolSizes { total, per_user: total, guaranteed: 1 });
+        let guaranteed = limits::DURABLE_STREAM_READS_GUARANTEED;
+        let reads = FairPermits::new(PoolSizes { total, per_user: total, guaranteed });
         let waiting = Arc::new(FairBudget::new(limits::DURABLE_STREAM_PAGES_WAITING_MAX));
         Self(Arc::new(Inner { journal, registry, reads, waiting, wanted: Mutex::default() }))
     }

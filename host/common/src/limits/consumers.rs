@@ -55,6 +55,7 @@ pub const DURABLE_STREAM_PAGE_BYTES: usize = MIB / 4;
 /// Pages of durable streams that a node reads at once, so that activations still get to the store, and pages that
 /// wait for that. Each entity type may have one read, and a few waiting pages, beyond these.
 pub const DURABLE_STREAM_READS_MAX: usize = 2;
+pub const DURABLE_STREAM_READS_GUARANTEED: usize = 1;
 pub const DURABLE_STREAM_PAGES_WAITING_MAX: usize = 4_096;
 /// The parts of other journals with which a stream may begin.
 pub const DURABLE_STREAM_INHERITED_MAX: usize = 32;
