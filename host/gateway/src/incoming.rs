@@ -88,8 +88,10 @@ async fn discard(body: &mut Incoming) -> bool {
 }
 
 fn discard_later(mut body: Incoming, within: Duration) {
-    if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-        runtime.spawn(async move { tokio::time::timeout(within, discard(&mut body)).await });
+    if tokio::runtime::Handle::try_current().is_ok() {
+        stead_common::spawn(async move {
+            let _ = tokio::time::timeout(within, discard(&mut body)).await;
+        });
     }
 }
 

@@ -12,9 +12,10 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 
 use stead_codec::compression;
 use stead_codec::frame::{GRPC_ENCODING, GRPC_MESSAGE, GRPC_STATUS, GZIP, frame};
@@ -28,6 +29,9 @@ pub(super) struct CollectorClient {
     tls: Option<TlsConnector>,
     connection: Option<CollectorConnection>,
 }
+
+/// One type for both schemes, so that the HTTP clients are compiled once.
+type CollectorStream = Either<TcpStream, TlsStream<TcpStream>>;
 
 enum CollectorConnection {
     Http1(http1::SendRequest<Full<Bytes>>),
@@ -138,32 +142,28 @@ impl CollectorClient {
         };
         let connection = match self.connection.take().filter(|_| is_ready) {
             Some(connection) => connection,
-            None => self.connect().await?,
+            None => handshake(self.connect().await?, self.config.protocol).await?,
         };
         Ok(self.connection.insert(connection))
     }
 
-    async fn connect(&self) -> Result<CollectorConnection, CollectorFault> {
+    async fn connect(&self) -> Result<CollectorStream, CollectorFault> {
         let endpoint = &self.config.endpoint;
         let host = endpoint.host().unwrap_or_default();
         let name = host.trim_start_matches('[').trim_end_matches(']');
         let port = endpoint.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
         let stream = TcpStream::connect((name, port)).await.map_err(CollectorFault::passing)?;
-        let Some(tls) = &self.tls else { return handshake(stream, self.config.protocol).await };
+        let Some(tls) = &self.tls else { return Ok(Either::Left(stream)) };
         let server = ServerName::try_from(name.to_owned()).map_err(CollectorFault::final_)?;
-        let stream = tls.connect(server, stream).await.map_err(CollectorFault::passing)?;
-        handshake(stream, self.config.protocol).await
+        tls.connect(server, stream).await.map(Either::Right).map_err(CollectorFault::passing)
     }
 }
 
 /// The task of the connection ends with its client.
-async fn handshake<S>(
-    stream: S,
+async fn handshake(
+    stream: CollectorStream,
     protocol: OtlpProtocol,
-) -> Result<CollectorConnection, CollectorFault>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+) -> Result<CollectorConnection, CollectorFault> {
     let io = TokioIo::new(stream);
     match protocol {
         OtlpProtocol::Http => {

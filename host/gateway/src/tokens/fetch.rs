@@ -8,9 +8,10 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 
 use stead_common::{limits, tls};
 
@@ -20,26 +21,24 @@ pub(super) async fn get(url: &Uri) -> Result<Bytes, String> {
     fetched.unwrap_or_else(|_| Err("the server did not answer in time".into()))
 }
 
-async fn fetch(url: &Uri) -> Result<Bytes, String> {
+/// One type for both schemes, so that the HTTP client is compiled once.
+async fn connect(url: &Uri) -> Result<Either<TcpStream, TlsStream<TcpStream>>, String> {
     let host = url.host().ok_or("the URL has no host")?;
     let name = host.trim_start_matches('[').trim_end_matches(']');
     let is_https = url.scheme_str() == Some("https");
     let port = url.port_u16().unwrap_or(if is_https { 443 } else { 80 });
     let stream = TcpStream::connect((name, port)).await.map_err(|error| error.to_string())?;
     if !is_https {
-        return exchange(stream, url).await;
+        return Ok(Either::Left(stream));
     }
     let server = ServerName::try_from(name.to_owned()).map_err(|error| error.to_string())?;
     let config = tls::client(None).map_err(|error| error.to_string())?.with_no_client_auth();
     let connector = TlsConnector::from(Arc::new(config));
-    let stream = connector.connect(server, stream).await.map_err(|error| error.to_string())?;
-    exchange(stream, url).await
+    connector.connect(server, stream).await.map(Either::Right).map_err(|error| error.to_string())
 }
 
-async fn exchange<S>(stream: S, url: &Uri) -> Result<Bytes, String>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+async fn fetch(url: &Uri) -> Result<Bytes, String> {
+    let stream = connect(url).await?;
     let text = |error: hyper::Error| error.to_string();
     let (mut client, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(text)?;
     let request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()))
@@ -49,7 +48,7 @@ where
         .body(Empty::<Bytes>::new())
         .map_err(|error| error.to_string())?;
     // It ends with the client, or with an error that the answer has too.
-    stead_common::spawn(connection);
+    stead_common::spawn(async { drop(connection.await) });
     let response = client.send_request(request).await.map_err(text)?;
     if response.status() != StatusCode::OK {
         return Err(format!("the server answered {}", response.status()));
