@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use stead_common::{Code, EntityId, Seq};
+use stead_journal::EntityFilter;
 
 use crate::node::{CART, MODEL, TestNode, cart, eventually, shared, spawn};
 
@@ -37,13 +38,17 @@ async fn hot_entities_are_listed_in_order_page_by_page() {
     for user in ["c", "a", "b", "x"] {
         node.add(user, "cup").await.unwrap();
     }
-    let first = node.entities.hot(None, "", None, 2);
-    let ids: Vec<_> = first.iter().map(|hot| hot.id.as_str().to_owned()).collect();
+    let hot = |id_prefix: &str, after, limit| {
+        let id_prefix = id_prefix.into();
+        node.entities.hot(&EntityFilter { journal: None, id_prefix, after, limit })
+    };
+    let first = hot("", None, 2);
+    let ids: Vec<_> = first.iter().map(|hot| hot.address.id.as_str().to_owned()).collect();
     assert_eq!(ids, ["a", "b"]);
-    let rest = node.entities.hot(None, "", Some(&cart("b")), 9);
-    let ids: Vec<_> = rest.iter().map(|hot| hot.id.as_str().to_owned()).collect();
+    let rest = hot("", Some(cart("b")), 9);
+    let ids: Vec<_> = rest.iter().map(|hot| hot.address.id.as_str().to_owned()).collect();
     assert_eq!(ids, ["c", "x"]);
-    assert_eq!(node.entities.hot(None, "x", None, 9).len(), 1);
+    assert_eq!(hot("x", None, 9).len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -93,12 +93,11 @@ impl Admin {
     }
 
     fn hot(&self, filter: &EntityFilter) -> Vec<HotEntity> {
-        let limit = filter.limit + 1;
-        let (journal, after) = (filter.journal.as_ref(), filter.after.as_ref());
-        let mut hot = self.entities.hot(journal, &filter.id_prefix, after, limit);
-        hot.extend(self.replicated.list(journal, &filter.id_prefix, after, limit));
-        hot.sort_by(|a, b| (&a.journal, &a.id).cmp(&(&b.journal, &b.id)));
-        hot.truncate(limit);
+        let filter = EntityFilter { limit: filter.limit + 1, ..filter.clone() };
+        let mut hot = self.entities.hot(&filter);
+        hot.extend(self.replicated.list(&filter));
+        hot.sort_by(|a, b| a.address.cmp(&b.address));
+        hot.truncate(filter.limit);
         hot
     }
 
@@ -128,11 +127,7 @@ impl Admin {
 
     async fn crashed(&self, filter: EntityFilter) -> Result<MergedPage, Status> {
         let mut found = self.entities.crashed();
-        found.retain(|address| {
-            filter.journal.as_ref().is_none_or(|journal| address.journal == *journal)
-                && address.id.as_str().starts_with(&filter.id_prefix)
-                && filter.after.as_ref().is_none_or(|after| address > after)
-        });
+        found.retain(|address| filter.matches(address));
         found.sort_unstable();
         let next = found.get(filter.limit).is_some().then(|| found[filter.limit - 1].clone());
         found.truncate(filter.limit);
@@ -510,8 +505,7 @@ mod tests {
         let shown = summary(&nothing_live(), cold);
         assert_eq!((shown.hot, shown.memory_bytes, shown.idle, shown.seq), (false, 0, None, 3));
         let hot = HotEntity {
-            journal: address.journal,
-            id: address.id,
+            address,
             seq: Seq(4),
             memory_bytes: 65_536,
             idle: Duration::from_millis(1_500),

@@ -25,8 +25,7 @@ impl From<EntitySummary> for EntityRow {
 
 impl From<HotEntity> for EntityRow {
     fn from(hot: HotEntity) -> Self {
-        let address = Address { journal: hot.journal.clone(), id: hot.id.clone() };
-        Self { address, seq: hot.seq, hot: Some(hot) }
+        Self { address: hot.address.clone(), seq: hot.seq, hot: Some(hot) }
     }
 }
 
@@ -43,7 +42,7 @@ pub fn merge(stored: EntityPage, mut hot: Vec<HotEntity>, limit: usize) -> Merge
     let stored_more = stored.more;
     if let Some(last) = stored.entities.last().filter(|_| stored_more) {
         // After the last stored entity of this page, other stored ones may come before these.
-        hot.retain(|hot| (&hot.journal, &hot.id) <= (&last.address.journal, &last.address.id));
+        hot.retain(|hot| hot.address <= last.address);
     }
     let mut stored = stored.entities.into_iter().map(EntityRow::from).peekable();
     let mut hot = hot.into_iter().map(EntityRow::from).peekable();
@@ -115,8 +114,7 @@ mod tests {
 
     fn hot(id: &str) -> HotEntity {
         HotEntity {
-            journal: "carts".into(),
-            id: id.into(),
+            address: Address::new("carts", id),
             seq: Seq(2),
             memory_bytes: 65_536,
             idle: Duration::ZERO,

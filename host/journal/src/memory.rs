@@ -313,9 +313,7 @@ impl EntityStore for MemoryStore {
         };
         let mut page = EntityPage::default();
         for (address, entity) in state.entities.range((start, Bound::Unbounded)) {
-            let other = filter.journal.as_ref().is_some_and(|journal| *journal != address.journal);
-            let id = address.id.as_str();
-            if entity.events.is_empty() || other || !id.starts_with(&filter.id_prefix) {
+            if entity.events.is_empty() || !filter.matches(address) {
                 continue;
             }
             if page.entities.len() == filter.limit {

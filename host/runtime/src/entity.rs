@@ -76,7 +76,7 @@ mod trial;
 use std::time::Duration;
 
 use crate::verification::shadow::ShadowSlot;
-use stead_common::{EntityId, JournalName, Seq, limits};
+use stead_common::{Address, Seq, limits};
 
 pub use crash::CrashReport;
 pub use entities::{Entities, WeakEntities};
@@ -121,8 +121,7 @@ impl Default for EntitiesConfig {
 /// An entity in memory, as operators see it.
 #[derive(Clone, Debug)]
 pub struct HotEntity {
-    pub journal: JournalName,
-    pub id: EntityId,
+    pub address: Address,
     pub seq: Seq,
     pub memory_bytes: usize,
     pub idle: Duration,

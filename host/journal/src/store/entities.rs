@@ -45,6 +45,14 @@ pub struct EntityFilter {
     pub limit: usize,
 }
 
+impl EntityFilter {
+    pub fn matches(&self, address: &Address) -> bool {
+        self.journal.as_ref().is_none_or(|journal| address.journal == *journal)
+            && address.id.as_str().starts_with(&self.id_prefix)
+            && self.after.as_ref().is_none_or(|after| address > after)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntitySummary {
     pub address: Address,

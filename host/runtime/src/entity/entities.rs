@@ -25,7 +25,7 @@ use crate::registry::{Method, Registry, Service};
 use crate::request::{CallError, Caller, Request};
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Code, FairPermits, JournalName, PoolSizes, Revision, clock, limits};
-use stead_journal::Journal;
+use stead_journal::{EntityFilter, Journal};
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -182,19 +182,9 @@ impl Entities {
         WeakEntities(Arc::downgrade(&self.inner))
     }
 
-    /// Hot entities in the order of their addresses, after `after`.
-    pub fn hot(
-        &self,
-        journal: Option<&JournalName>,
-        id_prefix: &str,
-        after: Option<&Address>,
-        limit: usize,
-    ) -> Vec<HotEntity> {
-        let found = self.inner.residents.first_hot(limit, |address| {
-            journal.is_none_or(|journal| address.journal == *journal)
-                && address.id.as_str().starts_with(id_prefix)
-                && after.is_none_or(|after| address > after)
-        });
+    /// Hot entities in the order of their addresses.
+    pub fn hot(&self, filter: &EntityFilter) -> Vec<HotEntity> {
+        let found = self.inner.residents.first_hot(filter.limit, |address| filter.matches(address));
         found.iter().map(|actor| describe(actor)).collect()
     }
 
@@ -243,8 +233,7 @@ impl Entities {
 
 fn describe(actor: &Actor) -> HotEntity {
     HotEntity {
-        journal: actor.address.journal.clone(),
-        id: actor.address.id.clone(),
+        address: actor.address.clone(),
         seq: actor.seq(),
         memory_bytes: actor.memory_bytes(),
         idle: clock::now() - *actor.used_at.lock(),

@@ -7,7 +7,8 @@ use crate::registry::AWARENESS_JOURNAL;
 use crate::replicated::Replicated;
 use crate::replicated::copies::ReplicaCopy;
 use crate::replicated::knowledge::Knowledge;
-use stead_common::{Address, JournalName, Seq, Status};
+use stead_common::{Address, Seq, Status};
+use stead_journal::EntityFilter;
 
 /// The data of an entity at some time.
 #[derive(Clone, Debug)]
@@ -18,27 +19,19 @@ pub struct ReplicaView {
 }
 
 impl Replicated {
-    /// The entities in the order of their addresses, after `after`.
-    pub fn list(
-        &self,
-        journal: Option<&JournalName>,
-        id_prefix: &str,
-        after: Option<&Address>,
-        limit: usize,
-    ) -> Vec<HotEntity> {
+    /// The entities in the order of their addresses.
+    pub fn list(&self, filter: &EntityFilter) -> Vec<HotEntity> {
         let mut found = Vec::new();
         self.inner.replication.copies.each(|address, copy| {
             if !copy.knowledge.is_empty()
                 && address.journal.as_str() != AWARENESS_JOURNAL
-                && journal.is_none_or(|journal| address.journal == *journal)
-                && address.id.as_str().starts_with(id_prefix)
-                && after.is_none_or(|after| address > after)
+                && filter.matches(address)
             {
                 found.push(self.describe(address, copy));
             }
         });
-        found.sort_unstable_by(|a, b| (&a.journal, &a.id).cmp(&(&b.journal, &b.id)));
-        found.truncate(limit);
+        found.sort_unstable_by(|a, b| a.address.cmp(&b.address));
+        found.truncate(filter.limit);
         found
     }
 
@@ -50,8 +43,7 @@ impl Replicated {
     fn describe(&self, address: &Address, copy: &ReplicaCopy) -> HotEntity {
         let idle_ms = self.inner.replication.now_ms().saturating_sub(copy.changed_ms);
         HotEntity {
-            journal: address.journal.clone(),
-            id: address.id.clone(),
+            address: address.clone(),
             seq: copy.stored().map_or(Seq::ZERO, |stored| stored.seq),
             memory_bytes: copy.memory_bytes(),
             idle: Duration::from_millis(idle_ms),
