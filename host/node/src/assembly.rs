@@ -40,7 +40,6 @@ const SECRETS_KEY_FILE: &str = "secrets.key";
 
 pub struct RunningNode {
     pub admin: Admin,
-    actions: Actions,
     live_queries: LiveQueries,
     /// Only a node without a cluster has one.
     pub database: Option<SqliteStore>,
@@ -150,7 +149,7 @@ impl RunningNode {
             registry: registry.clone(),
             verifier,
             entities: entities.clone(),
-            actions: actions.clone(),
+            actions,
             replicated,
             secrets: secrets.clone(),
             consumers,
@@ -199,12 +198,12 @@ impl RunningNode {
         let usage = stead_common::spawn(admin.clone().follow_usage());
         let load = stead_common::spawn(admin.clone().sample_load());
         let _tasks = [rollout, usage, load].map(AbortOnDropHandle::new);
-        Ok(Self { admin, actions, live_queries, database, member, ports: serving, _tasks, otlp })
+        Ok(Self { admin, live_queries, database, member, ports: serving, _tasks, otlp })
     }
 
     /// Hands the shards over, lets the work in hand end, and leaves everything on disk.
     pub async fn stop(self) {
-        let Self { admin, actions, live_queries, member, ports, otlp, .. } = self;
+        let Self { admin, live_queries, member, ports, otlp, .. } = self;
         admin.readiness.drain();
         live_queries.stop();
         admin.replicated.prepare_stop().await;
@@ -214,8 +213,8 @@ impl RunningNode {
         admin.consumers.stop();
         ports.services.stop.cancel();
         // Actions end first, because they may call entities.
-        if tokio::time::timeout(limits::STREAM_DRAIN_MAX, actions.drain()).await.is_err() {
-            actions.stop();
+        if tokio::time::timeout(limits::STREAM_DRAIN_MAX, admin.actions.drain()).await.is_err() {
+            admin.actions.stop();
         }
         let entities = tokio::time::timeout(limits::DRAIN_MAX, admin.entities.drain());
         let replicated = admin.replicated.drain(clock::now() + limits::DRAIN_MAX);
@@ -235,10 +234,10 @@ impl RunningNode {
 
     /// Stops a node that can store nothing. Callers who wait get their answers.
     pub async fn abandon(self) {
-        let Self { admin, actions, live_queries, member, ports, .. } = self;
+        let Self { admin, live_queries, member, ports, .. } = self;
         admin.readiness.drain();
         live_queries.stop();
-        actions.stop();
+        admin.actions.stop();
         admin.consumers.stop();
         if let Some(member) = &member {
             member.abandon();

@@ -72,7 +72,6 @@ pub struct ClusterMember {
     pub router: Router,
     pub membership: Arc<Membership>,
     gossip: Gossip,
-    peers: Peers,
     listener: TcpListener,
 }
 
@@ -155,9 +154,9 @@ impl ClusterMember {
             cluster: cluster.clone(),
             cluster_id,
             owned_shards: journal.owned_shards().clone(),
-            peers: peers.clone(),
+            peers,
         });
-        Ok(Self { cluster, router, membership, gossip, peers, listener })
+        Ok(Self { cluster, router, membership, gossip, listener })
     }
 
     /// The way of replicated entities to the other members.
@@ -170,7 +169,7 @@ impl ClusterMember {
             Some(members.collect::<Vec<_>>()).filter(|members| !members.is_empty())
         };
         Arc::new(PeerReplicas {
-            peers: self.peers.clone(),
+            peers: self.membership.peers.clone(),
             routes: self.cluster.routes().clone(),
             shards: self.membership.owned_shards.shards(),
             members: Arc::new(members),
@@ -204,13 +203,10 @@ impl ClusterMember {
             }
         });
         let stop = CancellationToken::new();
-        let following = stead_common::spawn(follow_the_store(
-            self.cluster.clone(),
-            registry,
-            self.peers.clone(),
-        ));
-        let service =
-            PeerService { router: self.router, peers: self.peers, follow, take, admin: answer };
+        let peers = self.membership.peers.clone();
+        let following =
+            stead_common::spawn(follow_the_store(self.cluster.clone(), registry, peers.clone()));
+        let service = PeerService { router: self.router, peers, follow, take, admin: answer };
         let serving = stead_common::spawn(router::serve(self.listener, service, stop.clone()));
         ServingMember {
             cluster: self.cluster,
