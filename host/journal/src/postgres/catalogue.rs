@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use crate::error::StoreError;
 use crate::postgres::fault::{self, PgFault};
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::rows;
+use crate::postgres::query::{rows, rows_within};
 use crate::store::{CatalogueStore, ModuleRecord, RevisionRecord, revision_conflict};
 use crate::stored_row::{self, module, module_record, revision_record};
 use stead_common::limits::{STORE_MODULE_MAX, STORE_READ_MAX};
@@ -33,13 +33,13 @@ impl CatalogueStore for PgStore {
             "SELECT digest, name, bytes, uploaded_at_ms, data FROM module WHERE digest = $1",
         )
         .bind(&digest.0[..]);
-        let rows = rows(&self.0.listers, query, STORE_MODULE_MAX).await?;
+        let rows = rows_within(&self.0.listers, query, STORE_MODULE_MAX).await?;
         rows.first().map(|row| module(row, digest)).transpose()
     }
 
     async fn modules(&self) -> Result<Vec<ModuleRecord>, StoreError> {
         let query = sqlx::query(stored_row::MODULES);
-        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(module_record).collect()
+        rows(&self.0.listers, query).await?.iter().map(module_record).collect()
     }
 
     async fn put_revision(&self, record: &RevisionRecord) -> Result<(), StoreError> {
@@ -77,11 +77,11 @@ impl CatalogueStore for PgStore {
 
     async fn revisions(&self) -> Result<Vec<RevisionRecord>, StoreError> {
         let query = sqlx::query(stored_row::REVISIONS);
-        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(revision_record).collect()
+        rows(&self.0.listers, query).await?.iter().map(revision_record).collect()
     }
 
     async fn newest_revision(&self) -> Result<Option<RevisionRecord>, StoreError> {
         let query = sqlx::query(stored_row::NEWEST_REVISION);
-        rows(&self.0.listers, query, STORE_READ_MAX).await?.first().map(revision_record).transpose()
+        rows(&self.0.listers, query).await?.first().map(revision_record).transpose()
     }
 }

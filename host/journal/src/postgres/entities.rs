@@ -12,7 +12,7 @@ use crate::store::{
     Snapshot, StoredEvent,
 };
 use crate::stored_row::StoredRow;
-use stead_common::limits::{SNAPSHOTS_KEPT, STORE_READ_MAX};
+use stead_common::limits::SNAPSHOTS_KEPT;
 use stead_common::{Address, JournalName, Seq};
 
 /// Greater than every id: no UTF-8 text has this byte.
@@ -55,7 +55,7 @@ impl EntityStore for PgStore {
         .bind(address.id.as_str().as_bytes())
         .bind(at.map_or(i64::MAX, |at| number(at.0)))
         .bind(SNAPSHOTS_KEPT as i64);
-        let rows = rows(&self.0.readers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.readers, query).await?;
         let row = rows.first().ok_or_else(|| damaged("a row that is always there"))?;
         let seq = Seq(get::<i64>(row, 0)? as u64);
         let Some(snapshot) = get::<Option<i64>>(row, 1)? else {
@@ -92,7 +92,7 @@ impl EntityStore for PgStore {
         .bind(number(from))
         .bind(number(limit.max(1) as u64))
         .bind(number(bytes_max as u64));
-        let rows = rows(&self.0.readers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.readers, query).await?;
         let mut page = EventPage { events: Vec::with_capacity(rows.len()), more: false };
         let first = rows.first().map_or(Ok(0), |row| get::<i64>(row, 5))? as u64;
         for (next, row) in (first..).zip(rows) {
@@ -122,7 +122,7 @@ impl EntityStore for PgStore {
         .bind(address.id.as_str().as_bytes())
         .bind(key.as_bytes())
         .bind(number(now_ms));
-        let rows = rows(&self.0.readers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.readers, query).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         receipt_row(row, key, address).map(Some)
     }
@@ -145,7 +145,7 @@ impl EntityStore for PgStore {
         .bind(of.map_or("", |of| of.id.as_str()).as_bytes())
         .bind(key.unwrap_or("").as_bytes())
         .bind(number(limit as u64));
-        let rows = rows(&self.0.listers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.listers, query).await?;
         let found = |row: &PgRow| {
             let address = row.address(3)?;
             let receipt = receipt_row(row, text(row, 5)?, &address)?;
@@ -195,7 +195,7 @@ impl EntityStore for PgStore {
             .bind(prefix)
             .bind(limit),
         };
-        let rows = rows(&self.0.listers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.listers, query).await?;
         let more = rows.len() > filter.limit;
         let entities = rows.iter().take(filter.limit).map(summary).collect::<Result<_, _>>()?;
         Ok(EntityPage { entities, more })
@@ -211,7 +211,7 @@ impl EntityStore for PgStore {
         )
         .bind(journal.as_str().as_bytes())
         .bind(number(limit as u64));
-        let rows = rows(&self.0.listers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.listers, query).await?;
         rows.first().map_or(Ok(0), |row| Ok(get::<i64>(row, 0)? as usize))
     }
 }

@@ -47,7 +47,7 @@ impl FeedStore for PgStore {
             .bind(number(from))
             .bind(number(limit as u64))
             .bind(number(bytes_max as u64));
-        let rows = rows(&self.0.feeders, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.feeders, query).await?;
         let mut page = FeedPage { entries: Vec::with_capacity(rows.len()), next_offset: from };
         let mut bytes = 0;
         let mut end = from;
@@ -84,13 +84,13 @@ impl FeedStore for PgStore {
             .bind(number(from))
             .bind(number(below))
             .bind(number(limit as u64));
-        let rows = rows(&self.0.listers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.listers, query).await?;
         writers_page(&rows, from, below, limit)
     }
 
     async fn feed_ends(&self) -> Result<Vec<GroupPosition>, StoreError> {
         let query = sqlx::query("SELECT shard_id, next_off FROM shard ORDER BY shard_id");
-        let rows = rows(&self.0.listers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.listers, query).await?;
         rows.iter().map(position).collect()
     }
 
@@ -101,14 +101,14 @@ impl FeedStore for PgStore {
         .bind(after.is_none())
         .bind(after.unwrap_or_default().as_bytes())
         .bind(number(limit as u64));
-        let rows = rows(&self.0.listers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.listers, query).await?;
         rows.iter().map(|row| Ok(text(row, 0)?.into())).collect()
     }
 
     async fn group_positions(&self, group: &str) -> Result<Vec<GroupPosition>, StoreError> {
         let query =
             sqlx::query("SELECT shard_id, off FROM consumed WHERE grp = $1 ORDER BY shard_id");
-        let rows = rows(&self.0.feeders, query.bind(group.as_bytes()), STORE_READ_MAX).await?;
+        let rows = rows(&self.0.feeders, query.bind(group.as_bytes())).await?;
         rows.iter().map(position).collect()
     }
 
@@ -126,7 +126,7 @@ impl FeedStore for PgStore {
         .bind(group.as_bytes())
         .bind(shard_numbers(shards))
         .bind(number(limit as u64));
-        let rows = rows(&self.0.feeders, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.feeders, query).await?;
         rows.iter().map(laggard).collect()
     }
 

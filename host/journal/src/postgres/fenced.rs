@@ -2,16 +2,15 @@
 
 use std::collections::HashSet;
 
+use sqlx::PgPool;
 use sqlx::postgres::PgRow;
-use sqlx::{PgPool, Row};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use crate::error::StoreError;
-use crate::postgres::fault;
-use crate::postgres::query::rows;
+use crate::postgres::query::{get, rows};
 use crate::store::Fence;
-use stead_common::limits::{STORE_FENCE_GATHER, STORE_FENCES_AT_ONCE_MAX, STORE_READ_MAX};
+use stead_common::limits::{STORE_FENCE_GATHER, STORE_FENCES_AT_ONCE_MAX};
 use stead_common::{Epoch, Shard};
 
 pub struct FenceQuestion {
@@ -68,10 +67,10 @@ async fn present(readers: &PgPool, fences: HashSet<Fence>) -> Result<HashSet<Fen
     let query = sqlx::query(
         "SELECT shard_id, epoch FROM shard WHERE shard_id = ANY($1::int[]) AND owner IS NOT NULL",
     );
-    let rows = rows(readers, query.bind(shards), STORE_READ_MAX).await?;
+    let rows = rows(readers, query.bind(shards)).await?;
     let fence = |row: &PgRow| {
-        let shard = Shard(row.try_get::<i32, _>(0)? as u32);
-        Ok(Fence { shard, epoch: Epoch(row.try_get::<i64, _>(1)? as u64) })
+        let shard = Shard(get::<i32>(row, 0)? as u32);
+        Ok(Fence { shard, epoch: Epoch(get::<i64>(row, 1)? as u64) })
     };
-    rows.iter().map(fence).collect::<Result<_, _>>().map_err(fault::read)
+    rows.iter().map(fence).collect()
 }

@@ -8,7 +8,7 @@ use crate::postgres::inner::PgStore;
 use crate::postgres::query::{PgQuery, number, rows, shard_numbers};
 use crate::store::{EffectId, OutboxRow, OutboxStore};
 use crate::stored_row::effect_row;
-use stead_common::limits::{ROWS_READ_BYTES_MAX, STORE_READ_MAX};
+use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Shard};
 
 /// Selects the effects that `$page` finds, until they take `$bytes`. The database adds up the
@@ -69,7 +69,7 @@ impl OutboxStore for PgStore {
             "SELECT o.shard_id, o.journal, o.id, o.effect, o.call, o.tries, o.due_ms, o.error, o.parked \
              FROM shard s JOIN outbox o ON o.shard_id = s.shard_id AND o.effect = $1",
         );
-        let rows = rows(&self.0.readers, query.bind(id.0.to_vec()), STORE_READ_MAX).await?;
+        let rows = rows(&self.0.readers, query.bind(id.0.to_vec())).await?;
         rows.first().map(effect_row).transpose()
     }
 
@@ -99,7 +99,7 @@ fn first_bytes(after: Option<EffectId>) -> Vec<u8> {
 }
 
 async fn effects(pool: &PgPool, query: PgQuery<'_>) -> Result<Vec<OutboxRow>, StoreError> {
-    let found = rows(pool, query, STORE_READ_MAX).await?;
+    let found = rows(pool, query).await?;
     let mut effects = Vec::with_capacity(found.len());
     for row in &found {
         match effect_row(row) {

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use sqlx::pool::PoolConnection;
+use scopeguard::ScopeGuard;
 use sqlx::postgres::{PgArguments, PgRow};
 use sqlx::{PgPool, Postgres, Row};
 
 use crate::error::{StoreError, damaged};
 use crate::postgres::fault;
 use crate::stored_row::{ColumnValue, StoredRow};
+use stead_common::limits::STORE_READ_MAX;
 use stead_common::{Address, Message, Shard};
 
 pub type PgQuery<'q> = sqlx::query::Query<'q, Postgres, PgArguments>;
@@ -62,36 +63,23 @@ pub fn number(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-/// The rows of a query. Fails if it takes longer than `most`.
-pub async fn rows(
+/// The rows of a query. Fails if it takes longer than a read may.
+pub async fn rows(pool: &PgPool, query: PgQuery<'_>) -> Result<Vec<PgRow>, StoreError> {
+    rows_within(pool, query, STORE_READ_MAX).await
+}
+
+pub async fn rows_within(
     pool: &PgPool,
     query: PgQuery<'_>,
     most: Duration,
 ) -> Result<Vec<PgRow>, StoreError> {
     let read = async {
-        let mut connection = BorrowedConnection(Some(pool.acquire().await?));
-        connection.rows(query).await
+        // If the query is abandoned, the connection is closed: in the pool it would be unusable for
+        // as long as a dead network does not answer.
+        let mut connection = scopeguard::guard(pool.acquire().await?, |it| drop(it.detach()));
+        let rows = query.fetch_all(&mut **connection).await?;
+        drop(ScopeGuard::into_inner(connection));
+        Ok(rows)
     };
     fault::within(most, read).await
-}
-
-/// A connection of a pool for one query. If the query is abandoned, the connection is closed: in
-/// the pool it would be unusable for as long as a dead network does not answer.
-struct BorrowedConnection(Option<PoolConnection<Postgres>>);
-
-impl BorrowedConnection {
-    async fn rows(&mut self, query: PgQuery<'_>) -> Result<Vec<PgRow>, sqlx::Error> {
-        let connection = self.0.as_mut().ok_or(sqlx::Error::PoolClosed)?;
-        let rows = query.fetch_all(&mut **connection).await?;
-        drop(self.0.take());
-        Ok(rows)
-    }
-}
-
-impl Drop for BorrowedConnection {
-    fn drop(&mut self) {
-        if let Some(connection) = self.0.take() {
-            drop(connection.detach());
-        }
-    }
 }

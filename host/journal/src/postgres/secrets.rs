@@ -23,7 +23,7 @@ impl SecretStore for PgStore {
         let query = sqlx::query(
             "SELECT name, sealed, changed_at_ms FROM secret ORDER BY name COLLATE \"C\"",
         );
-        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(secret_record).collect()
+        rows(&self.0.listers, query).await?.iter().map(secret_record).collect()
     }
 
     async fn put_secret(&self, record: &SecretRecord) -> Result<(), StoreError> {

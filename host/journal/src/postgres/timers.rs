@@ -8,7 +8,7 @@ use crate::postgres::inner::{Inner, PgStore};
 use crate::postgres::query::{number, rows, shard_numbers};
 use crate::store::{DueTimer, TimerOrigin, TimerRow, TimerStore};
 use crate::stored_row::{StoredRow, due_timer, timer_row};
-use stead_common::limits::{ROWS_READ_BYTES_MAX, STORE_READ_MAX};
+use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Shard};
 
 #[async_trait]
@@ -27,7 +27,7 @@ impl TimerStore for PgStore {
         );
         let query =
             query.bind(shard_numbers(shards)).bind(number(until_ms)).bind(number(limit as u64));
-        let found = rows(&self.0.listers, query, STORE_READ_MAX).await?;
+        let found = rows(&self.0.listers, query).await?;
         found.iter().map(due_timer).collect()
     }
 
@@ -46,7 +46,7 @@ impl TimerStore for PgStore {
         .bind(first.to_vec())
         .bind(last.to_vec())
         .bind(number(limit as u64));
-        rows(&self.0.listers, query, STORE_READ_MAX).await?.iter().map(due_timer).collect()
+        rows(&self.0.listers, query).await?.iter().map(due_timer).collect()
     }
 
     async fn timers_of(
@@ -81,7 +81,7 @@ impl TimerStore for PgStore {
         .bind(name.unwrap_or("").as_bytes())
         .bind(number(limit as u64))
         .bind(number(ROWS_READ_BYTES_MAX as u64));
-        let found = rows(&self.0.listers, query, STORE_READ_MAX).await?;
+        let found = rows(&self.0.listers, query).await?;
         let timer = |row: &PgRow| timer_row(row, &row.address(9)?);
         found.iter().map(timer).collect()
     }
@@ -109,6 +109,6 @@ async fn named_timers(
     .bind(name.is_none())
     .bind(number(limit as u64))
     .bind(number(ROWS_READ_BYTES_MAX as u64));
-    let found = rows(&inner.readers, query, STORE_READ_MAX).await?;
+    let found = rows(&inner.readers, query).await?;
     found.iter().map(|row| timer_row(row, of)).collect()
 }

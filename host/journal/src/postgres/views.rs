@@ -22,7 +22,7 @@ impl ViewStore for PgStore {
             "SELECT key, ''::bytea, type, data FROM view_row WHERE view = $1 AND key = $2",
         );
         let query = query.bind(view.as_bytes()).bind(key.as_bytes());
-        let rows = rows(&self.0.readers, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.readers, query).await?;
         rows.first().map(|row| view_row(row, 0)).transpose()
     }
 
@@ -31,7 +31,7 @@ impl ViewStore for PgStore {
         let (sql, arguments) =
             statement(view, query).map_err(sqlx::Error::Encode).map_err(fault::read)?;
         let query = sqlx::query_with(AssertSqlSafe(sql), arguments);
-        let rows = rows(&self.0.feeders, query, STORE_READ_MAX).await?;
+        let rows = rows(&self.0.feeders, query).await?;
         rows.iter().map(|row| view_row(row, ordered)).collect()
     }
 
@@ -51,7 +51,7 @@ impl ViewStore for PgStore {
         );
         let select = select.bind(bytes(view)).bind(keys);
         let mut values: HashMap<String, Vec<(String, Vec<u8>)>> = HashMap::new();
-        for row in rows(&self.0.listers, select, STORE_READ_MAX).await? {
+        for row in rows(&self.0.listers, select).await? {
             let of = values.entry(text(&row, 0)?.into()).or_default();
             of.push((text(&row, 1)?.into(), get(&row, 2)?));
         }
@@ -70,7 +70,7 @@ impl ViewStore for PgStore {
         while names.len() < limit {
             let query =
                 sqlx::query("SELECT view FROM view_row WHERE view > $1 ORDER BY view LIMIT 1");
-            let rows = rows(&self.0.listers, query.bind(after.as_bytes()), STORE_READ_MAX).await?;
+            let rows = rows(&self.0.listers, query.bind(after.as_bytes())).await?;
             let Some(row) = rows.first() else { break };
             after = text(row, 0)?.into();
             names.push(after.clone());
