@@ -144,9 +144,7 @@ impl Store for PgStore {
     }
 
     async fn put_snapshot(&self, address: &Address, snapshot: &Snapshot) -> Result<(), StoreError> {
-        let (listers, owned_shards) = (&self.0.listers, &self.0.owned_shards);
-        let put = sweep::put_snapshot(listers, owned_shards, address, snapshot);
-        fault::within(STORE_READ_MAX, put).await
+        fault::within(STORE_READ_MAX, sweep::put_snapshot(&self.0, address, snapshot)).await
     }
 
     async fn import(&self, batch: &[EntityWrite]) -> Result<Vec<Fence>, StoreError> {

@@ -41,7 +41,7 @@ macro_rules! first {
 impl EntityStore for PgStore {
     async fn load(&self, address: &Address, at: Option<Seq>) -> Result<LoadedEntity, StoreError> {
         // Older snapshots may be deleted at any time, so they do not count.
-        let query = sqlx::query(concat!(
+        let statement = concat!(
             "SELECT ",
             head!(),
             ", s.seq, s.type, s.data FROM (SELECT $1::int AS shard_id, $2::bytea AS journal, \
@@ -49,12 +49,9 @@ impl EntityStore for PgStore {
                 SELECT * FROM snapshot n WHERE n.shard_id = e.shard_id AND n.journal = e.journal \
                 AND n.id = e.id ORDER BY n.seq DESC LIMIT $5) k \
              WHERE k.seq <= $4 ORDER BY k.seq DESC LIMIT 1) s ON TRUE",
-        ))
-        .bind(self.0.owned_shards.shard_of(address).0 as i32)
-        .bind(address.journal.as_str().as_bytes())
-        .bind(address.id.as_str().as_bytes())
-        .bind(at.map_or(i64::MAX, |at| number(at.0)))
-        .bind(SNAPSHOTS_KEPT as i64);
+        );
+        let query = self.0.about(address, statement);
+        let query = query.bind(at.map_or(i64::MAX, |at| number(at.0))).bind(SNAPSHOTS_KEPT as i64);
         let rows = rows(&self.0.readers, query).await?;
         let row = rows.first().ok_or_else(|| damaged("a row that is always there"))?;
         let seq = Seq(get::<i64>(row, 0)? as u64);
@@ -74,7 +71,7 @@ impl EntityStore for PgStore {
     ) -> Result<EventPage, StoreError> {
         let from = from.0.max(1);
         // The database adds up the bytes, so that it sends only the events of the page.
-        let query = sqlx::query(concat!(
+        let statement = concat!(
             "SELECT p.seq, p.at_ms, p.type, p.data, ",
             head!(),
             ", e.first FROM (SELECT n.*, ",
@@ -85,13 +82,12 @@ impl EntityStore for PgStore {
                 FROM journal r WHERE r.shard_id = e.shard_id AND r.journal = e.journal \
                 AND r.id = e.id AND r.seq >= e.first ORDER BY r.seq LIMIT $5) p \
              WHERE p.before IS NULL OR p.before < $6 ORDER BY p.seq",
-        ))
-        .bind(self.0.owned_shards.shard_of(address).0 as i32)
-        .bind(address.journal.as_str().as_bytes())
-        .bind(address.id.as_str().as_bytes())
-        .bind(number(from))
-        .bind(number(limit.max(1) as u64))
-        .bind(number(bytes_max as u64));
+        );
+        let query = self.0.about(address, statement);
+        let query = query
+            .bind(number(from))
+            .bind(number(limit.max(1) as u64))
+            .bind(number(bytes_max as u64));
         let rows = rows(&self.0.readers, query).await?;
         let mut page = EventPage { events: Vec::with_capacity(rows.len()), more: false };
         let first = rows.first().map_or(Ok(0), |row| get::<i64>(row, 5))? as u64;
@@ -113,15 +109,10 @@ impl EntityStore for PgStore {
         key: &str,
         now_ms: u64,
     ) -> Result<Option<Receipt>, StoreError> {
-        let query = sqlx::query(
-            "SELECT request_hash, reply, expires_at_ms FROM receipt WHERE shard_id = $1 \
-             AND journal = $2 AND id = $3 AND key = $4 AND expires_at_ms > $5",
-        )
-        .bind(self.0.owned_shards.shard_of(address).0 as i32)
-        .bind(address.journal.as_str().as_bytes())
-        .bind(address.id.as_str().as_bytes())
-        .bind(key.as_bytes())
-        .bind(number(now_ms));
+        let statement = "SELECT request_hash, reply, expires_at_ms FROM receipt WHERE shard_id = $1 \
+             AND journal = $2 AND id = $3 AND key = $4 AND expires_at_ms > $5";
+        let query = self.0.about(address, statement);
+        let query = query.bind(key.as_bytes()).bind(number(now_ms));
         let rows = rows(&self.0.readers, query).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         receipt_row(row, key, address).map(Some)

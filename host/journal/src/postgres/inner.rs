@@ -13,9 +13,10 @@ use crate::postgres::database::Database;
 use crate::postgres::fault;
 use crate::postgres::fenced::FenceQuestion;
 use crate::postgres::lane::Lane;
+use crate::postgres::query::PgQuery;
 use crate::postgres::sweep::Superfluous;
-use stead_common::Shard;
 use stead_common::telemetry::Metrics;
+use stead_common::{Address, Shard};
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -41,6 +42,14 @@ impl Inner {
     /// The lane that writes this shard.
     pub fn lane(&self, shard: Shard) -> &Mutex<Lane> {
         &self.lanes[shard.0 as usize % self.lanes.len()]
+    }
+
+    /// A statement whose first three parameters are the shard, the journal name and the id of an entity.
+    pub fn about(&self, address: &Address, statement: &'static str) -> PgQuery<'static> {
+        sqlx::query(statement)
+            .bind(self.owned_shards.shard_of(address).0 as i32)
+            .bind(address.journal.as_str().as_bytes())
+            .bind(address.id.as_str().as_bytes())
     }
 
     pub fn refuse_if_closed(&self) -> Result<(), StoreError> {

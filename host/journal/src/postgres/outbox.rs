@@ -46,7 +46,7 @@ impl OutboxStore for PgStore {
         ));
         let query =
             query.bind(shard_numbers(shards)).bind(first_bytes(after)).bind(number(limit as u64));
-        effects(&self.0.readers, query.bind(number(ROWS_READ_BYTES_MAX as u64))).await
+        effects(&self.0.readers, query).await
     }
 
     async fn dead_letters(
@@ -60,7 +60,7 @@ impl OutboxStore for PgStore {
             "$3"
         ));
         let query = query.bind(first_bytes(after)).bind(number(limit as u64));
-        effects(&self.0.listers, query.bind(number(ROWS_READ_BYTES_MAX as u64))).await
+        effects(&self.0.listers, query).await
     }
 
     // The id does not tell the shard, so the query looks into each one.
@@ -78,17 +78,12 @@ impl OutboxStore for PgStore {
         source: &Address,
         limit: usize,
     ) -> Result<Vec<OutboxRow>, StoreError> {
-        let query = sqlx::query(effects!(
+        let statement = effects!(
             "SELECT b.shard_id, b.effect, octet_length(b.call) AS bytes FROM outbox b \
              WHERE b.shard_id = $1 AND b.journal = $2 AND b.id = $3 ORDER BY b.effect LIMIT $4",
             "$5"
-        ));
-        let query = query
-            .bind(self.0.owned_shards.shard_of(source).0 as i32)
-            .bind(source.journal.as_str().as_bytes())
-            .bind(source.id.as_str().as_bytes())
-            .bind(number(limit as u64))
-            .bind(number(ROWS_READ_BYTES_MAX as u64));
+        );
+        let query = self.0.about(source, statement).bind(number(limit as u64));
         effects(&self.0.listers, query).await
     }
 }
@@ -98,8 +93,9 @@ fn first_bytes(after: Option<EffectId>) -> Vec<u8> {
     after.map_or(Vec::new(), |id| id.0.to_vec())
 }
 
+/// Gives the query the most bytes of a page as its last parameter.
 async fn effects(pool: &PgPool, query: PgQuery<'_>) -> Result<Vec<OutboxRow>, StoreError> {
-    let found = rows(pool, query).await?;
+    let found = rows(pool, query.bind(number(ROWS_READ_BYTES_MAX as u64))).await?;
     let mut effects = Vec::with_capacity(found.len());
     for row in &found {
         match effect_row(row) {

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::interval;
 
 use crate::owned_shards::OwnedShards;
+use crate::postgres::inner::Inner;
 use crate::store::Snapshot;
 use stead_common::limits::{
     RECEIPT_SWEEP_EVERY, RECEIPT_SWEEP_ROWS, SNAPSHOTS_KEPT, STORE_PRUNE_AT_ONCE_MAX,
@@ -99,27 +100,20 @@ async fn prune(
 
 /// Stores one snapshot, on a connection that no commit needs.
 pub async fn put_snapshot(
-    pool: &PgPool,
-    owned_shards: &OwnedShards,
+    inner: &Inner,
     address: &Address,
     Snapshot { seq, state }: &Snapshot,
 ) -> Result<(), sqlx::Error> {
-    let insert = sqlx::query(
+    let insert = inner.about(
+        address,
         "INSERT INTO snapshot (shard_id, journal, id, seq, type, data) VALUES ($1, $2, $3, $4, $5, $6) \
          ON CONFLICT (shard_id, journal, id, seq) \
             DO UPDATE SET type = excluded.type, data = excluded.data",
     );
-    insert
-        .bind(owned_shards.shard_of(address).0 as i32)
-        .bind(address.journal.as_str().as_bytes())
-        .bind(address.id.as_str().as_bytes())
-        .bind(seq.0 as i64)
-        .bind(state.type_name.as_bytes())
-        .bind(&state.data[..])
-        .execute(pool)
-        .await?;
+    let insert = insert.bind(seq.0 as i64).bind(state.type_name.as_bytes()).bind(&state.data[..]);
+    insert.execute(&inner.listers).await?;
     let of = HashSet::from([address.clone()]);
-    prune(pool, owned_shards, (SNAPSHOTS, SNAPSHOTS_KEPT as i64 - 1), of).await
+    prune(&inner.listers, &inner.owned_shards, (SNAPSHOTS, SNAPSHOTS_KEPT as i64 - 1), of).await
 }
 
 async fn forget_receipts(pool: &PgPool) -> Result<(), sqlx::Error> {

@@ -94,7 +94,8 @@ async fn named_timers(
     name: Option<&str>,
     limit: usize,
 ) -> Result<Vec<TimerRow>, StoreError> {
-    let query = sqlx::query(
+    let query = inner.about(
+        of,
         "SELECT p.shard_id, p.name, p.due_ms, p.every_ms, p.method, p.payload, p.token, p.tries, p.error \
          FROM (SELECT t.*, sum(octet_length(t.payload)) OVER (ORDER BY t.name \
             ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before FROM timer t \
@@ -102,9 +103,6 @@ async fn named_timers(
             AND ($5 OR t.name = $4) ORDER BY t.name LIMIT $6) p \
          WHERE p.before IS NULL OR p.before < $7 ORDER BY p.name",
     )
-    .bind(inner.owned_shards.shard_of(of).0 as i32)
-    .bind(of.journal.as_str().as_bytes())
-    .bind(of.id.as_str().as_bytes())
     .bind(name.unwrap_or_default().as_bytes())
     .bind(name.is_none())
     .bind(number(limit as u64))
