@@ -37,7 +37,7 @@ pub mod tests;
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use sqlx::Connection;
@@ -150,7 +150,7 @@ impl Inner {
         {
             tracing::warn!(%error, "the journal was not closed cleanly; the next start repairs it");
         }
-        drop(self.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.lock.lock().take());
     }
 }
 

@@ -1,11 +1,10 @@
 //! The state that all parts of the store share: connections, the index in memory, and options.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{
-    Arc, Mutex as SyncMutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard,
-};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::{Mutex as SyncMutex, MutexGuard, RwLock, RwLockReadGuard};
 use sqlx::SqliteConnection;
 use tokio::sync::{Mutex, Notify};
 
@@ -62,8 +61,8 @@ pub struct Inner {
     pub lookups: EntityLookups,
     /// For lists and consumers, which must not keep an entity from being activated.
     pub listers: Readers,
-    index: SyncMutex<TailIndex>,
-    types: RwLock<Types>,
+    pub index: SyncMutex<TailIndex>,
+    pub types: RwLock<Types>,
     pub poisoned: OnceLock<Arc<str>>,
     pub closing: AtomicBool,
     /// Held during a round of packing. The feed was swept of forgotten events up to this offset.
@@ -91,45 +90,16 @@ impl Drop for Inner {
 }
 
 impl Inner {
-    pub fn new(
-        options: SqliteOptions,
-        writer: Writer,
-        readers: Readers,
-        listers: Readers,
-        index: TailIndex,
-        types: Types,
-        (files, snapshot_files, lock): (Option<DatabaseFiles>, SnapshotFiles, DirectoryLock),
-    ) -> Self {
-        let readers = Arc::new(readers);
-        Self {
-            options,
-            lookups: EntityLookups::new(&readers),
-            writer: Mutex::new(writer),
-            readers,
-            listers,
-            index: SyncMutex::new(index),
-            types: RwLock::new(types),
-            poisoned: OnceLock::new(),
-            closing: AtomicBool::new(false),
-            packing: Mutex::new(0),
-            wake: Arc::default(),
-            files,
-            snapshot_files,
-            lock: SyncMutex::new(Some(lock)),
-        }
-    }
-
-    // No code panics while it holds one of these two locks, so neither can be poisoned.
     pub fn index(&self) -> MutexGuard<'_, TailIndex> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+        self.index.lock()
     }
 
     pub fn types(&self) -> RwLockReadGuard<'_, Types> {
-        self.types.read().unwrap_or_else(PoisonError::into_inner)
+        self.types.read()
     }
 
     pub fn add_types(&self, new: Vec<(Arc<str>, i64)>) {
-        let mut types = self.types.write().unwrap_or_else(PoisonError::into_inner);
+        let mut types = self.types.write();
         new.into_iter().for_each(|(name, number)| types.insert(name, number));
     }
 

@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use sqlx::migrate::{MigrateError, Migrator};
 use sqlx::sqlite::{SqliteAutoVacuum, SqliteConnectOptions, SqliteJournalMode, SqliteSynchronous};
@@ -17,6 +17,7 @@ use crate::sqlite::fault::{self, SqliteFault};
 use crate::sqlite::files::DatabaseFiles;
 use crate::sqlite::index::{TailIndex, TailRow, Types};
 use crate::sqlite::inner::{Inner, SqliteOptions, Writer};
+use crate::sqlite::lookup::EntityLookups;
 use crate::sqlite::readers::{Readers, give_back};
 use crate::sqlite::rows::Statements;
 use crate::sqlite::segment::CHECKSUM_BYTES;
@@ -69,7 +70,7 @@ pub(super) async fn read_in(
     options: SqliteOptions,
     mut connection: SqliteConnection,
     settings: SqliteConnectOptions,
-    files: (Option<DatabaseFiles>, SnapshotFiles, DirectoryLock),
+    (files, snapshot_files, lock): (Option<DatabaseFiles>, SnapshotFiles, DirectoryLock),
 ) -> Result<Inner, OpenError> {
     let failed = |error| open_error(path, error);
     let types = read_types(&mut connection).await.map_err(failed)?;
@@ -78,17 +79,31 @@ pub(super) async fn read_in(
         .fetch_one(&mut connection)
         .await
         .map_err(failed)?;
-    let readers = Readers::new(settings.clone(), JOURNAL_READERS);
+    let readers = Arc::new(Readers::new(settings.clone(), JOURNAL_READERS));
     // Opens one connection now, so that an error shows at the start.
     give_back(readers.take().await.map_err(failed)?);
-    let listers = Readers::new(settings, JOURNAL_LIST_READERS);
     let writer = Writer {
         connection: Some(connection),
         statements: Statements::default(),
         next_offset,
         next_entity: newest + 1,
     };
-    Ok(Inner::new(options, writer, readers, listers, index, types, files))
+    Ok(Inner {
+        options,
+        writer: writer.into(),
+        lookups: EntityLookups::new(&readers),
+        readers,
+        listers: Readers::new(settings, JOURNAL_LIST_READERS),
+        index: index.into(),
+        types: types.into(),
+        poisoned: OnceLock::new(),
+        closing: false.into(),
+        packing: 0.into(),
+        wake: Arc::default(),
+        files,
+        snapshot_files,
+        lock: Some(lock).into(),
+    })
 }
 
 /// Whether the file exists and is small enough for a complete check.

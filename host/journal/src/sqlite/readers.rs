@@ -4,10 +4,11 @@
 //! connection's thread, which takes as long as a small query, and tells nothing: an open file stays
 //! open.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
+use parking_lot::Mutex;
 use scopeguard::ScopeGuard;
 use sqlx::sqlite::{SqliteArguments, SqliteConnectOptions, SqliteRow};
 use sqlx::{ConnectOptions, Connection, Row as _, Sqlite, SqliteConnection};
@@ -58,7 +59,7 @@ fn close(held: BorrowedReader) {
 
 pub fn give_back(reader: ReaderGuard) {
     let BorrowedReader { connection, idle, free: _free } = ScopeGuard::into_inner(reader);
-    idle.lock().unwrap_or_else(PoisonError::into_inner).push(connection);
+    idle.lock().push(connection);
 }
 
 /// Gives the reader back, unless the query fails.
@@ -86,7 +87,7 @@ impl Readers {
     pub async fn take(&self) -> Result<ReaderGuard, sqlx::Error> {
         let free = self.free.clone().acquire_owned().await;
         let free = free.map_err(|_| sqlx::Error::PoolClosed)?;
-        let idle = self.idle().pop();
+        let idle = self.idle.lock().pop();
         let connection = match idle {
             Some(connection) => connection,
             None => self.settings.connect().await?,
@@ -140,15 +141,11 @@ impl Readers {
         let all = self.free.acquire_many(self.count).await;
         self.free.close();
         drop(all);
-        let idle = std::mem::take(&mut *self.idle());
+        let idle = std::mem::take(&mut *self.idle.lock());
         for connection in idle {
             // A reader has changed nothing.
             let _ = connection.close().await;
         }
-    }
-
-    fn idle(&self) -> MutexGuard<'_, Vec<SqliteConnection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
