@@ -185,11 +185,10 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
         loop {
             let page = self.source.events(address, from, REPLAY_BATCH_EVENTS, REPLAY_BATCH_BYTES);
             let page = page.await.map_err(CopyError::Source)?;
-            // Events before the first one of the first page were forgotten.
-            let is_beginning = from == Seq(1);
             for stored in page.events {
                 let after = Seq(stored.seq.0 - 1);
-                let forgotten = is_beginning && from == Seq(1) && after > Seq::ZERO;
+                // Events before the first one of the first page were forgotten.
+                let forgotten = from == Seq(1) && after > Seq::ZERO;
                 from = stored.seq.plus(1);
                 let snapshot = loaded.snapshot.as_ref().filter(|kept| kept.seq == stored.seq);
                 self.counts.events += 1;

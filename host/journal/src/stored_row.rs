@@ -1,5 +1,5 @@
 //! Reads the rows that both databases return. Their queries select the same columns in the same
-//! order.
+//! order, and take some parameters in the same form.
 
 use bytes::Bytes;
 use sqlx::{Decode, Postgres, Sqlite, Type};
@@ -44,6 +44,16 @@ pub trait StoredRow {
 
     /// The payload of the effect or timer with this id. None if it is known to be damaged.
     fn payload(&self, column: usize, id: &[u8; 16]) -> Result<Option<Bytes>, StoreError>;
+}
+
+/// The numbers of both databases end at 2⁶³ - 1.
+pub fn number(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}
+
+/// Ids are bytes, and the empty bytes come before all others.
+pub fn first_bytes(after: Option<EffectId>) -> Vec<u8> {
+    after.map_or(Vec::new(), |id| id.0.to_vec())
 }
 
 fn digest(bytes: &[u8]) -> Result<Digest, StoreError> {

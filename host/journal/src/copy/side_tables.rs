@@ -167,17 +167,14 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
                         break;
                     }
                 }
-                let Some(last) = source.last() else {
-                    match copied.is_empty() {
-                        true => break,
-                        false => return Err(different("the list of effects")),
-                    }
-                };
-                after = Some(last.id);
-                copied.truncate(source.len());
+                if !source.is_empty() {
+                    copied.truncate(source.len());
+                }
                 if source != copied {
                     return Err(different("the list of effects"));
                 }
+                let Some(last) = source.last() else { break };
+                after = Some(last.id);
             }
         }
         Ok(())

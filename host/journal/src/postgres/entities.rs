@@ -6,12 +6,12 @@ use sqlx::postgres::PgRow;
 
 use crate::error::{StoreError, damaged};
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{get, message, number, rows, text};
+use crate::postgres::query::{get, message, rows, text};
 use crate::store::{
     EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity, Receipt,
     Snapshot, StoredEvent,
 };
-use crate::stored_row::StoredRow;
+use crate::stored_row::{StoredRow, number};
 use stead_common::limits::SNAPSHOTS_KEPT;
 use stead_common::{Address, JournalName, Seq};
 

@@ -6,9 +6,9 @@ use sqlx::Connection;
 use crate::error::StoreError;
 use crate::postgres::fault;
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{get, message, number, rows, shard_numbers, text};
+use crate::postgres::query::{get, message, rows, shard_numbers, text};
 use crate::store::{FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
-use crate::stored_row::{StoredRow, laggard, position, writers_page};
+use crate::stored_row::{StoredRow, laggard, number, position, writers_page};
 use stead_common::limits::STORE_READ_MAX;
 use stead_common::{Seq, Shard};
 

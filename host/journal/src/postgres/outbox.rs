@@ -5,9 +5,9 @@ use sqlx::PgPool;
 
 use crate::error::StoreError;
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{PgQuery, number, rows, shard_numbers};
+use crate::postgres::query::{PgQuery, rows, shard_numbers};
 use crate::store::{EffectId, OutboxRow, OutboxStore};
-use crate::stored_row::effect_row;
+use crate::stored_row::{effect_row, first_bytes, number};
 use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Shard};
 
@@ -86,11 +86,6 @@ impl OutboxStore for PgStore {
         let query = self.0.about(source, statement).bind(number(limit as u64));
         effects(&self.0.listers, query).await
     }
-}
-
-/// Ids are bytes, and the empty bytes come before all others.
-fn first_bytes(after: Option<EffectId>) -> Vec<u8> {
-    after.map_or(Vec::new(), |id| id.0.to_vec())
 }
 
 /// Gives the query the most bytes of a page as its last parameter.

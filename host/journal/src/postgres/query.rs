@@ -58,11 +58,6 @@ pub fn shard_numbers(shards: &[Shard]) -> Vec<i32> {
     shards.iter().map(|shard| shard.0 as i32).collect()
 }
 
-/// The database's numbers end at 2⁶³ - 1.
-pub fn number(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
-}
-
 /// The rows of a query. Fails if it takes longer than a read may.
 pub async fn rows(pool: &PgPool, query: PgQuery<'_>) -> Result<Vec<PgRow>, StoreError> {
     rows_within(pool, query, STORE_READ_MAX).await

@@ -12,6 +12,7 @@ use sqlx::postgres::PgArguments;
 use sqlx::query::QueryAs;
 
 use crate::store::Fence;
+use crate::stored_row::number;
 
 /// `fence` updates the rows of the batch's shards, and every part stores only rows whose fence is
 /// among them. An UPDATE waits for another transaction that changes the row and then checks the
@@ -314,9 +315,8 @@ pub enum PgValue<'a> {
 }
 
 impl From<u64> for PgValue<'_> {
-    /// The database's numbers end at 2⁶³ - 1.
-    fn from(number: u64) -> Self {
-        Self::Number(i64::try_from(number).unwrap_or(i64::MAX))
+    fn from(value: u64) -> Self {
+        Self::Number(number(value))
     }
 }
 

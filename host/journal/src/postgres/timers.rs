@@ -5,9 +5,9 @@ use sqlx::postgres::PgRow;
 
 use crate::error::StoreError;
 use crate::postgres::inner::{Inner, PgStore};
-use crate::postgres::query::{number, rows, shard_numbers};
+use crate::postgres::query::{rows, shard_numbers};
 use crate::store::{DueTimer, TimerOrigin, TimerRow, TimerStore};
-use crate::stored_row::{StoredRow, due_timer, timer_row};
+use crate::stored_row::{StoredRow, due_timer, number, timer_row};
 use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Shard};
 

@@ -10,9 +10,10 @@ use sqlx::{Arguments, AssertSqlSafe};
 use crate::error::StoreError;
 use crate::postgres::fault;
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{get, message, number, rows, text};
+use crate::postgres::query::{get, message, rows, text};
 use crate::store::views::{behind, indexed, order_by};
 use crate::store::{NewRow, RowChange, ViewQuery, ViewRow, ViewStore};
+use crate::stored_row::number;
 use stead_common::limits::{ROWS_READ_BYTES_MAX, STORE_READ_MAX, VIEW_DELETE_ROWS};
 
 #[async_trait]
@@ -66,14 +67,13 @@ impl ViewStore for PgStore {
     // There are few names and many rows, so each name is found by a query of its own.
     async fn views(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>, StoreError> {
         let mut names: Vec<String> = Vec::new();
-        let mut after = after.unwrap_or_default().to_owned();
         while names.len() < limit {
+            let after = names.last().map(String::as_str).or(after).unwrap_or_default();
             let query =
                 sqlx::query("SELECT view FROM view_row WHERE view > $1 ORDER BY view LIMIT 1");
             let rows = rows(&self.0.listers, query.bind(after.as_bytes())).await?;
             let Some(row) = rows.first() else { break };
-            after = text(row, 0)?.into();
-            names.push(after.clone());
+            names.push(text(row, 0)?.into());
         }
         Ok(names)
     }

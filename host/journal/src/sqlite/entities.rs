@@ -19,7 +19,7 @@ use crate::store::{
     EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity, Receipt,
     Snapshot, StoredEvent,
 };
-use crate::stored_row::StoredRow;
+use crate::stored_row::{StoredRow, number};
 use stead_common::limits::{LIST_PAGE_MAX, SEGMENTS_READ_NEXT};
 use stead_common::{Address, JournalName, Seq};
 
@@ -31,22 +31,12 @@ const RESOLVE: &str =
 
 /// The number of an entity and of its newest event.
 pub async fn resolve(inner: &Inner, address: &Address) -> Result<EntityHead, StoreError> {
-    loop {
-        let version = match known(inner, address) {
-            Ok(known) => return Ok(known),
-            Err(version) => version,
-        };
-        let found = found(inner.readers.optional(look_up(address)).await?.as_ref())?;
-        // Each round means that the packer has finished a slice: this ends.
-        if let Some(known) = inner.index().learn(address, version, found) {
-            return Ok(known);
-        }
-    }
+    resolve_on(None, inner, address).await
 }
 
-/// As `resolve`, on the connection that writes: a commit must not wait for readers.
+/// As `resolve`. A commit gives the connection that writes, because it must not wait for readers.
 pub async fn resolve_on(
-    connection: &mut SqliteConnection,
+    mut writer: Option<&mut SqliteConnection>,
     inner: &Inner,
     address: &Address,
 ) -> Result<EntityHead, StoreError> {
@@ -55,8 +45,15 @@ pub async fn resolve_on(
             Ok(known) => return Ok(known),
             Err(version) => version,
         };
-        let row = look_up(address).fetch_optional(&mut *connection).await.map_err(fault::read)?;
+        let query = sqlx::query(RESOLVE)
+            .bind(address.journal.as_str())
+            .bind(address.id.as_str().as_bytes());
+        let row = match writer.as_deref_mut() {
+            Some(connection) => query.fetch_optional(connection).await.map_err(fault::read)?,
+            None => inner.readers.optional(query).await?,
+        };
         let found = found(row.as_ref())?;
+        // Each round means that the packer has finished a slice: this ends.
         if let Some(known) = inner.index().learn(address, version, found) {
             return Ok(known);
         }
@@ -66,10 +63,6 @@ pub async fn resolve_on(
 fn known(inner: &Inner, address: &Address) -> Result<EntityHead, IndexVersion> {
     let mut index = inner.index();
     index.known(address).ok_or_else(|| index.version())
-}
-
-fn look_up(address: &Address) -> SqliteQuery<'_> {
-    sqlx::query(RESOLVE).bind(address.journal.as_str()).bind(address.id.as_str().as_bytes())
 }
 
 fn found(row: Option<&SqliteRow>) -> Result<EntityHead, StoreError> {
@@ -86,7 +79,7 @@ impl EntityStore for SqliteStore {
         if before.as_ref().is_ok_and(|known| known.is_absent()) {
             return Ok(LoadedEntity::default());
         }
-        let at = at.map_or(i64::MAX, |at| at.0.min(i64::MAX as u64) as i64);
+        let at = at.map_or(i64::MAX, |at| number(at.0));
         let rows = self.0.lookups.head(address, at).await?;
         let known = match before {
             Ok(known) => known,
@@ -197,7 +190,7 @@ impl EntityStore for SqliteStore {
              AND (?2 OR (e.journal, e.id, r.key) > (?3, ?4, ?5)) \
              ORDER BY e.journal, e.id, r.key LIMIT ?6 + 0",
         )
-        .bind(i64::try_from(now_ms).unwrap_or(i64::MAX))
+        .bind(number(now_ms))
         .bind(after.is_none())
         .bind(of.map_or("", |of| of.journal.as_str()))
         .bind(of.map_or("", |of| of.id.as_str()).as_bytes())

@@ -13,7 +13,7 @@ use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::readers::{get, json_list, segment};
 use crate::sqlite::segment::{PackedEvent, unseal};
 use crate::store::{FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
-use crate::stored_row::{StoredRow, laggard, position, writers_page};
+use crate::stored_row::{StoredRow, laggard, number, position, writers_page};
 use stead_common::limits::FEED_SEGMENTS_AT_ONCE;
 use stead_common::{Address, Seq, Shard};
 
@@ -88,10 +88,7 @@ impl FeedStore for SqliteStore {
         below: u64,
         limit: usize,
     ) -> Result<WritersPage, StoreError> {
-        let query = sqlx::query(WRITERS)
-            .bind(i64::try_from(from).unwrap_or(i64::MAX))
-            .bind(i64::try_from(below).unwrap_or(i64::MAX))
-            .bind(limit as i64);
+        let query = sqlx::query(WRITERS).bind(number(from)).bind(number(below)).bind(limit as i64);
         let rows = self.0.listers.all(query).await?;
         writers_page(&rows, from, below, limit)
     }
@@ -150,7 +147,7 @@ async fn find(
     limit: usize,
     bytes_max: usize,
 ) -> Result<Vec<FeedRow>, StoreError> {
-    let query = sqlx::query(FEED).bind(i64::try_from(from).unwrap_or(i64::MAX)).bind(limit as i64);
+    let query = sqlx::query(FEED).bind(number(from)).bind(limit as i64);
     let read = |row: &SqliteRow| {
         let entry = entry(row)?;
         let bytes = entry.event.as_ref().map_or(0, |event| event.data.len());

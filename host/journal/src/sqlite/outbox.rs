@@ -8,7 +8,7 @@ use crate::sqlite::entities::resolve;
 use crate::sqlite::inner::SqliteStore;
 use crate::sqlite::readers::{Readers, SqliteQuery, json_list};
 use crate::store::{EffectId, OutboxRow, OutboxStore};
-use crate::stored_row::effect_row;
+use crate::stored_row::{effect_row, first_bytes};
 use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Shard};
 
@@ -61,11 +61,6 @@ impl OutboxStore for SqliteStore {
         let query = sqlx::query(effects!("o.entity = ? ORDER BY o.id LIMIT ? + 0"));
         effects(&self.0.listers, query.bind(known.no).bind(limit as i64)).await
     }
-}
-
-/// Ids are bytes, and the empty bytes come before all others.
-fn first_bytes(after: Option<EffectId>) -> Vec<u8> {
-    after.map_or(Vec::new(), |id| id.0.to_vec())
 }
 
 async fn effects(readers: &Readers, query: SqliteQuery<'_>) -> Result<Vec<OutboxRow>, StoreError> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use sqlx::sqlite::SqliteArguments;
 use sqlx::{Arguments, AssertSqlSafe, SqliteConnection};
 
+use crate::stored_row::number;
 use stead_common::limits::{
     JOURNAL_INSERT_ROWS_LARGE as LARGE, JOURNAL_INSERT_ROWS_SMALL as SMALL,
 };
@@ -183,9 +184,8 @@ pub enum SqlValue {
 }
 
 impl From<u64> for SqlValue {
-    /// The database's numbers end at 2⁶³ - 1.
-    fn from(number: u64) -> Self {
-        SqlValue::Int(i64::try_from(number).unwrap_or(i64::MAX))
+    fn from(value: u64) -> Self {
+        SqlValue::Int(number(value))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::sqlite::entities::resolve;
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::readers::{Readers, SqliteQuery, json_list};
 use crate::store::{DueTimer, TimerOrigin, TimerRow, TimerStore};
-use crate::stored_row::{StoredRow, due_timer, timer_row};
+use crate::stored_row::{StoredRow, due_timer, number, timer_row};
 use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Shard};
 
@@ -25,7 +25,7 @@ impl TimerStore for SqliteStore {
              FROM timer t CROSS JOIN entity e ON e.no = t.entity \
              WHERE t.due_ms <= ? AND t.shard IN (SELECT value FROM json_each(?)) ORDER BY t.due_ms LIMIT ? + 0",
         )
-        .bind(i64::try_from(until_ms).unwrap_or(i64::MAX))
+        .bind(number(until_ms))
         .bind(json_list(shards))
         .bind(limit as i64);
         self.0.listers.all(query).await?.iter().map(due_timer).collect()

@@ -63,13 +63,10 @@ impl ViewStore for SqliteStore {
 
     async fn views(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>, StoreError> {
         let mut names: Vec<String> = Vec::new();
-        let mut after = after.map(str::to_owned);
         while names.len() < limit {
-            let query = sqlx::query("SELECT min(view) FROM view_row WHERE view > ?");
-            let query = query.bind(after.as_deref().unwrap_or_default());
-            let next: Option<String> = get(&self.0.listers.one(query).await?, 0)?;
-            let Some(name) = next else { break };
-            after = Some(name.clone());
+            let after = names.last().map(String::as_str).or(after).unwrap_or_default();
+            let query = sqlx::query("SELECT min(view) FROM view_row WHERE view > ?").bind(after);
+            let Some(name) = get(&self.0.listers.one(query).await?, 0)? else { break };
             names.push(name);
         }
         Ok(names)

@@ -87,7 +87,7 @@ impl Inner {
             let head = match heads.get_mut(&write.address) {
                 Some(head) => head,
                 None => {
-                    let known = resolve_on(connection, self, &write.address).await;
+                    let known = resolve_on(Some(&mut *connection), self, &write.address).await;
                     let mut known = known.map_err(|error| refused(write, error))?;
                     if is_import && known.seq == 0 && write.is_beginning() {
                         known.seq = write.after.0;
@@ -158,7 +158,7 @@ impl Inner {
         // This fails if SQLite has rolled back already. `is_absent` checks it: while a transaction
         // is open, no other can begin.
         let _ = sqlx::query("ROLLBACK").execute(&mut *connection).await;
-        if is_full && self.is_absent(connection, batch).await == Ok(true) {
+        if is_full && self.is_absent(connection, batch).await.unwrap_or(false) {
             return StoreError::Full { reason };
         }
         self.poison(reason)
@@ -168,13 +168,11 @@ impl Inner {
         &self,
         connection: &mut SqliteConnection,
         batch: Option<CommitEvidence<'_>>,
-    ) -> Result<bool, ()> {
-        let mut transaction = connection.begin().await.map_err(drop)?;
+    ) -> Result<bool, sqlx::Error> {
+        let mut transaction = connection.begin().await?;
         let Some(batch) = batch else { return Ok(true) };
-        let newest: Option<i64> = sqlx::query_scalar("SELECT max(off) FROM journal")
-            .fetch_one(&mut *transaction)
-            .await
-            .map_err(drop)?;
+        let newest: Option<i64> =
+            sqlx::query_scalar("SELECT max(off) FROM journal").fetch_one(&mut *transaction).await?;
         if newest.unwrap_or(0) >= batch.first_offset {
             return Ok(false);
         }
@@ -183,8 +181,7 @@ impl Inner {
             let same: Option<i64> = sqlx::query_scalar("SELECT 1 FROM outbox WHERE id = ?")
                 .bind(&id.0[..])
                 .fetch_optional(&mut *transaction)
-                .await
-                .map_err(drop)?;
+                .await?;
             if same.is_some() {
                 return Ok(false);
             }
@@ -201,8 +198,7 @@ impl Inner {
         .bind(&receipt.request_hash[..])
         .bind(receipt.expires_at_ms as i64)
         .fetch_optional(&mut *transaction)
-        .await
-        .map_err(drop)?;
+        .await?;
         Ok(same.is_none())
     }
 }
