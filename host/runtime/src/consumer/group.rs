@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinError, JoinSet};
 
 use crate::consumer::operator::OperatorRequest;
-use crate::consumer::shard_reader::{FEED_START, ShardPosition, ShardReader, StepOutcome};
+use crate::consumer::shard_reader::{FEED_START, ShardPosition, ShardReader, StepError};
 use crate::consumer::subscription::Subscription;
 use crate::registry::Start;
 use crate::request::Caller;
@@ -201,17 +201,16 @@ async fn work(reader: ShardReader, mut position: ShardPosition) -> (ShardPositio
     for _ in 0..limits::CONSUMER_STEPS_AT_ONCE {
         let news = reader.journal.feed_notifier().of(position.shard());
         let reason = match reader.step(&mut position, news).await {
-            Ok(StepOutcome::More) => {
+            Ok(true) => {
                 position.failures = 0;
                 continue;
             }
-            Ok(StepOutcome::End) => {
+            Ok(false) => {
                 position.failures = 0;
                 break;
             }
-            Ok(StepOutcome::Lost) => return (position, AfterWork::ReadAgain),
-            Ok(StepOutcome::Stuck(reason)) => reason,
-            Err(error) => error.to_string(),
+            Err(StepError::Lost) => return (position, AfterWork::ReadAgain),
+            Err(StepError::Stuck(reason)) => reason,
         };
         position.failures = position.failures.saturating_add(1);
         let (first, max) = (limits::CONSUMER_RETRY_AFTER, limits::CONSUMER_RETRY_AFTER_MAX);

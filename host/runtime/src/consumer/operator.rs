@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use tokio::sync::oneshot;
 
 use crate::consumer::group::{ConsumerGroup, by_shard};
-use crate::consumer::shard_reader::{FEED_START, ShardPosition, StepOutcome};
+use crate::consumer::shard_reader::{FEED_START, ShardPosition, is_recovered};
 use crate::registry::Start;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Seq, Shard, Status};
@@ -68,7 +68,7 @@ impl ConsumerGroup {
             let shard = position.shard();
             if shards.is_empty() || shards.contains(&shard) {
                 let offset = ends.get(&shard).copied().unwrap_or(FEED_START);
-                is_lost |= matches!(reader.reset(position, offset).await, StepOutcome::Lost);
+                is_lost |= reader.reset(position, offset).await.is_err();
                 reset.push(shard);
             }
         }
@@ -89,24 +89,24 @@ impl ConsumerGroup {
     ) -> Result<(), Status> {
         let reader = self.reader();
         let group = &*reader.subscription.group;
-        let position = positions.values_mut().find(|p| p.laggards.contains_key(address));
-        let Some(position) = position else {
+        let found =
+            positions.values_mut().find_map(|p| Some((p.laggards.get(address)?.clone(), p)));
+        let Some((laggard, position)) = found else {
             return Err(Status::failed_precondition(format!(
                 "{address} does not lag behind in {group}; nothing was skipped"
             )));
         };
-        match reader.skip(position, address, seq).await {
-            Ok(StepOutcome::Lost) => {
-                positions.clear();
-                Err(Status::unavailable("the skip could not be stored; a retry is safe"))
-            }
-            Ok(StepOutcome::More | StepOutcome::End | StepOutcome::Stuck(_)) => {
-                tracing::warn!(target: OPERATOR, group, %address, event = %seq, "an operator skipped an event");
-                Ok(())
-            }
-            Err(next) => Err(Status::failed_precondition(format!(
+        let next = laggard.next;
+        if next != seq || is_recovered(&laggard) {
+            return Err(Status::failed_precondition(format!(
                 "the event of {address} that fails is {next}, not {seq}; nothing was skipped"
-            ))),
+            )));
         }
+        if reader.skip(position, laggard).await.is_err() {
+            positions.clear();
+            return Err(Status::unavailable("the skip could not be stored; a retry is safe"));
+        }
+        tracing::warn!(target: OPERATOR, group, %address, event = %seq, "an operator skipped an event");
+        Ok(())
     }
 }

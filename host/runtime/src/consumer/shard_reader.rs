@@ -30,15 +30,18 @@ pub struct ShardPosition {
     pub failures: u32,
 }
 
-pub enum StepOutcome {
-    /// There may be more to do at once.
-    More,
-    /// There was nothing to do.
-    End,
+/// Why a step made no progress.
+pub enum StepError {
     /// The stored position is another one than expected: read it again.
     Lost,
-    /// Too many entities would lag behind if the group went on.
+    /// The store cannot be read, or too many entities would lag behind if the group went on.
     Stuck(String),
+}
+
+impl From<StoreError> for StepError {
+    fn from(error: StoreError) -> Self {
+        Self::Stuck(error.to_string())
+    }
 }
 
 /// Cheap to clone.
@@ -51,37 +54,25 @@ pub struct ShardReader {
 }
 
 impl ShardReader {
-    /// `news` is the shard's count of news from before the call.
-    pub async fn step(
-        &self,
-        position: &mut ShardPosition,
-        news: u64,
-    ) -> Result<StepOutcome, StoreError> {
-        if position.must_store_beginning()
-            && let outcome @ (StepOutcome::Lost | StepOutcome::Stuck(_)) =
-                self.store(position, position.offset, Checkpoint::default()).await
-        {
-            return Ok(outcome);
+    /// `news` is the shard's count of news from before the call. Returns whether there may be more to
+    /// do at once.
+    pub async fn step(&self, position: &mut ShardPosition, news: u64) -> Result<bool, StepError> {
+        if position.must_store_beginning() {
+            self.store(position, position.offset, Checkpoint::default()).await?;
         }
-        let retried = self.retry(position).await?;
-        if matches!(retried, StepOutcome::Lost | StepOutcome::Stuck(_))
-            || position.at_end == Some(news)
-        {
-            return Ok(retried);
+        let has_retried = self.retry(position).await?;
+        if position.at_end == Some(news) {
+            return Ok(has_retried);
         }
         self.next_page(position, news).await
     }
 
-    async fn next_page(
-        &self,
-        position: &mut ShardPosition,
-        news: u64,
-    ) -> Result<StepOutcome, StoreError> {
+    async fn next_page(&self, position: &mut ShardPosition, news: u64) -> Result<bool, StepError> {
         let (limit, bytes) = (limits::FEED_PAGE_EVENTS, limits::FEED_PAGE_BYTES);
         let page = self.journal.feed(position.shard(), position.offset, limit, bytes).await?;
         if page.next_offset == position.offset {
             position.at_end = Some(news);
-            return Ok(self.forget_recovered(position).await);
+            return self.forget_recovered(position).await.map(|()| false);
         }
         let mut entities = entity_events::by_entity(&self.subscription.journal, page.entries);
         entities.retain_mut(|events| position.takes(events));
@@ -99,19 +90,19 @@ impl ShardReader {
         if position.laggards.len() + checkpoint.laggards.len() > limits::LAGGARDS_MAX
             && let Some(laggard) = checkpoint.laggards.first()
         {
-            return Ok(StepOutcome::Stuck(laggard.error.clone()));
+            return Err(StepError::Stuck(laggard.error.clone()));
         }
-        Ok(self.store(position, page.next_offset, checkpoint).await)
+        self.store(position, page.next_offset, checkpoint).await.map(|()| true)
     }
 
-    /// Tries the laggards that are due, with events from their own journals.
-    async fn retry(&self, position: &mut ShardPosition) -> Result<StepOutcome, StoreError> {
+    /// Tries the laggards that are due, with events from their own journals. Returns whether any were.
+    async fn retry(&self, position: &mut ShardPosition) -> Result<bool, StepError> {
         let now_ms = clock::unix_ms();
         let due = position.waiting().filter(|laggard| laggard.due_ms <= now_ms);
         let due = due.take(limits::LAGGARDS_TRIED_AT_ONCE);
         let due: Vec<(Address, Seq)> = due.map(|one| (one.address.clone(), one.next)).collect();
         if due.is_empty() {
-            return Ok(StepOutcome::End);
+            return Ok(false);
         }
         let mut entities = Vec::new();
         let mut unfinished = HashSet::new();
@@ -141,7 +132,7 @@ impl ShardReader {
             };
             checkpoint.laggards.push(laggard);
         }
-        Ok(self.store(position, position.offset, checkpoint).await)
+        self.store(position, position.offset, checkpoint).await.map(|()| true)
     }
 
     async fn consume(&self, entities: Vec<EntityEvents>) -> Vec<ConsumeResult> {
@@ -159,41 +150,33 @@ impl ShardReader {
     }
 
     /// Goes on at another offset, without the laggards.
-    pub async fn reset(&self, position: &mut ShardPosition, offset: u64) -> StepOutcome {
+    pub async fn reset(&self, position: &mut ShardPosition, offset: u64) -> Result<(), StepError> {
         let caught_up = position.laggards.keys().cloned().collect();
         position.at_end = None;
         position.retry_at = None;
         self.store(position, offset, Checkpoint { caught_up, ..Checkpoint::default() }).await
     }
 
-    /// Goes on behind an event that fails. An error is the number of the event that really fails.
+    /// Goes on behind the event at which a laggard fails.
     pub async fn skip(
         &self,
         position: &mut ShardPosition,
-        address: &Address,
-        seq: Seq,
-    ) -> Result<StepOutcome, Seq> {
-        let Some(laggard) = position.laggards.get(address) else { return Err(Seq::ZERO) };
-        if laggard.next != seq || is_recovered(laggard) {
-            return Err(laggard.next);
-        }
-        let laggard = Laggard { next: seq.plus(1), tries: 1, due_ms: 0, ..laggard.clone() };
+        laggard: Laggard,
+    ) -> Result<(), StepError> {
+        let laggard = Laggard { next: laggard.next.plus(1), tries: 1, due_ms: 0, ..laggard };
         let checkpoint = Checkpoint { laggards: vec![laggard], ..Checkpoint::default() };
-        Ok(self.store(position, position.offset, checkpoint).await)
+        self.store(position, position.offset, checkpoint).await
     }
 
     /// At the end of the feed, recovered laggards are like all other entities.
-    async fn forget_recovered(&self, position: &mut ShardPosition) -> StepOutcome {
+    async fn forget_recovered(&self, position: &mut ShardPosition) -> Result<(), StepError> {
         let recovered = position.laggards.values().filter(|laggard| is_recovered(laggard));
         let caught_up: Vec<Address> = recovered.map(|laggard| laggard.address.clone()).collect();
         if caught_up.is_empty() {
-            return StepOutcome::End;
+            return Ok(());
         }
         let checkpoint = Checkpoint { caught_up, ..Checkpoint::default() };
-        match self.store(position, position.offset, checkpoint).await {
-            StepOutcome::More => StepOutcome::End,
-            other @ (StepOutcome::End | StepOutcome::Lost | StepOutcome::Stuck(_)) => other,
-        }
+        self.store(position, position.offset, checkpoint).await
     }
 
     /// Moves the position to `offset`, with the laggards and rows of the checkpoint.
@@ -202,7 +185,7 @@ impl ShardReader {
         position: &mut ShardPosition,
         offset: u64,
         checkpoint: Checkpoint,
-    ) -> StepOutcome {
+    ) -> Result<(), StepError> {
         let (laggards, caught_up) = (checkpoint.laggards.clone(), checkpoint.caught_up.clone());
         let change = ShardChange::Checkpoint(Checkpoint {
             group: self.subscription.group.to_string(),
@@ -212,9 +195,7 @@ impl ShardReader {
             ..checkpoint
         });
         let commit = self.journal.shard_write(ShardWrite { fence: position.fence, change });
-        if commit.wait().await.is_err() {
-            return StepOutcome::Lost;
-        }
+        commit.wait().await.map_err(|_| StepError::Lost)?;
         position.offset = offset;
         position.is_stored = true;
         for laggard in laggards {
@@ -223,7 +204,7 @@ impl ShardReader {
         for address in caught_up {
             position.laggards.remove(&address);
         }
-        StepOutcome::More
+        Ok(())
     }
 }
 
@@ -287,6 +268,6 @@ impl ShardPosition {
 
 /// Whether the entity has caught up with its own journal. The feed may still bring events that it
 /// has consumed.
-fn is_recovered(laggard: &Laggard) -> bool {
+pub fn is_recovered(laggard: &Laggard) -> bool {
     laggard.tries == 0
 }
