@@ -103,46 +103,38 @@ impl Views {
         let request = list.read(view, payload).map_err(Status::invalid_argument)?;
         let size = page_size(request.page_size)?;
         let hash = hash(rows, &request);
-        let mut after = match request.page_token.as_str() {
-            "" => None,
-            token => Some(read_token(token, hash)?),
-        };
-        let plan = ListPlan::of(view, &request);
+        let mut plan = ListPlan::of(view, &request);
+        if !request.page_token.is_empty() {
+            plan.query.after = Some(read_token(&request.page_token, hash)?);
+        }
         let mut page = ListResponse { list, answer: BytesMut::new(), rows: 0 };
         // Rows that the filters leave out are read too; after too many reads the page stays short.
         for _ in 0..limits::VIEW_READS_MAX {
-            let query = ViewQuery {
-                index: plan.index.clone(),
-                descending: plan.descending,
-                then_by: plan.then_by.clone(),
-                after: after.clone(),
-                limit: match plan.residual.is_empty() {
-                    true => size - page.rows + 1,
-                    false => limits::VIEW_ROWS_READ,
-                },
+            plan.query.limit = match plan.residual.is_empty() {
+                true => size - page.rows + 1,
+                false => limits::VIEW_ROWS_READ,
             };
-            let rows = self.journal.view_rows(rows, &query).await.map_err(from_store)?;
-            let is_last = rows.len() < query.limit;
+            let rows = self.journal.view_rows(rows, &plan.query).await.map_err(from_store)?;
+            let is_last = rows.len() < plan.query.limit;
             for row in rows {
                 let data = &row.message.data;
                 if plan.matches(view, data)? && !page.add(data, size) {
-                    return Ok(page.finish(after.map(|at| token(hash, at))));
+                    return Ok(page.finish(plan.query.after.map(|at| token(hash, at))));
                 }
-                after = Some((row.values, row.key));
+                plan.query.after = Some((row.values, row.key));
             }
             if is_last {
                 return Ok(page.finish(None));
             }
         }
-        Ok(page.finish(after.map(|at| token(hash, at))))
+        Ok(page.finish(plan.query.after.map(|at| token(hash, at))))
     }
 }
 
 /// How to read a list from the store.
 struct ListPlan {
-    index: Option<(String, ViewRange)>,
-    descending: bool,
-    then_by: Vec<(String, bool)>,
+    /// The next read.
+    query: ViewQuery,
     /// Filters that the index does not cover.
     residual: Vec<(usize, Vec<u8>)>,
 }
@@ -154,10 +146,8 @@ impl ListPlan {
         let descending = request.order.first().is_some_and(|(_, descending)| *descending);
         let further = request.order.iter().skip(1);
         let then_by = further.map(|(index, descending)| (name(*index), *descending)).collect();
-        let index = match request.order.first() {
-            Some((index, _)) => Some(*index),
-            None => residual.first().map(|(index, _)| *index),
-        };
+        let index =
+            request.order.first().map(|order| order.0).or(residual.first().map(|filter| filter.0));
         let index = index.map(|index| {
             let equal = residual.iter().position(|(filtered, _)| *filtered == index);
             let range = match equal {
@@ -166,7 +156,7 @@ impl ListPlan {
             };
             (name(index), range)
         });
-        Self { index, descending, then_by, residual }
+        Self { query: ViewQuery { index, descending, then_by, ..ViewQuery::default() }, residual }
     }
 
     fn matches(&self, view: &ViewSchema, row: &[u8]) -> Result<bool, Status> {
