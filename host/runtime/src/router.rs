@@ -221,7 +221,7 @@ impl Router {
 
 impl Clustered {
     fn view_of(&self, shard: Shard) -> ShardView {
-        let open = self.owned_shards.epoch(shard).filter(|_| !self.owned_shards.is_closing(shard));
+        let open = self.owned_shards.served(shard);
         ShardView { route: self.routes.route(shard), open }
     }
 
@@ -232,14 +232,9 @@ impl Clustered {
     /// Asks for the store to be read, unless another call has just done so.
     fn ask_store(&self) {
         let now = clock::boot_time().nanos();
-        let store_asked_at = self.store_asked_at.load(Ordering::Relaxed);
-        let due = store_asked_at.saturating_add(limits::STORE_ASKED_EVERY.as_nanos() as u64);
-        if now >= due
-            && self
-                .store_asked_at
-                .compare_exchange(store_asked_at, now, Ordering::Relaxed, Ordering::Relaxed)
-                .is_ok()
-        {
+        let every = limits::STORE_ASKED_EVERY.as_nanos() as u64;
+        let if_due = |asked_at: u64| (now >= asked_at.saturating_add(every)).then_some(now);
+        if self.store_asked_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, if_due).is_ok() {
             self.routes.ask_store();
         }
     }

@@ -160,11 +160,7 @@ impl PendingAnswers {
         if !self.callers.contains_key(&number) {
             return;
         }
-        let answered = match self.arriving.add(message) {
-            Ok(Some(arrived)) => Ok(arrived),
-            Ok(None) => return,
-            Err(no_room) => Err(no_room),
-        };
+        let Some(answered) = self.arriving.add(message).transpose() else { return };
         if let Some(caller) = self.callers.remove(&number) {
             // Fails if the caller has just given up.
             let _ = caller.send(answered);
@@ -258,12 +254,6 @@ impl Service<Request<Body>> for HttpConnection {
 
 /// An error with its causes, which hyper's own text leaves out.
 pub fn with_causes(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    text
+    let errors = std::iter::successors(Some(error), |&error| error.source());
+    errors.map(|error| error.to_string()).collect::<Vec<_>>().join(": ")
 }

@@ -24,13 +24,11 @@ impl Messenger for PeerMessenger {
             let Some(address) = routes.address(to) else { return false };
             let deadline = clock::now() + limits::HAND_OVER_MAX;
             let shards = HandedShards { shards: handed.iter().map(to_message).collect() };
-            match peers.take(to, address, shards, deadline).await {
-                Ok(()) => true,
-                Err(status) => {
-                    tracing::debug!(node = ?to, %status, "a node could not be told of its shards");
-                    false
-                }
+            let taken = peers.take(to, address, shards, deadline).await;
+            if let Err(status) = &taken {
+                tracing::debug!(node = ?to, %status, "a node could not be told of its shards");
             }
+            taken.is_ok()
         })
     }
 

@@ -32,10 +32,7 @@ impl Router {
         };
         let left = Duration::from_millis(call.deadline_ms).min(most);
         let forwarded = Forwarded { call, payload, deadline: clock::now() + left };
-        match self.run_forwarded(forwarded, follow).await {
-            Ok(answer) => answer,
-            Err(status) => PeerAnswer::Refused(status),
-        }
+        self.run_forwarded(forwarded, follow).await.unwrap_or_else(PeerAnswer::Refused)
     }
 
     async fn run_forwarded(

@@ -73,11 +73,7 @@ pub async fn serve(listener: TcpListener, service: PeerService, shutdown: Cancel
     });
     let handshakes = Arc::new(Semaphore::new(limits::PEER_HANDSHAKES_MAX));
     let connections = TaskTracker::new();
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = shutdown.cancelled() => break,
-        };
+    while let Some(accepted) = shutdown.run_until_cancelled(listener.accept()).await {
         match accepted {
             Ok((stream, address)) => match handshakes.clone().try_acquire_owned() {
                 Ok(permit) if connections.len() < limits::PEER_CONNECTIONS_MAX => {
@@ -138,11 +134,7 @@ async fn secured(
     let _ = stream.set_nodelay(true);
     let acceptor = TlsAcceptor::from(port.service.peers.identity().server.clone());
     let accept = tokio::time::timeout(limits::PEER_HANDSHAKE_MAX, acceptor.accept(stream));
-    let accepted = tokio::select! {
-        accepted = accept => accepted,
-        () = port.shutdown.cancelled() => return None,
-    };
-    let reason = match accepted {
+    let reason = match port.shutdown.run_until_cancelled(accept).await? {
         Ok(Ok(stream)) => return Some(stream),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "it took too long".to_owned(),
