@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use crate::cluster::ownership::lease::{self, RenewalRefusal};
-use crate::cluster::ownership::{NodeState, Renewal};
+use crate::cluster::ownership::{NodeRow, NodeState, Renewal};
 use crate::cluster::ownership_store::OwnershipStore;
 use crate::cluster::store_watch::watch;
 use crate::cluster::this_node::{Core, ThisNode};
@@ -115,11 +115,9 @@ async fn register_again(
             Ok(false)
         }
         RenewalRefusal::Fenced => {
-            let was = this.row().map(|row| row.state);
-            let state = match was {
-                Some(NodeState::Draining) => NodeState::Draining,
-                _ => NodeState::Active,
-            };
+            let drains = |row: &NodeRow| row.id == me && row.state == NodeState::Draining;
+            let was_draining = this.view.borrow().nodes.iter().any(drains);
+            let state = if was_draining { NodeState::Draining } else { NodeState::Active };
             let serving = this.serving.borrow().clone();
             let sent = clock::boot_time();
             let registration = store.register(&this.identity, &this.info, state, &serving).await?;

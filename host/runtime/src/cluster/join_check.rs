@@ -99,12 +99,8 @@ async fn others(
 /// Whether two versions have the same major version and neighbouring minor ones. Anything that is
 /// not a version passes.
 fn work_together(ours: &str, theirs: &str) -> bool {
-    match (minor(ours), minor(theirs)) {
-        (Some((major, minor)), Some((other_major, other_minor))) => {
-            major == other_major && u64::abs_diff(minor, other_minor) <= 1
-        }
-        (None, _) | (_, None) => true,
-    }
+    let (Some(ours), Some(theirs)) = (minor(ours), minor(theirs)) else { return true };
+    ours.0 == theirs.0 && ours.1.abs_diff(theirs.1) <= 1
 }
 
 fn minor(version: &str) -> Option<(u64, u64)> {

@@ -62,15 +62,11 @@ impl RouteTable {
     /// The higher epoch wins. At the same epoch, an owner wins over none. Returns whether the table
     /// has changed.
     pub fn learn(&self, shard: Shard, route: Route) -> bool {
-        let news = self.learn_quietly(shard, route);
-        if news {
-            self.announce();
-        }
-        news
+        self.learn_all([(shard, route)])
     }
 
     /// Does the same for many shards, with one announcement.
-    pub fn learn_all(&self, routes: impl IntoIterator<Item = (Shard, Route)>) {
+    pub fn learn_all(&self, routes: impl IntoIterator<Item = (Shard, Route)>) -> bool {
         let mut news = false;
         for (shard, route) in routes {
             news |= self.learn_quietly(shard, route);
@@ -78,6 +74,7 @@ impl RouteTable {
         if news {
             self.announce();
         }
+        news
     }
 
     fn learn_quietly(&self, shard: Shard, route: Route) -> bool {

@@ -38,7 +38,6 @@ pub(super) async fn watch(this: &Arc<ThisNode>, mut suspicions: mpsc::Receiver<N
         was_failing: false,
     };
     let mut suspecting_until = BootTime::default();
-    let mut is_fed = true;
     let mut again = true;
     loop {
         if !again {
@@ -52,22 +51,13 @@ pub(super) async fn watch(this: &Arc<ThisNode>, mut suspicions: mpsc::Receiver<N
                     watch.tally = None;
                     tokio::time::sleep(STORE_POLL_PAUSE_MIN).await;
                 }
-                suspicion = suspicions.recv(), if is_fed => {
-                    is_fed = suspicion.is_some();
-                    if is_fed {
-                        suspecting_until = clock::boot_time() + SUSPICION_HEEDED;
-                    }
+                Some(_) = suspicions.recv() => {
+                    suspecting_until = clock::boot_time() + SUSPICION_HEEDED;
                     continue;
                 }
             }
         }
-        again = match watch.poll().await {
-            Ok(again) => again,
-            Err(error) => {
-                watch.fail(&error);
-                false
-            }
-        };
+        again = watch.poll().await.inspect_err(|error| watch.fail(error)).unwrap_or(false);
     }
 }
 

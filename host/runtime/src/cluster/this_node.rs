@@ -161,10 +161,6 @@ impl ThisNode {
         let _ = self.failed.set(reason.into());
     }
 
-    pub fn row(&self) -> Option<NodeRow> {
-        self.view.borrow().nodes.iter().find(|row| row.id == self.me()).cloned()
-    }
-
     /// Serves shards that the store has given to this node.
     pub fn granted(&self, incarnation: Incarnation, shards: &[(Shard, Epoch)]) {
         let mut routes = Vec::with_capacity(shards.len());

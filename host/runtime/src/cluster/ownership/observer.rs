@@ -128,10 +128,7 @@ impl Observer {
         let every = if is_suspecting { timing.poll_every_suspected } else { timing.poll_every };
         let next = self.polled.map_or(now, |polled| polled + every);
         let expiries = self.nodes.keys().filter_map(|node| self.expires_at(*node, timing));
-        match expiries.filter(|at| *at > now).min() {
-            Some(expiry) => next.min(expiry),
-            None => next,
-        }
+        expiries.filter(|at| *at > now).fold(next, BootTime::min)
     }
 
     /// Time since this node saw the other's lease being renewed.
