@@ -203,10 +203,13 @@ impl Verifier {
             _ => self.beside_commands(),
         };
         let ongoing = self.0.ongoing.begin(order, modules)?;
-        let proved = self.prove(modules, scope, pace, &ongoing).await;
-        let (readers, ends) = match proved {
+        let (readers, ends) = match self.prove(modules, scope, pace, &ongoing).await {
             Ok(proved) => proved,
-            Err(error) => return Err(ongoing.fail(error)),
+            Err(error) => {
+                let failed = Err(error);
+                ongoing.end(VerifyEnd::of(&failed));
+                return failed;
+            }
         };
         let verifier = self.clone();
         // From here on it takes place, even if the caller goes away.

@@ -93,10 +93,10 @@ impl Registry {
     /// is compiled, the work ends.
     pub async fn upload(&self, name: &str, bytes: Bytes) -> Result<Upload, DeployError> {
         if name.len() > MODULE_NAME_BYTES_MAX {
-            return Err(DeployError::Invalid(vec![format!(
+            return Err(DeployError::invalid(format!(
                 "the module's name has {} bytes; the limit is {MODULE_NAME_BYTES_MAX}",
                 name.len()
-            )]));
+            )));
         }
         let digest = Digest::of(&bytes);
         let size = bytes.len() as u64;

@@ -61,26 +61,22 @@ impl DeployError {
         Self::Journal("this node cannot deploy any longer; restart it".into())
     }
 
+    pub(crate) fn invalid(fault: impl Into<String>) -> Self {
+        Self::Invalid(vec![fault.into()])
+    }
+
+    /// Fails if there is a fault.
+    pub(super) fn if_any(faults: Vec<String>) -> Result<(), Self> {
+        if faults.is_empty() { Ok(()) } else { Err(Self::Invalid(faults)) }
+    }
+
     /// Whether the same may succeed later without anybody changing anything.
     pub(super) fn may_pass(&self) -> bool {
         match self {
             Self::Refused(refusal) => refusal.may_pass(),
             Self::Describe(failure) => failure.may_pass(),
             Self::Journal(_) => true,
-            Self::Invalid(_)
-            | Self::UnknownModule(_)
-            | Self::UnknownRevision(_)
-            | Self::NoEarlierRevision
-            | Self::WouldOrphan { .. }
-            | Self::JournalTaken { .. }
-            | Self::Unreadable(_)
-            | Self::Incompatible(_)
-            | Self::Overtaken(_)
-            | Self::CanaryRuns { .. }
-            | Self::NoCanary
-            | Self::ShadowRuns
-            | Self::VerificationsRun
-            | Self::Damaged(_) => false,
+            _ => false,
         }
     }
 }

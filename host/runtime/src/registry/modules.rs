@@ -66,10 +66,7 @@ impl LoadedModule {
         let groups = services.iter().flat_map(|service| groups_of(service)).collect();
         let routes = services.iter().flat_map(|service| routes_of(service)).collect();
         let outline = Outline { digest, name: name.to_owned(), types, groups, routes };
-        let shared = plan::shared_claims(&[&outline]);
-        if !shared.is_empty() {
-            return Err(DeployError::Invalid(shared));
-        }
+        DeployError::if_any(plan::shared_claims(&[&outline]))?;
         Ok(Self { module, services, outline })
     }
 }

@@ -144,12 +144,6 @@ impl OngoingVerification {
     pub fn end(mut self, end: VerifyEnd) {
         self.end = end;
     }
-
-    pub fn fail(self, error: DeployError) -> DeployError {
-        let failed = Err::<(), _>(error.clone());
-        self.end(VerifyEnd::of(&failed));
-        error
-    }
 }
 
 impl Drop for OngoingVerification {

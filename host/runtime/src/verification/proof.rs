@@ -151,7 +151,7 @@ pub async fn fold_part(
     request: FoldJournals,
     pace: FoldPace,
 ) -> Result<FoldedJournals, DeployError> {
-    let invalid = |reason: &str| DeployError::Invalid(vec![reason.to_owned()]);
+    let invalid = DeployError::invalid;
     let mut services = Vec::new();
     for reader in &request.readers {
         let digest = <[u8; 32]>::try_from(&reader.module[..]);

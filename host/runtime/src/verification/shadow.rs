@@ -199,18 +199,17 @@ impl Verifier {
         progress: impl Fn(ShadowReport),
     ) -> Result<ShadowReport, DeployError> {
         let services = self.readers(&options.modules).await?;
-        let invalid = |fault: &str| DeployError::Invalid(vec![fault.to_owned()]);
         if services.is_empty() {
-            return Err(invalid(
+            return Err(DeployError::invalid(
                 "these modules have no entities, or are live already, so there is nothing to compare; actions \
                  cannot be repeated, because they may change the world outside",
             ));
         }
         let pools: Vec<_> = services.values().map(|service| &service.module.pool).collect();
         if let Some(unknown) = options.ignored.iter().find(|field| !field.is_known(&pools)) {
-            return Err(DeployError::Invalid(vec![format!(
+            return Err(DeployError::invalid(format!(
                 "no message of these modules has the field {unknown}, which should be ignored"
-            )]));
+            )));
         }
         let (turns, queued) = mpsc::channel(SHADOW_QUEUED_MAX);
         let shadow = Arc::new(Shadow {

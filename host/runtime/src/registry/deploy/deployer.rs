@@ -147,9 +147,7 @@ impl Deployer {
         let attempts_max = match change {
             // After another deploy, "the revision before" is not the one that the caller meant.
             RevisionChange::RollBack { to: None, .. } => 1,
-            RevisionChange::RollBack { to: Some(_), .. }
-            | RevisionChange::Deploy(_)
-            | RevisionChange::NextStep { .. } => DEPLOYMENT_ATTEMPTS_MAX,
+            _ => DEPLOYMENT_ATTEMPTS_MAX,
         };
         let mut attempt = 1;
         loop {
@@ -169,7 +167,7 @@ impl Deployer {
     }
 
     async fn deploy(&mut self, request: &DeployRequest) -> Result<DeployPlan, DeployError> {
-        let invalid = |fault: String| Err(DeployError::Invalid(vec![fault]));
+        let invalid = |fault: String| Err(DeployError::invalid(fault));
         if request.note.len() > DEPLOYMENT_NOTE_BYTES_MAX {
             let bytes = request.note.len();
             return invalid(format!(
@@ -189,10 +187,7 @@ impl Deployer {
             new.push(self.current.load_module(&self.modules, digest).await?);
         }
         let new_outlines: Vec<_> = new.iter().map(|loaded| loaded.outline.clone()).collect();
-        let conflicts = plan::conflicts(&new_outlines);
-        if !conflicts.is_empty() {
-            return Err(DeployError::Invalid(conflicts));
-        }
+        DeployError::if_any(plan::conflicts(&new_outlines))?;
         self.check_compatibility(&new, request)?;
         check_grants(&new, &request.allow)?;
         self.check_secrets(&request.allow.secrets).await?;
@@ -274,8 +269,7 @@ impl Deployer {
         let faults = names.iter().filter(is_missing).map(|name| {
             format!("there is no secret {name}; set it first with `stead secret set {name}`")
         });
-        let faults: Vec<_> = faults.collect();
-        if faults.is_empty() { Ok(()) } else { Err(DeployError::Invalid(faults)) }
+        DeployError::if_any(faults.collect())
     }
 
     async fn roll_back(
@@ -317,10 +311,7 @@ impl Deployer {
         if self.current.is_like(next) {
             return Ok(DeployPlan { revision: current, changes, grants: next.grants.clone() });
         }
-        let shared = plan::shared_claims(&after);
-        if !shared.is_empty() {
-            return Err(DeployError::Invalid(shared));
-        }
+        DeployError::if_any(plan::shared_claims(&after))?;
         if !force {
             for plan::Orphan { journal, is_taken, change } in plan::orphans(&before, &after) {
                 if is_taken {
@@ -406,5 +397,5 @@ fn check_grants(new: &[Arc<LoadedModule>], allow: &ModuleGrants) -> Result<(), D
         }
         _ => return Ok(()),
     };
-    Err(DeployError::Invalid(vec![fault]))
+    Err(DeployError::invalid(fault))
 }
