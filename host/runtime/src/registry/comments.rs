@@ -9,7 +9,7 @@ use prost_types::SourceCodeInfo;
 use prost_types::source_code_info::Location;
 
 use crate::registry::live::Module;
-use crate::registry::wire::{self, WireValue};
+use crate::registry::wire::parts;
 use stead_common::limits::{COMMENTS_BYTES_MAX, COMMENTS_MAX};
 
 /// The fields of `FileDescriptorSet`, `FileDescriptorProto` and `SourceCodeInfo`.
@@ -79,14 +79,6 @@ impl Comments {
         location.sort_unstable_by(|a, b| a.path.cmp(&b.path));
         Some(SourceCodeInfo { location })
     }
-}
-
-/// The values of a field of a message. Ends at the first fault.
-fn parts(message: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
-    wire::fields(message).map_while(Result::ok).filter_map(move |field| match field.value {
-        WireValue::Bytes(bytes) if field.number == number => Some(bytes),
-        _ => None,
-    })
 }
 
 #[cfg(test)]

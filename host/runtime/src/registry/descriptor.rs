@@ -139,12 +139,8 @@ pub(super) fn may_serve_get(method: &MethodDescriptor) -> bool {
 pub(super) fn try_http_rule(method: &MethodDescriptor) -> Result<Option<HttpRule>, DecodeError> {
     let options = method.options().encode_to_vec();
     let mut rule = None;
-    for option in wire::fields(&options).flatten() {
-        if let WireValue::Bytes(bytes) = option.value
-            && option.number == HTTP_OPTION
-        {
-            rule.get_or_insert_with(HttpRule::default).merge(bytes)?;
-        }
+    for bytes in wire::parts(&options, HTTP_OPTION) {
+        rule.get_or_insert_with(HttpRule::default).merge(bytes)?;
     }
     Ok(rule)
 }

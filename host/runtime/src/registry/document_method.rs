@@ -4,7 +4,7 @@ use prost::Message as _;
 use prost_reflect::{Kind as FieldKind, MethodDescriptor};
 
 use crate::registry::live::Kind;
-use crate::registry::wire::{self, WireValue};
+use crate::registry::wire;
 
 /// The host's own replicated entities with the presence of editors.
 pub const AWARENESS_JOURNAL: &str = "stead.awareness";
@@ -23,11 +23,7 @@ impl DocumentMethod {
     /// None without the option. An error is a sentence for the author of the service.
     pub fn of(method: &MethodDescriptor, kind: Kind) -> Result<Option<Self>, String> {
         let options = method.options().encode_to_vec();
-        let field = wire::fields(&options).flatten().find_map(|option| match option.value {
-            WireValue::Bytes(field) if option.number == DOCUMENT_OPTION => Some(field.to_vec()),
-            _ => None,
-        });
-        let Some(field) = field else { return Ok(None) };
+        let Some(field) = wire::parts(&options, DOCUMENT_OPTION).next() else { return Ok(None) };
         if kind != Kind::Replicated || method.is_server_streaming() {
             return Err(
                 "only a unary method of a replicated entity can have (stead.document)".into()
@@ -36,7 +32,7 @@ impl DocumentMethod {
         let input = method.input();
         match input.get_field_by_name("update") {
             Some(update) if update.kind() == FieldKind::Bytes && !update.is_list() => {
-                Ok(Some(Self { field, update: update.number() }))
+                Ok(Some(Self { field: field.to_vec(), update: update.number() }))
             }
             _ => Err(format!("it has (stead.document); add `bytes update` to {}", input.name())),
         }

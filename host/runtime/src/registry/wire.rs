@@ -20,27 +20,18 @@ pub enum WireValue<'a> {
 }
 
 /// The fields in the order in which they were written. Ends after the first error.
-pub fn fields(message: &[u8]) -> Fields<'_> {
-    Fields { rest: message }
+pub fn fields(mut message: &[u8]) -> impl Iterator<Item = Result<Field<'_>, DecodeError>> {
+    std::iter::from_fn(move || {
+        (!message.is_empty()).then(|| read(&mut message).inspect_err(|_| message = &[]))
+    })
 }
 
-pub struct Fields<'a> {
-    rest: &'a [u8],
-}
-
-impl<'a> Iterator for Fields<'a> {
-    type Item = Result<Field<'a>, DecodeError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.rest.is_empty() {
-            return None;
-        }
-        let field = read(&mut self.rest);
-        if field.is_err() {
-            self.rest = &[];
-        }
-        Some(field)
-    }
+/// The values of a field with a length, such as a message. Ends at the first error.
+pub fn parts(message: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
+    fields(message).flatten().filter_map(move |field| match field.value {
+        WireValue::Bytes(bytes) if field.number == number => Some(bytes),
+        _ => None,
+    })
 }
 
 fn read<'a>(rest: &mut &'a [u8]) -> Result<Field<'a>, DecodeError> {
