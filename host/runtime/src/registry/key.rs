@@ -41,21 +41,14 @@ struct KeyField {
     name: Box<str>,
     number: u32,
     kind: Kind,
-    default: FieldDefault,
+    /// The value if the request leaves the field out. Only proto2 can choose it.
+    default: Value,
 }
 
 /// The value of one key field in a request.
 #[derive(Clone, Copy, Debug)]
 enum KeyPart<'a> {
     Text(&'a str),
-    Signed(i64),
-    Unsigned(u64),
-}
-
-/// The value of a field that the request leaves out. Only proto2 can choose it.
-#[derive(Clone, Debug)]
-enum FieldDefault {
-    Text(Box<str>),
     Signed(i64),
     Unsigned(u64),
 }
@@ -97,7 +90,7 @@ impl KeyReader {
     pub fn read(&self, payload: &[u8]) -> Result<EntityId, KeyError> {
         let mut parts = [KeyPart::Text(""); KEY_FIELDS_MAX];
         for (part, field) in parts.iter_mut().zip(self.fields.iter()) {
-            *part = field.default.part();
+            *part = field.default_part();
         }
         for field in wire::fields(payload) {
             let wire::Field { number, value, .. } = field.map_err(|error| self.malformed(error))?;
@@ -107,9 +100,7 @@ impl KeyReader {
         }
         self.join(&parts)
     }
-}
 
-impl KeyReader {
     fn part<'a>(&self, field: &KeyField, value: WireValue<'a>) -> Result<KeyPart<'a>, KeyError> {
         let part = match (&field.kind, value) {
             (Kind::String, WireValue::Bytes(bytes)) => {
@@ -207,25 +198,19 @@ impl KeyField {
             Kind::Message(_) => return refuse("a message"),
             _ => {}
         }
-        let default = match descriptor.default_value() {
-            Value::String(text) => FieldDefault::Text(text.into()),
-            Value::Bool(value) => FieldDefault::Unsigned(value.into()),
-            Value::I32(value) | Value::EnumNumber(value) => FieldDefault::Signed(value.into()),
-            Value::I64(value) => FieldDefault::Signed(value),
-            Value::U32(value) => FieldDefault::Unsigned(value.into()),
-            Value::U64(value) => FieldDefault::Unsigned(value),
-            _ => return refuse("of a type that has no default"),
-        };
+        let default = descriptor.default_value();
         Ok(Self { name: descriptor.name().into(), number: descriptor.number(), kind, default })
     }
-}
 
-impl FieldDefault {
-    fn part(&self) -> KeyPart<'_> {
-        match self {
-            FieldDefault::Text(text) => KeyPart::Text(text),
-            FieldDefault::Signed(number) => KeyPart::Signed(*number),
-            FieldDefault::Unsigned(number) => KeyPart::Unsigned(*number),
+    fn default_part(&self) -> KeyPart<'_> {
+        match self.default {
+            Value::Bool(value) => KeyPart::Unsigned(value.into()),
+            Value::I32(value) | Value::EnumNumber(value) => KeyPart::Signed(value.into()),
+            Value::I64(value) => KeyPart::Signed(value),
+            Value::U32(value) => KeyPart::Unsigned(value.into()),
+            Value::U64(value) => KeyPart::Unsigned(value),
+            // `new` has refused all other kinds but strings.
+            _ => KeyPart::Text(self.default.as_str().unwrap_or_default()),
         }
     }
 }
