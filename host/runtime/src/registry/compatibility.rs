@@ -113,14 +113,13 @@ fn compare_messages(was: &MessageDescriptor, is: &MessageDescriptor, found: &mut
     let fields = was.fields().filter(|_| !was.is_map_entry());
     for field in fields {
         let name = field.full_name();
-        match is.get_field_by_name(field.name()) {
-            Some(now) if now.number() != field.number() => {
-                let what =
-                    format!("{name} has the number {}, and had {}", now.number(), field.number());
-                found.push(Break { rule: Rule::FieldRenumbered, what });
-                continue;
-            }
-            _ => {}
+        if let Some(now) =
+            is.get_field_by_name(field.name()).filter(|now| now.number() != field.number())
+        {
+            let what =
+                format!("{name} has the number {}, and had {}", now.number(), field.number());
+            found.push(Break { rule: Rule::FieldRenumbered, what });
+            continue;
         }
         let Some(now) = is.get_field(field.number()) else { continue };
         if form(&field) != form(&now) {

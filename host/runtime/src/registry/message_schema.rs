@@ -151,10 +151,7 @@ impl MessageSchema {
                 skip(rest, number, wire_type, depth)
             }
             (EncodedForm::Text, WireType::LengthDelimited) => {
-                match std::str::from_utf8(delimited(rest)?) {
-                    Ok(_) => Ok(()),
-                    Err(_) => Err("a string is not UTF-8"),
-                }
+                std::str::from_utf8(delimited(rest)?).map(drop).map_err(|_| "a string is not UTF-8")
             }
             (EncodedForm::Message(message), WireType::LengthDelimited) => {
                 self.delimited_message(delimited(rest)?, message, depth + 1)
@@ -258,10 +255,7 @@ fn packed(mut values: &[u8], form: EncodedForm) -> Result<(), &'static str> {
         }
         EncodedForm::Fixed64 => values.len().is_multiple_of(8),
         EncodedForm::Fixed32 => values.len().is_multiple_of(4),
-        EncodedForm::Bytes
-        | EncodedForm::Text
-        | EncodedForm::Message(_)
-        | EncodedForm::Group(_) => return Err("a field has the wrong wire type"),
+        _ => return Err("a field has the wrong wire type"),
     };
     if is_whole { Ok(()) } else { Err("a packed field is cut short") }
 }

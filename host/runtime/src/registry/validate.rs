@@ -194,13 +194,10 @@ fn find_equal_routes(
     for method in service.methods().take(METHODS_PER_SERVICE_MAX) {
         let rule = descriptor::http_rule(&method).unwrap_or_default();
         for route in template::routes(&rule).into_iter().take(TEMPLATES_PER_METHOD_MAX) {
-            let name = method.full_name().to_owned();
-            match routes.get(&route) {
-                Some(other) if *other != name => {
-                    faults.add(format!("{name}: {other} has the HTTP route {route} already"));
-                }
-                Some(_) => {}
-                None => drop(routes.insert(route, name)),
+            let name = method.full_name();
+            let other = routes.entry(route.clone()).or_insert_with(|| name.to_owned());
+            if other != name {
+                faults.add(format!("{name}: {other} has the HTTP route {route} already"));
             }
         }
     }

@@ -145,10 +145,7 @@ fn unpack(
         EncodedForm::Varint => WireType::Varint,
         EncodedForm::Fixed64 => WireType::SixtyFourBit,
         EncodedForm::Fixed32 => WireType::ThirtyTwoBit,
-        EncodedForm::Bytes
-        | EncodedForm::Text
-        | EncodedForm::Message(_)
-        | EncodedForm::Group(_) => return Err(WRONG_TYPE),
+        _ => return Err(WRONG_TYPE),
     };
     while !packed.is_empty() {
         values.push(FieldValue::Number(scalar(&mut packed, wire_type)?));
@@ -188,10 +185,7 @@ fn scalar(rest: &mut &[u8], wire_type: WireType) -> Result<u64, &'static str> {
     let length = match wire_type {
         WireType::SixtyFourBit => 8,
         WireType::ThirtyTwoBit => 4,
-        WireType::Varint
-        | WireType::LengthDelimited
-        | WireType::StartGroup
-        | WireType::EndGroup => return varint(rest),
+        _ => return varint(rest),
     };
     bytes[..length].copy_from_slice(take(rest, length)?);
     Ok(u64::from_le_bytes(bytes))
