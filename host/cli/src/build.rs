@@ -43,15 +43,12 @@ pub async fn run(args: BuildArgs, out: &Printer) -> Result<(), Failed> {
         check::inspect(&file).await?;
     }
     out.say(&format!("{} ({})", file.path, units::size(file.bytes.len() as u64)));
-    if out.is_json() {
-        out.json(&json!({
-            "file": path.to_string_lossy(),
-            "bytes": file.bytes.len(),
-            "digest": Digest::of(&file.bytes).to_string(),
-        }));
-    } else {
-        out.text(&file.path);
-    }
+    out.json(&json!({
+        "file": path.to_string_lossy(),
+        "bytes": file.bytes.len(),
+        "digest": Digest::of(&file.bytes).to_string(),
+    }));
+    out.text(&file.path);
     Ok(())
 }
 

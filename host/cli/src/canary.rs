@@ -20,7 +20,7 @@ pub fn steps(args: &DeployArgs) -> Option<api::CanarySteps> {
 pub fn show(canary: &api::Canary, out: &Printer) {
     describe(canary, out);
     let rows = [("new", &canary.new_code), ("old", &canary.old_code)];
-    let rows = rows.into_iter().map(|(name, share)| share_row(name, share.as_ref())).collect();
+    let rows = rows.map(|(name, share)| share_row(name, share.as_ref()));
     out.table(["CODE", "COMMANDS", "ENTITIES", "CRASHED", "REJECTED", "MEDIAN TIME"], rows);
     canary.broken.iter().for_each(|reason| out.warn(&format!("this node lacks {reason}")));
 }

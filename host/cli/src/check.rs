@@ -27,16 +27,13 @@ pub async fn run(args: CheckArgs, out: &Printer) -> Result<(), Failed> {
     let file = ModuleFile::read(&args.file)?;
     let digest = Digest::of(&file.bytes);
     let contents = inspect(&file).await?;
-    if out.is_json() {
-        out.json(&json!({
-            "file": file.path,
-            "digest": digest.to_string(),
-            "bytes": file.bytes.len(),
-            "sdk": contents.sdk,
-            "services": contents.services.iter().map(render::service).collect::<Value>(),
-        }));
-        return Ok(());
-    }
+    out.json(&json!({
+        "file": file.path,
+        "digest": digest.to_string(),
+        "bytes": file.bytes.len(),
+        "sdk": contents.sdk,
+        "services": contents.services.iter().map(render::service).collect::<Value>(),
+    }));
     let sdk = if contents.sdk.is_empty() { "unknown SDK" } else { &contents.sdk };
     out.say(&format!(
         "{} can be deployed: {}, {}, {sdk}\n",

@@ -23,10 +23,7 @@ pub async fn run(command: ClusterCommand, out: &Printer) -> Result<(), Failed> {
 async fn status(port: AdminPort, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&port).await?;
     let cluster = admin.call(AdminApi::get_cluster, api::GetClusterRequest {}).await?;
-    if out.is_json() {
-        out.json(&render::cluster(&cluster));
-        return Ok(());
-    }
+    out.json(&render::cluster(&cluster));
     for told in &cluster.disagreements {
         out.warn(told);
     }
@@ -35,7 +32,7 @@ async fn status(port: AdminPort, out: &Printer) -> Result<(), Failed> {
     }
     out.text(&summary(&cluster));
     out.text("");
-    let rows = cluster.members.iter().map(|member| row(member, &cluster)).collect();
+    let rows = cluster.members.iter().map(|member| row(member, &cluster));
     out.table(
         [
             "NODE", "ADDRESS", "ZONE", "CAPACITY", "VERSION", "STATE", "GOSSIP", "SHARDS", "LEASE",

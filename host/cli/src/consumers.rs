@@ -29,17 +29,9 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&port).await?;
     let consumers =
         admin.call(AdminApi::list_consumers, api::ListConsumersRequest {}).await?.consumers;
-    if out.is_json() {
-        let consumers: Value = consumers.iter().map(consumer).collect();
-        out.json(&json!({ "consumers": consumers }));
-        return Ok(());
-    }
-    if consumers.is_empty() {
-        out.say("no deployed service consumes a journal");
-        return Ok(());
-    }
-    let rows = consumers.iter().map(row).collect();
-    out.table(["GROUP", "JOURNAL", "SERVICE", "STATE", "BEHIND", "FAILING"], rows);
+    out.json(&json!({ "consumers": consumers.iter().map(consumer).collect::<Value>() }));
+    let header = ["GROUP", "JOURNAL", "SERVICE", "STATE", "BEHIND", "FAILING"];
+    out.list(header, consumers.iter().map(row), "no deployed service consumes a journal");
     for consumer in &consumers {
         for laggard in &consumer.laggards {
             out.warn(&printable(&format!(

@@ -25,17 +25,10 @@ async fn list(args: DeadLettersListArgs, out: &Printer) -> Result<(), Failed> {
         Ok((page.dead_letters, page.next_page_token))
     };
     let (letters, page_token) = pages(args.limit, args.page_token, page).await?;
-    if out.is_json() {
-        let letters: Value = letters.iter().map(render::effect).collect();
-        out.json(&json!({ "dead_letters": letters, "next_page_token": page_token }));
-        return Ok(());
-    }
-    if letters.is_empty() {
-        out.say("no dead letters");
-        return Ok(());
-    }
-    let rows = letters.iter().map(row).collect();
-    out.table(["ID", "FROM", "TO", "CREATED", "TRIES", "ERROR"], rows);
+    let rendered: Value = letters.iter().map(render::effect).collect();
+    out.json(&json!({ "dead_letters": rendered, "next_page_token": page_token }));
+    let header = ["ID", "FROM", "TO", "CREATED", "TRIES", "ERROR"];
+    out.list(header, letters.iter().map(row), "no dead letters");
     if !page_token.is_empty() {
         out.say(&format!("there are more; continue with --page-token {page_token}"));
     }

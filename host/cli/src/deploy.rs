@@ -265,18 +265,15 @@ fn print_grants(grants: &[api::Grant], out: &Printer) {
 }
 
 fn print_changes(changes: &[api::Change], out: &Printer) {
-    let rows = changes
-        .iter()
-        .map(|change| {
-            [
-                render::action(change).to_string(),
-                change.service.clone(),
-                change.kind.clone(),
-                change.journal.clone(),
-                short(&change.module_digest),
-            ]
-        })
-        .collect();
+    let rows = changes.iter().map(|change| {
+        [
+            render::action(change).to_string(),
+            change.service.clone(),
+            change.kind.clone(),
+            change.journal.clone(),
+            short(&change.module_digest),
+        ]
+    });
     out.table(["CHANGE", "SERVICE", "KIND", "JOURNAL", "MODULE"], rows);
 }
 
@@ -288,17 +285,10 @@ pub async fn revisions(args: RevisionsArgs, out: &Printer) -> Result<(), Failed>
         Ok((page.revisions, page.next_page_token))
     };
     let (revisions, _) = pages(args.limit, String::new(), page).await?;
-    if out.is_json() {
-        let revisions: Value = revisions.iter().map(render::revision).collect();
-        out.json(&json!({ "revisions": revisions }));
-        return Ok(());
-    }
-    if revisions.is_empty() {
-        out.say("nothing has been deployed yet; deploy a module with `stead deploy FILE`");
-        return Ok(());
-    }
-    let rows = revisions.iter().map(revision_row).collect();
-    out.table(["REVISION", "", "CREATED", "MODULES", "NOTE"], rows);
+    out.json(&json!({ "revisions": revisions.iter().map(render::revision).collect::<Value>() }));
+    let none = "nothing has been deployed yet; deploy a module with `stead deploy FILE`";
+    let rows = revisions.iter().map(revision_row);
+    out.list(["REVISION", "", "CREATED", "MODULES", "NOTE"], rows, none);
     Ok(())
 }
 
@@ -338,13 +328,7 @@ pub async fn roll_back(args: RollbackArgs, out: &Printer) -> Result<(), Failed> 
         admin.failed(status)
     });
     let answer = answer?.into_inner();
-    if out.is_json() {
-        out.json(&json!({
-            "revision": answer.revision,
-            "changes": render::changes(&answer.changes),
-        }));
-        return Ok(());
-    }
+    out.json(&json!({ "revision": answer.revision, "changes": render::changes(&answer.changes) }));
     print_changes(&answer.changes, out);
     out.say(&format!("\nrevision {} is live", answer.revision));
     Ok(())

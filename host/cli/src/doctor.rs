@@ -72,17 +72,14 @@ pub async fn run(args: DoctorArgs, out: &Printer) -> Result<(), Failed> {
 }
 
 fn print(checks: &[Check], out: &Printer) {
-    if out.is_json() {
-        let check = |check: &Check| {
-            json!({
-                "name": check.name,
-                "result": check.outcome.name(),
-                "message": check.message,
-            })
-        };
-        out.json(&json!({ "checks": checks.iter().map(check).collect::<Value>() }));
-        return;
-    }
+    let check = |check: &Check| {
+        json!({
+            "name": check.name,
+            "result": check.outcome.name(),
+            "message": check.message,
+        })
+    };
+    out.json(&json!({ "checks": checks.iter().map(check).collect::<Value>() }));
     let width = checks.iter().map(|check| check.name.len()).max().unwrap_or_default();
     for check in checks {
         let outcome = out.paint(check.outcome.tone(), &format!("{:<4}", check.outcome.name()));

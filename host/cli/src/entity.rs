@@ -61,20 +61,13 @@ async fn list(args: EntityListArgs, out: &Printer) -> Result<(), Failed> {
         Ok((page.entities, page.next_page_token))
     };
     let (entities, page_token) = pages(args.limit, args.page_token, page).await?;
-    if out.is_json() {
-        let entities: Value = entities.iter().map(render::entity_summary).collect();
-        out.json(&json!({ "entities": entities, "next_page_token": page_token }));
-        return Ok(());
-    }
-    if entities.is_empty() {
-        let is_filtered = args.entity_type.is_some()
-            || !args.prefix.is_empty()
-            || temperature != Temperature::Any;
-        out.say(if is_filtered { "no entity matches" } else { "no entities yet" });
-        return Ok(());
-    }
-    let rows = entities.iter().map(summary_row).collect();
-    out.table(["JOURNAL", "ID", "EVENTS", "HOT", "MEMORY", "IDLE"], rows);
+    let rendered: Value = entities.iter().map(render::entity_summary).collect();
+    out.json(&json!({ "entities": rendered, "next_page_token": page_token }));
+    let is_filtered =
+        args.entity_type.is_some() || !args.prefix.is_empty() || temperature != Temperature::Any;
+    let none = if is_filtered { "no entity matches" } else { "no entities yet" };
+    let rows = entities.iter().map(summary_row);
+    out.list(["JOURNAL", "ID", "EVENTS", "HOT", "MEMORY", "IDLE"], rows, none);
     if !page_token.is_empty() {
         out.say(&format!("there are more; continue with --page-token {page_token}"));
     }
@@ -97,10 +90,7 @@ async fn get(args: EntityArgs, out: &Printer) -> Result<(), Failed> {
     let (mut admin, entity_type, id) = connect(args).await?;
     let entity =
         admin.call(AdminApi::get_entity, api::GetEntityRequest { entity_type, id }).await?;
-    if out.is_json() {
-        out.json(&render::entity(&entity));
-        return Ok(());
-    }
+    out.json(&render::entity(&entity));
     out.text(&described(&entity, out));
     Ok(())
 }
@@ -198,17 +188,10 @@ async fn events(args: EntityEventsArgs, out: &Printer) -> Result<(), Failed> {
             break;
         }
     }
-    if out.is_json() {
-        let events: Value = events.iter().map(render::event).collect();
-        out.json(&json!({ "events": events, "next_from": from }));
-        return Ok(());
-    }
-    if events.is_empty() {
-        out.say("no events");
-        return Ok(());
-    }
-    out.table(["SEQ", "TIME", "TYPE", "EVENT"], events.iter().map(event_row).collect());
-    if from > 0 {
+    let rendered: Value = events.iter().map(render::event).collect();
+    out.json(&json!({ "events": rendered, "next_from": from }));
+    out.list(["SEQ", "TIME", "TYPE", "EVENT"], events.iter().map(event_row), "no events");
+    if from > 0 && !events.is_empty() {
         out.say(&format!("there are more; continue with --from {from}"));
     }
     Ok(())

@@ -111,7 +111,7 @@ fn run(
         CliCommand::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "stead", &mut script);
-            out.text(String::from_utf8_lossy(&script).trim_end());
+            out.print(String::from_utf8_lossy(&script).trim_end());
             Ok(())
         }
         // `main` handles them, because they have exit codes of their own.

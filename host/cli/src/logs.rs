@@ -26,7 +26,7 @@ pub async fn run(args: LogsArgs, out: &Printer) -> Result<(), Failed> {
     while let Some(entry) = entries.message().await.map_err(|status| admin.failed(status))? {
         is_empty = false;
         if out.is_json() {
-            out.text(&render_entry(&entry).to_string());
+            out.print(&render_entry(&entry).to_string());
         } else if entry.notice.is_empty() {
             out.text(&shown(&entry, |tone, text| out.paint(tone, text)));
         } else {

@@ -38,10 +38,7 @@ pub fn run(args: &NewArgs, out: &Printer) -> Result<(), Failed> {
         write(&dir.join(names.put_into(path)), &text)
             .map_err(|error| Failed::local(format!("{shown} cannot be created: {error}")))?;
     }
-    if out.is_json() {
-        out.json(&json!({ "dir": dir.to_string_lossy() }));
-        return Ok(());
-    }
+    out.json(&json!({ "dir": dir.to_string_lossy() }));
     out.say(&format!("created {shown}\n\n  cd {shown}\n  stead dev"));
     Ok(())
 }

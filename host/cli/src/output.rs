@@ -1,7 +1,8 @@
 //! Prints data to stdout, and messages, progress and errors to stderr.
 //!
-//! With `--format json`, stdout has one document, and stderr at most one line, which is an error. A closed pipe ends
-//! the output, not the command. Text from a host or a guest may contain control characters, which must not reach a
+//! A command prints its result in both formats, and the printer leaves out the one that was not chosen. With
+//! `--format json`, stdout has one document, and stderr at most one line, which is an error. A closed pipe ends the
+//! output, not the command. Text from a host or a guest may contain control characters, which must not reach a
 //! terminal.
 
 use std::io::{self, ErrorKind, IsTerminal, Write};
@@ -29,7 +30,7 @@ const TABLE_WIDTH_MIN: u16 = 40;
 
 #[derive(Debug)]
 pub struct Printer {
-    pub format: Format,
+    format: Format,
     /// Why data could not be written to stdout.
     lost: OnceLock<String>,
     /// The reader of stdout has gone.
@@ -55,8 +56,15 @@ impl Printer {
         self.format == Format::Json
     }
 
-    /// Prints data as text.
+    /// Prints data as text; nothing with `--format json`.
     pub fn text(&self, text: &str) {
+        if !self.is_json() {
+            self.print(text);
+        }
+    }
+
+    /// Prints data in either format.
+    pub fn print(&self, text: &str) {
         self.data(&mut io::stdout().lock(), text);
     }
 
@@ -89,13 +97,13 @@ impl Printer {
         }
         let text =
             if io::stdout().is_terminal() { format!("{value:#}") } else { value.to_string() };
-        self.text(&printable_json(&text));
+        self.print(&printable_json(&text));
     }
 
     /// Prints a function's answer, which is JSON in both formats. Its fields keep their order.
     pub fn answer(&self, json: &str) {
         let text = if self.is_json() { json.to_owned() } else { indented(json) };
-        self.text(&printable_json(&text));
+        self.print(&printable_json(&text));
     }
 
     /// Prints a message for people; nothing with `--format json`.
@@ -144,10 +152,26 @@ impl Printer {
         paint(self.colour_out, tone, text)
     }
 
-    /// Prints a table that fits the terminal.
-    pub fn table<const N: usize>(&self, header: [&str; N], rows: Vec<[String; N]>) {
-        let width = if io::stdout().is_terminal() { terminal_width() } else { None };
-        self.text(&render_table(header, rows, width));
+    /// Prints a table that fits the terminal; nothing with `--format json`.
+    pub fn table<const N: usize>(
+        &self,
+        header: [&str; N],
+        rows: impl IntoIterator<Item = [String; N]>,
+    ) {
+        if !self.is_json() {
+            let width = if io::stdout().is_terminal() { terminal_width() } else { None };
+            self.print(&render_table(header, rows, width));
+        }
+    }
+
+    /// Prints a table, or says `if_empty` if it has no rows.
+    pub fn list<const N: usize>(
+        &self,
+        header: [&str; N],
+        rows: impl ExactSizeIterator<Item = [String; N]>,
+        if_empty: &str,
+    ) {
+        if rows.len() == 0 { self.say(if_empty) } else { self.table(header, rows) }
     }
 }
 
@@ -173,9 +197,9 @@ fn paint(colour: bool, tone: Tone, text: &str) -> String {
 }
 
 /// Without a width, cells do not wrap. Cells have no colours, because their codes would count as text.
-pub fn render_table<const N: usize>(
+fn render_table<const N: usize>(
     header: [&str; N],
-    rows: Vec<[String; N]>,
+    rows: impl IntoIterator<Item = [String; N]>,
     width: Option<u16>,
 ) -> String {
     let mut table = Table::new();

@@ -77,18 +77,11 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&port).await?;
     let secrets = admin.call(AdminApi::list_secrets, api::ListSecretsRequest {}).await?.secrets;
     let time = |secret: &api::Secret| render::time(secret.change_time.as_ref());
-    if out.is_json() {
-        let secret = |secret: &api::Secret| json!({ "name": secret.name, "change_time": time(secret), "fault": secret.fault });
-        let secrets: Value = secrets.iter().map(secret).collect();
-        out.json(&json!({ "secrets": secrets }));
-        return Ok(());
-    }
-    if secrets.is_empty() {
-        out.say("there are no secrets; store one with `stead secret set NAME`");
-        return Ok(());
-    }
+    let secret = |secret: &api::Secret| json!({ "name": secret.name, "change_time": time(secret), "fault": secret.fault });
+    out.json(&json!({ "secrets": secrets.iter().map(secret).collect::<Value>() }));
     let row = |secret: &api::Secret| [secret.name.clone(), time(secret).unwrap_or_default()];
-    out.table(["NAME", "CHANGED"], secrets.iter().map(row).collect());
+    let none = "there are no secrets; store one with `stead secret set NAME`";
+    out.list(["NAME", "CHANGED"], secrets.iter().map(row), none);
     for secret in secrets.iter().filter(|secret| !secret.fault.is_empty()) {
         out.warn(&secret.fault);
     }

@@ -26,15 +26,12 @@ pub async fn run(args: ServicesArgs, out: &Printer) -> Result<(), Failed> {
     if let Some(dir) = &args.proto {
         return files::write(&mut admin, &answer.services, dir, &args, out).await;
     }
-    if out.is_json() {
-        out.json(&json!({
-            "revision": answer.revision,
-            "services": answer.services.iter().map(render::service).collect::<Value>(),
-            "broken_modules":
-                answer.broken_modules.iter().map(render::broken_module).collect::<Value>(),
-        }));
-        return Ok(());
-    }
+    out.json(&json!({
+        "revision": answer.revision,
+        "services": answer.services.iter().map(render::service).collect::<Value>(),
+        "broken_modules":
+            answer.broken_modules.iter().map(render::broken_module).collect::<Value>(),
+    }));
     for module in &answer.broken_modules {
         out.warn(&format!(
             "module {} ({}) could not be loaded: {}",
@@ -50,9 +47,7 @@ pub async fn run(args: ServicesArgs, out: &Printer) -> Result<(), Failed> {
     }
     if answer.services.is_empty() {
         out.say("no service is live; deploy a module with `stead deploy FILE`");
-        return Ok(());
-    }
-    if args.methods {
+    } else if args.methods {
         print_methods(&answer.services, out);
     } else {
         print(&answer.services, out);
@@ -67,7 +62,7 @@ fn crashed(service: &str, crash: &api::Crash) -> String {
 }
 
 pub fn print(services: &[api::Service], out: &Printer) {
-    let rows = services.iter().map(service_row).collect();
+    let rows = services.iter().map(service_row);
     out.table(["SERVICE", "KIND", "JOURNAL", "METHODS", "MODULE"], rows);
 }
 

@@ -59,8 +59,8 @@ pub fn print(result: &api::ShadowModulesResponse, out: &Printer) -> Result<(), F
         let name = format!("{}/{}", method.service, method.method);
         [name, method.compared.to_string(), alike.to_string(), method.different.to_string()]
     });
-    if !out.is_json() && !result.methods.is_empty() {
-        out.table(["METHOD", "COMPARED", "ALIKE", "DIFFERENT"], rows.collect());
+    if !result.methods.is_empty() {
+        out.table(["METHOD", "COMPARED", "ALIKE", "DIFFERENT"], rows);
     }
     if result.left_out > 0 {
         let left_out = counted(result.left_out, "command");

@@ -26,12 +26,9 @@ pub async fn run(port: &AdminPort, out: &Printer) -> Result<(), Failed> {
             last.unwrap_or_default()
         )));
     }
-    if out.is_json() {
-        let mut status = canary.as_ref().map_or_else(|| json!({}), canary::rendered);
-        status["verifications"] = running.iter().map(rendered).collect();
-        out.json(&status);
-        return Ok(());
-    }
+    let mut status = canary.as_ref().map_or_else(|| json!({}), canary::rendered);
+    status["verifications"] = running.iter().map(rendered).collect();
+    out.json(&status);
     running.iter().for_each(|verification| out.say(&described(verification)));
     if let Some(canary) = &canary {
         canary::show(canary, out);

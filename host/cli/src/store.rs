@@ -55,40 +55,39 @@ pub async fn copy(args: StoreCopyArgs, out: &Printer) -> Result<(), Failed> {
             cluster.close(done).await?
         }
     };
-    if out.is_json() {
-        out.json(&json!({
-            "entities": counts.entities,
-            "events": counts.events,
-            "snapshots": counts.snapshots,
-            "receipts": counts.receipts,
-            "effects": counts.effects,
-            "timers": counts.timers,
-            "groups": counts.groups,
-            "view_rows": counts.view_rows,
-            "secrets": counts.secrets,
-            "modules": counts.modules,
-            "revisions": counts.revisions,
-        }));
-    } else {
-        out.text(&format!(
-            "copied and compared {} entities with {} events, {} snapshots, {} idempotency keys, {} \
-             effects, {} timers, {} consumer groups, {} rows of views, {} secrets, {} modules and {} \
-             revisions",
-            counts.entities,
-            counts.events,
-            counts.snapshots,
-            counts.receipts,
-            counts.effects,
-            counts.timers,
-            counts.groups,
-            counts.view_rows,
-            counts.secrets,
-            counts.modules,
-            counts.revisions,
-        ));
-        if counts.secrets > 0 {
-            out.say("the secrets are still encrypted with the old key; see \"Secrets\" in docs/secrets.md");
-        }
+    out.json(&json!({
+        "entities": counts.entities,
+        "events": counts.events,
+        "snapshots": counts.snapshots,
+        "receipts": counts.receipts,
+        "effects": counts.effects,
+        "timers": counts.timers,
+        "groups": counts.groups,
+        "view_rows": counts.view_rows,
+        "secrets": counts.secrets,
+        "modules": counts.modules,
+        "revisions": counts.revisions,
+    }));
+    out.text(&format!(
+        "copied and compared {} entities with {} events, {} snapshots, {} idempotency keys, {} \
+         effects, {} timers, {} consumer groups, {} rows of views, {} secrets, {} modules and {} \
+         revisions",
+        counts.entities,
+        counts.events,
+        counts.snapshots,
+        counts.receipts,
+        counts.effects,
+        counts.timers,
+        counts.groups,
+        counts.view_rows,
+        counts.secrets,
+        counts.modules,
+        counts.revisions,
+    ));
+    if counts.secrets > 0 {
+        out.say(
+            "the secrets are still encrypted with the old key; see \"Secrets\" in docs/secrets.md",
+        );
     }
     Ok(())
 }

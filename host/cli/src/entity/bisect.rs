@@ -19,12 +19,9 @@ pub async fn run(args: EntityBisectArgs, out: &Printer) -> Result<(), Failed> {
     let BisectedEvent { seq, before, after } = search(&mut states, &condition).await?;
     let event = states.event(seq).await?;
     let changes = json_diff::changes(&before, &after);
-    if out.is_json() {
-        let changes: Value = changes.iter().map(JsonChange::to_json).collect();
-        out.json(&json!({ "event": render::event(&event), "changes": changes }));
-        return Ok(());
-    }
-    out.table(["SEQ", "TIME", "TYPE", "EVENT"], vec![event_row(&event)]);
+    let rendered: Value = changes.iter().map(JsonChange::to_json).collect();
+    out.json(&json!({ "event": render::event(&event), "changes": rendered }));
+    out.table(["SEQ", "TIME", "TYPE", "EVENT"], [event_row(&event)]);
     print_changes(&changes, out);
     Ok(())
 }

@@ -32,14 +32,11 @@ pub async fn run(args: EntityDiffArgs, out: &Printer) -> Result<(), Failed> {
     let to = if modules.is_empty() { args.to } else { Some(from) };
     let (to, new) = states.at(to, after).await?;
     let changes = json_diff::changes(&old, &new);
-    if out.is_json() {
-        out.json(&json!({
-            "from": { "seq": from, "module": before },
-            "to": { "seq": to, "module": after },
-            "changes": changes.iter().map(JsonChange::to_json).collect::<Value>(),
-        }));
-        return Ok(());
-    }
+    out.json(&json!({
+        "from": { "seq": from, "module": before },
+        "to": { "seq": to, "module": after },
+        "changes": changes.iter().map(JsonChange::to_json).collect::<Value>(),
+    }));
     let name = |module: Option<&str>| module.map_or("the live code".into(), short);
     out.say(&match modules.is_empty() {
         true => format!("from event {from} to event {to}:"),

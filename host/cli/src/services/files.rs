@@ -58,13 +58,8 @@ pub async fn write(
         let written = path.parent().map_or(Ok(()), fs::create_dir_all);
         written.and_then(|()| fs::write(&path, text)).map_err(|error| cannot(&path, &error))?;
     }
-    if out.is_json() {
-        out.json(
-            &json!({ "dir": dir.to_string_lossy(), "files": files.keys().collect::<Vec<_>>() }),
-        );
-    } else {
-        files.keys().for_each(|name| out.text(&printable(&dir.join(name).to_string_lossy())));
-    }
+    out.json(&json!({ "dir": dir.to_string_lossy(), "files": files.keys().collect::<Vec<_>>() }));
+    files.keys().for_each(|name| out.text(&printable(&dir.join(name).to_string_lossy())));
     Ok(())
 }
 
