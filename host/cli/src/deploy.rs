@@ -32,12 +32,9 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
     }
     let files = modules(&args.files, out).await?;
     let mut admin = AdminConnection::connect(&args.port).await?;
-    let mut modules = Vec::new();
-    for file in &files {
-        modules.push(upload_shown(&mut admin, file, out).await?);
-    }
+    let modules = upload_all(&mut admin, &files, out).await?;
     let request = api::DeployRequest {
-        modules: modules.iter().map(|module| module.digest.clone()).collect(),
+        modules: digests(&modules),
         plan: true,
         force: args.force,
         note: args.note.clone(),
@@ -52,8 +49,8 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
     if !args.plan {
         confirm_removals(&answer.changes, args.yes)?;
         if args.verify != Verify::None {
-            let request = verification::request(request.modules.clone(), args.verify, true);
-            let verified = verification::verify(&mut admin, request, out).await?;
+            let verified =
+                verification::verify(&mut admin, digests.clone(), args.verify, true, out).await?;
             verification::readable(&verified)?;
         }
     }
@@ -155,10 +152,8 @@ fn uploaded(file: &ModuleFile, module: &api::UploadModuleResponse) -> Value {
 pub async fn modules(paths: &[PathBuf], out: &Printer) -> Result<Vec<ModuleFile>, Failed> {
     let mut files = Vec::new();
     for path in paths {
-        files.push(match path.is_dir() {
-            true => ModuleFile::read(&built(path, out).await?)?,
-            false => ModuleFile::read(path)?,
-        });
+        let file = if path.is_dir() { &built(path, out).await? } else { path };
+        files.push(ModuleFile::read(file)?);
     }
     Ok(files)
 }
@@ -170,29 +165,34 @@ async fn built(dir: &Path, out: &Printer) -> Result<PathBuf, Failed> {
     Ok(build::component(&project, &options, &|step| out.say(step)).await?)
 }
 
-pub async fn upload_shown(
+/// Uploads one module after the other, and shows the progress.
+pub async fn upload_all(
     admin: &mut AdminConnection,
-    file: &ModuleFile,
+    files: &[ModuleFile],
     out: &Printer,
-) -> Result<api::UploadModuleResponse, Failed> {
-    let bar = out.progress(
-        file.bytes.len() as u64,
-        "{spinner} {prefix} [{bar:30}] {bytes}/{total_bytes} {msg} {elapsed}",
-        &format!("uploading {}, then compiling it", file.name),
-    );
-    bar.set_prefix(file.name.clone());
-    bar.set_message("uploading");
-    let answer = upload(admin, file, &bar).await;
-    bar.finish_and_clear();
-    let module = answer?;
-    let before = if module.already_present { " (already uploaded)" } else { "" };
-    out.say(&format!(
-        "uploaded {} as {}, {}{before}",
-        file.name,
-        short(&module.digest),
-        units::size(module.bytes)
-    ));
-    Ok(module)
+) -> Result<Vec<api::UploadModuleResponse>, Failed> {
+    let mut modules = Vec::new();
+    for file in files {
+        let bar = out.progress(
+            file.bytes.len() as u64,
+            "{spinner} {prefix} [{bar:30}] {bytes}/{total_bytes} {msg} {elapsed}",
+            &format!("uploading {}, then compiling it", file.name),
+        );
+        bar.set_prefix(file.name.clone());
+        bar.set_message("uploading");
+        let answer = upload(admin, file, &bar).await;
+        bar.finish_and_clear();
+        let module = answer?;
+        let (digest, size) = (short(&module.digest), units::size(module.bytes));
+        let before = if module.already_present { " (already uploaded)" } else { "" };
+        out.say(&format!("uploaded {} as {digest}, {size}{before}", file.name));
+        modules.push(module);
+    }
+    Ok(modules)
+}
+
+pub fn digests(modules: &[api::UploadModuleResponse]) -> Vec<String> {
+    modules.iter().map(|module| module.digest.clone()).collect()
 }
 
 /// Uploads a module, which the host then compiles.

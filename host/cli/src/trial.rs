@@ -17,10 +17,8 @@ pub async fn run(args: TryArgs, out: &Printer) -> Result<(), Failed> {
     let files = deploy::modules(&[args.file], out).await?;
     let mut admin = AdminConnection::connect(&args.port).await?;
     let entity_type = admin.entity_type(&args.entity_type).await?;
-    let mut module = String::new();
-    for file in &files {
-        module = deploy::upload_shown(&mut admin, file, out).await?.digest;
-    }
+    let module =
+        deploy::upload_all(&mut admin, &files, out).await?.pop().unwrap_or_default().digest;
     let (id, method, at) = (args.id, args.method, args.at);
     let request = api::TryCommandRequest { entity_type, id, module, method, request_json, at };
     let tried = admin.call(AdminApi::try_command, request).await?;

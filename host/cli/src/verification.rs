@@ -12,15 +12,6 @@ use crate::units::{self, counted};
 use stead_common::{Address, Seq};
 use stead_runtime::registry::verify_report::{UnreadableJournal, VerifyReport};
 
-pub fn request(
-    modules: Vec<String>,
-    verify: Verify,
-    for_deployment: bool,
-) -> api::VerifyModulesRequest {
-    let scope = api::verify_modules_request::Scope::from(verify).into();
-    api::VerifyModulesRequest { modules, scope, asked_by: asker(), for_deployment }
-}
-
 /// The user of this command, as `stead deploy --status` shows them to others: `ada@laptop`.
 pub fn asker() -> String {
     let user = std::env::var("USER").or_else(|_| std::env::var("LOGNAME"));
@@ -36,9 +27,13 @@ pub fn readable(report: &VerifyReport) -> Result<(), Failed> {
 /// Has the host verify uploaded modules, and shows the progress.
 pub async fn verify(
     admin: &mut AdminConnection,
-    request: api::VerifyModulesRequest,
+    modules: Vec<String>,
+    scope: Verify,
+    for_deployment: bool,
     out: &Printer,
 ) -> Result<VerifyReport, Failed> {
+    let scope = api::verify_modules_request::Scope::from(scope).into();
+    let request = api::VerifyModulesRequest { modules, scope, asked_by: asker(), for_deployment };
     let mut messages = admin.call(AdminApi::verify_modules, request).await?;
     let bar = out.progress(
         0,

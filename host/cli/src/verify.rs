@@ -18,12 +18,8 @@ pub async fn run(args: VerifyArgs, out: &Printer) -> Result<(), Failed> {
         Some(dir) => verify_data::verify(&files, dir, args.verify, out).await?,
         None => {
             let mut admin = AdminConnection::connect(&args.port).await?;
-            let mut modules = Vec::new();
-            for file in &files {
-                modules.push(deploy::upload_shown(&mut admin, file, out).await?.digest);
-            }
-            let request = verification::request(modules, args.verify, false);
-            verification::verify(&mut admin, request, out).await?
+            let modules = deploy::digests(&deploy::upload_all(&mut admin, &files, out).await?);
+            verification::verify(&mut admin, modules, args.verify, false, out).await?
         }
     };
     out.json(&json!({

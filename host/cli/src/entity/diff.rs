@@ -17,10 +17,7 @@ pub async fn run(args: EntityDiffArgs, out: &Printer) -> Result<(), Failed> {
     }
     let files = deploy::modules(&args.module, out).await?;
     let (mut admin, entity_type, id) = connect(args.entity).await?;
-    let mut modules = Vec::new();
-    for file in &files {
-        modules.push(deploy::upload_shown(&mut admin, file, out).await?.digest);
-    }
+    let modules = deploy::digests(&deploy::upload_all(&mut admin, &files, out).await?);
     let (before, after) = match &modules[..] {
         [old, new] => (Some(old.as_str()), Some(new.as_str())),
         [new] => (None, Some(new.as_str())),
