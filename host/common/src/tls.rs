@@ -10,7 +10,7 @@ use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 
 use crate::config::TlsFiles;
 
-const NO_CERTIFICATE: &str = "contains no PEM certificate";
+pub const NO_CERTIFICATE: &str = "contains no PEM certificate";
 
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {

@@ -9,14 +9,13 @@ use std::task::{Context, Poll};
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::failed::Failed;
+use stead_common::tls::{self, NO_CERTIFICATE, TlsError};
 
 const HTTPS_PORT: u16 = 443;
 
@@ -28,24 +27,18 @@ pub struct Tls {
 impl Tls {
     /// Trusts the certificates in a PEM file.
     pub fn trusting(file: &Path) -> Result<Self, Failed> {
-        let wrong = |reason: String| Failed::usage(format!("--ca {}: {reason}", file.display()));
-        let mut roots = RootCertStore::empty();
-        let certificates =
-            CertificateDer::pem_file_iter(file).map_err(|error| wrong(error.to_string()))?;
-        for certificate in certificates {
-            let certificate = certificate.map_err(|error| wrong(error.to_string()))?;
-            // Skips certificates that rustls does not support.
-            let _ = roots.add(certificate);
-        }
-        if roots.is_empty() {
-            return Err(wrong("the file holds no certificate; name a PEM file".into()));
-        }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let mut config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| wrong(error.to_string()))?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let client = tls::client(Some(file)).map_err(|error| {
+            let reason = match error {
+                TlsError::Certificate { reason, .. } if reason == NO_CERTIFICATE => {
+                    "the file holds no certificate; name a PEM file".into()
+                }
+                TlsError::Certificate { reason, .. } => reason,
+                TlsError::Client(error) => error.to_string(),
+                other => other.to_string(),
+            };
+            Failed::usage(format!("--ca {}: {reason}", file.display()))
+        })?;
+        let mut config = client.with_no_client_auth();
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Self { connector: TlsConnector::from(Arc::new(config)) })
     }
