@@ -40,7 +40,7 @@ pub async fn run(args: BuildArgs, out: &Printer) -> Result<(), Failed> {
     let path = component(&project, &options, &|step| out.say(step)).await?;
     let file = ModuleFile::read(&path)?;
     if !args.no_check {
-        check::inspect(&file).await?;
+        check::load(&check::engine(None)?, &file).await?;
     }
     out.say(&format!("{} ({})", file.path, units::size(file.bytes.len() as u64)));
     out.json(&json!({

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
-use stead_proto::admin::v1 as api;
 
 use crate::args::CheckArgs;
 use crate::failed::Failed;
@@ -17,43 +16,29 @@ use stead_runtime::registry::{DeployError, LoadedModule, describe_service};
 use stead_wasm::Engine;
 use stead_wasm::engine::EngineConfig;
 
-/// The services of a module, as the admin API describes them.
-pub struct Contents {
-    sdk: String,
-    services: Vec<api::Service>,
-}
-
 pub async fn run(args: CheckArgs, out: &Printer) -> Result<(), Failed> {
     let file = ModuleFile::read(&args.file)?;
     let digest = Digest::of(&file.bytes);
-    let contents = inspect(&file).await?;
+    let LoadedModule { module, services, .. } = load(&engine(None)?, &file).await?;
+    let services: Vec<_> = services.iter().map(|service| describe_service(service)).collect();
     out.json(&json!({
         "file": file.path,
         "digest": digest.to_string(),
         "bytes": file.bytes.len(),
-        "sdk": contents.sdk,
-        "services": contents.services.iter().map(render::service).collect::<Value>(),
+        "sdk": module.sdk,
+        "services": services.iter().map(render::service).collect::<Value>(),
     }));
-    let sdk = if contents.sdk.is_empty() { "unknown SDK" } else { &contents.sdk };
+    let sdk = if module.sdk.is_empty() { "unknown SDK" } else { &module.sdk };
     out.say(&format!(
         "{} can be deployed: {}, {}, {sdk}\n",
         file.path,
         short(&digest.to_string()),
         units::size(file.bytes.len() as u64),
     ));
-    services::print(&contents.services, out);
+    services::print(&services, out);
     out.text("");
-    services::print_methods(&contents.services, out);
+    services::print_methods(&services, out);
     Ok(())
-}
-
-/// Fails if a host would refuse the module.
-pub async fn inspect(file: &ModuleFile) -> Result<Contents, Failed> {
-    let LoadedModule { module, services, .. } = load(&engine(None)?, file).await?;
-    Ok(Contents {
-        sdk: module.sdk.clone(),
-        services: services.iter().map(|service| describe_service(service)).collect(),
-    })
 }
 
 /// The engine of a command that loads modules without a host. `cache_dir` has modules that a host has compiled.
@@ -62,7 +47,7 @@ pub fn engine(cache_dir: Option<PathBuf>) -> Result<Engine, Failed> {
     Ok(Engine::new(EngineConfig { cache_dir, compiler, instances_max: 1 })?)
 }
 
-/// Compiles a module and has it describe itself.
+/// Compiles a module and has it describe itself. Fails if a host would refuse it.
 pub async fn load(engine: &Engine, file: &ModuleFile) -> Result<LoadedModule, Failed> {
     let digest = Digest::of(&file.bytes);
     let refused = |error: DeployError| faults(&file.path, &error);

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use indicatif::ProgressBar;
+use prost_reflect::DescriptorPool;
 use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::verify_modules_request::Scope;
 
@@ -171,7 +172,7 @@ impl DevSession<'_> {
         let services = admin.services().await?.services;
         // A Rust package may have its .proto files elsewhere. The examples are less complete then.
         let described = stead_build::describe(&self.project.dir.join("proto"));
-        let pool = described.ok().and_then(|bytes| examples::pool(&bytes));
+        let pool = described.ok().and_then(|bytes| DescriptorPool::decode(&*bytes).ok());
         let calls = examples::calls_to_copy(&services, &self.services, pool.as_ref());
         self.out.say(&format!("\n{}\n", calls.join("\n")));
         self.out.say(&format!("the console shows what happens: {}/", self.admin.admin_url));

@@ -42,10 +42,6 @@ pub fn calls_to_copy(
     services.iter().take(SERVICES_SHOWN_MAX).flat_map(of_service).collect()
 }
 
-pub fn pool(descriptors: &[u8]) -> Option<DescriptorPool> {
-    DescriptorPool::decode(descriptors).ok()
-}
-
 /// A message with a value in each field, except in those that the path sets.
 fn example(message: &MessageDescriptor, in_path: &[&str]) -> Value {
     let fields = message

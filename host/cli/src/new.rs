@@ -31,7 +31,7 @@ pub fn run(args: &NewArgs, out: &Printer) -> Result<(), Failed> {
     let names = ProjectNames::of(&name, Some(language)).map_err(Failed::usage)?;
     let packages = match &args.packages {
         Some(dir) => SdkPackages::of_folder(dir, language)?,
-        None => SdkPackages::OfRegistry,
+        None => SdkPackages::of_registry(),
     };
     for (path, text) in templates::files(language) {
         let text = packages.name_in(&names.put_into(text));

@@ -15,15 +15,6 @@ use stead_runtime::output::OutputLog;
 use stead_runtime::registry::{Kind, LoadedModule, Service};
 use stead_wasm::{Engine, Failure, Instance, SharedInstance};
 
-/// What is wrong with new code.
-#[derive(Default)]
-struct Findings {
-    /// Entities that it cannot read, with the reason.
-    unreadable: Vec<String>,
-    /// Entities whose state differs from fold to fold.
-    unsteady: Vec<String>,
-}
-
 /// Loads entities with the code that was just deployed, and says what is wrong with it. False if it cannot read some.
 pub async fn check(
     engine: &Engine,
@@ -45,7 +36,7 @@ pub async fn check(
     let component = component.map_err(|error| cannot(error.to_string()))?;
     let module = LoadedModule::of(digest, &file.name, component, &OutputLog::default())
         .map_err(|error| cannot(error.to_string()))?;
-    let mut findings = Findings::default();
+    let (mut unreadable, mut unsteady) = (Vec::new(), Vec::new());
     for entity in entities {
         let mut services = module.services.iter();
         let is_its = |service: &&std::sync::Arc<Service>| {
@@ -60,12 +51,24 @@ pub async fn check(
         }
         match fold_twice(service, &entity.id, &stored).await {
             Ok(true) => {}
-            Ok(false) => findings.unsteady.push(name),
-            Err(failure) => findings.unreadable.push(format!("{name}: {failure}")),
+            Ok(false) => unsteady.push(name),
+            Err(failure) => unreadable.push(format!("{name}: {failure}")),
         }
     }
-    findings.tell(out);
-    Ok(findings.unreadable.is_empty())
+    if !unreadable.is_empty() {
+        out.warn(&format!(
+            "the new code cannot read what is stored:\n  {}\nhave it accept the old data, or forget all data",
+            unreadable.join("\n  ")
+        ));
+    }
+    if !unsteady.is_empty() {
+        out.warn(&format!(
+            "the state depends on something else than the events, such as a global variable: folding the same events \
+             again gave another state for\n  {}",
+            unsteady.join("\n  ")
+        ));
+    }
+    Ok(unreadable.is_empty())
 }
 
 /// The events of an entity, but not more than one page of them; or the state of a value entity.
@@ -111,22 +114,4 @@ fn fold(
         _ => instance.apply(stored)?,
     }
     instance.snapshot()
-}
-
-impl Findings {
-    fn tell(&self, out: &Printer) {
-        if !self.unreadable.is_empty() {
-            out.warn(&format!(
-                "the new code cannot read what is stored:\n  {}\nhave it accept the old data, or forget all data",
-                self.unreadable.join("\n  ")
-            ));
-        }
-        if !self.unsteady.is_empty() {
-            out.warn(&format!(
-                "the state depends on something else than the events, such as a global variable: folding the same events \
-                 again gave another state for\n  {}",
-                self.unsteady.join("\n  ")
-            ));
-        }
-    }
 }

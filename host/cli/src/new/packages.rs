@@ -8,14 +8,15 @@ use crate::project::Language;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-pub enum SdkPackages {
-    /// The public registry of the language, in the version of this binary.
-    OfRegistry,
-    /// Text of the manifest, and what replaces it.
-    InFolder(Vec<(&'static str, String)>),
-}
+/// Texts of the manifest, and what replaces them.
+pub struct SdkPackages(Vec<(&'static str, String)>);
 
 impl SdkPackages {
+    /// The public registry of the language, in the version of this binary.
+    pub fn of_registry() -> Self {
+        Self(vec![("0.0.0", VERSION.into())])
+    }
+
     /// Finds the SDK of a language in a folder.
     pub fn of_folder(dir: &Path, language: Language) -> Result<Self, Failed> {
         let dir = fs::canonicalize(dir).map_err(|error| {
@@ -28,7 +29,7 @@ impl SdkPackages {
                 path.display()
             ))),
         };
-        Ok(Self::InFolder(match language {
+        Ok(Self(match language {
             Language::Rust if dir.join("Cargo.toml").exists() => {
                 let sdk = dir.display().to_string();
                 vec![
@@ -69,13 +70,7 @@ impl SdkPackages {
 
     /// Names the packages in the text of a template.
     pub fn name_in(&self, text: &str) -> String {
-        match self {
-            Self::OfRegistry => text.replace("0.0.0", VERSION),
-            Self::InFolder(names) => {
-                let replace = |text: String, (from, to): &(&str, String)| text.replace(from, to);
-                names.iter().fold(text.to_owned(), replace)
-            }
-        }
+        self.0.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
     }
 }
 
@@ -85,7 +80,7 @@ mod tests {
 
     #[test]
     fn packages_of_the_registry_have_the_version_of_this_binary() {
-        let named = SdkPackages::OfRegistry.name_in("stead==0.0.0");
+        let named = SdkPackages::of_registry().name_in("stead==0.0.0");
         assert_eq!(named, format!("stead=={VERSION}"));
     }
 
