@@ -3,10 +3,9 @@
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
+use prost_reflect::prost_types::FieldDescriptorProto;
+use prost_reflect::prost_types::field_descriptor_proto::Label;
 use prost_reflect::prost_types::source_code_info::Location;
-use prost_reflect::prost_types::{
-    EnumDescriptorProto, FieldDescriptorProto, field_descriptor_proto,
-};
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
     ServiceDescriptor, Value,
@@ -143,10 +142,7 @@ impl ProtoText<'_> {
     fn message(&mut self, message: &MessageDescriptor, head: Option<&str>) {
         let described = message.descriptor_proto();
         self.comment(message.path());
-        match head {
-            Some(head) => self.open(head),
-            None => self.open(&format!("message {}", message.name())),
-        }
+        self.open(head.unwrap_or(&format!("message {}", message.name())));
         self.options(&options(&message.options()));
         let is_group = |nested: &MessageDescriptor| {
             message
@@ -202,12 +198,10 @@ impl ProtoText<'_> {
         let is_proto3 = self.file.file_descriptor_proto().syntax() == "proto3";
         let label = match declared.label() {
             _ if field.is_map() || in_oneof => "",
-            field_descriptor_proto::Label::Repeated => "repeated ",
-            field_descriptor_proto::Label::Required => "required ",
-            field_descriptor_proto::Label::Optional if is_proto3 && !declared.proto3_optional() => {
-                ""
-            }
-            field_descriptor_proto::Label::Optional => "optional ",
+            Label::Repeated => "repeated ",
+            Label::Required => "required ",
+            Label::Optional if is_proto3 && !declared.proto3_optional() => "",
+            Label::Optional => "optional ",
         };
         self.comment(field.path());
         if let Kind::Message(group) = field.kind()
@@ -244,7 +238,7 @@ impl ProtoText<'_> {
     }
 
     fn enumeration(&mut self, kind: &EnumDescriptor) {
-        let described: &EnumDescriptorProto = kind.enum_descriptor_proto();
+        let described = kind.enum_descriptor_proto();
         self.comment(kind.path());
         self.open(&format!("enum {}", kind.name()));
         self.options(&options(&kind.options()));
@@ -282,7 +276,7 @@ impl ProtoText<'_> {
         let kind = self.kind(&extension.kind(), false, scope);
         let is_proto2 = self.file.file_descriptor_proto().syntax() != "proto3";
         let label = match declared.label() {
-            field_descriptor_proto::Label::Repeated => "repeated ",
+            Label::Repeated => "repeated ",
             _ if is_proto2 || declared.proto3_optional() => "optional ",
             _ => "",
         };
@@ -311,21 +305,13 @@ impl ProtoText<'_> {
         let name = local.filter(|_| !package.is_empty()).unwrap_or(full_name);
         let first = name.split('.').next().unwrap_or(name);
         let wanted = &full_name[..full_name.len() - name.len() + first.len()];
-        let mut scope = scope;
-        loop {
-            let found =
-                if scope.is_empty() { first.to_owned() } else { format!("{scope}.{first}") };
-            if self.is_known(&found) {
-                return if found == wanted { name.to_owned() } else { format!(".{full_name}") };
-            }
-            let Some((outer, _)) = scope.rsplit_once('.') else {
-                if scope.is_empty() {
-                    return format!(".{full_name}");
-                }
-                scope = "";
-                continue;
-            };
-            scope = outer;
+        // Compilers look in the scope, in those around it, and at the top.
+        let around = scope.rmatch_indices('.').map(|(end, _)| &scope[..end]);
+        let scopes = [scope].into_iter().chain(around).filter(|scope| !scope.is_empty());
+        let mut places = scopes.map(|scope| format!("{scope}.{first}")).chain([first.to_owned()]);
+        match places.find(|place| self.is_known(place)) {
+            Some(found) if found == wanted => name.to_owned(),
+            _ => format!(".{full_name}"),
         }
     }
 
@@ -357,14 +343,14 @@ fn options(options: &DynamicMessage) -> Vec<(String, String)> {
     });
     let mut all = Vec::new();
     for (name, kind, value) in own.chain(added) {
-        match value {
-            Value::List(items) => {
-                all.extend(items.iter().map(|item| (name.clone(), value_text(item, &kind))));
-            }
-            value => all.push((name, value_text(value, &kind))),
-        }
+        all.extend(items(value).iter().map(|item| (name.clone(), value_text(item, &kind))));
     }
     all
+}
+
+/// The items of a list, or else the value itself.
+fn items(value: &Value) -> &[Value] {
+    value.as_list().unwrap_or(std::slice::from_ref(value))
 }
 
 /// In protobuf's text format.
@@ -387,11 +373,7 @@ fn value_text(value: &Value, kind: &Kind) -> String {
             let mut text = String::from("{");
             for (field, value) in message.fields() {
                 let kind = field.kind();
-                let items = match value {
-                    Value::List(items) => items.iter().collect(),
-                    value => vec![value],
-                };
-                for item in items {
+                for item in items(value) {
                     let _ = write!(text, " {}: {}", field.name(), value_text(item, &kind));
                 }
             }
@@ -403,8 +385,7 @@ fn value_text(value: &Value, kind: &Kind) -> String {
 }
 
 fn quoted(bytes: &[u8]) -> String {
-    let escaped = bytes.iter().flat_map(|byte| std::ascii::escape_default(*byte)).map(char::from);
-    format!("\"{}\"", escaped.collect::<String>())
+    format!("\"{}\"", bytes.escape_ascii())
 }
 
 /// The JSON name that a field has by default.
