@@ -12,36 +12,24 @@ use crate::render;
 use stead_common::limits;
 
 pub async fn ports(args: &DoctorArgs) -> Vec<Check> {
-    let mut checks = Vec::new();
-    let admin = listens(&args.port.admin_url).await;
-    let services = listens(&args.services.url).await;
-    if admin {
-        checks.extend(ask(args).await);
-    } else {
-        checks.push(Check::ok(
-            "admin_port",
-            format!("{} is free for `stead serve`", args.port.admin_url),
-        ));
-    }
+    const NAME: &str = "services_port";
+    let (url, admin_url) = (&args.services.url, &args.port.admin_url);
+    let admin = listens(admin_url).await;
+    let services = listens(url).await;
+    let mut checks = match admin {
+        true => ask(args).await,
+        false => vec![Check::ok("admin_port", format!("{admin_url} is free for `stead serve`"))],
+    };
     checks.push(match (services, admin) {
-        (true, true) => {
-            Check::ok("services_port", format!("a server answers at {}", args.services.url))
-        }
+        (true, true) => Check::ok(NAME, format!("a server answers at {url}")),
         (true, false) => Check::fail(
-            "services_port",
+            NAME,
             format!(
-                "{} is in use, but no stead has its admin API at {}; choose another port with `stead serve --listen`, or name the admin port with --admin-url",
-                args.services.url, args.port.admin_url
+                "{url} is in use, but no stead has its admin API at {admin_url}; choose another port with `stead serve --listen`, or name the admin port with --admin-url"
             ),
         ),
-        (false, true) => Check::warn(
-            "services_port",
-            format!("nothing answers at {}; name the services port with --url", args.services.url),
-        ),
-        (false, false) => Check::ok(
-            "services_port",
-            format!("{} is free for `stead serve`", args.services.url),
-        ),
+        (false, true) => Check::warn(NAME, format!("nothing answers at {url}; name the services port with --url")),
+        (false, false) => Check::ok(NAME, format!("{url} is free for `stead serve`")),
     });
     checks
 }

@@ -26,14 +26,13 @@ pub async fn toolchain() -> Check {
         .stdin(std::process::Stdio::null())
         .kill_on_drop(true)
         .output();
-    let output = match tokio::time::timeout(limits::CLIENT_CONNECT_TIMEOUT, found).await {
-        Ok(Ok(output)) if output.status.success() => output,
-        _ => {
-            return Check::warn(
-                NAME,
-                "no Rust toolchain; `stead build` needs one from https://rustup.rs",
-            );
-        }
+    let found = tokio::time::timeout(limits::CLIENT_CONNECT_TIMEOUT, found).await;
+    let Some(output) = found.ok().and_then(Result::ok).filter(|output| output.status.success())
+    else {
+        return Check::warn(
+            NAME,
+            "no Rust toolchain; `stead build` needs one from https://rustup.rs",
+        );
     };
     let directory = String::from_utf8_lossy(&output.stdout);
     if Path::new(directory.trim()).exists() {
@@ -66,9 +65,7 @@ pub fn data_directory(path: &Path) -> Vec<Check> {
             None => Check::ok("data_lock", format!("{shown} is not in use")),
         });
     }
-    if let Ok(stat) = rustix::fs::statvfs(place) {
-        checks.push(free_space(&stat));
-    }
+    checks.extend(rustix::fs::statvfs(place).as_ref().map(free_space));
     #[cfg(target_os = "linux")]
     if let Ok(stat) = rustix::fs::statfs(place) {
         checks.push(file_system(stat.f_type as u64 & 0xffff_ffff));
@@ -145,19 +142,13 @@ fn write_lock(line: &str) -> Option<(u32, u64)> {
 
 pub fn limits() -> Vec<Check> {
     let mut checks = vec![open_files(rustix::process::getrlimit(Resource::Nofile).maximum)];
-    if let Some(available) = memory_available() {
-        checks.push(memory(available));
-    }
+    checks.extend(memory_available().map(memory));
     let read = |name: &str| {
         let text = std::fs::read_to_string(format!("/proc/sys/vm/{name}")).ok()?;
         text.trim().parse::<u64>().ok()
     };
-    if let Some(mode) = read("overcommit_memory") {
-        checks.push(overcommit(mode));
-    }
-    if let Some(maps) = read("max_map_count") {
-        checks.push(memory_maps(maps));
-    }
+    checks.extend(read("overcommit_memory").map(overcommit));
+    checks.extend(read("max_map_count").map(memory_maps));
     checks
 }
 
