@@ -4,6 +4,7 @@
 use std::io::Read;
 use std::time::Duration;
 
+use anyhow::Context;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode};
@@ -210,7 +211,7 @@ fn read_stdin() -> Result<String, Failed> {
         .lock()
         .take(limits::BODY_BYTES_MAX as u64 + 1)
         .read_to_string(&mut text)
-        .map_err(|error| Failed::local(format!("cannot read the request from stdin: {error}")))?;
+        .context("cannot read the request from stdin")?;
     if text.len() > limits::BODY_BYTES_MAX {
         return Err(Failed::usage(format!(
             "the request on stdin is longer than {} bytes",

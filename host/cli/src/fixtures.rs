@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anyhow::Context;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
@@ -23,7 +24,8 @@ pub async fn run(args: FixturesArgs, out: &Printer) -> Result<(), Failed> {
     let (count, blank_strings) = (args.entities, args.blank_strings);
     let request = api::ExportHistoriesRequest { entity_type, count, blank_strings };
     let mut messages = admin.call(AdminApi::export_histories, request).await?;
-    std::fs::create_dir_all(&args.out).map_err(|error| unwritable(&args.out, &error))?;
+    let unwritable = |path: &Path| format!("cannot write {}", path.display());
+    std::fs::create_dir_all(&args.out).with_context(|| unwritable(&args.out))?;
     let (mut events, mut files, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
     while let Some(message) = messages.message().await.map_err(|status| admin.failed(status))? {
         events.extend(message.events);
@@ -37,7 +39,7 @@ pub async fn run(args: FixturesArgs, out: &Printer) -> Result<(), Failed> {
         let name = file_name(&entity.id);
         let path = args.out.join(&name);
         let text = format!("{:#}\n", fixture(&entity, &events));
-        std::fs::write(&path, text).map_err(|error| unwritable(&path, &error))?;
+        std::fs::write(&path, text).with_context(|| unwritable(&path))?;
         files.push(name);
     }
     let dir = args.out.display().to_string();
@@ -48,10 +50,6 @@ pub async fn run(args: FixturesArgs, out: &Printer) -> Result<(), Failed> {
     };
     out.say(&format!("wrote {histories} to {dir}"));
     Ok(())
-}
-
-fn unwritable(path: &Path, error: &std::io::Error) -> Failed {
-    Failed::local(format!("cannot write {}: {error}", path.display()))
 }
 
 /// The same for the same id, and safe on every file system.

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::thread;
 
+use anyhow::Context;
 use jaq_core::data::JustLut;
 use jaq_core::load::{self, Arena, File, Loader};
 use jaq_core::{Compiler, Ctx, Filter, ValT, Vars, compile, unwrap_valr};
@@ -42,10 +43,7 @@ impl Condition {
     }
 
     async fn evaluate(&self, input: &Value) -> Result<Result<bool, String>, Failed> {
-        let program = std::env::current_exe();
-        let program = program.map_err(|error| {
-            Failed::local(format!("the path of this program is not known: {error}"))
-        })?;
+        let program = std::env::current_exe().context("the path of this program is not known")?;
         match EVALUATION.run(&program, input.to_string().as_bytes()).await {
             Ok(result) => Ok(Ok(result == b"true")),
             Err(ChildFailure::Refused(fault)) => Ok(Err(fault.trim_end().to_owned())),

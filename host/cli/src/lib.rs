@@ -47,6 +47,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 
 use crate::args::{Cli, CliCommand, StoreCommand};
@@ -127,6 +128,6 @@ fn on_runtime(work: impl Future<Output = Result<(), Failed>>) -> Result<(), Fail
         .worker_threads(2)
         .enable_all()
         .build()
-        .map_err(|error| Failed::local(format!("cannot start threads: {error}")))?
+        .context("cannot start threads")?
         .block_on(work)
 }

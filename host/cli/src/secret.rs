@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
+use anyhow::Context;
 use rustix::termios::{self, LocalModes, OptionalActions};
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
@@ -25,8 +26,7 @@ async fn set(args: SecretSetArgs, out: &Printer) -> Result<(), Failed> {
     check_secret_name(&args.name).map_err(Failed::usage)?;
     // Before anybody types a value for nothing.
     let mut admin = AdminConnection::connect(&args.port).await?;
-    let value = read_value(&args.name)
-        .map_err(|error| Failed::local(format!("the value cannot be read: {error}")))?;
+    let value = read_value(&args.name).context("the value cannot be read")?;
     if value.is_empty() {
         return Err(Failed::usage("the value is empty; nothing was changed"));
     }

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 
+use anyhow::Context;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Id};
 
@@ -15,9 +16,7 @@ use stead_journal::OpenError;
 pub fn run(args: ServeArgs, typed: &ArgMatches, run_node: RunNode) -> Result<(), Failed> {
     if args.until_stdin_ends {
         let watch = std::thread::Builder::new().name("stdin".into());
-        watch
-            .spawn(stop_at_the_end_of_stdin)
-            .map_err(|error| Failed::local(format!("cannot start threads: {error}")))?;
+        watch.spawn(stop_at_the_end_of_stdin).context("cannot start threads")?;
     }
     let config = Config::resolve(overrides(args, typed))
         .map_err(|error| Failed::usage(error.to_string()))?;
@@ -25,7 +24,7 @@ pub fn run(args: ServeArgs, typed: &ArgMatches, run_node: RunNode) -> Result<(),
         .enable_all()
         .thread_name("stead")
         .build()
-        .map_err(|error| Failed::local(format!("cannot start threads: {error}")))?;
+        .context("cannot start threads")?;
     let ended = runtime.block_on(run_node(config));
     // Does not wait for guests in the middle of a turn.
     runtime.shutdown_background();

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use anyhow::Context;
+
 use crate::args::Verify;
 use crate::failed::Failed;
 use crate::module_file::ModuleFile;
@@ -22,8 +24,7 @@ pub async fn verify(
     out: &Printer,
 ) -> Result<VerifyReport, Failed> {
     // A copy of the database must not stay behind.
-    let mut signals = Signals::listen()
-        .map_err(|error| Failed::local(format!("signals cannot be received: {error}")))?;
+    let mut signals = Signals::listen().context("signals cannot be received")?;
     let report = tokio::select! {
         report = read(files, dir, scope, out) => report?,
         name = signals.next() => return Err(Failed::local(format!("{name}: not all was verified"))),

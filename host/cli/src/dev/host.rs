@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use anyhow::Context;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStderr};
@@ -31,10 +32,8 @@ impl DevHost {
         cache: &Path,
         args: &DevArgs,
     ) -> Result<Self, Failed> {
-        let cannot = |error: std::io::Error| {
-            Failed::local(format!("the host of this project cannot be started: {error}"))
-        };
-        let program = std::env::current_exe().map_err(cannot)?;
+        let cannot = "the host of this project cannot be started";
+        let program = std::env::current_exe().context(cannot)?;
         let mut command = tool(&project.dir, program);
         command.arg("serve").arg("--data").arg(data).arg("--cache").arg(cache);
         command.args(["--listen", &args.listen, "--admin", &args.admin, "--until-stdin-ends"]);
@@ -47,10 +46,8 @@ impl DevHost {
         }
         // Ctrl-C reaches this process only, which then ends the host.
         command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null());
-        let mut child = command.stderr(Stdio::piped()).spawn().map_err(cannot)?;
-        let Some(stderr) = child.stderr.take() else {
-            return Err(Failed::local("the host of this project has no log"));
-        };
+        let mut child = command.stderr(Stdio::piped()).spawn().context(cannot)?;
+        let stderr = child.stderr.take().context("the host of this project has no log")?;
         let log = BufReader::new(stderr).lines();
         let mut host = Self { child, log, services: String::new(), admin: String::new() };
         let mut reason = String::new();

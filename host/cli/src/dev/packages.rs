@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use anyhow::Context;
+
 use crate::build::{self, stdout_to_stderr, tool};
 use crate::failed::Failed;
 use crate::output::Printer;
@@ -21,9 +23,8 @@ impl Packages {
             return Ok(());
         }
         let path = project.manifest();
-        let manifest = fs::read(&path).map_err(|error| {
-            Failed::local(format!("{} cannot be read: {error}", path.display()))
-        })?;
+        let manifest =
+            fs::read(&path).with_context(|| format!("{} cannot be read", path.display()))?;
         let wanted = Digest::of(&manifest);
         if self.manifest == Some(wanted) {
             return Ok(());
