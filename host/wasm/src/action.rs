@@ -4,26 +4,17 @@
 //! If the module imports `calls`, `http` or `wasi:http`, its calls may wait, so they run on a stack of
 //! their own (a fiber). Otherwise they are as synchronous as an entity's.
 
-use wasmtime::Store;
-
 use crate::bindings::action;
 use crate::component::Component;
-use crate::contract::{AnswerMetadata, Command, Conclusion, HostCalls, InstanceLimits};
+use crate::contract::{Command, Conclusion, HostCalls, InstanceLimits};
 use crate::convert;
 use crate::failure::Failure;
 use crate::granted::CallPlace;
-use crate::pool::Pooled;
-use crate::store::{self, StoreData};
+use crate::pool::{Pooled, PooledInstance};
+use crate::store;
 use stead_common::limits;
 
-/// An instance that returned a [`Failure`], or whose call was dropped before its end, must not be
-/// used again.
-pub struct ActionInstance {
-    store: Store<StoreData>,
-    guest: action::Guest,
-    waits: bool,
-    spent: bool,
-}
+pub type ActionInstance = PooledInstance<action::Guest>;
 
 impl Pooled for ActionInstance {
     async fn start(
@@ -34,27 +25,21 @@ impl Pooled for ActionInstance {
         let (pre, indices, waits) = component.action()?;
         let mut store = component.action_store(limits, service);
         store::begin(&mut store, limits::GUEST_HOSTCALL_BYTES_MAX);
+        store.data_mut().clock.on_fiber = waits;
         let started = match waits {
-            true => {
-                store.data_mut().clock.run_on_fiber();
-                pre.instantiate_async(&mut store).await
-            }
+            true => pre.instantiate_async(&mut store).await,
             false => pre.instantiate(&mut store),
         };
         let loaded = started.and_then(|instance| indices.load(&mut store, &instance));
         let guest = store::end(&mut store, loaded)?;
-        Ok(Self { store, guest, waits, spent: false })
-    }
-
-    fn is_reusable(&self) -> bool {
-        !self.spent && self.store.data().memory.bytes <= limits::IDLE_INSTANCE_BYTES_MAX
+        Ok(Self { store, guest, spent: false })
     }
 }
 
 impl ActionInstance {
     /// Whether calls may use `host_calls` and wait. If not, `handle` is ready at the first poll.
     pub fn waits(&self) -> bool {
-        self.waits
+        self.store.data().clock.on_fiber
     }
 
     /// Handles one call. Dropping the future ends the guest where it waits.
@@ -81,7 +66,7 @@ impl ActionInstance {
         store::begin(&mut self.store, bytes_max);
         let metadata = convert::lower_metadata(command);
         let lowered = convert::lower_command(command, &metadata);
-        let answer = match self.waits {
+        let answer = match self.waits() {
             true => {
                 let handle = self.guest.func_handle();
                 let called = handle.call_async(&mut self.store, (service, lowered)).await;
@@ -94,16 +79,6 @@ impl ActionInstance {
         let conclusion = convert::conclusion(answer?)?;
         self.spent = false;
         Ok(conclusion)
-    }
-
-    /// What the last call added to its answer, since its last message if it streamed one.
-    pub fn take_answer_metadata(&mut self) -> Option<Box<AnswerMetadata>> {
-        self.store.data_mut().answer_metadata.take()
-    }
-
-    /// What the last call printed. Gone with the next call.
-    pub fn take_output(&mut self) -> Option<String> {
-        self.store.data_mut().take_output()
     }
 }
 

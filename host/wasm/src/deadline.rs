@@ -35,7 +35,8 @@ pub struct CallClock {
     since: Arc<AtomicU64>,
     long_calls: Arc<LongCalls>,
     long_call: Option<LongCall>,
-    on_fiber: bool,
+    /// Whether the calls of the store run on fibers.
+    pub on_fiber: bool,
 }
 
 impl CallClock {
@@ -50,11 +51,6 @@ impl CallClock {
             long_call: None,
             on_fiber: false,
         }
-    }
-
-    /// From now on, the store's calls run on fibers.
-    pub fn run_on_fiber(&mut self) {
-        self.on_fiber = true;
     }
 
     pub fn begin(&mut self) {

@@ -93,7 +93,7 @@ pub use engine::{Engine, EngineConfig};
 pub use failure::{Failure, ModuleError};
 pub use granted::{Outside, SecretValues};
 pub use instance::Instance;
-pub use pool::{Pool, PoolError, PoolPermit, Pooled};
+pub use pool::{Pool, PoolError, PoolPermit, Pooled, PooledInstance};
 pub use replicated::ReplicatedInstance;
 pub use sdk::needs_newer_host;
 pub use shared::SharedInstance;

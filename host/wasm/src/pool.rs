@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use wasmtime::Store;
 
 use crate::component::Component;
-use crate::contract::InstanceLimits;
+use crate::contract::{AnswerMetadata, InstanceLimits};
 use crate::failure::Failure;
+use crate::store::StoreData;
 use stead_common::clock::Instant;
 use stead_common::limits;
 
@@ -19,9 +21,32 @@ pub trait Pooled: Send + Sized + 'static {
         service: &str,
         limits: InstanceLimits,
     ) -> impl Future<Output = Result<Self, Failure>> + Send;
+}
 
+/// An instance with the exports `G`. It runs one call at a time. One that returned a [`Failure`], or
+/// whose call was dropped before its end, must not be used again.
+pub struct PooledInstance<G> {
+    pub(crate) store: Store<StoreData>,
+    pub(crate) guest: G,
+    /// From the begin of a call until it has ended well.
+    pub(crate) spent: bool,
+}
+
+impl<G> PooledInstance<G> {
     /// Whether it may serve another call.
-    fn is_reusable(&self) -> bool;
+    pub(crate) fn is_reusable(&self) -> bool {
+        !self.spent && self.store.data().memory.bytes <= limits::IDLE_INSTANCE_BYTES_MAX
+    }
+
+    /// What the last call added to its answer, since its last message if it streamed one.
+    pub fn take_answer_metadata(&mut self) -> Option<Box<AnswerMetadata>> {
+        self.store.data_mut().answer_metadata.take()
+    }
+
+    /// What the last call printed. Gone with the next call.
+    pub fn take_output(&mut self) -> Option<String> {
+        self.store.data_mut().take_output()
+    }
 }
 
 /// Cheap to clone.
@@ -117,10 +142,10 @@ impl<I: Pooled> Pool<I> {
     }
 }
 
-impl<I: Pooled> PoolPermit<I> {
+impl<G> PoolPermit<PooledInstance<G>> {
     /// Keeps the instance for another call, unless it failed, has grown large, or the pool has
     /// enough idle ones.
-    pub fn keep(self, instance: I) {
+    pub fn keep(self, instance: PooledInstance<G>) {
         if !instance.is_reusable() {
             return;
         }

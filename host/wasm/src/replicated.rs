@@ -2,23 +2,17 @@
 //! after the other, if their calls end well.
 
 use stead_crdt::Edit;
-use wasmtime::Store;
 
 use crate::bindings::replicated;
 use crate::component::Component;
-use crate::contract::{AnswerMetadata, Command, InstanceLimits, Outcome, Rejection};
+use crate::contract::{Command, InstanceLimits, Outcome, Rejection};
 use crate::convert;
 use crate::failure::Failure;
-use crate::pool::Pooled;
-use crate::store::{self, StoreData};
+use crate::pool::{Pooled, PooledInstance};
+use crate::store;
 use stead_common::limits;
 
-/// An instance that returned a [`Failure`] must not be used again.
-pub struct ReplicatedInstance {
-    store: Store<StoreData>,
-    guest: replicated::Guest,
-    spent: bool,
-}
+pub type ReplicatedInstance = PooledInstance<replicated::Guest>;
 
 impl Pooled for ReplicatedInstance {
     async fn start(
@@ -28,10 +22,6 @@ impl Pooled for ReplicatedInstance {
     ) -> Result<Self, Failure> {
         let (store, guest) = component.replicated(limits, service)?;
         Ok(Self { store, guest, spent: false })
-    }
-
-    fn is_reusable(&self) -> bool {
-        !self.spent && self.store.data().memory.bytes <= limits::IDLE_INSTANCE_BYTES_MAX
     }
 }
 
@@ -67,16 +57,6 @@ impl ReplicatedInstance {
         let edit = edit.ok_or_else(Failure::spent)?;
         self.spent = false;
         Ok((outcome, edit))
-    }
-
-    /// The metadata that the last call added to its answer.
-    pub fn take_answer_metadata(&mut self) -> Option<Box<AnswerMetadata>> {
-        self.store.data_mut().answer_metadata.take()
-    }
-
-    /// The text that the last call printed. The next call discards it.
-    pub fn take_output(&mut self) -> Option<String> {
-        self.store.data_mut().take_output()
     }
 }
 

@@ -1,24 +1,17 @@
 //! An instance of a module's views. Its calls are synchronous; it serves the next one if the call
 //! ended well.
 
-use wasmtime::Store;
-
 use crate::bindings::view;
 use crate::component::Component;
 use crate::contract::{InstanceLimits, StateChange};
 use crate::convert;
 use crate::failure::Failure;
-use crate::pool::{Pool, PoolError, Pooled};
-use crate::store::{self, StoreData};
+use crate::pool::{Pool, PoolError, Pooled, PooledInstance};
+use crate::store;
 use stead_common::clock::Instant;
 use stead_common::{Message, limits, text};
 
-/// An instance that returned a [`Failure`] must not be used again.
-pub struct ViewInstance {
-    store: Store<StoreData>,
-    guest: view::Guest,
-    spent: bool,
-}
+pub type ViewInstance = PooledInstance<view::Guest>;
 
 impl Pooled for ViewInstance {
     async fn start(
@@ -28,10 +21,6 @@ impl Pooled for ViewInstance {
     ) -> Result<Self, Failure> {
         let (store, guest) = component.view(limits, service)?;
         Ok(Self { store, guest, spent: false })
-    }
-
-    fn is_reusable(&self) -> bool {
-        !self.spent && self.store.data().memory.bytes <= limits::IDLE_INSTANCE_BYTES_MAX
     }
 }
 
@@ -65,7 +54,7 @@ impl ViewInstance {
 }
 
 impl Pool<ViewInstance> {
-    /// [`ViewInstance::update`] on an instance of the pool. `printed` gets what it prints.
+    /// Computes the change of a row on an instance of the pool. `printed` gets what it prints.
     pub async fn update(
         &self,
         deadline: Instant,
@@ -76,7 +65,7 @@ impl Pool<ViewInstance> {
     ) -> Result<Result<StateChange, String>, PoolError> {
         let (mut instance, permit) = self.take(deadline).await?;
         let update = instance.update(self.service(), entity_id, row, events);
-        if let Some(text) = instance.store.data_mut().take_output() {
+        if let Some(text) = instance.take_output() {
             printed(text);
         }
         let update = update?;
