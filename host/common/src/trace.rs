@@ -89,23 +89,12 @@ impl Tracer {
 
     /// The place of a call from outside. `field` finds a header of it.
     pub fn enter<'a>(&'static self, field: impl Fn(&str) -> Option<&'a str>) -> Trace {
-        let caller = field(TRACEPARENT).and_then(parent::read);
-        let is_recorded = match &caller {
-            Some((_, _, flags)) if self.follows_callers => flags.is_sampled(),
-            Some((trace_id, ..)) => self.samples(*trace_id),
-            None => {
-                let trace_id = RandomIdGenerator::default().new_trace_id();
-                return if self.samples(trace_id) {
-                    self.first(trace_id, Vec::new())
-                } else {
-                    Trace::default()
-                };
-            }
+        let Some(caller @ (trace_id, _, flags)) = field(TRACEPARENT).and_then(parent::read) else {
+            return self.begin(Vec::new());
         };
-        match caller {
-            Some(caller) if is_recorded => self.under(caller, field(TRACESTATE)),
-            _ => Trace::default(),
-        }
+        let is_recorded =
+            if self.follows_callers { flags.is_sampled() } else { self.samples(trace_id) };
+        if is_recorded { self.under(caller, field(TRACESTATE)) } else { Trace::default() }
     }
 
     /// Tells the functions of a call that is not recorded that it is not, if its caller has said something else.
@@ -120,14 +109,16 @@ impl Tracer {
         }
     }
 
-    /// Begins a trace of its own, for work that the host does by itself some time after the linked spans. The trace is
+    /// Begins a trace of its own. Work that the host does by itself is linked to the spans that caused it. The trace is
     /// recorded if one of these spans is, or if the sampler picks it.
     pub fn begin(&'static self, links: Vec<SpanContext>) -> Trace {
         let trace_id = RandomIdGenerator::default().new_trace_id();
-        match links.iter().any(SpanContext::is_sampled) || self.samples(trace_id) {
-            true => self.first(trace_id, links),
-            false => Trace::default(),
+        if !links.iter().any(SpanContext::is_sampled) && !self.samples(trace_id) {
+            return Trace::default();
         }
+        let (flags, state) = (TraceFlags::SAMPLED, TraceState::default());
+        let above = SpanContext::new(trace_id, SpanId::INVALID, flags, false, state);
+        Trace(Some(Arc::new(TracePlace { tracer: self, above, links })))
     }
 
     fn samples(&self, trace_id: TraceId) -> bool {
@@ -140,12 +131,6 @@ impl Tracer {
             &[],
         );
         sampled.decision == SamplingDecision::RecordAndSample
-    }
-
-    fn first(&'static self, trace_id: TraceId, links: Vec<SpanContext>) -> Trace {
-        let (flags, state) = (TraceFlags::SAMPLED, TraceState::default());
-        let above = SpanContext::new(trace_id, SpanId::INVALID, flags, false, state);
-        Trace(Some(Arc::new(TracePlace { tracer: self, above, links })))
     }
 
     fn under(
