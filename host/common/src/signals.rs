@@ -15,16 +15,15 @@ pub struct Signals {
 
 impl Signals {
     pub fn listen() -> io::Result<Self> {
-        let listen = |kind| signal(kind);
         // The default ends the process when a file reaches the limit of `ulimit -f`. While there is
         // a handler, the write fails instead, and the journal says that the disk is full.
-        drop(listen(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?);
+        drop(signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?);
         Ok(Self {
-            terminate: listen(SignalKind::terminate())?,
-            interrupt: listen(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
             hang_up: match is_ignored(SignalKind::hangup()) {
                 true => None,
-                false => Some(listen(SignalKind::hangup())?),
+                false => Some(signal(SignalKind::hangup())?),
             },
         })
     }

@@ -55,15 +55,9 @@ impl ChildTask {
                 ChildFailure::Unable(format!("cannot start {}: {error}", program.display()))
             })?;
         let finished = tokio::time::timeout(self.wall_max, finish(child, input)).await;
-        let (status, result, report) = match finished {
-            Ok(Ok(finished)) => finished,
-            Ok(Err(error)) => {
-                return Err(ChildFailure::Unable(format!("it cannot be reached: {error}")));
-            }
-            Err(_) => {
-                return Err(ChildFailure::Limit(format!("{} seconds", self.wall_max.as_secs())));
-            }
-        };
+        let (status, result, report) = finished
+            .map_err(|_| ChildFailure::Limit(format!("{} seconds", self.wall_max.as_secs())))?
+            .map_err(|error| ChildFailure::Unable(format!("it cannot be reached: {error}")))?;
         match status.code() {
             Some(0) => Ok(result),
             Some(code) => {

@@ -60,10 +60,7 @@ impl Engine {
         let mut configuration = configuration();
         configuration.with_host_memory(Arc::new(ArenaCreator(arena)));
         let wasmtime = wasmtime::Engine::new(&configuration).map_err(anyhow::Error::msg)?;
-        let cache = match &config.cache_dir {
-            Some(dir) => Some(Cache::open(dir, &wasmtime)?),
-            None => None,
-        };
+        let cache = config.cache_dir.map(|dir| Cache::open(&dir, &wasmtime)).transpose()?;
         start_epoch_clock(&wasmtime)?;
         Ok(Self {
             inner: Arc::new(Inner {

@@ -56,7 +56,7 @@ pub const SETTING_KEYS: [&str; 35] = [
 ];
 
 pub(super) struct Layers {
-    settings: Vec<(&'static str, RawSetting)>,
+    settings: HashMap<&'static str, RawSetting>,
 }
 
 impl Layers {
@@ -69,7 +69,7 @@ impl Layers {
             Some((path, text)) => parse(path, text)?,
             None => Vec::new(),
         };
-        let mut settings = Vec::new();
+        let mut settings = HashMap::new();
         for key in SETTING_KEYS {
             let flag = flags.remove(&key.replace('.', "_"));
             let found = match (flag, variable(key, environment)?) {
@@ -95,7 +95,7 @@ impl Layers {
         key: &str,
         parse: impl FnOnce(&RawSetting) -> Result<T, String>,
     ) -> Result<Option<T>, ConfigError> {
-        let Some(setting) = self.find(key) else { return Ok(None) };
+        let Some(setting) = self.settings.get(key) else { return Ok(None) };
         parse(setting)
             .map(Some)
             .map_err(|reason| ConfigError::Invalid { origin: setting.origin.clone(), reason })
@@ -103,11 +103,7 @@ impl Layers {
 
     /// The flag, the variable, or the file and key that a setting comes from.
     pub(super) fn origin(&self, key: &str) -> Option<String> {
-        self.find(key).map(|setting| setting.origin.clone())
-    }
-
-    fn find(&self, key: &str) -> Option<&RawSetting> {
-        self.settings.iter().find(|(name, _)| *name == key).map(|(_, setting)| setting)
+        self.settings.get(key).map(|setting| setting.origin.clone())
     }
 }
 
