@@ -1,6 +1,6 @@
 //! Runs cargo.
 
-use std::io::{IsTerminal, Read, stderr};
+use std::io::{BufReader, IsTerminal, Read, stderr};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -71,14 +71,10 @@ pub fn build(command: &mut Command) -> anyhow::Result<()> {
         .stderr(Stdio::piped())
         .spawn()
         .with_context(|| format!("cannot start {}", tools::show(command)))?;
-    let mut output = child.stderr.take().context("cargo has no standard error")?;
+    let output = child.stderr.take().context("cargo has no standard error")?;
     let mut progress = Progress { since: Instant::now(), shown: Instant::now(), line: Vec::new() };
-    let mut chunk = [0; 4096];
-    loop {
-        match output.read(&mut chunk)? {
-            0 => break,
-            length => chunk[..length].iter().for_each(|byte| progress.push(*byte)),
-        }
+    for byte in BufReader::new(output).bytes() {
+        progress.push(byte?);
     }
     progress.end_line();
     let status = child.wait()?;

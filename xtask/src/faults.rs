@@ -36,10 +36,7 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
             .env("STEAD_TEST_BINARY", &stead)
             .env("STEAD_TEST_GUESTS", guests::dir())
             .env("STEAD_TEST_NETWORKS", "required");
-        if let Some(filter) = filter {
-            test.arg(filter);
-        }
-        tools::run(&mut test)
+        tools::run(test.args(filter))
     })
 }
 

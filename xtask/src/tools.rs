@@ -247,19 +247,10 @@ pub fn output(command: &mut Command) -> anyhow::Result<String> {
 
 /// The command as a user would type it.
 pub fn show(command: &Command) -> String {
-    let mut text = String::from("`");
-    text.push_str(
-        &Path::new(command.get_program()).file_name().unwrap_or_default().to_string_lossy(),
-    );
-    for argument in command.get_args() {
-        text.push(' ');
-        let argument = argument.to_string_lossy();
-        if argument.contains([' ', '"', '{']) {
-            text.push_str(&format!("'{argument}'"));
-        } else {
-            text.push_str(&argument);
-        }
-    }
-    text.push('`');
-    text
+    let program = Path::new(command.get_program()).file_name().unwrap_or_default();
+    let arguments = command.get_args().map(|argument| match argument.to_string_lossy() {
+        argument if argument.contains([' ', '"', '{']) => format!(" '{argument}'"),
+        argument => format!(" {argument}"),
+    });
+    format!("`{}{}`", program.display(), arguments.collect::<String>())
 }

@@ -32,7 +32,7 @@ pub fn run(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<()> {
     for _ in 0..3 {
         nodes.start()?;
     }
-    steps::short("cluster", "three nodes share the shards", |_| nodes.settle(3))?;
+    steps::short("cluster", "three nodes share the shards", |_| nodes.settle())?;
     nodes.all[0].host.deploy(component)?;
 
     let doors = Arc::new(Doors::default());
@@ -56,12 +56,12 @@ pub fn run(stead: &Path, component: &Path, dir: &Path) -> anyhow::Result<()> {
             doors.open(&nodes);
             Ok(())
         })?;
-        steps::short("take over", "the other nodes own its shards", |_| nodes.settle(2))
+        steps::short("take over", "the other nodes own its shards", |_| nodes.settle())
     })?);
     phases.push(Phase::watch("one node added", &doors, || {
         nodes.start()?;
         doors.open(&nodes);
-        steps::short("balance", "the new node has its share of the shards", |_| nodes.settle(3))
+        steps::short("balance", "the new node has its share of the shards", |_| nodes.settle())
     })?);
     phases.push(Phase::watch("one node drained", &doors, || {
         let id = nodes.node_id(0)?;
@@ -123,7 +123,7 @@ impl Nodes {
     }
 
     /// Waits until every shard has an owner and each node holds at least 70 % of its fair share.
-    fn settle(&self, nodes: usize) -> anyhow::Result<()> {
+    fn settle(&self) -> anyhow::Result<()> {
         let deadline = Instant::now() + SETTLED_WITHIN;
         loop {
             let status = http::get(&self.all[0].host.admin, "/v1/cluster")?;
@@ -134,7 +134,7 @@ impl Nodes {
                 .map(|node| http::get(&node.host.admin, "/v1/node"))
                 .map(|node| Ok(number(&node?["shardsHeld"])))
                 .collect::<anyhow::Result<_>>()?;
-            let fair = total / nodes as u64;
+            let fair = total / self.all.len() as u64;
             if held.iter().sum::<u64>() == total && held.iter().all(|held| held * 10 >= fair * 7) {
                 return Ok(());
             }
