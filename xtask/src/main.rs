@@ -1,35 +1,21 @@
 //! The commands of this repository: `cargo xtask demo | test | faults | bench | guests | dist |
 //! ci-checks`.
 
-mod steps;
-
-mod tools;
-
-mod cargo;
-
-mod host;
-
-mod http;
-
-mod guests;
-
-mod languages;
-
-mod clients;
-
-mod demo;
-
-mod test;
-
-mod faults;
-
 mod bench;
-
-mod dist;
-
-mod pgo;
-
+mod cargo;
 mod checks;
+mod clients;
+mod demo;
+mod dist;
+mod faults;
+mod guests;
+mod host;
+mod http;
+mod languages;
+mod pgo;
+mod steps;
+mod test;
+mod tools;
 
 use std::process::ExitCode;
 

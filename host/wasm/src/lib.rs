@@ -5,77 +5,42 @@
 //! Begin with [`Engine::load`], which makes a [`Component`] of a module, and with [`Instance`],
 //! which holds the state of one entity.
 
-pub mod contract;
-
-pub mod failure;
-
-pub mod engine;
-
-mod validate;
-
-pub mod compile;
-
-pub mod child;
-
-mod cache;
-
-mod function_cache;
-
-mod linkers;
-
-pub mod component;
-
-pub mod instance;
-
-pub mod shared;
-
 pub mod action;
-
-pub mod view;
-
-pub mod replicated;
-
-pub mod pool;
-
-mod store;
-
-mod deadline;
-
-mod long_calls;
-
-mod slow_services;
-
-mod memory;
-
-mod resident;
-
 mod arena;
-
-mod convert;
-
-mod data;
-
 mod bindings;
-
+mod cache;
 mod calls;
-
+pub mod child;
+mod comments;
+pub mod compile;
+pub mod component;
+pub mod contract;
+mod convert;
+mod data;
+mod deadline;
+pub mod engine;
+pub mod failure;
 mod fetch;
-
+mod function_cache;
 mod granted;
-
 mod http;
-
+pub mod instance;
+mod linkers;
+mod long_calls;
+mod memory;
 mod output;
 mod output_buffer;
-
+pub mod pool;
+pub mod replicated;
+mod resident;
 mod response;
-
-mod comments;
-
 mod sdk;
-
 mod secrets;
-
+pub mod shared;
+mod slow_services;
+mod store;
+mod validate;
+pub mod view;
 mod wasi;
 
 #[cfg(any(test, feature = "testing"))]
