@@ -12,8 +12,8 @@ use stead_gateway::pages::AllowedHosts;
 use stead_gateway::server::{self, ServerOptions};
 use stead_gateway::services::Services;
 use stead_gateway::tls;
-use stead_gateway::tokens::TokenVerifier;
 use stead_node::{Gateway, NodeParts, ServingPort, ServingPorts};
+use stead_tokens::TokenVerifier;
 
 struct OpenedGateway {
     tls: Option<Arc<rustls::ServerConfig>>,

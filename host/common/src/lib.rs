@@ -41,3 +41,6 @@ pub use rollout::{Rollout, RolloutSteps};
 pub use status::{Code, Status};
 pub use task::spawn;
 pub use throttle::LogThrottle;
+
+/// Metadata with this prefix has the claims of the caller's token. Only the gateway sets it.
+pub const CLAIM: &str = "stead-claim-";

@@ -9,9 +9,8 @@ use tracing::Level;
 use crate::backend::CallContext;
 use crate::route::{Callee, Endpoint};
 use stead_common::clock::{self, Instant};
-use stead_common::{Code, Status};
+use stead_common::{CLAIM, Code, Status};
 use stead_otlp::access_log::{self, AccessRecord};
-use stead_runtime::request::CLAIM;
 
 const TARGET: &str = "stead_calls";
 

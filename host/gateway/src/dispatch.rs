@@ -105,7 +105,7 @@ async fn unary(
 ) -> Response<Body> {
     let mut head = Head::read(&parts.headers);
     if let Some(tokens) = &edge.options.tokens {
-        match Box::pin(tokens.claims(&parts.headers)).await {
+        match tokens.claims(&parts.headers, socket::bearer(&parts.headers)).await {
             Ok(claims) => head.metadata.extend(claims),
             Err(status) => return refused(parts.headers.get(CONTENT_TYPE), &status),
         }

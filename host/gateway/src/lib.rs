@@ -7,7 +7,6 @@ mod activity;
 mod connections;
 mod self_wake;
 pub mod tls;
-pub mod tokens;
 mod unread;
 mod wire;
 

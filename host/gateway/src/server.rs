@@ -31,7 +31,6 @@ use crate::incoming::UnreadBody;
 use crate::pages::AllowedHosts;
 use crate::self_wake::SelfWakes;
 use crate::socket::SocketSlot;
-use crate::tokens::TokenVerifier;
 use crate::unread::UnreadAnswers;
 use crate::{dispatch, tls};
 use stead_common::budget::Budget;
@@ -39,6 +38,7 @@ use stead_common::clock::{self, Instant};
 use stead_common::config::CorsConfig;
 use stead_common::telemetry::Metrics;
 use stead_common::{LogThrottle, limits};
+use stead_tokens::TokenVerifier;
 
 #[derive(Clone)]
 pub struct ServerOptions {

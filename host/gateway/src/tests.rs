@@ -11,3 +11,4 @@ mod refusals;
 mod routing;
 mod server;
 mod tls;
+mod tokens;

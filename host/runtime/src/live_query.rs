@@ -26,10 +26,10 @@ use crate::live_query::answer::AnswerRoom;
 use crate::live_query::publisher::Publisher;
 use crate::live_query::query::LiveQuery;
 use crate::registry::{Access, Kind, Method, Registry, Service};
-use crate::request::{AnswerId, CLAIM, Consistency, LiveRead, Request};
+use crate::request::{AnswerId, Consistency, LiveRead, Request};
 use crate::router::Router;
 use stead_common::telemetry::Metrics;
-use stead_common::{FairBudget, Status, clock, limits};
+use stead_common::{CLAIM, FairBudget, Status, clock, limits};
 
 pub use answer::LiveAnswer;
 pub use caller::LiveCaller;

@@ -27,7 +27,7 @@ mod wire;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use access::{Access, CLAIM};
+pub use access::Access;
 pub use consume::{Consume, Start};
 pub use deploy::{DeployRequest, Registry, Upload};
 pub use describe::describe_service;

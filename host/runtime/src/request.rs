@@ -14,11 +14,9 @@ use crate::output::OutputEntry;
 use crate::registry::{Live, Method, Service};
 use stead_common::clock::{self, Instant};
 use stead_common::trace::{Span, SpanKind, Trace};
-use stead_common::{Address, CallChain, Status, limits};
+use stead_common::{Address, CLAIM, CallChain, Status, limits};
 use stead_journal::{EffectId, Fence, TimerRow};
 use stead_wasm::{AnswerMetadata, Call, Command};
-
-pub use crate::registry::CLAIM;
 
 #[derive(Clone)]
 pub struct Request {

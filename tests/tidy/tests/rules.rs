@@ -19,6 +19,7 @@ const CRATES: &[&str] = &[
     "host/otlp/src",
     "host/admin/src",
     "host/node/src",
+    "host/tokens/src",
     "host/gateway/src",
     "host/cli/src",
     "host/src",

@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
 
-use crate::tokens::bearer;
 use stead_common::clock::{self, Instant};
 use stead_common::config::Secret;
 use stead_common::{Status, backoff, limits};
+use stead_tokens::bearer;
 
 pub struct Gate {
     /// SHA-256 of the token, so that both sides of a comparison have the same length.

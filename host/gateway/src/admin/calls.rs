@@ -15,12 +15,12 @@ use crate::backend::{Backend, CallContext};
 use crate::route::Callee;
 use crate::services::Services;
 use crate::stream::source::AnswerSource;
-use crate::tokens::TokenVerifier;
 use stead_admin::{Admin, decoded_message};
 use stead_codec::transcode;
 use stead_common::{Address, Code, Seq, Status};
 use stead_runtime::action::Replies;
 use stead_runtime::action::stream::Messages;
+use stead_tokens::TokenVerifier;
 
 /// The functions of the services port, and the check of their callers' tokens.
 #[derive(Clone)]
@@ -119,7 +119,7 @@ impl OperatorCalls {
         };
         let value = HeaderValue::try_from(format!("Bearer {token}"))
             .map_err(|_| Status::invalid_argument("token is not a JSON Web Token"))?;
-        tokens.claims(&HeaderMap::from_iter([(header::AUTHORIZATION, value)])).await
+        tokens.claims(&HeaderMap::from_iter([(header::AUTHORIZATION, value)]), None).await
     }
 }
 

@@ -3,10 +3,7 @@
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, MethodDescriptor};
 
-use stead_common::Status;
-
-/// Metadata with this prefix has the claims of the caller's token. Only the gateway sets it.
-pub const CLAIM: &str = "stead-claim-";
+use stead_common::{CLAIM, Status};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Access {

@@ -8,7 +8,7 @@ use jsonwebtoken::jwk::{JwkSet, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Header};
 use tokio::sync::Mutex;
 
-use crate::tokens::fetch;
+use crate::fetch;
 use stead_common::clock::{self, Instant};
 use stead_common::config::KeySource;
 use stead_common::{Status, limits};

@@ -1,4 +1,6 @@
 //! Who calls: the claims of JSON Web Tokens, which reach functions as metadata.
+//!
+//! The futures are boxed, so that they are compiled here and not in each crate that polls them.
 
 mod fetch;
 mod keys;
@@ -6,16 +8,15 @@ mod signatures;
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, header};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Validation, decode, decode_header};
 use serde_json::{Map, Value};
 
-use crate::socket;
-use crate::tokens::keys::TokenKeys;
+use crate::keys::TokenKeys;
 use stead_common::config::JwtConfig;
-use stead_common::{Status, text};
-use stead_runtime::request::CLAIM;
+use stead_common::{CLAIM, Status, text};
 
 /// Checks the tokens of callers.
 pub struct TokenVerifier {
@@ -26,24 +27,40 @@ pub struct TokenVerifier {
 
 impl TokenVerifier {
     /// Fails if the keys are in a file that cannot be read.
-    pub async fn open(config: &JwtConfig) -> anyhow::Result<Self> {
-        signatures::install();
-        Ok(Self {
-            keys: TokenKeys::open(&config.keys).await?,
-            issuers: config.issuers.clone(),
-            audiences: config.audiences.clone(),
+    pub fn open(config: &JwtConfig) -> BoxFuture<'_, anyhow::Result<Self>> {
+        Box::pin(async move {
+            signatures::install();
+            Ok(Self {
+                keys: TokenKeys::open(&config.keys).await?,
+                issuers: config.issuers.clone(),
+                audiences: config.audiences.clone(),
+            })
         })
     }
 
     /// The claims of the caller's token, as metadata. None if there is no token; a token that is not valid is refused.
-    pub async fn claims(&self, headers: &HeaderMap) -> Result<Vec<(String, String)>, Status> {
+    ///
+    /// `offered` is a token that came in another way. It counts if there is no header `authorization`.
+    pub fn claims<'a>(
+        &'a self,
+        headers: &'a HeaderMap,
+        offered: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, Status>> {
+        Box::pin(self.read(headers, offered))
+    }
+
+    async fn read(
+        &self,
+        headers: &HeaderMap,
+        offered: Option<&str>,
+    ) -> Result<Vec<(String, String)>, Status> {
         let token = match headers.get(header::AUTHORIZATION) {
             Some(value) => bearer(value.as_bytes()).ok_or_else(|| {
                 Status::unauthenticated(
                     "header authorization must be `Bearer` and a token; the host knows no other scheme",
                 )
             })?,
-            None => match socket::bearer(headers) {
+            None => match offered {
                 Some(token) => token.as_bytes(),
                 None => return Ok(Vec::new()),
             },

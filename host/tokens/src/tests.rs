@@ -2,7 +2,7 @@ use std::io::Write as _;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use http::{HeaderValue, Request};
+use http::HeaderValue;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
@@ -10,8 +10,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::server::ServerOptions;
-use crate::testing::open_with;
 use stead_common::config::KeySource;
 use stead_common::{Code, clock};
 
@@ -60,7 +58,7 @@ async fn tokens_are_refused_with_the_reason() {
         claims[name] = value;
         with_secret(claims)
     };
-    assert!(verifier.claims(&bearer_header(&with_secret(good.clone()))).await.is_ok());
+    assert!(verifier.claims(&bearer_header(&with_secret(good.clone())), None).await.is_ok());
     let mut changed = with_secret(good.clone());
     changed.replace_range(changed.len() - 6..changed.len() - 4, "xx");
     let unsigned = token(json!({ "alg": "none" }), good.clone(), |_| Vec::new());
@@ -74,40 +72,10 @@ async fn tokens_are_refused_with_the_reason() {
         (unsigned, "not a JSON Web Token"),
         ("nonsense".into(), "not a JSON Web Token"),
     ] {
-        let status = verifier.claims(&bearer_header(&token)).await.unwrap_err();
+        let status = verifier.claims(&bearer_header(&token), None).await.unwrap_err();
         assert_eq!(status.code, Code::Unauthenticated);
         assert!(status.message.contains(reason), "{reason}: {}", status.message);
     }
-}
-
-#[tokio::test]
-async fn functions_see_the_claims_and_nobody_can_forge_them() {
-    let (_file, verifier) = with_secret_file().await;
-    let tokens = Some(Arc::new(verifier));
-    let port = open_with(ServerOptions { tokens, ..ServerOptions::default() }).await;
-    let claims = json!({
-        "exp": 4_000_000_000_u64, "iss": "https://id.example", "aud": "shop", "sub": "ada",
-        "realm": { "roles": ["buyer", "admin"] }, "verified": true,
-    });
-    let request = |authorization: &str| {
-        Request::post("/edge.Edge/Metadata")
-            .header("content-type", "application/json")
-            .header("stead-claim-sub", "forged")
-            .header("authorization", authorization)
-    };
-    let answer = port.send(request(&format!("Bearer {}", with_secret(claims))), "{}").await;
-    let expected = [
-        "stead-claim-aud=shop",
-        "stead-claim-exp=4000000000",
-        "stead-claim-iss=https://id.example",
-        "stead-claim-realm.roles=admin",
-        "stead-claim-realm.roles=buyer",
-        "stead-claim-sub=ada",
-        "stead-claim-verified=true",
-    ];
-    assert_eq!(answer.json()["tags"], json!(expected));
-    let refused = port.send(request("Bearer x"), "{}").await;
-    assert_eq!((refused.status.as_u16(), refused.header("www-authenticate")), (401, "Bearer"));
 }
 
 /// Serves the newest key of a list, one for each request.
@@ -140,13 +108,13 @@ async fn an_unknown_key_is_fetched_but_not_too_often() {
         let sign = |message: &[u8]| pair.sign(&random, message).unwrap().as_ref().to_vec();
         bearer_header(&token(json!({ "alg": "ES256", "kid": id }), claims.clone(), sign))
     };
-    assert!(verifier.claims(&signed_by("old")).await.is_ok());
-    let early = verifier.claims(&signed_by("new")).await.unwrap_err();
+    assert!(verifier.claims(&signed_by("old"), None).await.is_ok());
+    let early = verifier.claims(&signed_by("new"), None).await.unwrap_err();
     assert!(early.message.contains("names the key \"new\""), "{}", early.message);
     tokio::time::pause();
     tokio::time::advance(stead_common::limits::TOKEN_KEYS_READ_EVERY_MIN).await;
     tokio::time::resume();
-    assert!(verifier.claims(&signed_by("new")).await.is_ok());
+    assert!(verifier.claims(&signed_by("new"), None).await.is_ok());
 }
 
 #[tokio::test]
