@@ -1,5 +1,5 @@
-//! What operators can ask of a node: the methods of `stead.admin.v1.Admin`. They take and return messages. The gateway
-//! serves them on the admin port.
+//! The gRPC services of the host itself: `stead.admin.v1.Admin`, and server reflection. Their methods take and return
+//! messages, and know no protocol. The gateway serves them.
 
 mod canary;
 mod cluster;
@@ -19,6 +19,7 @@ mod node;
 mod output;
 mod page;
 mod pseudonyms;
+pub mod reflection;
 mod secrets;
 mod shadow;
 mod trial;

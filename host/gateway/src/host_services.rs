@@ -7,8 +7,8 @@ use stead_proto::grpc::health::v1::HealthCheckRequest;
 
 use crate::backend::Streamed;
 use crate::health::Health;
-use crate::reflection::{Reflection, host_files};
 use crate::route::{Callee, Endpoint};
+use stead_admin::reflection::{Reflection, host_files};
 use stead_codec::transcode;
 use stead_common::Status;
 use stead_common::limits::HEALTH_REQUEST_BYTES_MAX;
@@ -45,7 +45,7 @@ impl HostServices {
             (
                 "ServerReflectionInfo",
                 Streamed { input: Some(input), replies: Some(replies), .. },
-            ) => reflection.answer(input, replies).boxed(),
+            ) => reflection.answer(input, replies),
             _ => std::future::ready(Err(missing(endpoint))).boxed(),
         };
         answered.map(|ended| ended.map(|()| Bytes::new())).boxed()

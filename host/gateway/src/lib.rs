@@ -46,7 +46,6 @@ pub mod services;
 mod health;
 mod host_services;
 mod openapi;
-mod reflection;
 
 #[cfg(test)]
 mod testing;

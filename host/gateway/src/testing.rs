@@ -23,9 +23,9 @@ use crate::body::Body;
 use crate::health::Health;
 use crate::host_services::HostServices;
 use crate::incoming::RequestContent;
-use crate::reflection::Reflection;
 use crate::route::{Callee, Endpoint, Routes};
 use crate::server::{ServerOptions, serve};
+use stead_admin::reflection::Reflection;
 use stead_common::budget::Budget;
 use stead_common::{Code, Message, Status, limits};
 

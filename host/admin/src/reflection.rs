@@ -6,6 +6,7 @@ mod catalogue;
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use prost::Message as _;
 use prost_reflect::DescriptorPool;
 use stead_proto::grpc::reflection::v1::{ServerReflectionRequest, ServerReflectionResponse};
@@ -42,7 +43,15 @@ impl Reflection {
         Self { catalogue: Arc::new(catalogue) }
     }
 
-    pub async fn answer(self, mut requests: Input, replies: Replies) -> Result<(), Status> {
+    pub fn answer(
+        self,
+        requests: Input,
+        replies: Replies,
+    ) -> BoxFuture<'static, Result<(), Status>> {
+        Box::pin(self.converse(requests, replies))
+    }
+
+    async fn converse(self, mut requests: Input, replies: Replies) -> Result<(), Status> {
         let output = replies.open();
         let mut session = Session::default();
         while let Some(request) = requests.next().await {
