@@ -1,84 +1,53 @@
-//! Puts the gateway in front of a node: the backend and the options of each port.
+//! The network ports of a node. Each serves gRPC, gRPC-Web, Connect and HTTP/JSON over HTTP/1.1 and HTTP/2. The
+//! services port calls deployed functions; the admin port has the admin API.
 
-use std::sync::Arc;
+pub mod server;
 
-use futures_util::future::BoxFuture;
-use tokio::net::TcpListener;
+mod activity;
+mod connections;
+mod self_wake;
+pub mod tls;
+mod unread;
+mod wire;
 
-use stead_common::config::Config;
-use stead_common::limits;
-use stead_gateway::admin::{AdminBackend, OperatorCalls};
-use stead_gateway::pages::AllowedHosts;
-use stead_gateway::server::{self, ServerOptions};
-use stead_gateway::services::Services;
-use stead_gateway::tls;
-use stead_node::{Gateway, NodeParts, ServingPort, ServingPorts};
-use stead_tokens::TokenVerifier;
+mod answer_metadata;
+pub mod backend;
+pub mod body;
+mod call_log;
+mod conversions;
+mod cors;
+mod dispatch;
+mod edge_span;
+mod etag;
+mod exchange;
+mod head;
+mod incoming;
+pub mod pages;
+mod protocol;
 
-struct OpenedGateway {
-    tls: Option<Arc<rustls::ServerConfig>>,
-    tokens: Option<Arc<TokenVerifier>>,
-}
+mod connect;
+mod durable_stream;
+mod grpc;
+mod http_json;
+mod socket;
+mod stream;
 
-pub fn open(config: &Config) -> BoxFuture<'_, anyhow::Result<Box<dyn Gateway>>> {
-    Box::pin(async move {
-        let tls = config.tls.as_ref().map(tls::load).transpose()?;
-        let tokens = match &config.jwt {
-            Some(jwt) => Some(Arc::new(TokenVerifier::open(jwt).await?)),
-            None => None,
-        };
-        Ok(Box::new(OpenedGateway { tls, tokens }) as _)
-    })
-}
+mod query;
+mod raw_body;
 
-impl Gateway for OpenedGateway {
-    fn serve(
-        self: Box<Self>,
-        config: &Config,
-        node: NodeParts,
-        services_listener: TcpListener,
-        admin_listener: TcpListener,
-    ) -> anyhow::Result<ServingPorts> {
-        let Self { tls, tokens } = *self;
-        let NodeParts { admin, router, views, live_queries, connections_max } = node;
-        let services = Services::new(&admin, router, views, live_queries);
-        let services =
-            Arc::new(services.checking_tokens(tokens.is_some()).describing_itself(config.openapi));
-        let calls = OperatorCalls { services: services.clone(), tokens: tokens.clone() };
-        let metrics = admin.metrics.clone();
-        let admin = Arc::new(AdminBackend::new(admin, calls, config.admin_token.as_ref())?);
+pub mod journal_pages;
+pub mod route;
+pub mod template;
 
-        let names = &config.allowed_hosts[..];
-        // Over TLS, a page of another name would not get past the certificate.
-        let is_local = config.listen.ip().is_loopback() && tls.is_none();
-        let services_options = ServerOptions {
-            hosts: AllowedHosts::new(is_local, names),
-            tls,
-            cors: config.cors.clone(),
-            tokens,
-            traces: true,
-            connections_max,
-            metrics,
-            shutdown_max: limits::DRAIN_MAX,
-            ..ServerOptions::default()
-        };
-        // Without TLS and CORS, since only local tools use it; its connections have limits of their
-        // own. No page has the token.
-        let admin_names = if config.admin_token.is_none() { names } else { &[] };
-        let admin_options = ServerOptions {
-            hosts: AllowedHosts::new(config.admin_token.is_none(), admin_names),
-            connections_max: limits::ADMIN_CONNECTIONS_MAX,
-            request_bodies_bytes_max: limits::ADMIN_REQUEST_BODIES_BYTES_MAX,
-            shutdown_max: limits::ADMIN_DRAIN_MAX,
-            ..ServerOptions::default()
-        };
-        Ok(ServingPorts {
-            services: ServingPort::start(|stop| {
-                server::serve(services_listener, services, services_options, stop)
-            }),
-            admin: ServingPort::start(|stop| {
-                server::serve(admin_listener, admin, admin_options, stop)
-            }),
-        })
-    }
-}
+pub mod admin;
+pub mod error;
+pub mod services;
+
+mod health;
+mod host_services;
+mod openapi;
+
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod tests;

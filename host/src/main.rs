@@ -1,9 +1,10 @@
-//! Stead: a host for stateful functions in WebAssembly. This crate joins the command line, the node and
-//! the gateway. ARCHITECTURE.md is the map.
+//! Stead: a host for stateful functions in WebAssembly. This crate has the gateway, and joins it with the node and the
+//! command line. ARCHITECTURE.md is the map.
 
 #[cfg(target_env = "gnu")]
 mod allocator;
 mod gateway;
+mod ports;
 
 fn main() -> std::process::ExitCode {
     #[cfg(target_env = "gnu")]
@@ -11,5 +12,5 @@ fn main() -> std::process::ExitCode {
     unsafe {
         allocator::configure();
     }
-    stead_cli::main(|config| stead_node::run(config, gateway::open))
+    stead_cli::main(|config| stead_node::run(config, ports::open))
 }

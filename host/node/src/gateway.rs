@@ -1,4 +1,4 @@
-//! What a node needs of its gateway. The node does not depend on that crate, so a change there does not rebuild it.
+//! What a node needs of its gateway. The node does not depend on the gateway, so a change there does not rebuild it.
 
 use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;

@@ -20,7 +20,6 @@ const CRATES: &[&str] = &[
     "host/admin/src",
     "host/node/src",
     "host/tokens/src",
-    "host/gateway/src",
     "host/cli/src",
     "host/src",
     "guest-sdk/src",

@@ -1,0 +1,92 @@
+//! One reader of a stream. It waits for events as the caller of a live method does, so it notices nothing of shards that
+//! move and of nodes that die.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt as _, TryFutureExt as _};
+
+use crate::gateway::durable_stream::extent::StreamExtent;
+use crate::gateway::durable_stream::position::ReadStart;
+use crate::gateway::journal_pages::JournalPages;
+use stead_common::clock::Instant;
+use stead_common::{Address, Status, limits};
+use stead_runtime::live_query::LiveCaller;
+
+pub struct StreamReader {
+    pages: JournalPages,
+    address: Address,
+    pub extent: StreamExtent,
+    /// The offset after the last event that was read.
+    pub position: u64,
+    /// The live call begins when the reader first waits.
+    changes: BoxStream<'static, Result<StreamExtent, Status>>,
+}
+
+impl StreamReader {
+    pub fn new(
+        pages: JournalPages,
+        address: Address,
+        extent: StreamExtent,
+        start: ReadStart,
+        live: BoxFuture<'static, Result<LiveCaller, Status>>,
+    ) -> Result<Self, Status> {
+        let position = match start {
+            ReadStart::Beginning => extent.before,
+            ReadStart::Now => extent.last,
+            ReadStart::After(offset) => offset,
+        };
+        extent.check(position)?;
+        let answers =
+            live.map_ok(|mut caller| stream::poll_fn(move |cx| caller.poll_next(cx).map(Some)));
+        let changes = answers
+            .try_flatten_stream()
+            .map(|answer| StreamExtent::of(answer.map(|answer| answer.reply.clone())));
+        Ok(Self { pages, address, extent, position, changes: changes.boxed() })
+    }
+
+    pub fn is_up_to_date(&self) -> bool {
+        self.position == self.extent.last
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.is_up_to_date() && self.extent.is_closed
+    }
+
+    /// Returns when there are events to read, when the stream is closed, or at `until`.
+    pub async fn wait(&mut self, until: Instant) -> Result<(), Status> {
+        while self.is_up_to_date() && !self.extent.is_closed {
+            let Ok(Some(extent)) = tokio::time::timeout_at(until, self.changes.next()).await else {
+                break;
+            };
+            let extent = extent?;
+            // Other readers share the live call, whose answer may be older than this reader's first.
+            if extent.newest > self.extent.newest {
+                extent.check_follows(&self.extent, self.position)?;
+                self.extent = extent;
+            }
+        }
+        Ok(())
+    }
+
+    /// None if the page has nothing for the client.
+    pub async fn next_page(&mut self) -> Result<Option<Bytes>, Status> {
+        let (mut position, mut pieces, mut bytes) = (self.position, Vec::new(), 0);
+        loop {
+            let wanted = self.extent.page_after(position, &self.address);
+            let (after, last) = (wanted.after, wanted.last);
+            let page = self.pages.read(wanted).await?;
+            position += page.end - after;
+            bytes += page.data.as_ref().map_or(0, Bytes::len);
+            pieces.extend(page.data);
+            // A page that has room left goes on in the next part of a fork.
+            let is_full = page.end < last
+                || bytes >= limits::DURABLE_STREAM_PAGE_BYTES
+                || position - self.position >= limits::DURABLE_STREAM_PAGE_EVENTS as u64;
+            if is_full || position == self.extent.last {
+                self.position = position;
+                return Ok(self.extent.format.concat(pieces));
+            }
+        }
+    }
+}

@@ -1,0 +1,307 @@
+//! The services port: routes calls to the deployed functions.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http::{Method as HttpMethod, Request as HttpRequest, Response};
+use tokio::sync::watch;
+
+use crate::gateway::backend::{Backend, CallContext, Streamed};
+use crate::gateway::body::Body;
+use crate::gateway::call_log::LoggedCall;
+use crate::gateway::head::Head;
+use crate::gateway::health::Health;
+use crate::gateway::host_services::HostServices;
+use crate::gateway::incoming::RequestContent;
+use crate::gateway::journal_pages::JournalPages;
+use crate::gateway::openapi::OpenApi;
+use crate::gateway::route::{Callee, Endpoint, Routes};
+use stead_admin::reflection::Reflection;
+use stead_admin::{Admin, OPENAPI_PATH};
+use stead_common::clock::Instant;
+use stead_common::{CallChain, Status};
+use stead_runtime::action::Actions;
+use stead_runtime::action::Replies;
+use stead_runtime::consumer::Views;
+use stead_runtime::document::DocumentSession;
+use stead_runtime::entity::RememberedAnswer;
+use stead_runtime::live_query::{LiveCaller, LiveQueries};
+use stead_runtime::registry::{DocumentMethod, Kind, Live, Method, Registry, Service};
+use stead_runtime::request::{AnswerId, Consistency, Request, SentBy};
+use stead_runtime::router::Router;
+
+pub struct Services {
+    registry: Registry,
+    router: Router,
+    actions: Actions,
+    views: Views,
+    live_queries: LiveQueries,
+    /// Turns true once, when the node is about to stop.
+    draining: watch::Receiver<bool>,
+    journal_pages: JournalPages,
+    host: HostServices,
+    /// The routes of the live revision. The first request after a deployment replaces them.
+    routes: ArcSwap<Routes>,
+    checks_tokens: bool,
+    openapi: Option<Arc<OpenApi>>,
+}
+
+impl Services {
+    pub fn new(node: &Admin, router: Router, views: Views, live_queries: LiveQueries) -> Self {
+        let (registry, draining) = (node.registry.clone(), node.readiness.draining());
+        let routes = ArcSwap::from_pointee(routes_of(&registry.live()));
+        let host = HostServices {
+            health: Health::new(registry.clone(), draining.clone()),
+            reflection: Reflection::live(registry.clone()),
+        };
+        Self {
+            journal_pages: JournalPages::new(node.journal.clone(), registry.clone()),
+            registry,
+            router,
+            actions: node.actions.clone(),
+            views,
+            live_queries,
+            draining,
+            host,
+            routes,
+            checks_tokens: false,
+            openapi: None,
+        }
+    }
+
+    /// Whether the port checks the tokens of callers. Then methods may demand them.
+    pub fn checking_tokens(self, checks_tokens: bool) -> Self {
+        Self { checks_tokens, ..self }
+    }
+
+    /// Whether the port tells everybody what it serves, as OpenAPI.
+    pub fn describing_itself(self, is_described: bool) -> Self {
+        Self { openapi: is_described.then(Arc::default), ..self }
+    }
+
+    /// Checks the caller's access. A refusal ends the call in the log.
+    fn admit(
+        &self,
+        logged: LoggedCall,
+        method: &Method,
+        context: &CallContext,
+    ) -> Result<LoggedCall, Status> {
+        match method.access.check(&method.path, &context.metadata, self.checks_tokens) {
+            Ok(()) => Ok(logged),
+            Err(status) => logged.end(Err(status)),
+        }
+    }
+}
+
+fn routes_of(live: &Live) -> Routes {
+    let endpoints = live.services.values().flat_map(|service| {
+        service.methods.values().filter(|method| !method.access.is_internal).map(|method| {
+            let (service, method) = (service.clone(), method.clone());
+            let descriptor = method.descriptor.clone();
+            Endpoint::new(descriptor, Callee::Function { service, method })
+        })
+    });
+    let mut routes = Routes::new(endpoints.chain(HostServices::endpoints()));
+    routes.with_answer_metadata =
+        live.modules.iter().any(|module| module.component.sets_answer_metadata());
+    for fault in routes.faults() {
+        tracing::warn!(revision = %live.revision, "not served by HTTP template: {fault}");
+    }
+    routes.generation = live.generation;
+    routes
+}
+
+fn request(
+    endpoint: &Endpoint,
+    service: &Arc<Service>,
+    method: &Arc<Method>,
+    payload: Bytes,
+    context: CallContext,
+) -> Request {
+    Request {
+        service: service.clone(),
+        method: method.clone(),
+        payload,
+        metadata: context.metadata,
+        idempotency_key: context.idempotency_key,
+        deadline: context.deadline,
+        request_id: context.request_id,
+        trace: context.trace,
+        consistency: context.consistency.or(endpoint.consistency).unwrap_or_default(),
+        chain: CallChain::default(),
+        has_timeout: context.has_timeout,
+        answer_metadata: context.answer_metadata,
+        sent_by: SentBy::Client,
+        live: None,
+        fresh: None,
+    }
+}
+
+impl Backend for Services {
+    fn routes(&self) -> Arc<Routes> {
+        let known = self.routes.load_full();
+        if known.generation == self.registry.generation() {
+            return known;
+        }
+        // After a deployment several requests may build the routes at the same time. If an older value is stored
+        // last, the next request replaces it.
+        let known = Arc::new(routes_of(&self.registry.live()));
+        self.routes.store(known.clone());
+        known
+    }
+
+    fn call<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+        payload: Bytes,
+        context: CallContext,
+    ) -> BoxFuture<'a, Result<Bytes, Status>> {
+        Box::pin(async move {
+            let Callee::Function { service, method } = &endpoint.callee else {
+                return self.host.call(endpoint, payload);
+            };
+            let logged =
+                self.admit(LoggedCall::begin(endpoint, &payload, &context), method, &context)?;
+            let answer = if service.kind == Kind::View {
+                Box::pin(self.views.call(service, method, &payload)).await
+            } else {
+                let request = request(endpoint, service, method, payload, context);
+                match service.kind {
+                    Kind::Action => Box::pin(self.actions.call(request, None)).await,
+                    _ => self.router.call(request).await,
+                }
+            };
+            logged.end(answer)
+        })
+    }
+
+    fn remembered(
+        &self,
+        endpoint: &Endpoint,
+        payload: &[u8],
+        head: &Head<'_>,
+        generation: u64,
+        arrived: Instant,
+    ) -> Option<Arc<RememberedAnswer>> {
+        let Callee::Function { service, method } = &endpoint.callee else { return None };
+        let consistency = head.consistency.or(endpoint.consistency).unwrap_or_default();
+        if consistency != Consistency::Leased
+            || head.idempotency_key.is_some()
+            || LoggedCall::is_wanted()
+        {
+            return None;
+        }
+        method.access.check(&method.path, &head.metadata, self.checks_tokens).ok()?;
+        self.router.entities().remembered(service, method, payload, generation, arrived)
+    }
+
+    fn live(
+        &self,
+        endpoint: &Endpoint,
+        payload: Bytes,
+        context: CallContext,
+        seen: Option<AnswerId>,
+    ) -> BoxFuture<'static, Result<LiveCaller, Status>> {
+        let Callee::Function { service, method } = &endpoint.callee else {
+            return Box::pin(ready(Err(Status::internal("a method of the host is not live"))));
+        };
+        // A reader of a durable stream waits after a call, which is logged.
+        let logged = match method.is_durable_stream {
+            true => LoggedCall::default(),
+            false => LoggedCall::begin(endpoint, &payload, &context),
+        };
+        let admitted = self.admit(logged, method, &context);
+        let connection = context.connection;
+        let request = request(endpoint, service, method, payload, context);
+        let live_queries = self.live_queries.clone();
+        Box::pin(async move {
+            let logged = admitted?;
+            logged.end(live_queries.call(&request, seen, connection).await)
+        })
+    }
+
+    fn document(
+        &self,
+        endpoint: &Endpoint,
+        document: DocumentMethod,
+        payload: Bytes,
+        context: CallContext,
+    ) -> Result<BoxFuture<'static, Result<DocumentSession, Status>>, Status> {
+        let Callee::Function { service, method } = &endpoint.callee else {
+            return Err(Status::internal("a method of the host has no document"));
+        };
+        let logged =
+            self.admit(LoggedCall::begin(endpoint, &payload, &context), method, &context)?;
+        let request = request(endpoint, service, method, payload, context);
+        let (router, registry) = (self.router.clone(), self.registry.clone());
+        let draining = self.draining.clone();
+        Ok(Box::pin(async move {
+            logged.end(DocumentSession::open(router, registry, draining, request, document).await)
+        }))
+    }
+
+    fn stream(
+        &self,
+        endpoint: &Endpoint,
+        call: Streamed,
+        context: CallContext,
+    ) -> BoxFuture<'static, Result<Bytes, Status>> {
+        let Callee::Function { service, method } = &endpoint.callee else {
+            return self.host.stream(endpoint, call);
+        };
+        let Streamed { payload, input, replies } = call;
+        let logged = LoggedCall::begin(endpoint, &payload, &context);
+        let logged = match self.admit(logged, method, &context) {
+            Ok(logged) => logged,
+            Err(status) => return Box::pin(ready(Err(status))),
+        };
+        let output = replies.map(Replies::open);
+        let request = request(endpoint, service, method, payload, context);
+        let (actions, router) = (self.actions.clone(), self.router.clone());
+        Box::pin(async move {
+            let answer = match output {
+                Some(output) if request.method.is_streamed_command => {
+                    router.stream(request, output).await.map(|()| Bytes::new())
+                }
+                Some(output) => actions.stream(request, input, output).await.map(|()| Bytes::new()),
+                None => actions.call(request, input).await,
+            };
+            logged.end(answer)
+        })
+    }
+
+    fn journal_pages(&self) -> Option<&JournalPages> {
+        Some(&self.journal_pages)
+    }
+
+    fn wants(&self, path: &str) -> bool {
+        path == OPENAPI_PATH && self.openapi.is_some()
+    }
+
+    /// A function that has this path comes first.
+    fn intercept(
+        &self,
+        request: HttpRequest<RequestContent>,
+    ) -> BoxFuture<'_, Result<Response<Body>, HttpRequest<RequestContent>>> {
+        Box::pin(async move {
+            // Before the routes: if a deployment comes between the two, the next request makes a new document.
+            let live = self.registry.live();
+            let routes = self.routes();
+            let is_taken = || routes.templates.find("GET", &[&OPENAPI_PATH[1..]]).is_some();
+            match &self.openapi {
+                Some(openapi)
+                    if matches!(*request.method(), HttpMethod::GET | HttpMethod::HEAD)
+                        && !is_taken() =>
+                {
+                    Ok(openapi
+                        .answer(live, routes.clone(), self.checks_tokens, request.headers())
+                        .await)
+                }
+                _ => Err(request),
+            }
+        })
+    }
+}
