@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use stead_common::limits;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::eventually::becomes;
@@ -116,6 +117,21 @@ async fn a_view_is_listed_by_page_in_order_and_by_filter() {
     let filtered = host.services.get(&path).await.ok();
     let of_name = filtered["items"].as_array().expect("rows");
     assert!(of_name.iter().all(|row| row["name"] == name) && !of_name.is_empty(), "{filtered}");
+}
+
+#[tokio::test]
+async fn a_filter_finds_a_row_behind_more_bytes_than_one_read_returns() {
+    let host = host().await;
+    let large = "n".repeat(limits::ROWS_READ_BYTES_MAX / 16);
+    for quantity in 1..=20 {
+        let (product, name) =
+            (format!("p{quantity}"), if quantity < 20 { &large } else { "wanted" });
+        let count = json!({"productId": product, "name": name, "quantity": quantity});
+        host.services.post("/com.example.hotitems.Item/Count", &count).await.ok();
+    }
+    catches_up(&host, "view:com.example.hotitems.HotItems@1").await;
+    let list = host.services.get("/hot-items?orderBy=quantity&name=wanted").await.ok();
+    assert_eq!(list["items"], json!([{"productId": "p20", "name": "wanted", "quantity": "20"}]));
 }
 
 #[tokio::test]
