@@ -86,9 +86,11 @@ async fn sleep(
     Ok((slept,))
 }
 
-/// Passes on what the guest has printed, so that it can be seen while the guest waits.
-pub fn flush_output(store: &mut StoreContextMut<'_, StoreData>) {
+/// Must come before the guest waits for the host. What it has printed can be seen meanwhile.
+pub fn suspend(store: &mut StoreContextMut<'_, StoreData>) {
     let data = store.data_mut();
+    // A long call that waits must not keep its turn: it may wait for another long call.
+    data.clock.end();
     let output = data.take_output();
     if let (Some(output), Some(host_calls)) = (output, &mut data.host_calls) {
         host_calls.printed(output);
@@ -98,11 +100,8 @@ pub fn flush_output(store: &mut StoreContextMut<'_, StoreData>) {
 fn host_calls<'a>(
     store: &'a mut StoreContextMut<'_, StoreData>,
 ) -> wasmtime::Result<&'a mut dyn HostCalls> {
-    flush_output(store);
-    let data = store.data_mut();
-    // A long call that waits must not keep its turn: it may wait for another long call.
-    data.clock.end();
-    match &mut data.host_calls {
+    suspend(store);
+    match &mut store.data_mut().host_calls {
         Some(host_calls) => Ok(&mut **host_calls),
         None => Err(wasmtime::Error::new(ONLY_ACTIONS)),
     }

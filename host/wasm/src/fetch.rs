@@ -12,7 +12,7 @@ use wasmtime_wasi_http::{DEFAULT_FORBIDDEN_HEADERS, Error, RequestOptions, WasiB
 
 use crate::bindings::stead::function::http as wit;
 use crate::bindings::stead::function::types;
-use crate::calls::{flush_output, resume};
+use crate::calls::{resume, suspend};
 use crate::contract::Rejection;
 use crate::convert;
 use crate::failure::Interrupt;
@@ -54,7 +54,7 @@ async fn fetch(
     let Some(granted) = store.data().granted.clone() else {
         return Err(wasmtime::Error::new(ONLY_ACTIONS));
     };
-    flush_output(&mut store);
+    suspend(&mut store);
     let answer = exchange(granted, request).await;
     resume(&mut store);
     Ok((answer.map_err(convert::lower_rejection),))

@@ -131,6 +131,37 @@ async fn wasi_http_has_the_same_grants() {
 }
 
 #[tokio::test]
+async fn a_long_call_that_waits_for_an_answer_leaves_its_turn_to_others() {
+    let host = Host::start().await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let origin = format!("http://{}", listener.local_addr().expect("an address"));
+    deploy_guest(&host, WASI_GUEST, &[&origin]).await.ok();
+    // More than there are turns.
+    let calls = std::thread::available_parallelism().map_or(2, |count| count.get() + 1);
+    for way in ["with-wasi", "with-the-sdk"] {
+        let url = format!("{origin}/after-computing/{way}");
+        let answer_when_all_have_asked = async {
+            let mut waiting = Vec::new();
+            while waiting.len() < calls {
+                let mut stream = listener.accept().await.expect("a connection").0;
+                let mut head = Vec::new();
+                while !head.ends_with(b"\r\n\r\n") {
+                    head.push(stream.read_u8().await.expect("a request"));
+                }
+                waiting.push(stream);
+            }
+            for stream in &mut waiting {
+                let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
+                stream.write_all(answer).await.expect("the action still waits");
+            }
+        };
+        let all = futures_util::future::join_all((0..calls).map(|_| fetched(&host, &url)));
+        let (answers, ()) = tokio::join!(all, answer_when_all_have_asked);
+        assert!(answers.iter().all(|answer| answer["status"] == 200), "{way}: {answers:?}");
+    }
+}
+
+#[tokio::test]
 async fn what_cannot_be_fetched_is_refused_and_the_function_goes_on() {
     let host = Host::start().await;
     let outside = Outside::start().await;

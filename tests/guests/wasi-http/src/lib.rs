@@ -1,5 +1,8 @@
 //! The service of `examples/http-bridge`, on top of `wasi:http`. That is part of WASI, so `cargo xtask guests`
 //! builds this guest for wasm32-wasip2.
+//!
+//! For a path with `/after-computing` it becomes a long call first. For one that ends with `/with-the-sdk` it uses
+//! `stead:function/http`.
 
 mod api {
     stead_sdk::include_proto!("com.example.bridge");
@@ -21,6 +24,13 @@ impl HttpBridge for Bridge {
     ) -> Outcome<Self, HttpResponse> {
         if request.method.is_empty() {
             request.method = "GET".to_owned();
+        }
+        if request.url.contains("/after-computing") {
+            (0..200_000_000_u32).for_each(|step| _ = std::hint::black_box(step));
+        }
+        if request.url.ends_with("/with-the-sdk") {
+            let answer = ctx.fetch(stead_sdk::HttpRequest::new(request.method, request.url))?;
+            return ctx.reply(HttpResponse { status: answer.status.into(), ..Default::default() });
         }
         match outgoing::fetch(request) {
             Ok(response) => ctx.reply(response),
