@@ -154,6 +154,7 @@ async fn what_cannot_be_a_socket_is_refused_with_a_reason() {
     let (status, body) = refused(&format!("/{SERVICE}/GetCart"), &[]).await;
     assert!(status == 400 && body.contains("does not stream"), "{status}: {body}");
     assert_eq!(refused("/nothing/here", &[]).await.0, 404);
+    assert_eq!(refused("//carts/ada/live", &[]).await.0, 404);
     let evil = ("origin", "http://evil.example");
     assert_eq!(refused("/carts/ada/live", &[evil]).await.0, 403);
 

@@ -32,6 +32,7 @@ use crate::gateway::http_json;
 use crate::gateway::route::{Callee, Endpoint};
 use crate::gateway::socket::conversation::Conversation;
 use crate::gateway::socket::handshake::Handshake;
+use crate::gateway::template;
 use stead_common::Status;
 use stead_runtime::registry::DocumentMethod;
 
@@ -105,7 +106,7 @@ fn call(exchange: &Exchange<'_>) -> Result<(Arc<Endpoint>, Option<Bytes>), Statu
     if let Some(endpoint) = exchange.routes.by_path.get(uri.path()) {
         return Ok((endpoint.clone(), None));
     }
-    let segments: Vec<&str> = uri.path().trim_start_matches('/').split('/').collect();
+    let segments = template::segments(uri.path());
     let templates = &exchange.routes.templates;
     let post = templates.find("POST", &segments);
     let document = post.filter(|binding| document_method(&binding.endpoint).is_some());
