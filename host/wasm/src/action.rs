@@ -69,7 +69,9 @@ impl ActionInstance {
         let answer = match self.waits() {
             true => {
                 let handle = self.guest.func_handle();
-                let called = handle.call_async(&mut self.store, (service, lowered)).await;
+                let watcher = self.store.data().clock.watcher();
+                let called =
+                    watcher.run(handle.call_async(&mut self.store, (service, lowered))).await;
                 called.map(|(conclusion,)| conclusion)
             }
             false => self.guest.call_handle(&mut self.store, service, lowered),

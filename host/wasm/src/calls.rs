@@ -89,7 +89,7 @@ async fn sleep(
 /// Must come before the guest waits for the host. What it has printed can be seen meanwhile.
 pub fn suspend(store: &mut StoreContextMut<'_, StoreData>) {
     let data = store.data_mut();
-    // A long call that waits must not keep its turn: it may wait for another long call.
+    // The host may run another long call before this one stands still.
     data.clock.end();
     let output = data.take_output();
     if let (Some(output), Some(host_calls)) = (output, &mut data.host_calls) {

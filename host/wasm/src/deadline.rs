@@ -9,13 +9,17 @@
 //!   tokio that it blocks, and another thread takes over the worker. An action's call runs on a
 //!   fiber, which can simply yield.
 //! - Long calls take turns on the processors (`long_calls.rs`).
+//! - An action that has waited for the host begins again as a short call.
 //! - At the deadline, the call ends with an error. Only processor time counts: a guest is not to
 //!   blame for a busy machine.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
 use wasmtime::UpdateDeadline;
@@ -30,13 +34,42 @@ pub struct CallClock {
     service: Arc<str>,
     ticks: u32,
     processor_time: Duration,
-    /// What the thread's processor clock showed when the guest went on last, in nanoseconds. A fiber
-    /// may go on on another thread.
-    since: Arc<AtomicU64>,
+    shared: Arc<SharedClock>,
     long_calls: Arc<LongCalls>,
-    long_call: Option<LongCall>,
     /// Whether the calls of the store run on fibers.
     pub on_fiber: bool,
+}
+
+/// The part of a clock that is also used while the guest stands still.
+#[derive(Default)]
+struct SharedClock {
+    /// What the thread's processor clock showed when the guest went on last, in nanoseconds. A fiber
+    /// may go on on another thread.
+    since: AtomicU64,
+    long_call: Mutex<Option<LongCall>>,
+    /// The fiber stands still in [`pause`].
+    is_pausing: AtomicBool,
+    /// The fiber has waited for the host since the last tick.
+    has_waited: AtomicBool,
+}
+
+/// Notices when a call on a fiber waits for the host.
+pub struct WaitWatcher(Arc<SharedClock>);
+
+impl WaitWatcher {
+    /// A long call that waits gives up its turn, because it may wait for long, or for another long call.
+    pub async fn run<T>(self, call: impl Future<Output = T>) -> T {
+        let mut call = pin!(call);
+        poll_fn(|cx| {
+            let polled = call.as_mut().poll(cx);
+            if polled.is_pending() && !self.0.is_pausing.load(Ordering::Relaxed) {
+                *self.0.long_call.lock() = None;
+                self.0.has_waited.store(true, Ordering::Relaxed);
+            }
+            polled
+        })
+        .await
+    }
 }
 
 impl CallClock {
@@ -46,9 +79,8 @@ impl CallClock {
             service,
             ticks: 0,
             processor_time: Duration::ZERO,
-            since: Arc::default(),
+            shared: Arc::default(),
             long_calls,
-            long_call: None,
             on_fiber: false,
         }
     }
@@ -59,7 +91,13 @@ impl CallClock {
     }
 
     pub fn end(&mut self) {
-        self.long_call = None;
+        if self.was_long() {
+            *self.shared.long_call.lock() = None;
+        }
+    }
+
+    pub fn watcher(&self) -> WaitWatcher {
+        WaitWatcher(self.shared.clone())
     }
 
     /// Whether the last call was a long one.
@@ -69,9 +107,12 @@ impl CallClock {
 
     /// wasmtime calls this at each tick, on the guest's stack. The guest goes on when it returns.
     pub fn tick(&mut self) -> Result<UpdateDeadline, Interrupt> {
+        if self.shared.has_waited.swap(false, Ordering::Relaxed) {
+            self.begin();
+        }
         self.ticks = self.ticks.saturating_add(1);
         let now = nanos();
-        let before = self.since.swap(now, Ordering::Relaxed);
+        let before = self.shared.since.swap(now, Ordering::Relaxed);
         if self.ticks == 1 {
             return Ok(UpdateDeadline::Continue(1));
         }
@@ -84,17 +125,19 @@ impl CallClock {
         if !self.on_fiber && !on_worker() {
             return Ok(UpdateDeadline::Continue(1));
         }
-        let call = match &mut self.long_call {
+        let mut long_call = self.shared.long_call.lock();
+        let call = match &mut *long_call {
             Some(call) => call,
             None => {
                 self.long_calls.slow_services.became_long(&self.service, self.processor_time);
                 let call = self.long_calls.enter(&self.service, !self.on_fiber)?;
-                self.long_call.insert(call)
+                long_call.insert(call)
             }
         };
         let turn = (!call.goes_on(had)).then(|| call.turn());
+        drop(long_call);
         match self.on_fiber {
-            true => Ok(UpdateDeadline::YieldCustom(1, Box::pin(pause(turn, self.since.clone())))),
+            true => Ok(UpdateDeadline::YieldCustom(1, Box::pin(pause(turn, self.shared.clone())))),
             false => self.pause_on_worker(turn),
         }
     }
@@ -128,12 +171,14 @@ fn on_worker() -> bool {
 }
 
 /// Lets other tasks of the worker run, then waits for the call's turn.
-async fn pause(turn: Option<Arc<Notify>>, since: Arc<AtomicU64>) {
+async fn pause(turn: Option<Arc<Notify>>, clock: Arc<SharedClock>) {
+    clock.is_pausing.store(true, Ordering::Relaxed);
     match turn {
         Some(turn) => turn.notified().await,
         None => tokio::task::yield_now().await,
     }
-    since.store(nanos(), Ordering::Relaxed);
+    clock.is_pausing.store(false, Ordering::Relaxed);
+    clock.since.store(nanos(), Ordering::Relaxed);
 }
 
 fn nanos() -> u64 {
@@ -142,8 +187,6 @@ fn nanos() -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::AtomicBool;
-
     use super::*;
     use crate::fixtures::{Guest, command, engine, instance_limits};
     use crate::{Component, Failure, InstanceLimits};

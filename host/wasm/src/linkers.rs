@@ -46,16 +46,10 @@ impl Linkers {
         http::add_only_http_to_linker_async(&mut sending)?;
         // A request's body is a stream, so waiting for streams is waiting for the host.
         sending.allow_shadowing(true);
-        poll::add_to_linker::<StoreData, WasiTable>(&mut sending, table_for_waiting)?;
-        streams::add_to_linker::<StoreData, WasiTable>(&mut sending, table_for_waiting)?;
+        poll::add_to_linker::<StoreData, WasiTable>(&mut sending, |data| data.ctx().table)?;
+        streams::add_to_linker::<StoreData, WasiTable>(&mut sending, |data| data.ctx().table)?;
         Ok(Self { synchronous, calling, sending })
     }
-}
-
-/// wasmtime-wasi calls this before each use of a pollable or a stream. A long call that may wait gives up its turn.
-fn table_for_waiting(data: &mut StoreData) -> &mut ResourceTable {
-    data.clock.end();
-    data.ctx().table
 }
 
 struct WasiTable;
