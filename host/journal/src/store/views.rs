@@ -123,6 +123,8 @@ pub(crate) fn indexed(value: &[u8]) -> &[u8] {
 pub trait ViewStore {
     async fn view_row(&self, view: &str, key: &str) -> Result<Option<ViewRow>, StoreError>;
 
+    /// At most `query.limit` rows. Fewer if they have [`ROWS_READ_BYTES_MAX`](stead_common::limits::ROWS_READ_BYTES_MAX)
+    /// or more, counted by [`Message::size`].
     async fn view_rows(&self, view: &str, query: &ViewQuery) -> Result<Vec<ViewRow>, StoreError>;
 
     /// Rows of a view with all of their indexed fields, ordered by key (bytewise): at most `limit`,

@@ -115,9 +115,8 @@ impl Views {
                 false => limits::VIEW_ROWS_READ,
             };
             let rows = self.journal.view_rows(rows, &plan.query).await.map_err(from_store)?;
-            // A store also ends a read when it has many bytes, which each store counts in its own way.
             let bytes: usize = rows.iter().map(|row| row.message.size()).sum();
-            let is_last = rows.len() < plan.query.limit && bytes < limits::ROWS_READ_BYTES_MAX / 2;
+            let is_last = rows.len() < plan.query.limit && bytes < limits::ROWS_READ_BYTES_MAX;
             for row in rows {
                 let data = &row.message.data;
                 if plan.matches(view, data)? && !page.add(data, size) {
