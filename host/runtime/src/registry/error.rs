@@ -76,7 +76,20 @@ impl DeployError {
             Self::Refused(refusal) => refusal.may_pass(),
             Self::Describe(failure) => failure.may_pass(),
             Self::Journal(_) => true,
-            _ => false,
+            Self::Invalid(_)
+            | Self::UnknownModule(_)
+            | Self::UnknownRevision(_)
+            | Self::NoEarlierRevision
+            | Self::WouldOrphan { .. }
+            | Self::JournalTaken { .. }
+            | Self::Unreadable(_)
+            | Self::Incompatible(_)
+            | Self::Overtaken(_)
+            | Self::CanaryRuns { .. }
+            | Self::NoCanary
+            | Self::ShadowRuns
+            | Self::VerificationsRun
+            | Self::Damaged(_) => false,
         }
     }
 }
