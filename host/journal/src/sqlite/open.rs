@@ -4,6 +4,7 @@
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use sqlx::migrate::{MigrateError, Migrator};
@@ -97,7 +98,7 @@ pub(super) async fn read_in(
         index: index.into(),
         types: types.into(),
         poisoned: OnceLock::new(),
-        closing: false.into(),
+        closing: AtomicBool::new(false),
         packing: 0.into(),
         wake: Arc::default(),
         files,

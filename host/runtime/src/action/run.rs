@@ -100,8 +100,8 @@ impl Inner {
             }
             Err(PoolError::Failed(failure)) => return Err(self.crashed(&request, "", &failure)),
         };
-        let random = || self.seeds.next_u64();
-        let command = request.command(clock::unix_ms(), random(), random);
+        let (seed, random_id) = (self.seeds.next_u64(), || self.seeds.next_u64());
+        let command = request.command(clock::unix_ms(), seed, random_id);
         let request = Arc::new(request);
         let output = output.map(Arc::new);
         let broken = Arc::new(Mutex::new(None));

@@ -42,6 +42,7 @@ pub(super) struct Inner {
     pub(super) residents: Arc<Residents>,
     pub(super) loader: Arc<Loader>,
     pub(super) outbox: Arc<Outbox>,
+    /// The task that follows writes has only a weak reference.
     _timers: Arc<Timers>,
     /// Permits to evaluate live methods.
     pub(super) live_reads: Arc<FairPermits<JournalName>>,
