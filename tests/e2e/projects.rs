@@ -62,18 +62,20 @@ async fn a_new_rust_project_passes_its_tests_and_can_be_deployed() {
 async fn dev_serves_a_project_and_its_changes() {
     let parent = tempfile::tempdir().expect("a directory");
     let dir = rust_project(parent.path(), "tea-shop").await;
+    let source = dir.join("src/lib.rs");
+    replace(&source, "= command;", r#"= command; stead_sdk::println!("adding {item}");"#);
     let mut dev = Dev::start(stead_for_rust(), &dir, &[]);
     let client = dev.client().await;
     let example = dev.says("curl ").await;
     assert!(example.contains("/tea-shop/ada/items") && example.contains(r#""quantity":1"#));
     let tea = json!({"item": "tea", "quantity": 2});
     client.post("/tea-shop/ada/items", &tea).await.ok();
+    dev.says("ada | adding tea").await;
     let call = dev.says("TeaShop/Add").await;
     assert!(call.contains("ada") && call.ends_with("ok"), "{call}");
     client.post("/tea-shop/ada/items", &json!({"item": ""})).await;
     assert!(dev.says("TeaShop/Add").await.contains("invalid_argument: name an item"));
 
-    let source = dir.join("src/lib.rs");
     let first = std::fs::read(&source).expect("the source");
     replace(&source, "quantity == 0", "quantity == oops");
     dev.says("the code from before still serves").await;

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::output::{Printer, Tone, printable};
 
 /// What the host logs. The call's own line says why it failed.
-pub const FILTER: &str = "warn,stead_node::banner=info,stead_calls=debug,stead::guest=debug,\
+pub const FILTER: &str = "warn,stead_node::banner=info,stead_calls=debug,stead::output=debug,\
                           stead::gateway::exchange=off";
 
 /// Fields of every line, and those that say nothing in the log of one project.
@@ -33,8 +33,8 @@ pub fn show(line: &Value, out: &Printer) {
             let call = call(text("method"), text("entity"), took);
             out.text(&format!("{call}  {}", out.paint(tone, &result)));
         }
-        "stead::guest" => {
-            let entity = text("entity").rsplit('/').next().unwrap_or_default();
+        "stead::output" => {
+            let entity = text("entity");
             for printed in text("message").lines() {
                 out.text(&format!("  {} | {}", printable(entity), printable(printed)));
             }
