@@ -104,7 +104,11 @@ pub fn ensure_node() -> anyhow::Result<()> {
 /// Checks for the PostgreSQL server programs, and installs them if apt and root are there.
 pub fn ensure_postgres() -> anyhow::Result<()> {
     ensure!(
-        is_provided(has_postgres, &["postgresql"], "for the PostgreSQL servers that tests start")?,
+        find_or_install(
+            has_postgres,
+            &["postgresql"],
+            "for the PostgreSQL servers that tests start"
+        )?,
         "PostgreSQL's `initdb` was not found; clusters for tests and demos need a private server. \
          Install it with `apt-get install postgresql`, `dnf install postgresql-server` or \
          `brew install postgresql`"
@@ -116,7 +120,7 @@ pub fn ensure_postgres() -> anyhow::Result<()> {
 pub fn ensure_valgrind() -> anyhow::Result<()> {
     let has_valgrind = || runs("valgrind", "--version");
     ensure!(
-        is_provided(has_valgrind, &["valgrind"], "to count the instructions of the host")?,
+        find_or_install(has_valgrind, &["valgrind"], "to count the instructions of the host")?,
         "`valgrind` was not found; it counts the instructions of the host. Install it with \
          `apt-get install valgrind` or `dnf install valgrind`"
     );
@@ -126,7 +130,9 @@ pub fn ensure_valgrind() -> anyhow::Result<()> {
 /// Installs Chromium if apt and root are there. Without it, the tests of the console are skipped.
 pub fn find_chromium() {
     let has_chromium = || runs("chromium", "--version");
-    if !is_provided(has_chromium, &["chromium"], "for the tests of the console").unwrap_or(false) {
+    if !find_or_install(has_chromium, &["chromium"], "for the tests of the console")
+        .unwrap_or(false)
+    {
         steps::detail("tests of the console are skipped: they need `apt-get install chromium`");
     }
 }
@@ -136,7 +142,7 @@ pub fn ensure_clang() -> anyhow::Result<()> {
     const NOTHING: [&str; 6] = ["--target=wasm32", "-c", "-xc", "/dev/null", "-o", "/dev/null"];
     let compiles = || output(Command::new("clang").args(NOTHING)).is_ok();
     ensure!(
-        is_provided(compiles, &["clang"], "for the engine of the TypeScript SDK")?,
+        find_or_install(compiles, &["clang"], "for the engine of the TypeScript SDK")?,
         "the TypeScript SDK needs a clang that compiles to WebAssembly; install one with \
          `apt-get install clang`, `dnf install clang` or `brew install llvm`"
     );
@@ -155,7 +161,7 @@ pub fn ensure_clang_for_wasm() -> anyhow::Result<()> {
         "libprotobuf-dev",
     ];
     ensure!(
-        is_provided(has_clang_for_wasm, &PACKAGES, "for the cart in C")?,
+        find_or_install(has_clang_for_wasm, &PACKAGES, "for the cart in C")?,
         "make, protoc, or clang with a C library for WebAssembly was not found; install them with \
          `apt-get install {}`",
         PACKAGES.join(" ")
@@ -182,7 +188,7 @@ fn has_clang_for_wasm() -> bool {
 }
 
 /// Whether a tool is there. If it is missing, installs its Debian packages if apt and root are there.
-fn is_provided(
+fn find_or_install(
     is_there: impl Fn() -> bool,
     packages: &[&str],
     what_for: &str,
