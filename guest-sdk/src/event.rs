@@ -157,7 +157,9 @@ impl IntoEvents<NoEvents> for NoEvents {
 
 #[doc(hidden)]
 pub fn unknown_event(type_name: &str) -> String {
-    format!("no event of this entity is of type {type_name}")
+    format!(
+        "the code does not know the event type {type_name}; keep it, or declare it as an older event"
+    )
 }
 
 #[cfg(test)]

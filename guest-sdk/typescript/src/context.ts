@@ -361,7 +361,7 @@ export class ActionContext extends CommandContext {
 
 export function unknownEvent(typeName: string | undefined): string {
   if (typeName === undefined) return "the event does not know its type: create it with the type, as in ItemAdded({ .. })";
-  return `no event of this entity is of type ${typeName}`;
+  return `the code does not know the event type ${typeName}; keep it, or declare it as an older event`;
 }
 
 /** Whole milliseconds. */

@@ -88,7 +88,7 @@ test("functions whose events nobody knows, or that lead in a circle, are refused
   class A extends Account {}
   // TypeScript would refuse it: see build.test.ts.
   eventSourced(A, { ...ENTITY, older: [older(Paid, () => Balance())] as any });
-  expect(() => scenario(A, "ada").given(Paid()).state).toThrow("no event of this entity is of type test.Balance");
+  expect(() => scenario(A, "ada").given(Paid()).state).toThrow("the code does not know the event type test.Balance");
   class B extends Account {}
   eventSourced(B, { ...ENTITY, older: [older(Paid, () => PaidCents()), older(PaidCents, () => Paid())] });
   expect(() => scenario(B, "ada").given(Paid()).state).toThrow("the functions for older events lead from test.Paid in a circle");
@@ -129,7 +129,7 @@ test("a test goes on with an entity that a host has stored", () => {
 
 const [first, second, third] = FIXTURE.events;
 const FAULTS: [string, object, string][] = [
-  ["an unknown event", { events: [first, { ...second, type: "test.Unheard" }] }, "ada.json: event 2 (test.Unheard): no event of this entity is of type test.Unheard"],
+  ["an unknown event", { events: [first, { ...second, type: "test.Unheard" }] }, "ada.json: event 2 (test.Unheard): the code does not know the event type test.Unheard; keep it, or declare it as an older event"],
   ["an event that apply throws at", { events: [first, second, stored(3, PaidIn, {})] }, "ada.json: event 3 (test.PaidIn):  is no currency"],
   ["a snapshot of the host that gives another state", { snapshot: stored(2, Balance, { cents: 5 }) }, "the host's snapshot after event 2, and the events after it"],
   [

@@ -77,7 +77,7 @@ pub enum Failure {
     #[error("malformed answer: {reason}")]
     Malformed { reason: String },
     /// The guest cannot read its own state or events.
-    #[error("the guest refused its own {what}: {reason}")]
+    #[error("the module cannot read the stored {what}: {reason}")]
     Refused { what: &'static str, reason: String },
     /// The host is at fault, not the guest: it had no memory for an instance, or no thread for a
     /// long call.

@@ -144,7 +144,7 @@ export function picture(entity: EventSourcedEntity): unknown {
 
 export function encode(types: readonly MessageType[], event: Typed<object>): Message {
   const type = types.find((type) => type.$type === event.$type);
-  if (!type) throw new Error(`no event of this entity is of type ${event.$type}`);
+  if (!type) throw new Error(`the code does not know the event type ${event.$type}`);
   return { typeName: type.$type, data: type.encode(event) };
 }
 
