@@ -428,9 +428,10 @@ pub(crate) fn state(service: &Service, folded: StateAt) -> api::GetStateResponse
     let Some(state) = folded.state else {
         let (json, note) = match service.kind {
             Kind::Value => (Some(json::from_json(serde_json::Value::Null)), ""),
-            Kind::Workflow => {
-                (None, "the state of a workflow is in its events: see `stead entity events`")
-            }
+            Kind::Workflow => (
+                None,
+                "a workflow has a status instead of a state; its query methods answer it, and `stead entity events` shows its steps",
+            ),
             Kind::EventSourced | Kind::Replicated | Kind::Action | Kind::View => {
                 (None, "the function takes no snapshots, so its state cannot be shown")
             }

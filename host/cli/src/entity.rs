@@ -205,9 +205,11 @@ async fn state(args: EntityStateArgs, out: &Printer) -> Result<(), Failed> {
         out.json(&render::state(&state));
         return Ok(());
     }
-    out.say(&format!("after event {}: {}", state.seq, if_any(&state.r#type, "no state")));
+    let without_type = if_any(&state.note, "no state");
+    out.say(&format!("after event {}: {}", state.seq, if_any(&state.r#type, &without_type)));
     match &state.json {
         Some(json) => out.answer(&render::to_json(json).to_string()),
+        None if state.r#type.is_empty() => {}
         None if state.data.is_empty() => out.say(&state.note),
         None => {
             let size = units::size(state.data.len() as u64);
