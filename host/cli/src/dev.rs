@@ -150,7 +150,7 @@ impl DevSession<'_> {
             modules: vec![module.digest.clone()],
             force: true,
             allow: self.allow.clone(),
-            // What it cannot read is shown below, and may be deleted.
+            // Unreadable journals are shown below, and the user may delete them.
             verify: Scope::None.into(),
             ..Default::default()
         };

@@ -39,7 +39,7 @@ struct Inner {
     gone: parking_lot::Mutex<Vec<ResourceAny>>,
 }
 
-/// Whoever has it may call the guest.
+/// The right to call the guest.
 pub(crate) struct Running {
     pub(crate) store: Store<StoreData>,
     guest: entity::Guest,

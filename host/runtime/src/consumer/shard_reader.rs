@@ -241,7 +241,7 @@ impl ShardPosition {
         self.waiting().count()
     }
 
-    /// Ends all pauses after failures: a newer module may have mended their cause.
+    /// Ends all pauses after failures: a newer module may have repaired their cause.
     pub fn forgive(&mut self) {
         (self.retry_at, self.failures) = (None, 0);
         self.laggards.values_mut().for_each(|laggard| laggard.due_ms = 0);

@@ -60,7 +60,7 @@ async fn follow(inner: Arc<Inner>, key: QueryKey, answers: Arc<Broadcast>, query
             Err(status) => {
                 let since = *failing_since.get_or_insert_with(clock::now);
                 if !may_pass(&status) || since.elapsed() >= limits::LIVE_RETRIED_FOR {
-                    // Who calls from now on begins anew.
+                    // Later callers get a new query.
                     inner.forget(&key, &query);
                     answers.send(Err(status));
                     return;

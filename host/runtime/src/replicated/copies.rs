@@ -32,7 +32,7 @@ struct Part {
     entities: IndexMap<Address, ReplicaCopy>,
     /// None after a change.
     hash: Option<u64>,
-    /// Who wants to know of changes. The number counts them.
+    /// Wakes the watchers of the entity. The number counts its changes.
     watched: HashMap<Address, watch::Sender<u64>>,
 }
 

@@ -98,7 +98,7 @@ impl Conversation {
         let mut sender = may_send.then_some(to_function);
         let mut pings = tokio::time::interval(limits::SOCKET_PING_EVERY);
         loop {
-            // What the function has not asked for keeps further messages back.
+            // A message that the function has not read yet holds the next ones back.
             let is_full = first.is_some();
             let next = tokio::select! {
                 message = poll_fn(|cx| source.poll_next(cx)) => Next::Answer(message),
