@@ -159,7 +159,7 @@ async fn what_a_crash_left_is_delivered_at_start_and_once_in_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_effect_whose_target_crashes_is_tried_again_and_then_parked() {
+async fn an_effect_whose_target_crashes_is_tried_again_and_then_a_dead_letter() {
     let node = TestNode::with(&[EVERY_KIND]).await;
     let crashing = json!({"effect": {"id": "t", "actions": [{"crash": {}}]}});
     node.tell("m", json!([emit("x"), crashing, effect("t", "after")])).await.unwrap();

@@ -67,7 +67,7 @@ async fn dead_letters(model: &Model) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn an_effect_for_a_target_that_was_removed_is_parked_until_it_is_there_again() {
+async fn an_effect_for_a_target_that_was_removed_is_a_dead_letter_until_it_is_there_again() {
     let few_tries = Options::default().argument("--effect-tries=3");
     let model = Model::with(few_tries, BESIDE_EVERY_KIND).await;
     model.state("e1", &[]).await;

@@ -130,9 +130,9 @@ pub async fn delays_effects_gives_them_up_and_retries_them(mut fixture: impl Fix
     fixture.commit(&[EntityWrite { effects, ..write("a", 0, 1) }]).await;
     let error = || String::from("UNAVAILABLE: \0 away");
     let later = ShardChange::EffectLater { id: id(1), tries: 3, due_ms: 77, error: error() };
-    let park = |n| ShardChange::EffectDeadLetter { id: id(n), tries: 20, error: error() };
+    let give_up = |n| ShardChange::EffectDeadLetter { id: id(n), tries: 20, error: error() };
     let gone = ShardChange::EffectDeadLetter { id: id(9), tries: 1, error: error() };
-    fixture.shard_writes([later, park(2), park(3), gone]).await;
+    fixture.shard_writes([later, give_up(2), give_up(3), gone]).await;
     let store = fixture.store();
     let put_off = OutboxRow { tries: 3, due_ms: 77, error: error(), ..row("a", 1) };
     let is_dead_letter =
@@ -158,9 +158,10 @@ pub async fn applies_the_shard_writes_of_a_batch_in_order(mut fixture: impl Fixt
     fixture.commit(&[EntityWrite { effects, ..write("a", 0, 1) }]).await;
     let later =
         |n, tries| ShardChange::EffectLater { id: id(n), tries, due_ms: 5, error: "later".into() };
-    let park = |n| ShardChange::EffectDeadLetter { id: id(n), tries: 2, error: "parked".into() };
+    let give_up = |n| ShardChange::EffectDeadLetter { id: id(n), tries: 2, error: "parked".into() };
     // In one batch with a write that adds an effect.
-    let tasks = [later(1, 1), later(1, 2), park(2), ShardChange::EffectRetry(id(2)), later(3, 1)];
+    let tasks =
+        [later(1, 1), later(1, 2), give_up(2), ShardChange::EffectRetry(id(2)), later(3, 1)];
     let tasks = tasks.into_iter().chain([ShardChange::EffectDone(vec![id(3)]), later(3, 2)]);
     let shard_writes: Vec<ShardWrite> = tasks.map(shard_write).collect();
     let batch = [EntityWrite { effects: vec![effect(4)], ..write("a", 1, 1) }];

@@ -507,7 +507,7 @@ impl World {
             };
             let act = |world: &mut World| {
                 world.nodes[me].known = node.known.max(epoch);
-                world.mend(me, life, Stored { owner: *owner, epoch });
+                world.reconcile(me, life, Stored { owner: *owner, epoch });
             };
             found.push((name, self.with(act)));
         }

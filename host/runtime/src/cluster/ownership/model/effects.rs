@@ -62,7 +62,7 @@ impl World {
         node.fence = expired.or(node.fence);
     }
 
-    pub(super) fn mend(&mut self, me: usize, life: u64, shard: Stored) {
+    pub(super) fn reconcile(&mut self, me: usize, life: u64, shard: Stored) {
         let node = &mut self.nodes[me];
         let row = ShardRow {
             shard: Shard(0),
