@@ -1,4 +1,4 @@
-//! Certificates and keys from PEM files, and what clients of TLS trust.
+//! Reads certificates and keys from PEM files, and sets up TLS clients.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! What a node needs of its gateway. The node does not depend on the gateway, so a change there does not rebuild it.
+//! The interface through which a node starts its gateway. This crate does not depend on the gateway, so a change of the
+//! gateway does not rebuild it.
 
 use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;

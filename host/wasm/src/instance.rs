@@ -122,7 +122,7 @@ impl Instance {
         self.claim.as_mut().and_then(|claim| claim.store.data_mut().answer_metadata.take())
     }
 
-    /// What the last call printed. Gone with the next call.
+    /// Returns the text that the last call printed. The next call discards it.
     pub fn take_output(&mut self) -> Option<String> {
         self.claim.as_mut().and_then(|claim| claim.store.data_mut().take_output())
     }

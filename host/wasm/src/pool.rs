@@ -38,12 +38,12 @@ impl<G> PooledInstance<G> {
         !self.spent && self.store.data().memory.bytes <= limits::IDLE_INSTANCE_BYTES_MAX
     }
 
-    /// What the last call added to its answer, since its last message if it streamed one.
+    /// Returns the headers and trailers that the last call added. If the call streamed, only those since its last message.
     pub fn take_answer_metadata(&mut self) -> Option<Box<AnswerMetadata>> {
         self.store.data_mut().answer_metadata.take()
     }
 
-    /// What the last call printed. Gone with the next call.
+    /// Returns the text that the last call printed. The next call discards it.
     pub fn take_output(&mut self) -> Option<String> {
         self.store.data_mut().take_output()
     }

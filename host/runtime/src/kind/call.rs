@@ -23,8 +23,8 @@ pub fn command_id(key: &str) -> String {
     key.trim_start_matches(HOST_KEY).to_owned()
 }
 
-/// The key that an action has given a call reaches the target as it is, like the key of a client. Only its hash does if
-/// the key is too long, or if it could be taken for a key of the host.
+/// Returns the key with which a call of an action reaches its target. The host hashes a key that is too long, or that
+/// looks like one of its own. It passes other keys on unchanged.
 pub fn key_of_action(key: String) -> String {
     match key.len() > limits::IDEMPOTENCY_KEY_BYTES_MAX || key.starts_with(HOST_KEY) {
         true => format!("{HOST_KEY}a{}", Digest::of(key.as_bytes())),
