@@ -196,14 +196,15 @@ impl<E: 'static> Context<E> {
         self.metadata().get(TIMER)
     }
 
-    /// The time, which stands still during a command. Put it into an event if the state needs it.
+    /// The time. It stands still during a command of an entity, and runs in an action once that has
+    /// waited for something. Put it into an event if the state needs it.
     pub fn now(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_millis(self.invocation.now_ms)
+        UNIX_EPOCH + Duration::from_millis(self.now_ms())
     }
 
     /// The time in milliseconds since 1970-01-01T00:00:00Z.
     pub fn now_ms(&self) -> u64 {
-        self.invocation.now_ms
+        host::now_ms(self.invocation.now_ms)
     }
 
     /// The next random number. Put it into an event if the state needs it. Not for secrets.
@@ -246,8 +247,8 @@ impl<V: Value> Context<V> {
         self.changes = Some(Box::new(Some(state)));
     }
 
-    /// Deletes the state when the handler has returned: the entity then behaves as if it had never
-    /// existed.
+    /// Deletes the state when the handler has returned: later commands find none. Timers stay, and
+    /// so do earlier states, which operators can read.
     pub fn delete(&mut self) {
         self.changes = Some(Box::new(None::<V::State>));
     }

@@ -9,6 +9,8 @@ pub(crate) use native::*;
 
 #[cfg(target_arch = "wasm32")]
 mod imports {
+    use std::cell::Cell;
+
     use crate::call::UntypedCall;
     use crate::contract::bindings::stead::function::{calls, http, response, secrets, types};
     use crate::http::{HttpRequest, HttpResponse};
@@ -18,31 +20,55 @@ mod imports {
     pub(crate) use response::{header, trailer};
     pub(crate) use secrets::get as secret;
 
+    thread_local! {
+        /// Set by what only an action can call, so that other modules do not import `calls` for it.
+        static CLOCK: Cell<Option<fn() -> Option<u64>>> = const { Cell::new(None) };
+    }
+
+    /// The time of the command, or the present one in an action that has waited.
+    pub(crate) fn now_ms(of_command: u64) -> u64 {
+        CLOCK.get().and_then(|clock| clock()).unwrap_or(of_command)
+    }
+
+    fn let_clock_run() {
+        CLOCK.set(Some(|| {
+            let (service, method) = ("stead.Host".to_owned(), "Now".to_owned());
+            let call = types::Call { service, method, payload: Vec::new(), metadata: Vec::new() };
+            // An older host does not know it.
+            Some(u64::from_le_bytes(calls::call(&call).ok()?.try_into().ok()?))
+        }));
+    }
+
     pub(crate) fn receive() -> Result<Option<Vec<u8>>, Gone> {
+        let_clock_run();
         calls::receive().map_err(Into::into)
     }
 
     pub(crate) fn send(answer: Answer<Vec<u8>>, effects: Vec<Effect>) -> Result<(), Gone> {
         let effects = effects.into_iter().map(Into::into).collect::<Vec<_>>();
+        let_clock_run();
         calls::send(&calls::Response { answer: answer.into(), effects }).map_err(Into::into)
     }
 
     pub(crate) fn call(call: UntypedCall) -> Result<Vec<u8>, Rejection> {
+        let_clock_run();
         calls::call(&types::Call::from(call)).map_err(Into::into)
     }
 
     pub(crate) fn sleep(milliseconds: u64) -> Result<(), Gone> {
+        let_clock_run();
         calls::sleep(milliseconds).map_err(Into::into)
     }
 
     pub(crate) fn fetch(request: HttpRequest) -> Result<HttpResponse, Rejection> {
+        let_clock_run();
         http::fetch(&request.into()).map(Into::into).map_err(Into::into)
     }
 }
 
 #[cfg(not(target_arch = "wasm32"))]
 mod native {
-    use std::cell::RefCell;
+    use std::cell::{Cell, RefCell};
     use std::rc::Rc;
 
     use crate::call::UntypedCall;
@@ -68,6 +94,7 @@ mod native {
 
     thread_local! {
         static ADDED: RefCell<AddedMetadata> = RefCell::default();
+        static SLEPT_MS: Cell<u64> = const { Cell::new(0) };
         static HOST: RefCell<Option<Rc<RefCell<dyn Host>>>> = const { RefCell::new(None) };
     }
 
@@ -76,6 +103,7 @@ mod native {
         HOST.set(Some(host));
         let result = f();
         HOST.set(None);
+        SLEPT_MS.set(0);
         result
     }
 
@@ -97,7 +125,14 @@ mod native {
     }
 
     pub(crate) fn sleep(milliseconds: u64) -> Result<(), Gone> {
-        current().map_or(Err(Gone::Cancelled), |host| host.borrow_mut().sleep(milliseconds))
+        current().map_or(Err(Gone::Cancelled), |host| host.borrow_mut().sleep(milliseconds))?;
+        SLEPT_MS.set(SLEPT_MS.get().saturating_add(milliseconds));
+        Ok(())
+    }
+
+    /// A sleep in a test takes no time, but moves the clock.
+    pub(crate) fn now_ms(of_command: u64) -> u64 {
+        of_command.saturating_add(SLEPT_MS.get())
     }
 
     pub(crate) fn fetch(request: HttpRequest) -> Result<HttpResponse, Rejection> {

@@ -13,6 +13,7 @@
 extern crate self as stead_sdk;
 
 mod action;
+mod ambient;
 mod call;
 mod context;
 #[cfg(target_arch = "wasm32")]

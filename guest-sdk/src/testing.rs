@@ -23,6 +23,7 @@ mod event_sourced;
 mod expected;
 mod fakes;
 mod replicated;
+mod schedule;
 mod text_file;
 mod value;
 mod view;

@@ -37,10 +37,12 @@ impl<E: EventSourced> Entity for EventSourcedInstance<E> {
         let reply = (self.dispatch)(&self.state, &mut ctx, &command.method, &command.payload)?;
         // From here on the command cannot be rejected: the events count.
         let (changes, handled) = ctx.finish();
-        let emitted = events::<E>(changes);
-        let events = emitted.iter().map(Events::encode).collect();
-        for event in emitted {
-            self.state.apply(event);
+        let events = events::<E>(changes);
+        // What is stored, as at a replay: -0.0 has become 0.0, for example.
+        for event in &events {
+            if let Err(fault) = self.apply(&event.type_name, &event.data) {
+                panic!("the entity cannot read the event that it has just emitted: {fault}");
+            }
         }
         Ok(Handled { answer: reply.answer(&self.state), events, ..handled })
     }
@@ -51,7 +53,9 @@ impl<E: EventSourced> Entity for EventSourcedInstance<E> {
 }
 
 /// The events that the handler emitted.
-pub(crate) fn events<E: EventSourced>(changes: Option<Box<dyn std::any::Any>>) -> Vec<E::Event> {
+pub(crate) fn events<E: EventSourced>(
+    changes: Option<Box<dyn std::any::Any>>,
+) -> Vec<EncodedMessage> {
     let events = changes.and_then(|changes| changes.downcast::<Vec<E::Event>>().ok());
-    events.map_or_else(Vec::new, |events| *events)
+    events.map_or_else(Vec::new, |events| events.iter().map(Events::encode).collect())
 }

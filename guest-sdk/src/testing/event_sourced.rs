@@ -3,21 +3,25 @@
 mod fixtures;
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use prost::{Message, Name};
 
+use super::schedule::Schedule;
 use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
-use crate::context::{Context, Invocation};
+use crate::context::{Context, Invocation, Outcome};
 use crate::entity::EventSourced;
 use crate::event::{Events, IntoEvents};
 use crate::instance::event_sourced::events;
 use crate::message::EncodedMessage;
-use crate::outcome::Handled;
-use crate::service::Handler;
+use crate::outcome::{Answer, Handled};
+use crate::rejection::Rejection;
+use crate::service::{Handler, Service};
 
 /// An event-sourced entity and its journal.
 pub struct Scenario<E> {
     invocation: Invocation,
+    schedule: Schedule,
     journal: Vec<EncodedMessage>,
     state: E,
 }
@@ -26,7 +30,7 @@ impl<E: EventSourced> Scenario<E> {
     /// An entity before its first event.
     pub fn new(entity_id: &str) -> Self {
         let invocation = invocation_of(entity_id);
-        Self { invocation, journal: Vec::new(), state: E::default() }
+        Self { invocation, schedule: Schedule::default(), journal: Vec::new(), state: E::default() }
     }
 
     /// Applies events that were stored earlier. They may be older ones that a function turns into new
@@ -65,20 +69,47 @@ impl<E: EventSourced> Scenario<E> {
         R: Message + Default + 'static,
     {
         let command = reencoded("the command", &command);
+        let (handled, result) =
+            self.run(self.invocation.clone(), |state, ctx| handler(state, ctx, command));
+        Then::new(self.invocation.now_ms, self, handled, result.map(reencoded_reply))
+    }
+
+    /// Lets time pass: `advance(Shows::<Show>(), duration)`. Each timer that becomes due sends its
+    /// command, at its time.
+    pub fn advance(mut self, service: Service<E>, duration: Duration) -> Self {
+        let until_ms = self.schedule.begin(&self.invocation, duration);
+        while let Some((fired, timer)) = self.schedule.take(&mut self.invocation, until_ms) {
+            // As in a host, a timer whose command is rejected has fired.
+            let _ = self.run(fired, |state, ctx| {
+                (service.dispatch)(state, ctx, &timer.method, &timer.payload)
+            });
+        }
+        self
+    }
+
+    /// The names of the timers that the last [`advance`](Self::advance) has fired, in order.
+    pub fn fired(&self) -> &[String] {
+        &self.schedule.fired
+    }
+
+    fn run<R: 'static>(
+        &mut self,
+        invocation: Invocation,
+        handle: impl FnOnce(&E, &mut Context<E>) -> Outcome<E, R>,
+    ) -> (Handled, Result<Answer<R>, Rejection>) {
         let before = self.replayed_state();
-        let mut ctx = Context::new(self.invocation.clone());
-        let outcome = handler(&self.state, &mut ctx, command);
+        let mut ctx = Context::new(invocation);
         let mut handled = Handled::default();
-        let result = outcome.map(|reply| {
+        let result = handle(&self.state, &mut ctx).map(|reply| {
             let (changes, finished) = ctx.finish();
-            let new = events::<E>(changes);
-            handled = Handled { events: new.iter().map(Events::encode).collect(), ..finished };
-            new.into_iter().for_each(|event| self.state.apply(event));
-            reencoded_reply(reply.answer(&self.state))
+            handled = Handled { events: events::<E>(changes), ..finished };
+            apply_own(&mut self.state, &handled.events);
+            reply.answer(&self.state)
         });
         self.journal.extend_from_slice(&handled.events);
         self.check_replay(before, &handled.events);
-        Then::new(self.invocation.now_ms, self, handled, result)
+        self.schedule.change(&handled.timers, self.invocation.now_ms);
+        (handled, result)
     }
 
     /// The entity's state.

@@ -1,20 +1,24 @@
 //! Value entities under test.
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use prost::Message;
 
+use super::schedule::Schedule;
 use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
-use crate::context::{Context, Invocation};
+use crate::context::{Context, Invocation, Outcome};
 use crate::instance::value::changed;
 use crate::message::EncodedMessage;
-use crate::outcome::{Handled, StateChange};
-use crate::service::Handler;
+use crate::outcome::{Answer, Handled, StateChange};
+use crate::rejection::Rejection;
+use crate::service::{Handler, Service};
 use crate::value::{Value, restored};
 
 /// A value entity and its stored state.
 pub struct ValueScenario<V> {
     invocation: Invocation,
+    schedule: Schedule,
     state: V,
 }
 
@@ -22,7 +26,7 @@ impl<V: Value> ValueScenario<V> {
     /// An entity without a state.
     pub fn new(entity_id: &str) -> Self {
         let invocation = invocation_of(entity_id);
-        Self { invocation, state: V::default() }
+        Self { invocation, schedule: Schedule::default(), state: V::default() }
     }
 
     /// Loads a state that was stored earlier.
@@ -56,16 +60,44 @@ impl<V: Value> ValueScenario<V> {
         R: Message + Default + 'static,
     {
         let command = reencoded("the command", &command);
-        let mut ctx = Context::new(self.invocation.clone());
-        let outcome = handler(&self.state, &mut ctx, command);
+        let (handled, result) =
+            self.run(self.invocation.clone(), |state, ctx| handler(state, ctx, command));
+        Then::new(self.invocation.now_ms, self, handled, result.map(reencoded_reply))
+    }
+
+    /// Lets time pass: `advance(Shows::<Show>(), duration)`. Each timer that becomes due sends its
+    /// command, at its time.
+    pub fn advance(mut self, service: Service<V>, duration: Duration) -> Self {
+        let until_ms = self.schedule.begin(&self.invocation, duration);
+        while let Some((fired, timer)) = self.schedule.take(&mut self.invocation, until_ms) {
+            // As in a host, a timer whose command is rejected has fired.
+            let _ = self.run(fired, |state, ctx| {
+                (service.dispatch)(state, ctx, &timer.method, &timer.payload)
+            });
+        }
+        self
+    }
+
+    /// The names of the timers that the last [`advance`](Self::advance) has fired, in order.
+    pub fn fired(&self) -> &[String] {
+        &self.schedule.fired
+    }
+
+    fn run<R: 'static>(
+        &mut self,
+        invocation: Invocation,
+        handle: impl FnOnce(&V, &mut Context<V>) -> Outcome<V, R>,
+    ) -> (Handled, Result<Answer<R>, Rejection>) {
+        let mut ctx = Context::new(invocation);
         let mut handled = Handled::default();
-        let result = outcome.map(|reply| {
+        let result = handle(&self.state, &mut ctx).map(|reply| {
             let (changes, finished) = ctx.finish();
             handled = Handled { state: changed::<V>(changes), ..finished };
             self.store(handled.state.clone());
-            reencoded_reply(reply.answer(&self.state))
+            reply.answer(&self.state)
         });
-        Then::new(self.invocation.now_ms, self, handled, result)
+        self.schedule.change(&handled.timers, self.invocation.now_ms);
+        (handled, result)
     }
 
     /// The entity's state.

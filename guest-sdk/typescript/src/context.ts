@@ -31,7 +31,7 @@ export abstract class CommandContext {
     return this.command_.id;
   }
 
-  /** The time, which stands still during a command. Put it into an event if the state needs it. */
+  /** The time. It stands still during a command of an entity, and runs in an action. Put it into an event if the state needs it. */
   get now(): Date {
     return new Date(Number(this.command_.nowMs));
   }
@@ -238,7 +238,7 @@ export class ValueContext<S extends object = object> extends EntityContext {
     this.change_ = { tag: "update", val: { typeName: this.type_.$type, data: this.type_.encode(state) } };
   }
 
-  /** Deletes the state: the entity then behaves as if it had never existed. */
+  /** Deletes the state: later commands find none. Timers stay, and so do earlier states, which operators can read. */
   delete(): void {
     this.change_ = { tag: "delete" };
   }

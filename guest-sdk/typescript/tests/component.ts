@@ -11,9 +11,17 @@ export type Result = { reply: Uint8Array } | { rejected: string } | { crashed: s
 
 export class Component {
   private readonly linked: Linked;
+  /** The host's clock and random numbers, which go on by one each time. */
+  private hostMs = NOW_MS;
+  private hostSeed = 0n;
 
   constructor(component: Uint8Array) {
-    this.linked = link(component);
+    const now = (at: number) => {
+      const view = new DataView(this.linked.memory.buffer);
+      view.setBigUint64(at, this.hostMs / 1000n, true);
+      view.setUint32(at + 8, Number(this.hostMs++ % 1000n) * 1e6, true);
+    };
+    this.linked = link(component, { now, "get-random-u64": () => this.hostSeed++ });
   }
 
   /** What was printed since the last call of this. */

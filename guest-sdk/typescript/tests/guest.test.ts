@@ -95,6 +95,34 @@ test("an action that awaits what never comes is told so", () => {
   expect(result.crashed).toContain("Add awaits something that never comes: it can await only the calls and streams of its context");
 });
 
+test("the clock of an action runs, and a rejection that nobody awaits is logged", () => {
+  const source = `${HEAD}class Actor {
+  async add(ctx) {
+    (async () => { throw new Error("not sent"); })();
+    const late = Promise.reject(new Error("handled"));
+    await 0;
+    await late.catch(() => {});
+    const began = Date.now();
+    return { text: [performance.now() - began, ctx.now - began].join() };
+  }
+  read() { return {}; }
+}
+export default action(Actor, { service: Notes });`;
+  const component = built(source);
+  expect(component.act(SERVICE, "Add", new Uint8Array())).toEqual({ reply: Note.encode({ text: "1,2" }) });
+  expect(component.printed()).toMatch(/^Unhandled rejection of a promise that nobody awaits: Error: not sent\n {4}at \(src\/index.js:5\)(?!.*handled\n)/s);
+});
+
+test("no two generators or constructors have the same numbers, and the host can ask for the fields", () => {
+  const add = "  add(ctx) { return { text: [this.own[0], Math.random(), ctx.random()].join() }; }";
+  const component = built(entity("  own = [Math.random()];", add, "  read() { return {}; }"));
+  const entities = ["ada", "bob"].map((id) => component.create(SERVICE, id));
+  const reply = (at: number, method: string) => (component.handle(entities[at]!, method, new Uint8Array(), BigInt(7 + at)) as { reply: Uint8Array }).reply;
+  const numbers = [0, 1].flatMap((at) => Note.decode(reply(at, "Add")).text.split(","));
+  expect(new Set(numbers).size).toBe(6);
+  expect(new TextDecoder().decode(reply(0, "stead.Picture"))).toBe(`own[0]\t${numbers[0]}`);
+});
+
 test("what is printed reaches the host", () => {
   const component = built(entity("  add() { console.log('a', { b: [1n, new Map([['c', null]])] }); return {}; }", "  read() { return {}; }"));
   component.handle(component.create(SERVICE, "ada"), "Add", new Uint8Array());

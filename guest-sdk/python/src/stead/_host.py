@@ -51,6 +51,9 @@ class Host(Protocol):
 
     def sleep(self, milliseconds: int) -> None: ...
 
+    def now_ms(self) -> int:
+        """The time in an action."""
+
     def fetch(self, request: HttpRequest) -> HttpResponse: ...
 
     def secret(self, name: str) -> str:
@@ -81,6 +84,9 @@ class NoHost:
 
     def sleep(self, milliseconds: int) -> None:
         raise Gone(Code.CANCELLED)
+
+    def now_ms(self) -> int:
+        return 0
 
     def fetch(self, request: HttpRequest) -> HttpResponse:
         raise Rejected(Code.UNAVAILABLE, "there is no host to send the request")

@@ -7,11 +7,11 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Generic, Literal, TypeVar, cast
 
 from stead import _host
-from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Timer, TimerChange
+from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Encoded, Timer, TimerChange
 from stead._random import split_mix
 from stead.call import CLAIM, STREAM_TURN, TIMEOUT_MS, TIMER, Call, Duration, Metadata, whole_ms
 from stead.http import HttpRequest, HttpResponse
-from stead.message import Message
+from stead.message import Message, encode
 from stead.rejection import Code, Rejected
 
 R = TypeVar("R")
@@ -113,8 +113,9 @@ class AnyContext:
 
     @property
     def now(self) -> datetime:
-        """The time, which stands still during a command. Put it into an event if the state needs it."""
-        return EPOCH + timedelta(milliseconds=self._command.now_ms)
+        """The time. It stands still during a command of an entity, and runs in an action. Put it into an event if the
+        state needs it."""
+        return EPOCH + timedelta(milliseconds=self.now_ms)
 
     @property
     def now_ms(self) -> int:
@@ -186,14 +187,14 @@ class EntityContext(AnyContext):
 class Context(EntityContext):
     """A command of an event-sourced entity."""
 
-    _events: list[Message] = []
+    _events: list[Encoded] = []
 
     def emit(self, event: Message) -> None:
-        """Adds an event, at most 1,000 in a command. When the handler has returned, `apply` receives them in this
-        order; all or none of them are stored, before the caller gets its answer."""
+        """Adds an event as it is now, at most 1,000 in a command. When the handler has returned, `apply` receives them
+        in this order; all or none of them are stored, before the caller gets its answer."""
         if not self._events:
             self._events = []
-        self._events.append(event)
+        self._events.append(Encoded(event.__type_name__, encode(event)))
 
 
 class ValueContext(EntityContext, Generic[S]):
@@ -210,7 +211,8 @@ class ValueContext(EntityContext, Generic[S]):
         self._changed, self._new = True, state
 
     def delete(self) -> None:
-        """Deletes the state when the handler has returned: the entity then is as if it had never existed."""
+        """Deletes the state when the handler has returned: later commands find none. Timers stay, and so do earlier
+        states, which operators can read."""
         self._changed, self._new = True, None
 
 
@@ -241,6 +243,11 @@ class ReplicatedContext(AnyContext):
 
 class ActionContext(AnyContext):
     """A call of an action."""
+
+    @property
+    def now_ms(self) -> int:
+        """The time in milliseconds since 1970-01-01T00:00:00Z."""
+        return _host.current.now_ms()
 
     def call(self, call: Call[R]) -> R:
         """Calls another function of the live revision and waits for its reply, within the deadline of this action's

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NoReturn
 
 from stead._contract import UNCHANGED, Command, Encoded, Outcome
+from stead._picture import PICTURE, picture_outcome
 from stead.context import Context
-from stead.function import SHARE_DEFAULT, Function, declare, encoded, find, once, parameter_types, read
+from stead.function import SHARE_DEFAULT, Function, declare, encoded, find, once, parameter_types, read, similar_name
 from stead.message import Message, decode
 from stead.older import EventTypes, Older
 from stead.rejection import Rejected
@@ -75,9 +76,34 @@ def events_of(function: type[EventSourced]) -> EventTypes:
     return EventTypes(function.__qualname__, parameter_types(function.apply, 1), function._older)
 
 
+def _check_pair(function: type[EventSourced]) -> None:
+    """`snapshot` alone lets tools show the state. Beside a method with a name like `restore`, it is a slip."""
+    for present, missing in (("snapshot", "restore"), ("restore", "snapshot")):
+        has = {name for name in (present, missing) if getattr(function, name) is not getattr(EventSourced, name)}
+        handlers = {method.rpc.attribute for method in function._methods.values()}
+        others = [name for name in dir(function) if name[0] != "_" and name not in handlers]
+        if has == {present} and (similar := similar_name(missing, others)) and callable(getattr(function, similar)):
+            name = function.__qualname__
+            raise TypeError(f"{name} has a method `{present}` but no `{missing}`; is `{similar}` misspelt?")
+
+
 @once
 def snapshots_of(function: type[EventSourced]) -> dict[str, type[Message]]:
+    _check_pair(function)
     return {} if function.restore is EventSourced.restore else parameter_types(function.restore, 1)
+
+
+class _Closed(list[Encoded]):
+    """The events of a context whose handler has returned."""
+
+    def __bool__(self) -> bool:
+        return True
+
+    def append(self, event: Encoded) -> None:
+        raise TypeError("call ctx.emit(..) before the handler returns")
+
+
+_CLOSED = _Closed()
 
 
 class EventSourcedInstance:
@@ -105,27 +131,32 @@ class EventSourcedInstance:
                 self.state.apply(newer)
 
     def handle(self, command: Command) -> Outcome:
-        method = self.function._methods.get(command.method) or find(self.function, command.method)
+        method = self.function._methods.get(command.method)
+        if method is None:
+            if command.method == PICTURE:
+                return picture_outcome(self.state)
+            method = find(self.function, command.method)
         ctx = Context(self.service, self.id, command)
         reply = method.handler(self.state, ctx, method.read(command.payload))
         # From here on the command cannot be rejected: the events count.
-        events: list[Encoded] = []
-        for event in ctx._events:
-            types = events_of(self.function)
-            if event.__type_name__ not in types.known:
-                name, kind = self.function.__qualname__, type(event).__qualname__
-                if event.__type_name__ in types.older:
-                    raise TypeError(f"{name} emitted a {kind}, which is an older event: emit what it has become")
-                raise TypeError(f"{name} emitted a {kind}, which is not among the types of the event in {name}.apply")
-            events.append(encoded(event))
+        events = ctx._events
+        ctx._events = _CLOSED
         try:
-            for event in ctx._events:
-                self.state.apply(event)
+            for event in events:
+                # What is stored, as at a replay: a float has lost digits, and a map its order.
+                kind = events_of(self.function).known.get(event.type_name) or self._refuse(event.type_name)
+                self.state.apply(kind.__decode__(event.data, 0, len(event.data)))
             return Outcome(method.answer(reply), ctx._effects, events, UNCHANGED, ctx._timers)
         except Rejected as rejected:
             if events:
                 raise method.rejected_late() from rejected
             raise
+
+    def _refuse(self, type_name: str) -> NoReturn:
+        name, kind = self.function.__qualname__, type_name.rpartition(".")[2]
+        if type_name in events_of(self.function).older:
+            raise TypeError(f"{name} emitted a {kind}, which is an older event: emit what it has become")
+        raise TypeError(f"{name} emitted a {kind}, which is not among the types of the event in {name}.apply")
 
     def snapshot(self) -> Encoded | None:
         state = self.state.snapshot()

@@ -19,6 +19,8 @@ T = TypeVar("T")
 SHARE_DEFAULT = 64
 #: `CO_COROUTINE` and `CO_ASYNC_GENERATOR`. To import `inspect` would take memory in every interpreter.
 ASYNC = 0x80 | 0x200
+#: `CO_VARARGS`
+VARARGS = 0x04
 
 
 class Method:
@@ -75,6 +77,44 @@ class Function:
     _methods: ClassVar[dict[str, Method]]
     _declared: ClassVar[EntityType]
 
+    def __init_subclass__(cls, **other: Any) -> None:
+        """Gets the settings that no kind has taken. A mixin may still want them."""
+        try:
+            super().__init_subclass__(**other)
+        except TypeError:
+            if not other:
+                raise
+            hooks = [vars(base).get("__init_subclass__") for base in cls.__mro__]
+            known = [name for hook in hooks if hook for name in _keywords(hook)]
+            unknown = next((name for name in other if name not in known), None)
+            if unknown is None:
+                raise
+            similar = similar_name(unknown, known)
+            hint = f"did you mean {similar}?" if similar else f"it has {', '.join(known)}"
+            raise TypeError(f"{cls.__qualname__} has no setting {unknown}; {hint}") from None
+
+
+def _keywords(hook: Any) -> list[str]:
+    return list(getattr(getattr(hook, "__func__", None), "__kwdefaults__", None) or ())
+
+
+def similar_name(name: str, among: list[str]) -> str | None:
+    """One that differs by at most a letter each, whatever the case. To import `difflib` would take memory."""
+
+    def shortened(word: str) -> set[str]:
+        return {word.lower()} | {(word[:at] + word[at + 1 :]).lower() for at in range(len(word))}
+
+    return next((other for other in among if other != name and shortened(other) & shortened(name)), None)
+
+
+def _takes_context_and_request(handler: Any) -> bool:
+    code = getattr(handler, "__code__", None)
+    if code is None or code.co_flags & VARARGS:
+        return True
+    return bool(
+        code.co_argcount - len(handler.__defaults__ or ()) <= 3 + hasattr(handler, "__self__") <= code.co_argcount
+    )
+
 
 #: The functions of this module, by their services.
 FUNCTIONS: dict[str, type[Function]] = {}
@@ -119,6 +159,8 @@ def declare(
             raise TypeError(f"{name} has no method {rpc.attribute}, which {service.__service__}/{rpc.name} needs")
         if getattr(getattr(handler, "__code__", None), "co_flags", 0) & ASYNC:
             raise TypeError(f"{name}.{rpc.attribute} cannot be async: the methods of its context wait by themselves")
+        if not _takes_context_and_request(handler):
+            raise TypeError(f"{name}.{rpc.attribute} needs these parameters: def {rpc.attribute}(self, ctx, request)")
         function._methods[rpc.name] = Method(service.__service__, rpc, handler, function._kind == "action")
     given = [Entry(key, str(value)) for key, value in settings.items() if value is not None]
     function._declared = EntityType(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from stead._contract import UNCHANGED, Command, Deleted, Encoded, Outcome, StateChange, Updated
+from stead._picture import PICTURE, picture_outcome
 from stead.context import ValueContext
 from stead.function import SHARE_DEFAULT, Function, attribute_types, declare, encoded, find, once, read
 from stead.message import Message
@@ -52,33 +53,45 @@ def states_of(function: type[Value]) -> dict[str, type[Message]]:
 class ValueInstance:
     """A value entity in memory."""
 
-    __slots__ = ("function", "service", "id", "entity", "exists")
+    __slots__ = ("function", "service", "id", "entity", "stored", "was_lent")
 
     def __init__(self, function: type[Value], entity_id: str) -> None:
         self.function = function
         self.service = function._declared.service
         self.id = entity_id
         self.entity = function()
-        self.change(None)
+        self.restore(None)
 
-    def change(self, state: Message | None) -> None:
-        self.exists = state is not None
+    def restore(self, state: Encoded | None) -> None:
         if state is None:
             (kind,) = states_of(self.function).values()
-            state = kind()
-        self.entity.state = state
-
-    def restore(self, state: Encoded) -> None:
-        self.change(read(states_of(self.function), state, "the state"))
+            self.entity.state = kind()
+        else:
+            self.entity.state = read(states_of(self.function), state, "the state")
+        self.stored = state
+        #: Whether a handler has had `entity.state`, and may have changed it.
+        self.was_lent = False
 
     def apply(self, events: list[Encoded]) -> None:
         raise ValueError(f"a value entity has no events, but is given a {events[0].type_name}" if events else "")
 
     def handle(self, command: Command) -> Outcome:
-        method = self.function._methods.get(command.method) or find(self.function, command.method)
+        method = self.function._methods.get(command.method)
+        if method is None:
+            if command.method == PICTURE:
+                return picture_outcome(self.entity)
+            method = find(self.function, command.method)
+        if self.was_lent:
+            self.restore(self.stored)
+        self.was_lent = True
         ctx = ValueContext[Any](self.service, self.id, command)
-        ctx.exists = self.exists
-        reply = method.handler(self.entity, ctx, method.read(command.payload))
+        ctx.exists = self.stored is not None
+        try:
+            reply = method.handler(self.entity, ctx, method.read(command.payload))
+        except Rejected:
+            self.entity = self.function()
+            self.restore(self.stored)
+            raise
         change: StateChange = UNCHANGED
         if ctx._changed:
             change = self._changed(ctx._new)
@@ -91,7 +104,7 @@ class ValueInstance:
 
     def _changed(self, new: Message | None) -> StateChange:
         if new is None:
-            self.change(None)
+            self.restore(None)
             return Deleted()
         if new.__type_name__ not in states_of(self.function):
             name = self.function.__qualname__

@@ -8,7 +8,7 @@ use crate::bindings::stead::function::types::*;
 use crate::convert::{FromJs, ToJs};
 use crate::event_sourced::EventSourced;
 use crate::js::{self, Atom, Js, Value, atom};
-use crate::{command, imports};
+use crate::{ambient, command, imports};
 
 thread_local! {
     static EXPORTS: RefCell<Value> = const { RefCell::new(Value::UNDEFINED) };
@@ -55,7 +55,11 @@ fn run<T: FromJs>(command: Option<Command>, code: impl FnOnce() -> Js<Value>) ->
 }
 
 fn caught<T>(command: Option<Command>, code: impl FnOnce() -> Js<T>) -> Result<T, Value> {
-    command::during(command, code).map_err(js::Thrown::catch)
+    let result = command::during(command, code).map_err(js::Thrown::catch);
+    for reason in js::unhandled_rejections() {
+        sdk(atom!("unhandled"), &[reason]).map_err(js::Thrown::catch).ok();
+    }
+    result
 }
 
 /// Prints an error and traps. The host shows the text as the reason.
@@ -137,6 +141,7 @@ impl replicated::Guest for Engine {
 
 impl action::Guest for Engine {
     fn handle(service: String, command: Command) -> action::Conclusion {
+        ambient::let_clock_run();
         let handle = || sdk(atom!("action"), &[service.to_js()?, command::object()?]);
         run(Some(command), handle).unwrap_or_else(crash)
     }

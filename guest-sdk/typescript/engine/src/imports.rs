@@ -3,7 +3,7 @@
 use crate::bindings::stead::function::{calls, data, http, output, response, secrets};
 use crate::convert::{FromJs, ToJs};
 use crate::js::{self, Atom, Js, Value};
-use crate::{command, protobuf};
+use crate::{ambient, protobuf};
 
 type Bytes = Vec<u8>;
 type Place = Vec<Bytes>;
@@ -31,7 +31,8 @@ pub fn engine() -> Js<Value> {
         textOf(bytes: Bytes) => String::from_utf8(bytes).ok();
     };
     engine?
-        .with(Atom::new("random"), Value::function(|[]| Ok(Value::number(command::random())))?)?
+        .with(Atom::new("random"), Value::function(|[]| ambient::random())?)?
+        .with(Atom::new("useAmbient"), Value::function(ambient::follow)?)?
         .with(Atom::new("message"), Value::function(protobuf::declare)?)?
         .with(Atom::new("prepare"), Value::function(protobuf::prepare)?)?
         .with(Atom::new("host"), host()?.with(Atom::new("data"), replicated_data()?)?)

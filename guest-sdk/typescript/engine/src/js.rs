@@ -3,7 +3,7 @@
 //! The `unsafe` blocks rely on three facts: there is one thread, [`start`] has made a context that is
 //! never freed, and a [`Value`] owns one reference.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_void};
 use std::mem::ManuallyDrop;
 use std::ptr::null_mut;
@@ -15,9 +15,13 @@ const STACK_BYTES: u32 = 512 * 1024;
 const STACK_RESERVE_BYTES: u32 = 64 * 1024;
 /// The memory of kept shapes grows with the square of this.
 const KEPT_PROPERTIES_MAX: usize = 8;
+/// A call reports at most so many rejections that nobody has handled.
+const UNHANDLED_MAX: usize = 100;
 
 thread_local! {
     static CONTEXT: Cell<*mut q::JSContext> = const { Cell::new(null_mut()) };
+    /// Rejected promises without a handler, and their reasons.
+    static UNHANDLED: RefCell<Vec<(Value, Value)>> = const { RefCell::new(Vec::new()) };
 }
 
 fn context() -> *mut q::JSContext {
@@ -28,8 +32,31 @@ pub fn start() {
     unsafe {
         let runtime = q::JS_NewRuntime();
         q::JS_SetMaxStackSize(runtime, STACK_BYTES - STACK_RESERVE_BYTES);
+        q::JS_SetHostPromiseRejectionTracker(runtime, Some(track_rejection), null_mut());
         CONTEXT.set(q::JS_NewContext(runtime));
     }
+}
+
+unsafe extern "C" fn track_rejection(
+    _: *mut q::JSContext,
+    promise: q::JSValue,
+    reason: q::JSValue,
+    is_handled: bool,
+    _: *mut c_void,
+) {
+    let [promise, reason] = [promise, reason].map(|lent| ManuallyDrop::new(Value(lent)));
+    UNHANDLED.with_borrow_mut(|unhandled| {
+        if is_handled {
+            unhandled.retain(|(known, _)| !known.equals(&promise));
+        } else if unhandled.len() < UNHANDLED_MAX {
+            unhandled.push((Value::clone(&promise), Value::clone(&reason)));
+        }
+    });
+}
+
+/// Takes the reasons of the promises that were rejected and have no handler.
+pub fn unhandled_rejections() -> impl Iterator<Item = Value> {
+    UNHANDLED.take().into_iter().map(|(_, reason)| reason)
 }
 
 pub fn evaluate(mut script: Vec<u8>) -> Js<Value> {

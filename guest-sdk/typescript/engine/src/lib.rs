@@ -4,6 +4,7 @@
 //! but the user's own code is interpreted. `src/guest/engine.ts` of the SDK declares the other side.
 
 mod allocator;
+mod ambient;
 mod command;
 mod contract;
 mod convert;

@@ -35,7 +35,7 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
   return withSection(withSection(built, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk);
 }
 
-/** A component whose module runs in this process. Of the host's functions it has only those that print. */
+/** A component whose module runs in this process. Of the host's functions it has only those that print, and those that it is given. */
 export interface Linked {
   /** The functions of the contract, with values as the component model lowers them. */
   exports: Record<string, (...values: (number | bigint)[]) => unknown>;
@@ -46,7 +46,7 @@ export interface Linked {
   put(bytes: Uint8Array): [number, number];
 }
 
-export function link(component: Uint8Array): Linked {
+export function link(component: Uint8Array, given: Record<string, (at: number) => unknown> = {}): Linked {
   const { begin, end } = modules(component)[0]!;
   const module = new WebAssembly.Module(component.slice(begin, end));
   const printed: string[] = [];
@@ -54,6 +54,7 @@ export function link(component: Uint8Array): Linked {
   for (const { module: from, name } of WebAssembly.Module.imports(module)) {
     (imports[from] ??= {})[name] = (at: number, length: number) => {
       if (name === "[resource-new]instance") return at;
+      if (given[name]) return given[name](at);
       if (!name.startsWith("print")) throw new Error(`code cannot call ${from} ${name} while it is loaded`);
       return printed.push(new TextDecoder().decode(new Uint8Array(memory.buffer, at, length)));
     };

@@ -1,5 +1,6 @@
 // The crate in `engine/`, as JavaScript sees it.
 
+import type { Sources } from "../ambient.js";
 import type { Command, Conclusion, Description, Message, Outcome, RejectionRecord, StateChange } from "../contract.js";
 import type { Host } from "../host.js";
 import type { Entity } from "../instance/entity.js";
@@ -12,8 +13,9 @@ export interface Engine extends Codec {
   readonly host: Host;
   print(text: string): void;
   printError(text: string): void;
-  /** Follows from the seed of the running command. */
+  /** Follows from the seed of the running command, or else from one of the host. */
   random(): number;
+  useAmbient(sources: Sources | undefined): void;
   /** Runs the jobs of promises until none is left. */
   runJobs(): void;
   exports: Exports;
@@ -30,6 +32,8 @@ export interface Exports {
   rejection(error: unknown): RejectionRecord | null;
   /** Prints the error of a crash. */
   report(error: unknown): void;
+  /** A call has ended, and left a rejected promise without a handler. */
+  unhandled(reason: unknown): void;
 }
 
 export interface Built {

@@ -37,11 +37,14 @@ export function serve(functions: Registered | readonly Registered[]): void {
   });
 
   const actions = new Map<string, object>();
+  // An instance serves one function. A workflow may await a failed step many commands later.
+  let isWorkflow = false;
   engine.exports = {
     describe: () => ({ fileDescriptorSet: built.descriptors, entityTypes: list.map((entry) => entry.description), sdk: built.sdk }),
     create(service, id) {
       const { create, description } = byService.get(service)!;
-      return description.kind === "workflow" ? synchronous(create!(id)) : create!(id);
+      isWorkflow = description.kind === "workflow";
+      return isWorkflow ? synchronous(create!(id)) : create!(id);
     },
     action(service, command) {
       const type = byService.get(service)!.action!;
@@ -52,6 +55,9 @@ export function serve(functions: Registered | readonly Registered[]): void {
     view: (service, id, row, events) => updateRow(byService.get(service)!.view!, id, row, events),
     replicated: (service, id, command) => byService.get(service)!.replicated!.handle(id, command),
     rejection: (error) => (error instanceof Rejection ? toRecord(error) : null),
+    unhandled(reason) {
+      if (!isWorkflow) engine.printError(`Unhandled rejection of a promise that nobody awaits: ${describe(reason, built.positions)}\n`);
+    },
     report: (error) => engine.printError(`${describe(error, built.positions)}\n`),
   };
 }

@@ -1,5 +1,6 @@
 // The globals of a function. This is evaluated before all other code.
 
+import { installAmbientWith } from "../ambient.js";
 import { createConsole } from "./console.js";
 import { built, engine } from "./engine.js";
 
@@ -7,6 +8,7 @@ globalThis.console = createConsole(engine.print, engine.printError, built.positi
 
 // QuickJS would begin with the same seed in every instance.
 Math.random = engine.random;
+installAmbientWith(engine.useAmbient);
 
 for (const name of ["setTimeout", "setInterval", "setImmediate"]) {
   Reflect.set(globalThis, name, () => {

@@ -1,5 +1,6 @@
 import type { Command, Message, Outcome } from "../contract.js";
 import { CommandContext, EntityContext, ValueContext } from "../context.js";
+import { PICTURE, pictureOutcome } from "../picture.js";
 import type { MessageType, Method } from "../protobuf/types.js";
 import { Code, decodeRequest, Rejection } from "../rejection.js";
 import { answerOf } from "../reply.js";
@@ -16,7 +17,7 @@ export interface ValueType {
 /** Keeps the state encoded, so that nothing but an update can change it. */
 export class ValueEntity implements Entity {
   private state: Uint8Array | undefined;
-  private readonly handlers: any;
+  handlers: any;
 
   constructor(
     private readonly type: ValueType,
@@ -37,8 +38,18 @@ export class ValueEntity implements Entity {
 
   handle(command: Command): Outcome {
     const method = this.type.methods.get(command.method);
+    if (!method && command.method === PICTURE) return pictureOutcome(this.handlers);
     if (!method) throw new Rejection(Code.Unimplemented, `${this.type.service} has no method ${command.method}`);
-    const { handler, request, response } = method;
+    try {
+      return this.run(method, command);
+    } catch (error) {
+      // A rejected command changes nothing, not even a field of the class.
+      this.handlers = new this.type.make();
+      throw error;
+    }
+  }
+
+  private run({ handler, request, response }: Method, command: Command): Outcome {
     const context = ValueContext.of(command, this.id, this.type.service, this.type.state, this.state);
     let reply = this.handlers[handler](context, decodeRequest(request, command.payload));
     if (typeof reply === "function") reply = reply();

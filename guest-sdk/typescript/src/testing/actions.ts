@@ -2,6 +2,7 @@
 
 import { deepStrictEqual } from "node:assert";
 import { handleCall } from "../action.js";
+import { useAmbient } from "../ambient.js";
 import type { Answer } from "../contract.js";
 import type { Init, Method } from "../protobuf/types.js";
 import { fromRecord } from "../rejection.js";
@@ -46,7 +47,7 @@ export class ActionScenario<C extends Class> {
 
   /** The time of the next calls, in milliseconds since 1970; the default is 0. */
   at(nowMs: number): this {
-    this.invocation.nowMs = nowMs;
+    Object.assign(this.invocation, { nowMs, hasTime: true });
     return this;
   }
 
@@ -67,11 +68,19 @@ export class ActionScenario<C extends Class> {
     const [{ action }, found] = find(this.code, "action", handler);
     const method = found!;
     const { host, invocation } = this;
-    Object.assign(host, { headers: [], trailers: [], sent: [], effects: [] });
+    Object.assign(host, { headers: [], trailers: [], sent: [], effects: [], sleptMs: 0 });
     host.requests = Array.isArray(request) ? request.map((message) => method.request.encode(message)) : [];
     const payload = method.streamsRequest ? new Uint8Array() : method.request.encode(request);
     const command = invocation.command(method.method, payload);
-    const { answer, effects } = await host.duringAsync(() => handleCall(action!, this.handlers, command));
+    Object.defineProperty(command, "nowMs", { get: () => BigInt(invocation.nowMs + host.sleptMs) });
+    const { now } = Date;
+    const previous = useAmbient({
+      get nowMs() {
+        return (invocation.hasTime ? invocation.nowMs : now()) + host.sleptMs;
+      },
+    });
+    const handled = host.duringAsync(() => handleCall(action!, this.handlers, command));
+    const { answer, effects } = await handled.finally(() => useAmbient(previous));
     const result = answer.tag === "ok" ? answer.val : fromRecord(answer.val);
     const { headers, trailers, sent } = host;
     const happened = { method, result, effects: [...host.effects, ...effects], timers: [], nowMs: invocation.nowMs, host: { headers, trailers } };

@@ -1,15 +1,21 @@
 // Entities under test.
 
 import { deepStrictEqual } from "node:assert";
+import { Ambient, seedOf, within } from "../ambient.js";
+import { TIMER } from "../call.js";
 import type { Message, Outcome as Handled, StateChange } from "../contract.js";
 import { type Registered, registeredFor } from "../functions.js";
 import type { Entity } from "../instance/entity.js";
 import type { EventSourcedEntity } from "../instance/event-sourced.js";
+import type { ValueEntity } from "../instance/value.js";
+import { picture as fields } from "../picture.js";
 import { methodsOf } from "../protobuf/service.js";
 import type { Init, MessageType, Method, Typed } from "../protobuf/types.js";
 import { Rejection } from "../rejection.js";
+import { elsewhere, mustAgree, ONLY_APPLY } from "./determinism.js";
 import { FakeHost, Invocation } from "./fakes.js";
 import { type Happened, Outcome } from "./outcome.js";
+import { Schedule } from "./schedule.js";
 
 export type Class = new () => any;
 /** The names of the methods that handle commands. */
@@ -43,7 +49,7 @@ export abstract class EntityScenario<C extends Class> {
 
   /** The time of the next commands, in milliseconds since 1970; the default is 0. */
   at(nowMs: number): this {
-    this.invocation.nowMs = nowMs;
+    Object.assign(this.invocation, { nowMs, hasTime: true });
     return this;
   }
 
@@ -66,7 +72,8 @@ export abstract class EntityScenario<C extends Class> {
     const common = { method, nowMs: invocation.nowMs, host: { headers: host.headers, trailers: host.trailers } };
     try {
       // The entity uses the same object for each outcome.
-      const handled = { ...(host.during(() => entity.handle(command)) as Handled) };
+      const clock = invocation.hasTime ? { nowMs: invocation.nowMs } : undefined;
+      const handled = { ...(within(clock, () => host.during(() => entity.handle(command))) as Handled) };
       const { answer, effects, timers } = handled;
       return { happened: { ...common, result: answer, effects, timers }, handled };
     } catch (error) {
@@ -76,13 +83,49 @@ export abstract class EntityScenario<C extends Class> {
   }
 }
 
+/** An entity that can have timers. `O` is the outcome of a command. */
+export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C> {
+  /** The outcomes of the timers that the last `advance` has fired. */
+  fired: O[] = [];
+  protected readonly schedule = new Schedule();
+  protected abstract readonly kind: string;
+
+  abstract when<K extends Handler<C>>(handler: K, request?: Request<C, K>): O;
+
+  /** Lets milliseconds pass. Each timer that becomes due sends its command, at its time. */
+  advance(milliseconds: number): this {
+    const { invocation } = this;
+    const { metadata } = invocation;
+    const untilMs = invocation.nowMs + milliseconds;
+    const methods = methodsOf(find(this.code, this.kind)[0].service);
+    this.fired = [];
+    for (let due; (due = this.schedule.take(invocation.nowMs, untilMs)); ) {
+      const { name, atMs, timer } = due;
+      if (this.fired.length === FIRED_MAX) throw new Error(`the timer "${name}" still fires after ${FIRED_MAX} commands; advance by less`);
+      const { handler, request } = methods.find(({ method }) => method === timer.method)!;
+      this.at(atMs).withMetadata({ [TIMER]: name });
+      this.fired.push(this.when(handler as Handler<C>, request.decode(timer.payload) as never));
+    }
+    return this.at(untilMs).withMetadata(metadata);
+  }
+
+  /** As in a host, a constructor gets the same random numbers each time. Its clock differs. */
+  protected created({ create }: Registered): Entity {
+    const numbers = new Ambient(0, seedOf(this.id));
+    return within({ nowMs: Date.now(), random: () => numbers.random() }, () => create!(this.id));
+  }
+}
+
+const FIRED_MAX = 10_000;
+
 /** An event-sourced entity before its first event. */
 export function scenario<C extends Class>(entity: C, id: string): Scenario<C> {
   return new Scenario(entity, id);
 }
 
 /** An event-sourced entity and its journal. */
-export class Scenario<C extends Class> extends EntityScenario<C> {
+export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>> {
+  protected readonly kind = "event-sourced";
   private entity: EventSourcedEntity | undefined;
 
   constructor(
@@ -108,17 +151,24 @@ export class Scenario<C extends Class> extends EntityScenario<C> {
    */
   when<K extends Handler<C>>(handler: K, request: Request<C, K> = {} as Request<C, K>): EventOutcome<C> {
     const [registered, method] = find(this.code, "event-sourced", handler);
+    const empty = () => fields(within({ nowMs: 0 }, () => this.replayed(registered, null, [])).state);
+    const unused = empty();
     this.entity ??= this.replayed(registered, null, this.journal);
     const before = this.entity.snapshot();
     const { happened, handled } = this.run(this.entity, method!, request as object);
     const events = [...(handled?.events ?? [])];
     this.journal.push(...events);
-    const live = picture(this.entity);
-    const replayed = this.replayed(registered, null, this.journal);
+    this.schedule.change(happened.timers, happened.nowMs);
+    mustAgree(unused, empty(), (field) => `${field} is shared with other entities, and has changed: give each entity its own`);
+    const [live, liveFields] = [picture(this.entity), fields(this.entity.state)];
+    const replayed = elsewhere(() => this.replayed(registered, null, this.journal));
+    mustAgree(liveFields, fields(replayed.state), (field, one, other) => {
+      return `a replay of all events gives another state than the live entity has: after ${handler}, ${field} is ${one}, but the events give ${other}; ${ONLY_APPLY}`;
+    });
     deepStrictEqual(picture(replayed), live, "a replay of all events gives another state than the live entity has");
     if (before) {
       const text = "a snapshot and the events after it give another state than the live entity has";
-      deepStrictEqual(picture(this.replayed(registered, before, events)), live, text);
+      deepStrictEqual(picture(elsewhere(() => this.replayed(registered, before, events))), live, text);
     }
     return new EventOutcome(this, happened, events, registered.types);
   }
@@ -129,8 +179,8 @@ export class Scenario<C extends Class> extends EntityScenario<C> {
     return this.entity.state;
   }
 
-  private replayed({ create }: Registered, snapshot: Message | null, events: Message[]): EventSourcedEntity {
-    const entity = create!(this.id) as EventSourcedEntity;
+  private replayed(registered: Registered, snapshot: Message | null, events: Message[]): EventSourcedEntity {
+    const entity = this.created(registered) as EventSourcedEntity;
     if (snapshot) entity.restore(snapshot);
     entity.apply(events);
     return entity;
@@ -188,7 +238,8 @@ export function valueScenario<C extends Class>(entity: C, id: string): ValueScen
 }
 
 /** A value entity and its stored state. */
-export class ValueScenario<C extends Class> extends EntityScenario<C> {
+export class ValueScenario<C extends Class> extends TimedScenario<C, ValueOutcome<C>> {
+  protected readonly kind = "value";
   private stored: Message | null = null;
 
   /** Loads a state that was stored earlier. */
@@ -201,9 +252,14 @@ export class ValueScenario<C extends Class> extends EntityScenario<C> {
   /** Runs one command: `when("addItem", { productId: "kettle", quantity: 1 })`. */
   when<K extends Handler<C>>(handler: K, request: Request<C, K> = {} as Request<C, K>): ValueOutcome<C> {
     const [registered, method] = find(this.code, "value", handler);
-    const entity = registered.create!(this.id);
+    const entity = this.created(registered) as ValueEntity;
+    const before = fields(entity.handlers);
     if (this.stored) entity.restore(this.stored);
     const { happened, handled } = this.run(entity, method!, request as object);
+    this.schedule.change(happened.timers, happened.nowMs);
+    if (handled) {
+      mustAgree(before, fields(entity.handlers), (field) => `${handler} has changed ${field}, which is not stored: keep it in the state, with ctx.update`);
+    }
     const change = handled?.stateChange ?? { tag: "none" };
     if (change.tag !== "none") this.stored = change.tag === "update" ? change.val : null;
     return new ValueOutcome(this, happened, change, registered.types[0]!);

@@ -1,11 +1,15 @@
 // Stand-ins for the host, and for the functions that the code under test calls.
 
 import { utf8 } from "#codec";
+import { installAmbientWith } from "../ambient.js";
 import type { Answer, Effect, HttpAnswer, HttpRequest, Target } from "../contract.js";
 import { type Host, useHost } from "../host.js";
 import type { Init, Method } from "../protobuf/types.js";
 import { Code, Rejection } from "../rejection.js";
+import { installInNode } from "./ambient.js";
 import { FakeData } from "./data.js";
+
+installAmbientWith(installInNode);
 
 type Fake = (payload: Uint8Array) => Promise<Uint8Array>;
 
@@ -52,6 +56,7 @@ export class FakeHost implements Host {
   effects: Effect[] = [];
   /** How many more messages the caller receives before it goes away. */
   patience = Infinity;
+  sleptMs = 0;
   readonly secrets = new Map<string, string>();
   web: Web = (url) => {
     throw new Rejection(Code.Unavailable, `nothing answers ${url}; use \`fetching\``);
@@ -73,8 +78,10 @@ export class FakeHost implements Host {
     return reply;
   }
 
-  /** Takes no time. */
-  sleep(): void {}
+  /** Takes no time, but moves the action's clock. */
+  sleep(milliseconds: bigint): void {
+    this.sleptMs += Number(milliseconds);
+  }
 
   async sendRequest(request: HttpRequest): Promise<HttpAnswer> {
     const { status, headers, body } = await this.web(request.url, request);
@@ -121,6 +128,8 @@ let commands = 0;
 /** Everything about a command except its method and payload. */
 export class Invocation {
   nowMs = 0;
+  /** Whether the test has chosen the time. Until then `Date` shows the real one. */
+  hasTime = false;
   seed = 0n;
   metadata: Record<string, string> = {};
 

@@ -7,4 +7,5 @@ export { type Scenario, scenario, type ValueScenario, valueScenario } from "./en
 export { fixtures } from "./fixtures.js";
 export { effect, effectSync, noTimer, timer } from "./expected.js";
 export { type ReplicatedScenario, replicatedScenario } from "./replicated.js";
-export { foldView, type WorkflowScenario, workflowScenario } from "./workflows.js";
+export { foldView } from "./views.js";
+export { type WorkflowScenario, workflowScenario } from "./workflows.js";

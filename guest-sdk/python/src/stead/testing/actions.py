@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Generic, Self, TypeVar
 
+from stead._ambient import Ambient
 from stead.action import Action, ActionInstance
-from stead.call import Call
+from stead.call import Call, whole_ms
 from stead.http import HttpRequest, HttpResponse
 from stead.message import encode
 from stead.testing.entities import Scenario
@@ -17,6 +19,15 @@ from stead.testing.then import Then, method_of
 A = TypeVar("A", bound=Action)
 C = TypeVar("C")
 R = TypeVar("R")
+
+
+class _ActionClock(Ambient):
+    def __init__(self, now_ms: int, host: FakeHost) -> None:
+        super().__init__(now_ms, None)
+        self._host = host
+
+    def sleep(self, seconds: float) -> None:
+        self._host.sleep(whole_ms(seconds))
 
 
 class ActionScenario(Scenario, Generic[A]):
@@ -59,6 +70,7 @@ class ActionScenario(Scenario, Generic[A]):
                 raise TypeError(f"{method.rpc.name} has a streamed request: pass a list of messages")
             host.requests = deque(encode(each) for each in request)
             request = None
-        with host.standing_in():
+        host.began_ms, host.slept_ms = self._now_ms, 0
+        with host.standing_in(), _ActionClock(self._now_ms if self._has_time else int(time.time() * 1000), host):
             result, effects = self._action.handle(self._command(method.rpc.name, request))
         return Then(self, method, self._now_ms, result, host, effects=host.effects + effects)

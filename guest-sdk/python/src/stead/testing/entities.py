@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from typing import Any, Generic, Self, TypeVar
 
+from stead._ambient import Ambient, seed_of
 from stead._contract import NO_ANSWER, UNCHANGED, Answer, Command, Encoded, Entry, Outcome
+from stead._picture import fields
+from stead.call import TIMER, Duration, whole_ms
 from stead.entity import EventSourced, EventSourcedInstance
 from stead.function import Method, encoded
 from stead.message import Message, encode
 from stead.rejection import Rejected
+from stead.testing.determinism import ONLY_APPLY, elsewhere, must_agree
 from stead.testing.host import FakeHost
-from stead.testing.picture import picture
+from stead.testing.schedule import Schedule
 from stead.testing.then import Then, method_of
 
 C = TypeVar("C")
 E = TypeVar("E", bound=EventSourced)
 R = TypeVar("R")
+T = TypeVar("T")
+
+FIRED_MAX = 10_000
 
 
 class Scenario:
@@ -24,12 +32,14 @@ class Scenario:
 
     def __init__(self) -> None:
         self._now_ms = 0
+        #: Whether the test has chosen the time. Until then `time` and `datetime` show the real one.
+        self._has_time = False
         self._seed = 0
         self._metadata: list[Entry] = []
 
     def at_ms(self, now_ms: int) -> Self:
         """The time of the next commands, in milliseconds since 1970; the default is 0."""
-        self._now_ms = now_ms
+        self._now_ms, self._has_time = now_ms, True
         return self
 
     def with_seed(self, seed: int) -> Self:
@@ -51,7 +61,7 @@ class Scenario:
         self, host: FakeHost, handle: Callable[[Command], Outcome], method: Method, request: Any
     ) -> tuple[Answer | Rejected, Outcome]:
         """Runs a command of an entity. The outcome of a rejected command is empty."""
-        with host.standing_in():
+        with host.standing_in(), Ambient(self._now_ms if self._has_time else None, None):
             try:
                 outcome = handle(self._command(method.rpc.name, request))
             except Rejected as rejected:
@@ -59,15 +69,47 @@ class Scenario:
         return outcome.answer, outcome
 
 
-class EntityScenario(Scenario, Generic[E]):
-    """An event-sourced entity and its journal."""
+class TimedScenario(Scenario):
+    """An entity that can have timers."""
 
-    def __init__(self, function: type[E], entity_id: str) -> None:
+    when: Any
+
+    def __init__(self, function: Any, entity_id: str) -> None:
         super().__init__()
         self._function = function
         self._id = entity_id
+        self._schedule = Schedule()
+        #: The outcomes of the timers that the last `advance` has fired.
+        self.fired: list[Then[Any, Any]] = []
+
+    def advance(self, duration: Duration) -> Self:
+        """Lets time pass, in seconds or as a `timedelta`. Each timer that becomes due sends its command, at its time."""
+        metadata, until_ms = self._metadata, self._now_ms + whole_ms(duration)
+        self.fired = []
+        while (due := self._schedule.take(self._now_ms, until_ms)) is not None:
+            name, at_ms, timer = due
+            if len(self.fired) == FIRED_MAX:
+                raise AssertionError(f"the timer {name!r} still fires after {FIRED_MAX} commands; advance by less")
+            method = self._function._methods[timer.method]
+            self.at_ms(at_ms).with_metadata({TIMER: name})
+            self.fired.append(self.when(method.handler, method.read(timer.payload)))
+        self._metadata = metadata
+        return self.at_ms(until_ms)
+
+    def _created(self, instance: Callable[[Any, str], T]) -> T:
+        """As in a host, `__init__` gets the same random numbers each time. Its clock differs."""
+        with Ambient(int(time.time() * 1000), seed_of(self._id)):
+            return instance(self._function, self._id)
+
+
+class EntityScenario(TimedScenario, Generic[E]):
+    """An event-sourced entity and its journal."""
+
+    def __init__(self, function: type[E], entity_id: str) -> None:
+        super().__init__(function, entity_id)
         self._journal: list[Encoded] = []
-        self._live = EventSourcedInstance(function, entity_id)
+        self._live = self._replayed([])
+        self._empty = self._unused()
 
     def given(self, *events: Message) -> Self:
         """Applies events that were stored earlier. They may be older ones, which become new ones."""
@@ -79,11 +121,12 @@ class EntityScenario(Scenario, Generic[E]):
     def when(self, handler: Callable[[E, Any, C], R], request: C) -> Then[Self, R]:
         """Runs one command: `when(Cart.add_item, api.AddLineItem(..))`."""
         method = method_of(self._function, handler)
-        before = self._replayed(self._journal)
+        snapshot = self._live.snapshot()
         host = FakeHost()
         result, outcome = self._run(host, self._live.handle, method, request)
         self._journal += outcome.events
-        self._check(before, outcome.events)
+        self._schedule.change(outcome.timers, self._now_ms)
+        self._check(method.rpc.attribute, snapshot, outcome.events)
         effects, events, timers = outcome.effects, outcome.events, outcome.timers
         return Then(self, method, self._now_ms, result, host, effects=effects, events=events, timers=timers)
 
@@ -93,24 +136,29 @@ class EntityScenario(Scenario, Generic[E]):
         return self._live.state  # type: ignore[return-value]
 
     def _replayed(self, events: list[Encoded]) -> EventSourcedInstance:
-        instance = EventSourcedInstance(self._function, self._id)
+        instance = self._created(EventSourcedInstance)
         instance.apply(events)
         return instance
 
-    def _check(self, before: EventSourcedInstance, events: list[Encoded]) -> None:
-        live = picture(self._live.state)
-        replayed = picture(self._replayed(self._journal).state)
-        if replayed != live:
-            raise AssertionError(
-                f"a replay of all events gives {replayed}, but the live entity is {live}: only `apply` may change it, and it "
-                "may depend on nothing but state and event"
+    def _unused(self) -> dict[str, str]:
+        """The fields of an entity without events."""
+        with Ambient(0, None):
+            return fields(self._replayed([]).state)
+
+    def _check(self, handler: str, snapshot: Encoded | None, events: list[Encoded]) -> None:
+        def other_state(what: str) -> Callable[[str, str, str], str]:
+            return lambda field, live, found: (
+                f"{what} another state than the live entity has: after {handler}, {field} is {live}, but the events "
+                f"give {found}; {ONLY_APPLY}"
             )
-        snapshot = before.snapshot()
-        if snapshot is None:
-            return
-        restored = EventSourcedInstance(self._function, self._id)
-        restored.restore(snapshot)
-        restored.apply(events)
-        found = picture(restored.state)
-        if found != live:
-            raise AssertionError(f"a snapshot and the events after it give {found}, but the live entity is {live}")
+
+        shared = "is shared with other entities, and has changed: give each entity its own, in `__init__`"
+        must_agree(self._empty, self._unused(), lambda field, *_: f"{field} {shared}")
+        live = fields(self._live.state)
+        with elsewhere():
+            must_agree(live, fields(self._replayed(self._journal).state), other_state("a replay of all events gives"))
+            if snapshot is not None:
+                restored = self._replayed([])
+                restored.restore(snapshot)
+                restored.apply(events)
+                must_agree(live, fields(restored.state), other_state("a snapshot and the events after it give"))

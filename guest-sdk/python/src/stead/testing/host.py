@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from stead import _host
+from stead import _ambient, _host
 from stead._contract import Answer, Effect, Target
 from stead.call import Call
 from stead.function import named_types
@@ -53,6 +53,8 @@ class FakeHost:
         self.patience: int | None = None
         self.web: Callable[[HttpRequest], HttpResponse] | None = None
         self.secrets: dict[str, str] = {}
+        #: When the action began, and how long it has slept since.
+        self.began_ms = self.slept_ms = 0
 
     def header(self, name: str, value: str) -> None:
         self.headers.append((name, value))
@@ -78,7 +80,13 @@ class FakeHost:
         return fake(target.payload)
 
     def sleep(self, milliseconds: int) -> None:
-        """Takes no time."""
+        """Takes no time, but moves the action's clock."""
+        self.slept_ms += milliseconds
+        if (ambient := _ambient.current) is not None and ambient.now_ms is not None:
+            ambient.now_ms += milliseconds
+
+    def now_ms(self) -> int:
+        return self.began_ms + self.slept_ms
 
     def fetch(self, request: HttpRequest) -> HttpResponse:
         if self.web is None:

@@ -64,6 +64,11 @@ class Then(Generic[S, R]):
         """Runs the next command of the same scenario."""
         return self.scenario.when  # type: ignore[attr-defined]
 
+    @property
+    def advance(self) -> Any:
+        """Lets time pass in the same scenario."""
+        return self.scenario.advance  # type: ignore[attr-defined]
+
     def then(self, *events: Message, reply: R | None = None) -> Self:
         """The command emits these events, in this order and no others, and gets this reply."""
         return self.then_events(*events).then_reply(reply)

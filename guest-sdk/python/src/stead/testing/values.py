@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Generic, Self, TypeVar
 
-from stead._contract import Unchanged
+from stead._picture import fields
 from stead.function import encoded
 from stead.message import Message
-from stead.testing.entities import Scenario
+from stead.testing.determinism import must_agree
+from stead.testing.entities import TimedScenario
 from stead.testing.host import FakeHost
-from stead.testing.picture import picture
 from stead.testing.then import Then, method_of
 from stead.value import Value, ValueInstance
 
@@ -19,13 +19,13 @@ R = TypeVar("R")
 V = TypeVar("V", bound=Value)
 
 
-class ValueScenario(Scenario, Generic[V]):
+class ValueScenario(TimedScenario, Generic[V]):
     """A value entity and its stored state."""
 
     def __init__(self, function: type[V], entity_id: str) -> None:
-        super().__init__()
-        self._function = function
-        self._live = ValueInstance(function, entity_id)
+        super().__init__(function, entity_id)
+        self._live = self._created(ValueInstance)
+        self._empty = fields(self._live.entity)
 
     def given(self, state: Message) -> Self:
         """Loads a state that was stored earlier."""
@@ -36,13 +36,18 @@ class ValueScenario(Scenario, Generic[V]):
         """Runs one command: `when(Cart.add_item, api.AddLineItem(..))`."""
         method = method_of(self._function, handler)
         host = FakeHost()
-        before = picture(self._live.entity)
         result, outcome = self._run(host, self._live.handle, method, request)
         effects, change, timers = outcome.effects, outcome.state_change, outcome.timers
-        changed = encoded(self._live.entity.state) != encoded(before[1]["state"])
-        if changed and isinstance(change, Unchanged):
-            raise AssertionError("the handler has changed `self.state` itself: pass the new state to `ctx.update`")
+        self._schedule.change(timers, self._now_ms)
+        loaded = self._created(ValueInstance)
+        self._unchanged(method.rpc.attribute, self._empty, loaded)
+        loaded.restore(self._live.stored)
+        self._unchanged(method.rpc.attribute, fields(self._live.entity), loaded)
         return Then(self, method, self._now_ms, result, host, effects=effects, change=change, timers=timers)
+
+    def _unchanged(self, handler: str, found: dict[str, str], loaded: ValueInstance) -> None:
+        advice = "itself, and that is not stored: pass the new state to `ctx.update`"
+        must_agree(found, fields(loaded.entity), lambda field, *_: f"{handler} has changed `self.{field}` {advice}")
 
     @property
     def state(self) -> Any:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from stead._contract import Deleted, Encoded, Updated
+from stead._picture import fields
 from stead.function import encoded, read
 from stead.message import Message
+from stead.testing.determinism import elsewhere, must_agree
 from stead.view import View, rows_of, update
 
 
@@ -17,6 +19,11 @@ def fold_view(function: type[View], entity_id: str, *events: Message) -> Any:
     """
     stored = [encoded(event) for event in events]
     whole = _folded(function, entity_id, stored, max(1, len(stored)))
+    with elsewhere():
+        later = _folded(function, entity_id, stored, max(1, len(stored)))
+    one, other = ({} if row is None else fields(read(rows_of(function), row, "the row")) for row in (whole, later))
+    why = "`update` must depend on neither the clock, random numbers nor a global"
+    must_agree(one, other, lambda field, *_: f"the same events give another {field} the second time: {why}")
     for size in (1, max(1, (len(stored) + 1) // 2)):
         if _folded(function, entity_id, stored, size) != whole:
             raise AssertionError(f"{size} events at a time give another row than all at once")

@@ -3,12 +3,13 @@ of this module, which has no functions yet; `describe` loads them when it is fir
 
 # First, so that the runtime finds the SDK's classes in place of the generated ones.
 import contract  # noqa: F401
-import entity
+import entity  # noqa: F401
 import importer
 import stdlib
 from componentize_py_types import Err, Ok
-from stead import __version__, action, view
+from stead import __version__, _ambient, _host, action, view
 from stead._contract import Command, Encoded, Outcome, StateChange
+from stead.call import whole_ms
 from stead.function import FUNCTIONS
 from stead.rejection import Rejected
 from stead.replicated import entity as replicated
@@ -29,9 +30,11 @@ class Discovery:
 
 class Action:
     def handle(self, service: str, command: Command) -> Conclusion:
+        _ambient.call += 1
         found = ACTIONS.get(service)
         if found is None:
-            entity.begin(command)
+            # An instance that has run an action runs nothing else.
+            _ambient.sleep = _sleep
             found = ACTIONS[service] = action.ActionInstance(FUNCTIONS[service])
         answer, effects = found.handle(command)
         return Conclusion(Err(answer) if isinstance(answer, Rejected) else Ok(answer), effects)
@@ -39,7 +42,7 @@ class Action:
 
 class Replicated:
     def handle(self, service: str, entity_id: str, command: Command) -> Outcome:
-        entity.begin(command)
+        _ambient.call += 1
         try:
             return replicated.handle(FUNCTIONS[service], entity_id, command)
         except Rejected as rejected:
@@ -48,10 +51,17 @@ class Replicated:
 
 class View:
     def update(self, service: str, entity_id: str, row: Encoded | None, events: list[Encoded]) -> StateChange:
+        _ambient.call += 1
         try:
             return view.update(FUNCTIONS[service], entity_id, row, events)
         except ValueError as fault:
             raise Err(str(fault)) from None
 
 
+def _sleep(seconds: float) -> None:
+    _host.current.sleep(whole_ms(seconds))
+
+
+_ambient.install()
+_ambient.sleep = _ambient.Ambient(None, None).sleep
 stdlib.save()

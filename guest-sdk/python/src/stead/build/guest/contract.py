@@ -1,6 +1,7 @@
 """Puts the SDK's classes in the place of those that componentize-py generates, and the imports of the contract in the place of
 the host that tests have."""
 
+import time
 import weakref
 from collections.abc import Callable
 from typing import Any
@@ -87,6 +88,9 @@ class Imports:
             calls.sleep(milliseconds)
         except Err as gone:
             raise _gone(gone.value) from None
+
+    def now_ms(self) -> int:
+        return time.time_ns() // 1_000_000
 
     def fetch(self, request: HttpRequest) -> HttpResponse:
         _must_be_seen("http", "fetch")

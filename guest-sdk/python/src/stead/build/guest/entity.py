@@ -1,8 +1,7 @@
 """The exported resource of the contract. componentize-py finds it by the name of this module."""
 
-import random
-
 from componentize_py_types import Err
+from stead import _ambient
 from stead._contract import Command, Encoded, Outcome
 from stead.entity import EventSourcedInstance
 from stead.function import FUNCTIONS
@@ -12,19 +11,10 @@ from stead.workflow.instance import WorkflowInstance
 
 INSTANCES = {"event-sourced": EventSourcedInstance, "value": ValueInstance, "workflow": WorkflowInstance}
 
-_begun = False
-
-
-def begin(command: Command) -> None:
-    """The state of Python's random numbers is part of the component, and so the same in each instance at first."""
-    global _begun
-    if not _begun:
-        random.seed(command.seed)
-    _begun = True
-
 
 class Instance:
     def __init__(self, entity_type: str, entity_id: str) -> None:
+        _ambient.call += 1
         function = FUNCTIONS[entity_type]
         self.entity = INSTANCES[function._kind](function, entity_id)
 
@@ -35,14 +25,14 @@ class Instance:
             raise Err(str(fault)) from None
 
     def apply(self, events: list[Encoded]) -> None:
+        _ambient.call += 1
         try:
             self.entity.apply(events)
         except ValueError as fault:
             raise Err(str(fault)) from None
 
     def handle(self, command: Command) -> Outcome:
-        if not _begun:
-            begin(command)
+        _ambient.call += 1
         try:
             return self.entity.handle(command)
         except Rejected as rejected:

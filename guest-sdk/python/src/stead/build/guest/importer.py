@@ -6,6 +6,7 @@ import gc
 import importlib
 import io
 import linecache
+import os
 import sys
 import traceback
 import weakref
@@ -15,7 +16,7 @@ from typing import Any
 
 import contract
 from componentize_py_types import Err
-from stead import _codec, entity, value, view, workflow
+from stead import _ambient, _codec, entity, value, view, workflow
 from stead._contract import Target
 from stead.function import FUNCTIONS
 from stead.message import Message
@@ -111,6 +112,7 @@ def load() -> None:
     opened = builtins.open
     sys.stdout = sys.stderr = Printed()
     builtins.open = io.open = _open
+    _ambient.drawn = set()
     try:
         contract.unused = frozenset(_ask("unused").decode().split())
         importlib.import_module(_ask("entry").decode())
@@ -125,6 +127,7 @@ def load() -> None:
     finally:
         sys.stdout, sys.stderr = streams
         builtins.open = io.open = opened
+        _ambient.drawn = None
     descriptors = _ask("descriptors")
     gc.collect()
     # A collection would write to every object, and so make a copy of all memory for each instance.
@@ -166,6 +169,8 @@ def report(kind: type[BaseException], error: BaseException, at: TracebackType | 
     """Prints an error that ends the instance. The host shows it."""
     sys.stderr.write(_described(kind, error, at) + "\n")
     sys.stderr.flush()
+    # Otherwise the runtime would add a panic of its own.
+    os._exit(1)
 
 
 # The interpreter has no database (see adapt.py).

@@ -1,0 +1,93 @@
+//! The clock behind `Date` and `performance`, and `Math.random`.
+//!
+//! They follow the SDK's `Ambient` if one is in use, else the running command. The host is asked for the time of an
+//! action, and for all that has no command: constructors, replays and views.
+
+use std::cell::{Cell, RefCell};
+
+use crate::command;
+use crate::js::{Js, Value, atom};
+
+/// As in `src/ambient.ts` of the SDK.
+const STREAM: u64 = 0x6d61_7468_2e72_616e;
+
+thread_local! {
+    static SOURCES: RefCell<Value> = const { RefCell::new(Value::UNDEFINED) };
+    /// None until the running call needs a number.
+    static RANDOM: Cell<Option<u64>> = const { Cell::new(Some(0)) };
+    static HAS_HOST: Cell<bool> = const { Cell::new(false) };
+    static CLOCK_RUNS: Cell<bool> = const { Cell::new(false) };
+}
+
+#[link(wasm_import_module = "wasi:clocks/wall-clock@0.2.0")]
+unsafe extern "C" {
+    /// Seconds, and nanoseconds in the lower half of the second word.
+    safe fn now(time: &mut [u64; 2]);
+}
+
+#[link(wasm_import_module = "wasi:random/random@0.2.0")]
+unsafe extern "C" {
+    #[link_name = "get-random-u64"]
+    safe fn get_random_u64() -> u64;
+}
+
+/// Before each call of the host. While the build loads the code, there is none.
+pub fn begin_call() {
+    RANDOM.set(None);
+    HAS_HOST.set(true);
+}
+
+/// An instance that has run an action runs nothing else.
+pub fn let_clock_run() {
+    CLOCK_RUNS.set(true);
+}
+
+pub fn follow([sources]: &[Value; 1]) -> Js<Value> {
+    Ok(SOURCES.replace(sources.clone()))
+}
+
+fn sources() -> Option<Value> {
+    SOURCES.with_borrow(|sources| sources.is_object().then(|| sources.clone()))
+}
+
+/// `ctx.now`
+pub fn now_ms() -> u64 {
+    match command::read(|command| command.now_ms) {
+        Some(now_ms) if !CLOCK_RUNS.get() => now_ms,
+        _ if HAS_HOST.get() => {
+            let mut time = [0; 2];
+            now(&mut time);
+            time[0] * 1_000 + u64::from(time[1] as u32) / 1_000_000
+        }
+        _ => 0,
+    }
+}
+
+pub fn random() -> Js<Value> {
+    if let Some(sources) = sources() {
+        return sources.invoke(atom!("random"), &[]);
+    }
+    let mut state = RANDOM.get().unwrap_or_else(|| {
+        let seed = command::read(|command| command.seed).unwrap_or_else(|| get_random_u64());
+        split_mix(&mut (seed ^ STREAM))
+    });
+    let number = split_mix(&mut state);
+    RANDOM.set(Some(state));
+    Ok(Value::number((number >> 11) as f64 / (1_u64 << 53) as f64))
+}
+
+/// SplitMix64, as in `src/random.ts` of the SDK.
+fn split_mix(state: &mut u64) -> u64 {
+    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let mut z = *state;
+    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    z ^ (z >> 31)
+}
+
+/// The clock of QuickJS.
+#[unsafe(no_mangle)]
+extern "C" fn __rquickjs_host_now_us() -> f64 {
+    let given = sources().and_then(|sources| sources.get(atom!("nowMs")).ok()?.as_number());
+    given.unwrap_or_else(|| now_ms() as f64) * 1e3
+}

@@ -1,0 +1,37 @@
+// Views under test.
+
+import { deepStrictEqual } from "node:assert";
+import type { Message } from "../contract.js";
+import type { Registered } from "../functions.js";
+import { picture } from "../picture.js";
+import type { Typed } from "../protobuf/types.js";
+import { updateRow } from "../view.js";
+import { elsewhere, mustAgree } from "./determinism.js";
+import { encode } from "./entities.js";
+
+/**
+ * The row of an entity after these events; undefined if there is none. The host may pass on any number of events at a time, and at
+ * any time. So the events are also applied later, one by one, and in two halves, which must give the same.
+ */
+export function foldView(view: Registered, entityId: string, ...events: Typed<object>[]): any {
+  const type = view.view;
+  if (!type) throw new Error(`${view.description.service} is not a view`);
+  const encoded = events.map((event) => encode(view.types, event));
+  const folded = (size: number) => {
+    let row: Message | null = null;
+    for (let at = 0; at < encoded.length; at += size) {
+      const change = updateRow(type, entityId, row, encoded.slice(at, at + size));
+      if (change.tag !== "none") row = change.tag === "update" ? change.val : null;
+    }
+    return row ? type.row.decode(row.data) : undefined;
+  };
+  const all = Math.max(1, encoded.length);
+  const whole = folded(all);
+  mustAgree(picture(whole ?? {}), picture(elsewhere(() => folded(all)) ?? {}), (field) => {
+    return `the same events give another ${field} the second time: update must depend on neither the clock, random numbers nor a global`;
+  });
+  for (const size of [1, Math.ceil(all / 2)]) {
+    deepStrictEqual(folded(size), whole, `${size} events at a time give another row than all at once`);
+  }
+  return whole;
+}
