@@ -3,7 +3,14 @@
 use protox::Error;
 use protox::file::{File, FileResolver};
 
-const FILES: &[(&str, &str)] = &[
+/// A file that only guests use, and the host does not.
+macro_rules! import {
+    ($name:literal) => {
+        ($name, include_str!(concat!("../imports/", $name)))
+    };
+}
+
+pub const FILES: &[(&str, &str)] = &[
     ("stead/options.proto", include_str!("../proto/stead/options.proto")),
     ("stead/stream/v1/stream.proto", include_str!("../proto/stead/stream/v1/stream.proto")),
     ("stead/workflow/v1/workflow.proto", include_str!("../proto/stead/workflow/v1/workflow.proto")),
@@ -12,6 +19,23 @@ const FILES: &[(&str, &str)] = &[
     ("google/api/httpbody.proto", include_str!("../proto/google/api/httpbody.proto")),
     ("cloudstate/entity_key.proto", include_str!("../proto/cloudstate/entity_key.proto")),
     ("cloudstate/eventing.proto", include_str!("../proto/cloudstate/eventing.proto")),
+    import!("google/api/field_behavior.proto"),
+    import!("google/api/client.proto"),
+    import!("google/api/resource.proto"),
+    import!("google/api/field_info.proto"),
+    import!("google/api/routing.proto"),
+    import!("google/api/visibility.proto"),
+    import!("google/rpc/status.proto"),
+    import!("google/rpc/code.proto"),
+    import!("google/rpc/error_details.proto"),
+    import!("google/type/money.proto"),
+    import!("google/type/date.proto"),
+    import!("google/type/timeofday.proto"),
+    import!("google/type/dayofweek.proto"),
+    import!("google/type/latlng.proto"),
+    import!("google/type/decimal.proto"),
+    import!("google/type/interval.proto"),
+    import!("google/type/postal_address.proto"),
 ];
 
 pub struct Bundled;

@@ -1,5 +1,6 @@
 //! Compiles .proto files to descriptors.
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -23,7 +24,29 @@ pub fn describe(folder: &Path) -> Result<Vec<u8>, Error> {
     }
     let mut compiler = compiler(&[folder.to_owned()]);
     compiler.open_files(&files).map_err(|error| Error::of_proto(&error))?;
+    for warning in warnings(&compiler) {
+        let _ = writeln!(io::stderr(), "warning: {warning}");
+    }
     Ok(compiler.encode_file_descriptor_set())
+}
+
+/// Names the options that are accepted and have no effect.
+pub(crate) fn warnings(compiler: &protox::Compiler) -> Vec<String> {
+    let (pool, mut found) = (compiler.descriptor_pool(), Vec::new());
+    let Some(eventing) = pool.get_extension_by_name("cloudstate.eventing") else { return found };
+    for service in pool.services() {
+        for method in service.methods() {
+            let option = method.options().get_extension(&eventing).into_owned();
+            if option.as_message().is_some_and(|option| option.has_field_by_name("out")) {
+                found.push(format!(
+                    "{}: (cloudstate.eventing).out publishes nothing, because Stead has no topics; send the \
+                     response with an effect, and remove the option",
+                    method.full_name()
+                ));
+            }
+        }
+    }
+    found
 }
 
 /// Its descriptors have all imports, options and comments.

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use protox::file::{File, FileResolver, IncludeFileResolver};
 
-use crate::{Error, text_file};
+use crate::text_file::{self, TextEncoding};
+use crate::{Error, editions, tokens};
 
 /// The limit of protobuf's compilers.
 const FILE_BYTES_MAX: usize = i32::MAX as usize;
@@ -21,6 +22,16 @@ impl IncludeFolder {
     }
 }
 
+fn read(path: &Path) -> io::Result<String> {
+    let bytes = text_file::bytes_of(std::fs::File::open(path)?, FILE_BYTES_MAX)?;
+    match TextEncoding::of(&bytes) {
+        TextEncoding::Utf8 | TextEncoding::MarkedUtf8 => {
+            text_file::decode(&tokens::with_utf8_comments(&bytes))
+        }
+        _ => text_file::decode(&bytes),
+    }
+}
+
 impl FileResolver for IncludeFolder {
     fn resolve_path(&self, path: &Path) -> Option<String> {
         self.of_protox.resolve_path(path)
@@ -28,10 +39,13 @@ impl FileResolver for IncludeFolder {
 
     fn open_file(&self, name: &str) -> Result<File, protox::Error> {
         let path = self.folder.join(name);
-        let text = text_file::read(&path, FILE_BYTES_MAX).map_err(|error| match error.kind() {
+        let text = read(&path).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => protox::Error::file_not_found(name),
             _ => protox::Error::new(Error(format!("{} cannot be read: {error}", path.display()))),
         })?;
+        if let Some(file) = editions::lowered(name, &text)? {
+            return Ok(file);
+        }
         // Only a file that protox has opened knows its path, by which protox notices that it hides another one.
         match self.of_protox.open_file(name) {
             Ok(file) if file.source() == Some(&text) => Ok(file),

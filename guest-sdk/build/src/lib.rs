@@ -21,15 +21,18 @@
 //! The file descriptor set, with all imports and all options, is embedded beside the services.
 //!
 //! A .proto can import `stead/options.proto`, `stead/workflow/v1/workflow.proto`,
-//! `stead/stream/v1/stream.proto`, `google/api/*.proto` and `cloudstate/*.proto` without a copy.
+//! `stead/stream/v1/stream.proto`, `cloudstate/*.proto` and Google's common files without a copy.
 
 mod bundled;
 mod comments;
 mod descriptors;
+mod editions;
 mod includes;
 mod maps;
 mod service;
+#[allow(dead_code, reason = "the file is shared")]
 mod text_file;
+mod tokens;
 mod workflow;
 
 use std::path::{Path, PathBuf};
@@ -121,6 +124,9 @@ impl Config {
 
         let mut compiler = descriptors::compiler(&self.includes);
         compiler.open_files(&self.files).map_err(|error| Error::of_proto(&error))?;
+        for warning in descriptors::warnings(&compiler) {
+            println!("cargo::warning={warning}");
+        }
         let path_of = |name: &str| {
             self.includes.iter().map(|folder| folder.join(name)).find(|path| path.is_file())
         };

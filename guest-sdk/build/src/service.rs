@@ -76,7 +76,7 @@ impl Generator {
         let _ = write!(
             buf,
             r#"{docs}#[allow(dead_code)]
-pub trait {name}: Sized + 'static {{
+pub trait {name}: ::core::marker::Sized + 'static {{
 {methods}}}
 
 /// The service `{full_name}`, implemented by `E`, for `stead_sdk::export!`.

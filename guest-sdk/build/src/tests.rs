@@ -80,7 +80,7 @@ fn a_service_becomes_a_trait_with_empty_as_unit() {
     let (folder, result) = compiled(CART, false);
     result.unwrap();
     let code = fs::read_to_string(folder.path().join("shop.rs")).unwrap();
-    assert!(code.contains("pub trait Carts: Sized + 'static"), "{code}");
+    assert!(code.contains("pub trait Carts: ::core::marker::Sized + 'static"), "{code}");
     assert!(code.contains("command: Add) -> ::stead_sdk::Outcome<Self, ()>;"), "{code}");
 }
 
@@ -247,6 +247,69 @@ fn files_and_their_imports_give_the_same_descriptors_however_they_are_saved() {
     assert_eq!(described(&|text| windows(text).into()).unwrap(), clean);
     let utf16 = |text: &str| windows(text).encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(described(&utf16).unwrap(), clean);
-    let error = described(&|text| text.chars().map(|c| c as u8).collect()).unwrap_err();
+    let latin_1 = |text: &str| text.chars().map(|c| c as u8).collect();
+    assert_eq!(described(&latin_1).unwrap(), clean);
+    let in_a_string =
+        |text: &str| latin_1(&text.replace("// Zoë's.", "option java_package = '//ë';"));
+    let error = described(&in_a_string).unwrap_err();
     assert!(error.contains("cart.proto cannot be read: line 3 is not UTF-8"), "{error}");
+}
+
+fn pool(source: &str) -> DescriptorPool {
+    let (folder, result) = compiled(source, false);
+    result.unwrap();
+    DescriptorPool::decode(&*fs::read(folder.path().join("cart.bin")).unwrap()).unwrap()
+}
+
+#[test]
+fn every_bundled_file_can_be_imported() {
+    let imports: String =
+        bundled::FILES.iter().map(|(name, _)| format!("import {name:?};")).collect();
+    let pool = pool(&format!(
+        "syntax = 'proto3'; {imports}
+         message A {{ google.type.Money price = 1 [(google.api.field_behavior) = REQUIRED]; }}"
+    ));
+    assert!(pool.get_message_by_name("google.rpc.Status").is_some());
+}
+
+#[test]
+fn the_features_of_an_edition_keep_their_meaning() {
+    let source = r#"edition = "2023";
+        import "stead/options.proto";
+        message A {
+          message B { int32 n = 1 [features.field_presence = IMPLICIT]; }
+          string id = 1 [(stead.entity_key) = true];
+          int32 plain = 2 [features = { field_presence: IMPLICIT }];
+          repeated int32 packed = 3;
+          repeated int32 expanded = 4 [features.repeated_field_encoding = EXPANDED];
+          map<string, B> bs = 5;
+          oneof way { string mail = 6; }
+          .A.B b = 7;
+          reserved old, older;
+        }"#;
+    let field = |source: &str, name| {
+        pool(source).get_message_by_name("A").unwrap().get_field_by_name(name).unwrap()
+    };
+    assert!(field(source, "id").supports_presence() && !field(source, "plain").supports_presence());
+    assert!(field(source, "packed").is_packed() && !field(source, "expanded").is_packed());
+    let implicit =
+        source.replace("message A", "option features.field_presence = IMPLICIT; message A");
+    assert!(!field(&implicit, "id").supports_presence());
+    let with_default = "edition = '2024'; export message A { int32 n = 1 [default = 5]; }";
+    assert_eq!(field(with_default, "n").default_value().as_i32(), Some(5));
+    let error = failure(&source.replace("string id", "strnig id"));
+    assert!(error.contains("cart.proto:5") && error.contains("strnig"), "{error}");
+    assert!(failure("edition = '2099';").contains("use 2023 or 2024"));
+}
+
+#[test]
+fn a_topic_that_nothing_is_published_to_is_named() {
+    let (folder, _) = compiled(
+        "syntax = 'proto3'; import 'cloudstate/eventing.proto'; message A {}
+         service S { rpc Sell(A) returns (A) { option (cloudstate.eventing).out = { topic: 'sold' }; } }",
+        false,
+    );
+    let mut compiler = descriptors::compiler(&[folder.path().to_owned()]);
+    let warnings = descriptors::warnings(compiler.open_file("cart.proto").unwrap());
+    assert!(warnings[0].starts_with("S.Sell: (cloudstate.eventing).out publishes nothing"));
 }
