@@ -13,6 +13,7 @@ mod loaded;
 #[cfg(test)]
 mod tests;
 mod updates;
+mod verbatim;
 
 use stead_sdk::replicated::{Map, Place, Register};
 use stead_sdk::{Context, Rejection, Replicated};

@@ -13,6 +13,7 @@ use yrs::{
 
 use crate::DOCUMENT_BYTES_MAX;
 use crate::updates::{self, Key, Updates};
+use crate::verbatim::Verbatim;
 
 /// About the host's memory for a stored update, beside its bytes.
 const UPDATE_OVERHEAD_BYTES: usize = 200;
@@ -31,6 +32,7 @@ thread_local! {
 
 pub struct Loaded {
     doc: Doc,
+    verbatim: Verbatim,
     /// The updates in `doc`, with their sizes in bytes.
     applied: BTreeMap<Key, usize>,
 }
@@ -49,9 +51,9 @@ pub fn apply(stored: &mut impl Updates, bytes: &[u8]) -> Result<bool, Rejection>
     if bytes.is_empty() {
         return Ok(false);
     }
-    let update = Update::decode_v1(bytes).map_err(malformed)?;
-    let insertions = update.insertions(true);
     let mut loaded = Loaded::cached(stored)?;
+    let update = decode(bytes, &mut loaded.verbatim).map_err(malformed)?;
+    let insertions = update.insertions(true);
     let mut txn = loaded.doc.transact_mut();
     let was_waiting = txn.has_missing_updates();
     txn.apply_update(update).map_err(malformed)?;
@@ -68,7 +70,7 @@ pub fn apply(stored: &mut impl Updates, bytes: &[u8]) -> Result<bool, Rejection>
     // An editor that connects again sends all that it has. yrs can encode the new part only if there is no gap.
     let news = match was_waiting || has_gap {
         true => Some(bytes.to_vec()),
-        false => changes(&txn),
+        false => changes(&txn).map(|news| loaded.verbatim.for_editors(news)),
     };
     drop(txn);
     if let Some(news) = &news {
@@ -103,7 +105,11 @@ impl Loaded {
             cleanup_formatting: false,
             ..Options::with_guid_and_client_id("".into(), ClientID::new(client))
         };
-        Self { doc: Doc::with_options(options), applied: BTreeMap::new() }
+        Self {
+            doc: Doc::with_options(options),
+            verbatim: Verbatim::default(),
+            applied: BTreeMap::new(),
+        }
     }
 
     pub fn cached(stored: &impl Updates) -> Result<Self, Rejection> {
@@ -117,7 +123,7 @@ impl Loaded {
         keys.retain(|key| !self.applied.contains_key(key));
         for key in keys {
             let bytes = stored.get(&key);
-            let update = Update::decode_v1(&bytes).map_err(damaged)?;
+            let update = decode(&bytes, &mut self.verbatim).map_err(damaged)?;
             self.doc.transact_mut().apply_update(update).map_err(damaged)?;
             self.applied.insert(key, bytes.len());
         }
@@ -172,7 +178,7 @@ impl Loaded {
             return self.compact(stored);
         }
         // yrs can write some hostile content in a form that it cannot read.
-        Update::decode_v1(update).map_err(malformed)?;
+        decode(update, &mut self.verbatim).map_err(malformed)?;
         stored.insert(&key, update);
         Ok(())
     }
@@ -180,7 +186,8 @@ impl Loaded {
     /// Replaces the stored updates by one, which lacks deleted content.
     pub fn compact(&mut self, stored: &mut impl Updates) -> Result<(), Rejection> {
         let snapshot = self.snapshot();
-        Update::decode_v1(&snapshot).map_err(malformed)?;
+        self.verbatim = Verbatim::default();
+        decode(&snapshot, &mut self.verbatim).map_err(malformed)?;
         let key = updates::key(0, &snapshot);
         stored.clear();
         stored.insert(&key, &snapshot);
@@ -189,12 +196,17 @@ impl Loaded {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.doc.transact().encode_state_as_update_v1(&StateVector::default())
+        let whole = self.doc.transact().encode_state_as_update_v1(&StateVector::default());
+        self.verbatim.for_editors(whole)
     }
 
     fn bytes(&self) -> usize {
         self.applied.values().sum()
     }
+}
+
+fn decode(update: &[u8], verbatim: &mut Verbatim) -> Result<Update, impl Error + use<>> {
+    Update::decode_v1(&verbatim.for_yrs(update))
 }
 
 fn changes(txn: &TransactionMut<'_>) -> Option<Vec<u8>> {

@@ -239,3 +239,20 @@ fn malformed_early_and_oversized_updates_are_refused() {
         assert_eq!(content(&stored).0, "tea");
     }
 }
+
+#[test]
+fn values_that_yrs_would_change_are_stored_and_compacted_as_they_were_sent() {
+    let object = b"\x76\x04\x01d\x7e\x01c\x7e\x01b\x7e\x01a\x7e";
+    let values = [b"\x08\x01\x01x\x03\x7a\0\0\0\0\0\0\0\x05\x7d\x40", &object[..]].concat();
+    let hook = b"\x07\x01\x01x\x05\x05chart";
+    let subdocument = b"\x09\x01\x01x\x01g\x76\x01\x04meta\x77\x01t";
+    let embed = b"\x05\x01\x01x\x13{\"c\":1,\"b\":2,\"a\":3}";
+    for block in [&values[..], hook, subdocument, embed] {
+        let update = [&[1, 1, 7, 0], block, &[0]].concat();
+        let mut stored = open(&Data::default(), 0);
+        assert!(loaded::apply(&mut stored, &update).unwrap());
+        assert_eq!(stored.get(&stored.keys()[0]), update);
+        Loaded::cached(&stored).unwrap().compact(&mut stored).unwrap();
+        assert_eq!(stored.get(&stored.keys()[0]), update);
+    }
+}
