@@ -41,6 +41,14 @@ export type ActionHandlers<S extends Service> = {
     : never;
 };
 
+/** An event-sourced entity has methods with these names itself. The handlers of such rpcs end in `_`. */
+const OWN_METHODS = ["apply", "snapshot", "restore"] as const;
+
+type EventSourcedClass<S extends Service, C, Own> = [Extract<keyof S, (typeof OWN_METHODS)[number]>] extends [never]
+  ? Handlers<S, C> & Own
+  : Omit<Handlers<S, C>, keyof Own> &
+      Omit<Own, keyof S> & { [K in keyof Handlers<S, C> & keyof Own & string as `${K}_`]?: Handlers<S, C>[K] };
+
 /** The settings of every kind. */
 export interface Settings {
   /** Limits the memory of one instance, 1 to 1024; the default is 64. */
@@ -101,7 +109,7 @@ export function eventSourced<
   P extends MessageType<any>,
   const O extends readonly Older[] = readonly [],
 >(
-  entity: new () => Handlers<S, Context<Events<E[number]>>> & EventSourced<Events<E[number]>, Init<MessageOf<P>>>,
+  entity: new () => EventSourcedClass<S, Context<Events<E[number]>>, EventSourced<Events<E[number]>, Init<MessageOf<P>>>>,
   options: EntitySettings & {
     service: S;
     /** The types of all events that were ever stored, except those in `older`. */
@@ -118,8 +126,8 @@ export function eventSourced<
   const types = eventTypes(events, older);
   const type = {
     service: service.$type,
-    make: entity,
-    methods: routes(entity, byName(service, entity)),
+    make: entity as new () => never,
+    methods: routes(entity, byName(withFreeHandlers(service, entity, snapshot !== undefined), entity)),
     context: Context.maker(service.$type, types),
     ...types,
     snapshot: snapshot as MessageType | undefined,
@@ -277,6 +285,21 @@ function byName(service: Service, code: new () => object, isAction = false): Map
   const missing = methods.find(({ handler }) => typeof code.prototype[handler] !== "function");
   if (missing) throw new TypeError(`the class ${code.name} has no method ${missing.handler}, which ${service.$type} needs`);
   return new Map(methods.map((method) => [method.method, method]));
+}
+
+/** Without snapshots, `snapshot` and `restore` may be handlers. */
+function withFreeHandlers(service: Service, code: new () => object, hasSnapshots: boolean): Service {
+  const renamed = { ...service };
+  for (const name of OWN_METHODS) {
+    const method = service[name] as Method | undefined;
+    if (!method || method.streamsResponse) continue;
+    if (typeof code.prototype[`${name}_`] === "function") {
+      renamed[name] = Object.assign(method.bind(undefined), method, { handler: `${name}_` });
+    } else if (name === "apply" || hasSnapshots) {
+      throw new TypeError(`the class ${code.name} needs a method ${name}_ for ${service.$type}.${method.method}, because ${name} is a method of every event-sourced entity`);
+    }
+  }
+  return renamed;
 }
 
 /** A list of at most one name, which is the context. */

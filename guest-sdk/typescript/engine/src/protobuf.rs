@@ -21,6 +21,7 @@ pub fn declare([name, fields]: &[Value; 2]) -> Js<Value> {
         create::message(schema, init, 0)?.with(atom!("$type"), type_name.clone())
     })?
     .with(atom!("$type"), name.clone())?
+    .with(atom!("$fields"), fields.clone())?
     .with(atom!("$schema"), Value::number(index))?
     .with(
         atom!("encode"),

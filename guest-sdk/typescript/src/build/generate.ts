@@ -1,7 +1,7 @@
 // Writes the messages and services of the .proto files as JavaScript with types, which TypeScript and JavaScript import alike.
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join, posix } from "node:path";
+import { readFileSync } from "node:fs";
+import { posix } from "node:path";
 import {
   createFileRegistry,
   type DescEnum,
@@ -19,6 +19,8 @@ import {
 import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 import { Comments } from "./comments.js";
 import { Failure } from "./failure.js";
+import { headOf } from "./folder.js";
+import { nameOf, namesIn, property } from "./names.js";
 
 const SDK_MODULES: Record<string, string> = { "stead/workflow/v1/workflow": "@stead/sdk/workflow" };
 const GOOGLE = [
@@ -61,7 +63,6 @@ export function generate(set: FileDescriptorSet): Map<string, string> {
     files.set(`${file.name}.d.ts`, types);
     for (const other of used) {
       if (seen.has(other) || other.name in SDK_MODULES) continue;
-      if (other.name.startsWith("google/protobuf/")) throw new Failure(`${file.name}.proto: messages of ${other.name}.proto are not supported`);
       seen.add(other);
       pending.push(other);
     }
@@ -77,20 +78,7 @@ export function readDescriptors(file: string): FileDescriptorSet {
   }
 }
 
-/** Writes files that have changed, so that nobody who watches them is disturbed, and removes what is left of earlier ones. */
-export function write(dir: string, files: ReadonlyMap<string, string>): void {
-  const all = new Map([[".gitignore", "*\n"], ...files]);
-  for (const [name, text] of all) {
-    const path = join(dir, name);
-    if (existsSync(path) && readFileSync(path, "utf8") === text) continue;
-    mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, text);
-  }
-  for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true })) {
-    const path = posix.relative(dir, posix.join(entry.parentPath, entry.name));
-    if (entry.isFile() && !all.has(path)) rmSync(join(dir, path));
-  }
-}
+export { write } from "./folder.js";
 
 class FileWriter {
   private readonly js: string[] = [];
@@ -106,8 +94,7 @@ class FileWriter {
     private readonly registry: FileRegistry,
   ) {
     this.comments = new Comments(file);
-    const own = [...allMessages(file.messages), ...file.enums, ...file.services];
-    this.taken = new Set(own.map(nameOf));
+    this.taken = new Set(namesIn(file).values());
   }
 
   written() {
@@ -117,7 +104,11 @@ class FileWriter {
     }
     for (const found of this.file.enums) this.enum(found);
     for (const service of this.file.services) this.service(service);
-    const head = `// Generated from ${this.file.name}.proto by \`stead build\`. Changes are lost.\n\n`;
+    // A reserved word can still be the name of an export.
+    for (const name of namesIn(this.file).values()) {
+      if (name.endsWith("$")) for (const code of [this.js, this.types]) code.push(`export { ${name} as ${name.slice(0, -1)} };\n`);
+    }
+    const head = `${headOf(this.file.name)}\n\n`;
     const names = (entries: Map<string, string>) =>
       [...entries].map(([name, alias]) => (name === alias ? name : `${name} as ${alias}`)).join(", ");
     const imports = [...this.imports].map(([module, entries]) => `import { ${names(entries)} } from "${module}";\n`).join("");
@@ -149,16 +140,17 @@ class FileWriter {
 
   private message(message: DescMessage): void {
     const name = nameOf(message);
+    for (const members of [message.members, ...message.oneofs.map(({ fields }) => fields)]) refuseTwins(message.typeName, members);
     const fields = message.fields.map((field) => `  ${this.field(field)},\n`).join("");
     this.js.push(`export const ${name} = /* @__PURE__ */ $message("${message.typeName}", () => [\n${fields}]);\n`);
     const members = message.members.map((member) => {
       if (member.kind === "field") {
         const type = this.typeOf(member);
         const isOptional = member.fieldKind === "message" || ((member.fieldKind === "scalar" || member.fieldKind === "enum") && label(member) === "optional");
-        return `${this.comments.of(member, "  ")}  ${member.localName}${isOptional ? `?: ${type} | undefined` : `: ${type}`};\n`;
+        return `${this.comments.of(member, "  ")}  ${property(member.localName)}${isOptional ? `?: ${type} | undefined` : `: ${type}`};\n`;
       }
       const cases = member.fields.map((field) => `\n${this.comments.of(field, "    ")}    | { case: "${field.localName}"; value: ${this.typeOf(field)} }`);
-      return `${this.comments.of(member, "  ")}  ${member.localName}?:${cases.join("")}\n    | undefined;\n`;
+      return `${this.comments.of(member, "  ")}  ${property(member.localName)}?:${cases.join("")}\n    | undefined;\n`;
     });
     this.types.push(
       `${this.comments.of(message, "")}export interface ${name} {\n${members.join("")}}\n` +
@@ -198,6 +190,7 @@ class FileWriter {
   private service(service: DescService): void {
     const roles = this.roles(service);
     const name = nameOf(service);
+    refuseTwins(service.typeName, service.methods);
     const [js, types]: [string[], string[]] = [[], []];
     const streamedCommand = this.registry.getExtension("stead.streamed_command");
     service.methods.forEach((method, index) => {
@@ -207,14 +200,14 @@ class FileWriter {
       const streams = { unary: "", client_streaming: "in", server_streaming: "out", bidi_streaming: "both" }[kind];
       const [input, output] = [this.refer(method.input), this.refer(method.output)];
       const more = role ? `, "", "${role}"` : streams && `, "${streams}"`;
-      js.push(`  ${method.localName}: ["${method.name}", ${input}, ${output}${more}],\n`);
+      js.push(`  ${property(method.localName)}: ["${method.name}", ${input}, ${output}${more}],\n`);
       const traits = [
         ...(streams === "in" || streams === "both" ? ["readonly streamsRequest: true"] : []),
         ...(streams === "out" || streams === "both" ? ["readonly streamsResponse: true"] : []),
         ...(role ? [`readonly role: "${role}"`] : []),
       ];
       const trait = traits.length ? ` & { ${traits.join("; ")} }` : "";
-      types.push(`${this.comments.of(method, "  ")}  readonly ${method.localName}: $Method<${input}, ${output}>${trait};\n`);
+      types.push(`${this.comments.of(method, "  ")}  readonly ${property(method.localName)}: $Method<${input}, ${output}>${trait};\n`);
     });
     this.js.push(`export const ${name} = /* @__PURE__ */ $service("${service.typeName}", {\n${js.join("")}});\n`);
     const type = `{\n  readonly $type: "${service.typeName}";\n${types.join("")}}`;
@@ -265,10 +258,13 @@ function* allMessages(messages: readonly DescMessage[]): Generator<DescMessage> 
   }
 }
 
-/** What a type is called in JavaScript: `Outer_Inner` if it is within another. */
-function nameOf(type: DescMessage | DescEnum | DescService): string {
-  const parent = type.kind === "service" ? undefined : type.parent;
-  return parent ? `${nameOf(parent)}_${type.name}` : type.name;
+/** Two names of a .proto may become one. */
+function refuseTwins(owner: string, members: readonly { name: string; localName: string }[]): void {
+  const seen = new Map<string, string>();
+  for (const { name, localName } of members) {
+    if (seen.has(localName)) throw new Failure(`${owner}: ${seen.get(localName)} and ${name} are both ${localName} in JavaScript; rename one`);
+    seen.set(localName, name);
+  }
 }
 
 function relativeModule(from: string, to: string): string {

@@ -27,6 +27,7 @@ const FIELDS = new WeakMap<object, () => readonly Field[]>();
 export function message<T extends object, N extends string>(name: N, fields: () => readonly Field[]): MessageType<T, N> {
   const type: any = (init: object = {}) => ({ ...create(type, init, 0), $type: name });
   type.$type = name;
+  type.$fields = fields;
   type.encode = (value: unknown) => {
     if (!isObject(value)) throw new TypeError(`a ${name} is an object, not ${description(value)}`);
     return encode(type, value, 0);
@@ -176,10 +177,18 @@ function decode(owner: MessageType, bytes: Uint8Array, depth: number): object {
     return text;
   };
   const made = defaults(owner, depth);
+  // By property: a message may come in several parts, which are merged.
+  const pending = new Map<string, { field: Field; parts: Uint8Array[] }>();
   for (const reader = new BinaryReader(bytes); reader.pos < reader.len; ) {
     const [number, wireType] = reader.tag();
     const field = fieldsOf(owner, depth).find((field) => field[0] === number);
     if (field && wireType === wireTypeOf(field)) {
+      if (pending.get(propertyOf(field))?.field !== field) pending.delete(propertyOf(field));
+      if (typeof field[2] !== "string" && !isList(field)) {
+        if (!pending.has(propertyOf(field))) pending.set(propertyOf(field), { field, parts: [] });
+        pending.get(propertyOf(field))!.parts.push(reader.bytes());
+        continue;
+      }
       store(made, field, read(reader, field));
     } else if (field && wireType === WireType.LengthDelimited && isList(field)) {
       for (const packed = new BinaryReader(reader.bytes()); packed.pos < packed.len; ) store(made, field, read(packed, field));
@@ -187,5 +196,10 @@ function decode(owner: MessageType, bytes: Uint8Array, depth: number): object {
       reader.skip(wireType, number);
     }
   }
+  for (const { field, parts } of pending.values()) store(made, field, decode(field[2] as MessageType, joined(parts), depth + 1));
   return made;
+}
+
+function joined(parts: readonly Uint8Array[]): Uint8Array {
+  return parts.reduce((writer, part) => writer.raw(part), new BinaryWriter()).finish();
 }

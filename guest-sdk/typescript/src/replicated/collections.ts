@@ -1,7 +1,7 @@
 // Sets and maps. They iterate in the order of the encoded elements and keys, so texts are sorted.
 
 import type { Init } from "../protobuf/types.js";
-import { type ElementOf, type ElementType, type Encoding, encodingOf } from "./encoding.js";
+import { type ElementOf, type ElementType, type KeyEncoding, keyEncodingOf } from "./encoding.js";
 import { placed, Replicated, type Shape } from "./place.js";
 
 /** So many keys or elements are read at once. */
@@ -9,10 +9,10 @@ const PAGE = 1000;
 const VALUE = "a map's value";
 
 /** A set: `set("string")`. An element that one node adds while another one deletes it stays. */
-export const set = <T extends ElementType>(type: T): ReplicatedSet<ElementOf<T>> => new ReplicatedSet(encodingOf(type));
+export const set = <T extends ElementType>(type: T): ReplicatedSet<ElementOf<T>> => new ReplicatedSet(keyEncodingOf(type));
 
 /** A set from which nothing is deleted. It costs less if the same elements are added again and again. */
-export const growSet = <T extends ElementType>(type: T): GrowSet<ElementOf<T>> => new GrowSet(encodingOf(type));
+export const growSet = <T extends ElementType>(type: T): GrowSet<ElementOf<T>> => new GrowSet(keyEncodingOf(type));
 
 /**
  * Any replicated data by keys: `map("string", counter())`, `map("uint64", { likes: counter(), tags: set("string") })`. If one node
@@ -20,11 +20,11 @@ export const growSet = <T extends ElementType>(type: T): GrowSet<ElementOf<T>> =
  */
 export function map<K extends ElementType, S extends Shape>(key: K, value: S): ReplicatedMap<ElementOf<K>, S> {
   // Placed once, so that the build finds a wrong shape.
-  return new ReplicatedMap(encodingOf(key), placed(value, [], VALUE));
+  return new ReplicatedMap(keyEncodingOf(key), placed(value, [], VALUE));
 }
 
 export class GrowSet<T> extends Replicated implements Iterable<T> {
-  constructor(protected readonly encoding: Encoding<T>) {
+  constructor(protected readonly encoding: KeyEncoding<T>) {
     super();
   }
 
@@ -33,27 +33,31 @@ export class GrowSet<T> extends Replicated implements Iterable<T> {
   }
 
   has(element: Init<T>): boolean {
-    return this.data.setContains(this.place, this.encoding.encode(element));
+    return this.data.setContains(this.place, this.encoded(element));
   }
 
   /** Returns whether the element is new. */
   add(element: Init<T>): boolean {
-    return this.change((data, place) => data.setAdd(place, this.encoding.encode(element)));
+    return this.change((data, place) => data.setAdd(place, this.encoded(element)));
   }
 
   *[Symbol.iterator](): Generator<T, void> {
     for (const bytes of pages((after) => this.data.setElements(this.place, after, PAGE))) yield this.encoding.decode(bytes);
   }
+
+  protected encoded(element: Init<T>): Uint8Array {
+    return this.encoding.encode(element, (bytes) => this.data.setContains(this.place, bytes));
+  }
 }
 
 export class ReplicatedSet<T> extends GrowSet<T> {
   override add(element: Init<T>): boolean {
-    return this.change((data, place) => data.setInsert(place, this.encoding.encode(element)));
+    return this.change((data, place) => data.setInsert(place, this.encoded(element)));
   }
 
   /** Returns whether the element was there. */
   delete(element: Init<T>): boolean {
-    return this.change((data, place) => data.setRemove(place, this.encoding.encode(element)));
+    return this.change((data, place) => data.setRemove(place, this.encoded(element)));
   }
 
   clear(): void {
@@ -63,7 +67,7 @@ export class ReplicatedSet<T> extends GrowSet<T> {
 
 export class ReplicatedMap<K, S extends Shape> extends Replicated implements Iterable<[K, S]> {
   constructor(
-    private readonly encoding: Encoding<K>,
+    private readonly encoding: KeyEncoding<K>,
     private readonly shape: S,
   ) {
     super();
@@ -75,16 +79,16 @@ export class ReplicatedMap<K, S extends Shape> extends Replicated implements Ite
 
   /** The data at this key, to read and to change. They are empty if the key is not there; the first write adds it. */
   at(key: Init<K>): S {
-    return this.inside(this.encoding.encode(key));
+    return this.inside(this.encoded(key));
   }
 
   has(key: Init<K>): boolean {
-    return this.data.mapContains(this.place, this.encoding.encode(key));
+    return this.data.mapContains(this.place, this.encoded(key));
   }
 
   /** Returns whether the key was there. */
   delete(key: Init<K>): boolean {
-    return this.change((data, place) => data.mapRemove(place, this.encoding.encode(key)));
+    return this.change((data, place) => data.mapRemove(place, this.encoded(key)));
   }
 
   clear(): void {
@@ -101,6 +105,10 @@ export class ReplicatedMap<K, S extends Shape> extends Replicated implements Ite
 
   *[Symbol.iterator](): Generator<[K, S], void> {
     for (const key of this.encodedKeys()) yield [this.encoding.decode(key), this.inside(key)];
+  }
+
+  private encoded(key: Init<K>): Uint8Array {
+    return this.encoding.encode(key, (bytes) => this.data.mapContains(this.place, bytes));
   }
 
   private encodedKeys(): Iterable<Uint8Array> {

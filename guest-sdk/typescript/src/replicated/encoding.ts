@@ -1,6 +1,7 @@
 // As in all SDKs, texts and bytes are stored as they are. A number or a boolean is field 1 of a message.
 
 import { message, prepare, textOf, utf8 } from "#codec";
+import { canonical } from "../protobuf/canonical.js";
 import type { Init, MessageOf, MessageType } from "../protobuf/types.js";
 
 interface Scalars {
@@ -24,6 +25,29 @@ export type ElementOf<T extends ElementType> = T extends keyof Scalars ? Scalars
 export interface Encoding<T> {
   encode(value: Init<T>): Uint8Array;
   decode(bytes: Uint8Array): T;
+}
+
+/** For the elements of a set and the keys of a map, which the host compares by their bytes. */
+export interface KeyEncoding<T> {
+  /** The same bytes for equal values, unless `isStored` finds those of an older SDK. */
+  encode(value: Init<T>, isStored: (bytes: Uint8Array) => boolean): Uint8Array;
+  decode(bytes: Uint8Array): T;
+}
+
+export function keyEncodingOf<T>(type: ElementType): KeyEncoding<T> {
+  const { encode, decode } = encodingOf(type);
+  const convert =
+    typeof type === "function" ? canonical(type) : type === "float" || type === "double" ? (bytes: Uint8Array) => encode(decode(bytes) + 0) : undefined;
+  if (!convert) return { encode: (value) => encode(value), decode };
+  return {
+    encode(value, isStored) {
+      const given = encode(value);
+      const bytes = convert(given);
+      const isSame = bytes === given || (bytes.length === given.length && bytes.every((byte, at) => byte === given[at]));
+      return isSame || isStored(given) ? given : bytes;
+    },
+    decode,
+  };
 }
 
 function refuse(text: string): never {

@@ -1,5 +1,7 @@
 //! Reads protobuf into an object.
 
+use std::borrow::Cow;
+
 use super::create;
 use super::schema::*;
 use crate::js::{self, Js, Thrown, Value, atom};
@@ -23,9 +25,11 @@ struct Reader<'a> {
 
 /// What has been read for one property.
 #[derive(Default)]
-struct Slot {
+struct Slot<'a> {
     value: Option<Value>,
     items: Vec<Value>,
+    /// A message is read last, because it may come in several parts, which are merged.
+    message: Option<(&'a Field, Cow<'a, [u8]>)>,
 }
 
 impl<'a> Reader<'a> {
@@ -39,10 +43,19 @@ impl<'a> Reader<'a> {
             let guess = fields.get(number as usize - 1);
             match guess.into_iter().chain(fields).find(|field| field.number == number) {
                 Some(field) if wire_type == field.kind.wire_type() => {
-                    let (value, slot) = (self.value(field.kind, depth)?, &mut slots[field.slot]);
+                    let slot = &mut slots[field.slot];
+                    if matches!(field.kind, Kind::Message(_)) && !field.is_list() {
+                        let part = self.delimited()?.rest;
+                        match &mut slot.message {
+                            Some((of, parts)) if of.number == number => parts.to_mut().extend(part),
+                            other => *other = Some((field, part.into())),
+                        }
+                        continue;
+                    }
+                    let value = self.value(field.kind, depth)?;
                     match field.label {
                         _ if field.is_list() => slot.items.push(value),
-                        Label::Oneof => slot.value = Some(field.case(value)?),
+                        Label::Oneof => (slot.value, slot.message) = (Some(field.case(value)?), None),
                         _ => slot.value = Some(value),
                     }
                 }
@@ -56,7 +69,14 @@ impl<'a> Reader<'a> {
             }
         }
         let mut message = Value::object()?;
-        for (index, (field, slot)) in fields.iter().zip(slots).enumerate() {
+        for (index, (field, mut slot)) in fields.iter().zip(slots).enumerate() {
+            if let Some((of, parts)) = &slot.message
+                && let Kind::Message(inner) = of.kind
+            {
+                let value =
+                    Reader { rest: parts, outermost: self.outermost }.message(inner, depth)?;
+                slot.value = Some(if of.label == Label::Oneof { of.case(value)? } else { value });
+            }
             let value = match slot.value {
                 Some(value) => value,
                 None if field.slot != index => continue,
