@@ -4,6 +4,7 @@ A function is a class that inherits from its kind and from the service of a .pro
 classes. `examples/python/shopping-cart` is a complete one. README.md beside this package explains the contract and the kinds.
 """
 
+from stead import _clients
 from stead.action import Action
 from stead.call import Call, Metadata
 from stead.context import ActionContext, AnyContext, Context, EntityContext, ReplicatedContext, ValueContext
@@ -46,3 +47,5 @@ __all__ = [
 ]
 
 __version__ = "0.1.0"
+
+_clients.install()

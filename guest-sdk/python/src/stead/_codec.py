@@ -5,6 +5,8 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
+from functools import cache
+from math import copysign, inf
 from typing import Any, cast
 
 from stead.message import Enum, Field, Message
@@ -75,6 +77,8 @@ def skip(data: bytes, at: int, end: int, tag: int) -> int:
     """Passes over a field that this version of the message does not have."""
     if tag < 8:
         raise ValueError("it has a field with the number 0")
+    if tag >> 32:
+        raise ValueError("the number of a field is out of range")
     match tag & 7:
         case 0:
             at = read_varint(data, at)[1]
@@ -115,13 +119,20 @@ def zigzag(value: int) -> int:
     return value >> 1 ^ -(value & 1)
 
 
+def pack_float(value: float) -> bytes:
+    try:
+        return struct.pack("<f", value)
+    except OverflowError:
+        return struct.pack("<f", copysign(inf, value))
+
+
 #: What makes a value of a varint.
 READ = {
     "int32": "signed32(v)",
     "int64": "signed64(v)",
     "uint32": "unsigned32(v)",
     "uint64": "v",
-    "sint32": "zigzag(v)",
+    "sint32": "zigzag(unsigned32(v))",
     "sint64": "zigzag(v)",
     "bool": "v != 0",
 }
@@ -140,6 +151,11 @@ GLOBALS: dict[str, Any] = {
     **{f"write_{kind}": _checked(kind) for kind in RANGES if "fixed" not in kind},
     **{f"pack_{kind}": struct.Struct(code).pack for kind, (code, _) in FIXED.items()},
     **{f"unpack_{kind}": struct.Struct(code).unpack_from for kind, (code, _) in FIXED.items()},
+    "pack_float": pack_float,
+    "copysign": copysign,
+    # No field has a capital letter, so no parameter of `__init__` hides these.
+    "List": list,
+    "Dict": dict,
 }
 
 
@@ -149,7 +165,7 @@ class _Resolved:
     def __init__(self, field: Field, names: dict[str, Any]) -> None:
         self.field = field
         self.local = f"a{field.number}"
-        kind: Any = _entry(field) if field.key is not None else field.kind
+        kind: Any = entry_of(field) if field.key is not None else field.kind
         if not isinstance(kind, str) and field.key is None:
             kind = kind()
         if isinstance(kind, str):
@@ -176,7 +192,7 @@ class _Resolved:
     def initialized(self) -> str:
         value = self.field.attribute
         if self.many:
-            copy = "list" if self.field.repeated else "dict"
+            copy = "List" if self.field.repeated else "Dict"
             value = f"{self.default()} if {value} is None else {copy}({value})"
         return f"self.{self.field.attribute} = {value}"
 
@@ -217,7 +233,9 @@ class _Resolved:
         if self.field.repeated:
             return [f"for v in {value}:", *_indented(self._tagged())]
         if not self.has_presence:
-            return [f"if v := {value}:", *_indented(self._tagged())]
+            # -0.0 is not the default.
+            or_signed = " or (v == 0 and copysign(1, v) < 0)" if self.kind in ("float", "double") else ""
+            return [f"if (v := {value}){or_signed}:", *_indented(self._tagged())]
         once = []
         if self.field.oneof is not None:
             group = f"in_{self.field.oneof}"
@@ -266,7 +284,8 @@ class _Resolved:
 LENGTH = ["n = data[i]", "i += 1", "if n > 127: n, i = read_varint(data, i - 1)", "n += i"]
 
 
-def _entry(field: Field) -> type[Message]:
+@cache
+def entry_of(field: Field) -> type[Message]:
     """Protobuf sends a map as a list of messages with a key and a value."""
     key = Field(1, field.key or "", None, False, False, False, None)
     value = Field(2, field.kind, None, False, False, False, None)

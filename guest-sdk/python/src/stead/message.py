@@ -11,7 +11,7 @@ value has that of its type, or `None` if the .proto says `optional`, or for a me
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from enum import IntEnum
 from typing import Any, ClassVar, TypeVar, cast, dataclass_transform
 
@@ -63,6 +63,21 @@ def field(
     return Field(number, kind, key, repeated, packed, optional, oneof)
 
 
+class _OfDataclass:
+    """Makes `dataclasses.replace` and `fields` work, as `dataclass_transform` promises. Made at the first use, because
+    that takes long."""
+
+    def __set_name__(self, _: type, name: str) -> None:
+        self.name = name
+
+    def __get__(self, _: object, kind: type[Message]) -> Any:
+        fields = [(name, object) for name in kind.__slots__]
+        twin = make_dataclass("Twin", fields, namespace={"__doc__": "-"}, init=False, repr=False, eq=False)
+        value = getattr(twin, self.name)
+        setattr(kind, self.name, value)
+        return value
+
+
 @dataclass_transform(kw_only_default=True, eq_default=True)
 class _MessageType(type):
     def __new__(
@@ -77,6 +92,8 @@ class _MessageType(type):
             __slots__=names,
             __fields__=tuple(sorted(fields.values(), key=lambda declared: declared.number)),
             __type_name__=name,
+            __dataclass_fields__=_OfDataclass(),
+            __dataclass_params__=_OfDataclass(),
         )
         if bases:
             from stead import _codec

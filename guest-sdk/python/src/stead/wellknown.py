@@ -54,6 +54,17 @@ class Timestamp(Message, name="google.protobuf.Timestamp"):
     def to_datetime(self) -> datetime:
         return EPOCH + timedelta(seconds=self.seconds, microseconds=self.nanos // 1000)
 
+    def __hash__(self) -> int:  # type: ignore[override]
+        return hash((self.seconds, self.nanos))
+
+    def __lt__(self, other: Timestamp) -> bool:
+        return (self.seconds, self.nanos) < (other.seconds, other.nanos) if type(other) is Timestamp else NotImplemented
+
+    def __le__(self, other: Timestamp) -> bool:
+        return (
+            (self.seconds, self.nanos) <= (other.seconds, other.nanos) if type(other) is Timestamp else NotImplemented
+        )
+
 
 class Duration(Message, name="google.protobuf.Duration"):
     """A time span. Both numbers have the same sign."""
@@ -70,6 +81,15 @@ class Duration(Message, name="google.protobuf.Duration"):
 
     def to_timedelta(self) -> timedelta:
         return timedelta(seconds=self.seconds, microseconds=int(self.nanos / 1000))
+
+    def __hash__(self) -> int:  # type: ignore[override]
+        return hash((self.seconds, self.nanos))
+
+    def __lt__(self, other: Duration) -> bool:
+        return (self.seconds, self.nanos) < (other.seconds, other.nanos) if type(other) is Duration else NotImplemented
+
+    def __le__(self, other: Duration) -> bool:
+        return (self.seconds, self.nanos) <= (other.seconds, other.nanos) if type(other) is Duration else NotImplemented
 
 
 class FieldMask(Message, name="google.protobuf.FieldMask"):

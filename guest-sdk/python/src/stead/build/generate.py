@@ -5,7 +5,7 @@ from __future__ import annotations
 import builtins
 import keyword
 import re
-from collections.abc import Iterator
+from collections.abc import Callable
 from pathlib import Path, PurePosixPath
 
 from stead.build.descriptor import (
@@ -18,12 +18,20 @@ from stead.build.descriptor import (
     ServiceDescriptor,
 )
 from stead.build.fault import BuildError
+from stead.build.folder import PACKAGE, write
 from stead.message import decode
 
 #: The files of google/protobuf whose messages `stead.wellknown` has.
 PROVIDED = ("any", "duration", "empty", "field_mask", "struct", "timestamp", "wrappers")
-#: Files that only declare options, which the host reads.
-OPTIONS = ("google/api/annotations.proto", "google/api/http.proto", "stead/options.proto")
+#: Files that are imported for their options. They get code only if a type of theirs is used.
+ON_DEMAND = (
+    "google/protobuf/",
+    "cloudstate/",
+    "stead/workflow/",
+    "stead/options.proto",
+    "google/api/annotations.proto",
+    "google/api/http.proto",
+)
 
 EMPTY = ".google.protobuf.Empty"
 SCALARS = {
@@ -81,13 +89,13 @@ def snake(name: str) -> str:
 
 def attribute(name: str, taken: frozenset[str] | set[str] = frozenset()) -> str:
     name = snake(name)
-    return f"{name}_" if keyword.iskeyword(name) or name == "self" or name in taken else name
+    return f"{name}_" if name == "self" or name in taken else _public(name)
 
 
 def module_of(proto: str) -> tuple[str, ...]:
     """`shop/cart-api.proto` as `shop`, `cart_api`."""
     parts = PurePosixPath(proto).with_suffix("").parts
-    names = (re.sub(r"\W", "_", part) for part in parts)
+    names = (re.sub(r"\W|^(?=\d)", "_", part) for part in parts)
     return tuple(f"{name}_" if keyword.iskeyword(name) else name for name in names)
 
 
@@ -120,37 +128,43 @@ class Generator:
                 self.maps[full] = message
             self._collect(file, message.nested_type, message.enum_type, full, f"{name}.")
 
-    def wanted(self) -> Iterator[FileDescriptor]:
-        """The files that need code."""
-        for file in self.files.values():
-            provided = file.name.startswith(("google/protobuf/", "cloudstate/", "stead/workflow/"))
-            if not provided and file.name not in OPTIONS:
-                yield file
-
     def write(self, folder: Path) -> None:
-        """Replaces the package in this folder."""
-        written = {folder / ".gitignore": "*\n"}
-        modules = {module_of(file.name): file for file in self.wanted()}
+        """Writes the package in this folder."""
+        wanted = [name for name in self.files if not name.startswith(ON_DEMAND)]
+        for name in wanted:
+            source = Source(self, self.files[name], ())
+            source.text()
+            wanted.extend(sorted(source.used.difference(wanted)))
+        _refuse_twins("the project", wanted, lambda name: ".".join(module_of(name)))
+        modules = {module_of(name): self.files[name] for name in wanted}
         packages = {module[:depth] for module in modules for depth in range(len(module))}
-        for package in packages - modules.keys():
-            written[folder.joinpath(*package, "__init__.py")] = '"""Written by `stead build`."""\n'
+        written = {folder.joinpath(*package, "__init__.py"): PACKAGE for package in packages}
         for module, file in modules.items():
             # `shop/cart.proto` beside `shop/cart/stored.proto` is a package.
             path = [*module, "__init__.py"] if module in packages else [*module[:-1], f"{module[-1]}.py"]
             package = module if module in packages else module[:-1]
             written[folder.joinpath(*path)] = Source(self, file, package).text()
-        for target, text in written.items():
-            target.parent.mkdir(parents=True, exist_ok=True)
-            # An editor and `stead dev` watch these files.
-            if not target.is_file() or target.read_text(encoding="utf-8") != text:
-                target.write_text(text, encoding="utf-8")
-        for old in folder.rglob("*.py"):
-            if old not in written:
-                old.unlink()
+        write(folder, written, module_of)
+
+
+def _refuse_twins(owner: str, names: list[str], in_python: Callable[[str], str]) -> None:
+    """Two names of a .proto may become one."""
+    seen: dict[str, str] = {}
+    for name in names:
+        first = seen.setdefault(in_python(name), name)
+        if first != name:
+            raise BuildError(f"{owner}: {first} and {name} are both {in_python(name)} in Python; rename one")
+
+
+def _public(name: str) -> str:
+    """Python changes a name in a class that begins with two underscores, and generated code has some with one."""
+    if name.startswith("__"):
+        return f"{name.lstrip('_')}__"
+    return f"{name}_" if keyword.iskeyword(name) or name in IMPORTS else name
 
 
 def type_name(name: str) -> str:
-    return f"{name}_" if keyword.iskeyword(name) else name
+    return _public(name)
 
 
 class Source:
@@ -162,6 +176,10 @@ class Source:
         #: The package that the module is in, or is.
         self.package = package
         self.imports: dict[str, str] = {}
+        #: The other files whose generated code it imports.
+        self.used: set[str] = set()
+        types = [each.name for each in file.message_type] + [each.name for each in file.enum_type]
+        self.top_level = {*types, *(each.name for each in file.service)}
         locations = file.source_code_info.location if file.source_code_info is not None else []
         self.comments = {tuple(each.path): each.leading_comments for each in locations if each.leading_comments}
 
@@ -186,19 +204,18 @@ class Source:
         if file == self.file.name:
             return name
         module = module_of(file)
-        if file.startswith("google/protobuf/"):
-            if module[-1] not in PROVIDED:
-                raise BuildError(f"{self.file.name}: {full_name[1:]} has no Python class in the SDK")
+        if file.startswith("google/protobuf/") and module[-1] in PROVIDED:
             source, imported = "stead", "wellknown"
         elif file.startswith("stead/workflow/"):
             source, imported = "stead.workflow", "v1"
         else:
+            self.used.add(file)
             shared = 0
             while self.package[shared : shared + 1] == module[shared : shared + 1] and shared < len(module) - 1:
                 shared += 1
             source = "." * (len(self.package) - shared + 1) + ".".join(module[shared:-1])
             imported = module[-1]
-        alias = f"_{'_'.join(module[:-1])}_{imported}" if source.startswith(".") else f"_{imported}"
+        alias = f"_pb_{'__'.join(module)}" if source.startswith(".") else f"_{imported}"
         self.imports[alias] = f"from {source} import {imported} as {alias}"
         return f"{alias}.{name}"
 
@@ -213,8 +230,9 @@ class Source:
     def _enum(self, enum: EnumDescriptor, path: tuple[int, ...]) -> list[str]:
         body = self._docs(path)
         for at, value in enumerate(enum.value):
-            name = value.name
-            if keyword.iskeyword(name) or name in ("mro", "name", "value") or name.startswith("_"):
+            name = _public(value.name)
+            # Enum keeps names such as `_x_` for itself.
+            if name in ("mro", "name", "value") or (name.startswith("_") and name.endswith("_")):
                 name += "_"
             body += [f"{name} = {value.number}", *self._docs((*path, 2, at))]
         return [f"class {type_name(enum.name)}(_Enum):", *_indented(body)]
@@ -227,7 +245,9 @@ class Source:
         for at, nested in enumerate(message.nested_type):
             if f".{full_name}.{nested.name}" not in self.generator.maps:
                 body += [*self._message(nested, f"{full_name}.", (*path, 3, at)), ""]
-        hidden = {attribute(field.name) for field in message.field} & set(dir(builtins))
+        _refuse_twins(full_name, [field.name for field in message.field], attribute)
+        names = {*(attribute(field.name) for field in message.field), *(it.name for it in message.nested_type)}
+        hidden = (names | self.top_level) & set(dir(builtins))
         for at, field in enumerate(message.field):
             body += [self._field(message, field, full_name, hidden), *self._docs((*path, 2, at))]
         header = f'class {type_name(message.name)}(_Message, name="{full_name}"):'
@@ -275,14 +295,17 @@ class Source:
     def _service(self, service: ServiceDescriptor, path: tuple[int, ...]) -> list[str]:
         full_name = self._full(service)
         roles = _roles(self.file.name, full_name, service)
+        _refuse_twins(full_name, [method.name for method in service.method], lambda name: attribute(name, TAKEN))
         body = self._docs(path)
         for at, (method, role) in enumerate(zip(service.method, roles, strict=True)):
             body += ["", *self._method(method, role, (*path, 2, at))]
-        return [f'class {service.name}(_Service, name="{full_name}"):', *_indented(body or ["pass"])]
+        return [f'class {type_name(service.name)}(_Service, name="{full_name}"):', *_indented(body or ["pass"])]
 
     def _method(self, method: MethodDescriptor, role: str, path: tuple[int, ...]) -> list[str]:
         request, reply = self._type(method.input_type), self._type(method.output_type)
-        options = [f'"{method.name}"', request, reply]
+        # In the class, an earlier method may hide a type with a small first letter.
+        types = [f'globals()["{it}"]' if it.islower() and "." not in it else it for it in (request, reply)]
+        options = [f'"{method.name}"', *types]
         if method.client_streaming:
             options.append("streamed_in=True")
             request = f"_abc.Iterator[{request}]"
@@ -313,7 +336,8 @@ class Source:
                 f"def {attribute(method.name)}({parameter}) -> _Call[{reply}]:",
                 f'    return _Call("{full_name}", "{method.name}", {given}, {reply})',
             ]
-        return [f"class {service.name}Client:", *_indented(body)]
+        name = f"{service.name}Client"
+        return [f"class {name}{'_' if name in self.top_level else ''}:", *_indented(body)]
 
     def _full(self, service: ServiceDescriptor) -> str:
         return f"{self.file.package}.{service.name}" if self.file.package else service.name

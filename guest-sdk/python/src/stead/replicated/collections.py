@@ -29,29 +29,32 @@ def _pages(read: Callable[[Place, bytes | None, int], list[bytes]], place: Place
 class GrowSet(Holder[T]):
     """A set from which nothing is removed. It costs less than a `Set` if the same elements are added again and again."""
 
+    def _encoded(self, element: T) -> bytes:
+        return self._encoding.key(element, self._place, _host.current.data.set_contains)
+
     def __len__(self) -> int:
         return _host.current.data.set_size(self._place)
 
     def __contains__(self, element: T) -> bool:
-        return _host.current.data.set_contains(self._place, self._encoding.encode(element))
+        return _host.current.data.set_contains(self._place, self._encoded(element))
 
     def __iter__(self) -> Iterator[T]:
         return map(self._encoding.decode, _pages(_host.current.data.set_elements, self._place))
 
     def add(self, element: T) -> bool:
         """Returns whether the element is new."""
-        return _host.current.data.set_add(self._place, self._encoding.encode(element))
+        return _host.current.data.set_add(self._place, self._encoded(element))
 
 
 class Set(GrowSet[T]):
     """An element that one node adds while another one removes it stays."""
 
     def add(self, element: T) -> bool:
-        return _host.current.data.set_insert(self._place, self._encoding.encode(element))
+        return _host.current.data.set_insert(self._place, self._encoded(element))
 
     def discard(self, element: T) -> bool:
         """Returns whether the element was there."""
-        return _host.current.data.set_remove(self._place, self._encoding.encode(element))
+        return _host.current.data.set_remove(self._place, self._encoded(element))
 
     def clear(self) -> None:
         _host.current.data.set_clear(self._place)
@@ -71,9 +74,12 @@ class Map(Data, Generic[K, D]):
         encoding, make = Encoding[K](arguments[0], where), maker(arguments[1], f"{where}[..]")
         return lambda place: cls(place, encoding, make)
 
+    def _encoded(self, key: K) -> bytes:
+        return self._encoding.key(key, self._place, _host.current.data.map_contains)
+
     def __getitem__(self, key: K) -> D:
         """The data at this key, to read and to change. They are empty if the key is not there; the first write adds it."""
-        return self._make([*self._place, self._encoding.encode(key)])
+        return self._make([*self._place, self._encoded(key)])
 
     def __delitem__(self, key: K) -> None:
         if not self.discard(key):
@@ -83,7 +89,7 @@ class Map(Data, Generic[K, D]):
         return _host.current.data.map_size(self._place)
 
     def __contains__(self, key: K) -> bool:
-        return _host.current.data.map_contains(self._place, self._encoding.encode(key))
+        return _host.current.data.map_contains(self._place, self._encoded(key))
 
     def __iter__(self) -> Iterator[K]:
         return self.keys()
@@ -100,7 +106,7 @@ class Map(Data, Generic[K, D]):
 
     def discard(self, key: K) -> bool:
         """Returns whether the key was there."""
-        return _host.current.data.map_remove(self._place, self._encoding.encode(key))
+        return _host.current.data.map_remove(self._place, self._encoded(key))
 
     def clear(self) -> None:
         _host.current.data.map_clear(self._place)

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Generic, TypeVar, cast
 
+from stead._canonical import canonical
+from stead._contract import Place
 from stead.message import Message, decode, encode
 from stead.wellknown import BoolValue, DoubleValue, Int64Value
 
@@ -28,6 +31,15 @@ class Encoding(Generic[T]):
         if isinstance(value, bytes):
             return value
         return encode(value if isinstance(value, Message) else WRAPPERS[kind](value=value))
+
+    def key(self, value: T, place: Place, is_stored: Callable[[Place, bytes], bool]) -> bytes:
+        """For an element of a set or a key of a map, which the host compares by its bytes: the same for equal values,
+        unless `is_stored` finds those of an older SDK."""
+        given = self.encode(value)
+        if self._kind in (str, bytes):
+            return given
+        data = canonical(WRAPPERS.get(self._kind, self._kind), given)
+        return given if data == given or is_stored(place, given) else data
 
     def decode(self, data: bytes) -> T:
         kind = self._kind

@@ -1,0 +1,77 @@
+"""What the generator does with awkward names and with files that are not its own, and what its classes can do."""
+
+import dataclasses
+import importlib
+import math
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import stead
+from google.protobuf import descriptor_pb2 as pb
+from stead import decode, encode
+from stead.build.fault import BuildError
+from stead.build.generate import Generator
+from stead.replicated.encoding import Encoding
+from stead.wellknown import DoubleValue, Duration, FloatValue, Timestamp
+
+
+def write(folder, *files):
+    Generator(pb.FileDescriptorSet(file=files).SerializeToString()).write(folder)
+
+
+def test_only_generated_files_are_replaced_removed_and_hidden_from_git(tmp_path):
+    write(tmp_path, {"name": "old.proto"})
+    (tmp_path / "copy.py").write_text((tmp_path / "old.py").read_text())
+    for name in ("mine.py", "__init__.py"):
+        (tmp_path / name).write_text("mine = 1")
+    write(tmp_path, {"name": "new.proto"})
+    assert sorted(file.stem for file in tmp_path.glob("*.py")) == ["__init__", "copy", "mine", "new"]
+    assert (tmp_path / "__init__.py").read_text() == "mine = 1"
+    assert (tmp_path / ".gitignore").read_text().endswith("__pycache__\n/new.py\n")
+    with pytest.raises(BuildError, match=r"mine\.py was not written by `stead build`"):
+        write(tmp_path, {"name": "mine.proto"})
+
+
+def test_awkward_names_and_imports_work(tmp_path, monkeypatch):
+    descriptor = pb.FileDescriptorProto.FromString(pb.DESCRIPTOR.serialized_pb)
+    common = {"name": "2common.proto", "enum_type": [{"name": "Kind", "value": [{"name": "_2D", "number": 0}]}]}
+    fields = [
+        {"name": "list", "number": 1, "type": 9, "label": 3},
+        {"name": "__kind", "number": 2, "type": 14, "type_name": ".Kind"},
+        {"name": "rule", "number": 3, "type": 11, "type_name": ".google.protobuf.FieldDescriptorProto"},
+    ]
+    methods = [{"name": name, "input_type": ".ping", "output_type": ".ping"} for name in ("Ping", "Pong")]
+    messages = [{"name": "ping", "field": fields}, {"name": "GameClient"}]
+    file = {"name": "a.proto", "syntax": "proto3", "message_type": messages}
+    write(tmp_path / "awkward", descriptor, common, file | {"service": [{"name": "Game", "method": methods}]})
+    monkeypatch.syspath_prepend(tmp_path)
+    made = importlib.import_module("awkward.a")
+    assert decode(made.ping, encode(made.ping(list=["a"], kind__=1))).list == ["a"]
+    assert decode(made.ping, b"\x1a\x03\x0a\x01n").rule.name == "n"
+    assert made.Game.__rpcs__["Pong"].request is made.ping
+    assert encode(made.GameClient()) == b""
+
+
+def test_times_are_replaced_ordered_and_hashed():
+    early = Timestamp(seconds=1, nanos=5)
+    late = dataclasses.replace(early, seconds=2)
+    assert late == Timestamp(seconds=2, nanos=5)
+    assert sorted({late, early, Timestamp(seconds=2, nanos=5)}) == [early, late]
+    assert Duration(nanos=2) >= Duration(nanos=1)
+
+
+def test_floats_keep_their_sign_but_zero_is_one_element():
+    assert math.copysign(1, decode(DoubleValue, encode(DoubleValue(value=-0.0))).value) == -1
+    assert decode(FloatValue, encode(FloatValue(value=-1e300))).value == -math.inf
+    assert Encoding(float, "a set").key(-0.0, [], lambda *_: False) == b""
+
+
+def test_the_sdk_does_not_hide_a_generated_client(tmp_path):
+    (tmp_path / "stead/workflow/v1").mkdir(parents=True)
+    for name in ("options_pb2", "workflow/v1/workflow_pb2"):
+        (tmp_path / f"stead/{name}.py").touch()
+    code = "from stead import Value, options_pb2; from stead.workflow.v1 import workflow_pb2"
+    path = {"PYTHONPATH": str(Path(stead.__file__).parents[1])}
+    subprocess.run([sys.executable, "-c", code], cwd=tmp_path, env=path, check=True)
