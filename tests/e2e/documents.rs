@@ -107,6 +107,7 @@ async fn documents_are_guarded_shared_and_durable() {
     strangers_and_other_origins_are_refused(&host).await;
     bad_messages_close_only_their_own_socket(&host).await;
     an_editor_is_present_until_its_own_socket_closes(&host).await;
+    an_editor_that_ignores_a_state_has_the_others_announce_themselves(&host).await;
     a_deletion_closes_the_sockets(&host).await;
     becomes("editors", 0.0, async || host.metric("stead_document_editors").await).await;
     let host = stored_edits_survive_a_kill(host).await;
@@ -166,6 +167,18 @@ async fn an_editor_is_present_until_its_own_socket_closes(host: &Host) {
     handled(&mut grace).await;
     drop(ada);
     hears(&mut grace, &state(1, 5, "null")).await;
+}
+
+async fn an_editor_that_ignores_a_state_has_the_others_announce_themselves(host: &Host) {
+    let mut bob = editor(host, "hall").await;
+    send(&mut bob, &state(1, 5, "{}")).await;
+    handled(&mut bob).await;
+    // As with y-websocket's option `params: {token}`.
+    let mut ada = open(host, &format!("/notes/hall?token={TOKEN}"), &[]).await.expect("opens");
+    send(&mut ada, SYNC_REQUEST).await;
+    hears(&mut bob, &state(1, 5, "null")).await;
+    send(&mut bob, &state(1, 6, "{}")).await;
+    hears(&mut ada, &state(1, 6, "{}")).await;
 }
 
 async fn a_deletion_closes_the_sockets(host: &Host) {

@@ -105,7 +105,9 @@ async fn unary(
 ) -> Response<Body> {
     let mut head = Head::read(&parts.headers);
     if let Some(tokens) = &edge.options.tokens {
-        match tokens.claims(&parts.headers, socket::bearer(&parts.headers)).await {
+        let of_editor = socket::editor_token(parts, &*edge.backend);
+        let bearer = socket::bearer(&parts.headers).or(of_editor.as_deref());
+        match tokens.claims(&parts.headers, bearer).await {
             Ok(claims) => head.metadata.extend(claims),
             Err(status) => return refused(parts.headers.get(CONTENT_TYPE), &status),
         }

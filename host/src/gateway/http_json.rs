@@ -176,6 +176,22 @@ pub fn from_url(
     Ok((message.encode_to_vec().into(), enums))
 }
 
+/// The request of a document's socket. That has no body, so its query may set any field.
+pub fn of_editor(
+    parts: &Parts,
+    binding: &Binding,
+    segments: &[&str],
+    is_field: impl Fn(&str) -> bool,
+) -> Result<Bytes, Status> {
+    let mut message = DynamicMessage::new(binding.endpoint.input.clone());
+    let pairs = parts.uri.query().unwrap_or_default().split('&');
+    for pair in pairs.filter(|pair| is_field(pair.split('=').next().unwrap_or_default())) {
+        from_query(&mut message, &binding.endpoint, pair, true)?;
+    }
+    add_path(&mut message, binding, segments)?;
+    Ok(message.encode_to_vec().into())
+}
+
 /// Sets the fields that are in the path and the query.
 fn add_url(
     message: &mut DynamicMessage,
@@ -189,6 +205,15 @@ fn add_url(
         let free = !matches!(binding.body, RequestBody::Whole);
         enums = from_query(message, &binding.endpoint, query, free)?;
     }
+    add_path(message, binding, segments)?;
+    Ok(enums)
+}
+
+fn add_path(
+    message: &mut DynamicMessage,
+    binding: &Binding,
+    segments: &[&str],
+) -> Result<(), Status> {
     for (variable, fields) in &binding.variables {
         let fault = |fault: &str| {
             Status::invalid_argument(format!("{} in the path {fault}", variable.field))
@@ -196,7 +221,7 @@ fn add_url(
         let text = template::value(variable, segments, binding.verb.as_deref()).map_err(fault)?;
         transcode::set_from_text(message, fields, &text).map_err(|text| fault(&text))?;
     }
-    Ok(enums)
+    Ok(())
 }
 
 fn from_body(

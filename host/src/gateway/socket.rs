@@ -32,7 +32,7 @@ use crate::gateway::http_json;
 use crate::gateway::route::{Callee, Endpoint};
 use crate::gateway::socket::conversation::Conversation;
 use crate::gateway::socket::handshake::Handshake;
-use crate::gateway::template;
+use crate::gateway::{query, template};
 use stead_common::Status;
 use stead_runtime::registry::DocumentMethod;
 
@@ -46,6 +46,21 @@ impl SocketSlot {
     pub fn take(&self) -> Option<JoinHandle<()>> {
         self.0.lock().take()
     }
+}
+
+/// The token in the query of a document's socket, where y-websocket puts its `params`.
+pub fn editor_token(parts: &Parts, backend: &dyn Backend) -> Option<String> {
+    let query = parts.uri.query().filter(|_| is_asked(parts))?;
+    let routes = backend.routes();
+    let binding = routes.templates.find("POST", &template::segments(parts.uri.path()))?;
+    document_method(&binding.endpoint)?;
+    let token = query::pairs(query).flatten().find(|(name, _)| is_token(&binding.endpoint, name));
+    token.map(|(_, token)| token)
+}
+
+/// A field of the request with this name comes first.
+fn is_token(endpoint: &Endpoint, parameter: &str) -> bool {
+    parameter == "token" && endpoint.input.get_field_by_name(parameter).is_none()
 }
 
 pub async fn serve(exchange: &mut Exchange<'_>, backend: Arc<dyn Backend>) -> Response<Body> {
@@ -111,7 +126,12 @@ fn call(exchange: &Exchange<'_>) -> Result<(Arc<Endpoint>, Option<Bytes>), Statu
     let templates = &exchange.routes.templates;
     let post = templates.find("POST", &segments);
     let document = post.filter(|binding| document_method(&binding.endpoint).is_some());
-    match document.or_else(|| templates.find("GET", &segments)) {
+    if let Some(binding) = document {
+        let is_field = |name: &str| !is_token(&binding.endpoint, name);
+        let message = http_json::of_editor(exchange.parts, binding, &segments, is_field)?;
+        return Ok((binding.endpoint.clone(), Some(message)));
+    }
+    match templates.find("GET", &segments) {
         Some(binding) => {
             let (message, _) = http_json::from_url(exchange.parts, binding, &segments)?;
             Ok((binding.endpoint.clone(), Some(message)))

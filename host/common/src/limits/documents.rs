@@ -13,6 +13,8 @@ pub const AWARENESS_CLIENTS_PER_SOCKET_MAX: usize = 16;
 pub const AWARENESS_STATES_PER_MESSAGE_MAX: usize = 1_024;
 /// Yjs renews a state every 15 s, and forgets one after this time.
 pub const AWARENESS_KEPT: Duration = Duration::from_secs(30);
+/// y-websocket sends back each state that it takes. After this time without, it has ignored the state.
+pub const AWARENESS_ECHO_WITHIN: Duration = Duration::from_millis(500);
 /// Replicated entities that hold the awareness of all documents.
 pub const AWARENESS_ENTITIES: u32 = 4_096;
 /// y-websocket closes a socket after 30 s without a message.

@@ -2,8 +2,11 @@
 //!
 //! The states are registers in replicated entities of the host that live in memory alone. An entity stays after its
 //! last register is removed, so all documents share a fixed number of them.
+//!
+//! An editor that connects again has forgotten the others but not their clocks, so it ignores their states. Its socket
+//! then writes a roll call, at which every socket has its editor announce itself with a higher clock.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
@@ -24,6 +27,12 @@ pub struct Awareness {
     own: HashMap<u64, u64>,
     /// The version of each state that the socket was sent, and when.
     sent: HashMap<u64, (i64, Instant)>,
+    /// The other clients that the editor has been told of, those that it has not sent back, and when it should have.
+    told: HashSet<u64>,
+    unconfirmed: HashSet<u64>,
+    confirmed_by: Instant,
+    /// The last one that this socket has seen.
+    roll_call: Option<Vec<u8>>,
 }
 
 struct StoredStates {
@@ -46,17 +55,30 @@ impl Awareness {
         let address = Address::new(AWARENESS_JOURNAL, part);
         let changes = replicated.changed(&address);
         let stored = StoredStates { replicated, address, document };
-        Self { stored, changes, own: HashMap::new(), sent: HashMap::new() }
+        Self {
+            stored,
+            changes,
+            own: HashMap::new(),
+            sent: HashMap::new(),
+            told: HashSet::new(),
+            unconfirmed: HashSet::new(),
+            confirmed_by: clock::now(),
+            roll_call: None,
+        }
     }
 
     pub async fn changed(&mut self) {
         // The sender lives as long as `stored`.
-        let _ = self.changes.changed().await;
+        tokio::select! {
+            _ = self.changes.changed() => {}
+            () = tokio::time::sleep_until(self.confirmed_by), if !self.unconfirmed.is_empty() => {}
+        }
     }
 
     /// Stores the states that are new: y-websocket also sends back those that it gets.
     pub async fn announce(&mut self, mut states: Vec<EditorState>) -> Result<(), Status> {
-        let Self { stored, own, sent, .. } = self;
+        let Self { stored, own, sent, unconfirmed, .. } = self;
+        states.iter().for_each(|state| _ = unconfirmed.remove(&state.client));
         states.retain(|it| sent.get(&it.client).is_none_or(|(known, _)| *known < it.version()));
         if states.is_empty() {
             return Ok(());
@@ -79,9 +101,27 @@ impl Awareness {
 
     /// Includes the states that say `gone`: an editor that learns so about itself announces itself again.
     pub async fn news(&mut self) -> Result<Vec<ToEditor>, Status> {
+        if !self.unconfirmed.is_empty() && clock::now() >= self.confirmed_by {
+            self.unconfirmed.clear();
+            self.stored.change(|open| open.call_roll()).await?;
+        }
         self.changes.mark_unchanged();
-        let states = self.stored.open(|open| (open.all(), EditEnd::Undo)).await?;
+        let read = |open: OpenStates<'_>| ((open.all(), open.roll_call()), EditEnd::Undo);
+        let (states, roll_call) = self.stored.open(read).await?;
         let (before, mut news) = (std::mem::take(&mut self.sent), Vec::new());
+        if self.roll_call.replace(roll_call.clone()).is_some_and(|last| last != roll_call) {
+            let gone = self.own.iter().map(|(client, clock)| EditorState::gone(*client, *clock));
+            news.extend(gone.map(|state| ToEditor::state(state.encode().into())));
+        }
+        let present =
+            states.iter().filter(|(state, _)| !state.is_gone()).map(|(state, _)| state.client);
+        let others: HashSet<_> = present.filter(|client| !self.own.contains_key(client)).collect();
+        if self.unconfirmed.is_empty() {
+            self.confirmed_by = clock::now() + limits::AWARENESS_ECHO_WITHIN;
+        }
+        self.unconfirmed.extend(others.difference(&self.told));
+        self.unconfirmed.retain(|client| others.contains(client));
+        self.told = others;
         for (state, encoded) in states {
             let known = before.get(&state.client).filter(|(known, _)| *known == state.version());
             if known.is_none() {
@@ -142,6 +182,21 @@ impl StoredStates {
 }
 
 impl OpenStates<'_> {
+    fn roll_call_key(&self) -> Vec<u8> {
+        [self.document, b"?"].concat()
+    }
+
+    /// Counts up. Empty before the first one.
+    fn roll_call(&self) -> Vec<u8> {
+        self.data.register(&[&self.roll_call_key()]).map(|it| it.to_vec()).unwrap_or_default()
+    }
+
+    fn call_roll(&mut self) -> Result<(), EditError> {
+        let last = self.roll_call().first_chunk().map_or(0, |last| i64::from_be_bytes(*last));
+        let (key, next) = (self.roll_call_key(), last.wrapping_add(1));
+        self.data.register_set(&[&key], &next.to_be_bytes(), Clock::Custom(next)).map(drop)
+    }
+
     /// A state, and its encoding.
     fn get(&self, key: &[u8]) -> Option<(EditorState, Bytes)> {
         let encoded = Bytes::from_owner(self.data.register(&[self.document, key])?.clone());
@@ -174,6 +229,10 @@ impl OpenStates<'_> {
     fn remove(&mut self, which: impl Fn(&EditorState) -> bool) -> Result<(), EditError> {
         for (state, _) in self.all().iter().filter(|(state, _)| which(state)) {
             self.data.map_remove(&[self.document], &state.client.to_be_bytes())?;
+        }
+        if self.data.map_len(&[self.document]) == 0 && !self.roll_call().is_empty() {
+            let key = self.roll_call_key();
+            self.data.map_remove(&[], &key)?;
         }
         Ok(())
     }
