@@ -12,7 +12,7 @@ use stead_codec::transcode;
 use stead_common::{EntityId, Seq, Status, clock, names};
 use stead_journal::{StoredEvent, StoredTimer, TimerUpdate};
 use stead_runtime::entity::TrialEnd;
-use stead_runtime::registry::descriptor::is_entity_key;
+use stead_runtime::registry::key::key_paths;
 use stead_runtime::registry::{Live, Method, Service};
 use stead_runtime::request::{Request, SentBy};
 use stead_wasm::Answer;
@@ -101,13 +101,18 @@ fn payload(method: &Method, json: &str, id: &EntityId) -> Result<Vec<u8>, Status
 
 /// Sets the field with the key, if there is a single one and the request leaves it out.
 fn add_key(message: &mut DynamicMessage, id: &EntityId) {
-    let keys: Vec<_> = message.descriptor().fields().filter(is_entity_key).collect();
-    if let [key] = &keys[..]
-        && !message.has_field(key)
+    if let [key] = &key_paths(&message.descriptor())[..]
+        && !is_set(message, key)
     {
         // An id that is no value of the field's type is refused by the comparison of both.
-        let _ = transcode::set_from_text(message, std::slice::from_ref(key), id.as_str());
+        let _ = transcode::set_from_text(message, key, id.as_str());
     }
+}
+
+fn is_set(message: &DynamicMessage, path: &[prost_reflect::FieldDescriptor]) -> bool {
+    let Some((field, rest)) = path.split_first() else { return true };
+    message.has_field(field)
+        && message.get_field(field).as_message().is_none_or(|inner| is_set(inner, rest))
 }
 
 /// Where the types of calls are known.

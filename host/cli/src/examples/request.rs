@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 use stead_proto::admin::v1 as api;
 use stead_runtime::registry::descriptor::is_entity_key;
 use stead_runtime::registry::http_template::{PathSegment, Template};
+use stead_runtime::registry::key::key_paths;
 
 const NAME: &str = "ada";
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -36,7 +37,11 @@ impl ExampleRequest {
         binding: Option<&api::HttpBinding>,
         fields: ExampleFields,
     ) -> Self {
-        let json = of_message(input, fields);
+        let mut json = of_message(input, fields);
+        for path in key_paths(input).iter().filter(|path| path.len() > 1) {
+            let place = path.iter().fold(&mut json, |place, field| &mut place[field.json_name()]);
+            *place = path.last().and_then(|key| of_kind(&key.kind(), NAME)).unwrap_or_default();
+        }
         let routed = binding.and_then(|binding| routed(input, binding, json.clone()));
         routed.unwrap_or(Self { json, route: None })
     }

@@ -7,7 +7,10 @@
 //! Integers and enums are written in decimal, bools as `0` and `1`. A field that the request leaves
 //! out has its default value, as protobuf says: a missing integer is the key `0`, like a written
 //! `0`. An empty string is refused in every part of a key.
+//!
+//! If the request itself has no key field, the key is in the nearest message within it that has some.
 
+use std::collections::HashSet;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -32,6 +35,8 @@ pub enum KeyError {
 #[derive(Clone, Debug)]
 pub struct KeyReader {
     message: Arc<str>,
+    /// The numbers of the fields that lead to the message with the key.
+    within: Arc<[u32]>,
     /// In the order of their numbers; 1 to [`KEY_FIELDS_MAX`].
     fields: Arc<[KeyField]>,
 }
@@ -53,10 +58,68 @@ enum KeyPart<'a> {
     Unsigned(u64),
 }
 
+/// For each key field of a request, the fields that lead to it and the field itself.
+pub fn key_paths(request: &MessageDescriptor) -> Vec<Vec<FieldDescriptor>> {
+    let mut level = vec![(Vec::new(), request.clone())];
+    let mut visits = HashSet::new();
+    while !level.is_empty() {
+        let (mut keys, mut next) = (Vec::new(), Vec::new());
+        for (path, message) in level {
+            for field in message.fields() {
+                let path = || [&path[..], std::slice::from_ref(&field)].concat();
+                if is_entity_key(&field) {
+                    keys.push(path());
+                } else if let Kind::Message(inner) = field.kind()
+                    && !field.is_list()
+                    && !field.is_map()
+                    // Two ways to a type show that a key is ambiguous. More could take exponential time.
+                    && (1..=2).any(|visit| visits.insert((inner.full_name().to_owned(), visit)))
+                {
+                    next.push((path(), inner));
+                }
+            }
+        }
+        if !keys.is_empty() {
+            return keys;
+        }
+        level = next;
+    }
+    Vec::new()
+}
+
+fn dotted(path: &[FieldDescriptor]) -> String {
+    path.iter().map(FieldDescriptor::name).collect::<Vec<_>>().join(".")
+}
+
 impl KeyReader {
     /// Faults are sentences for the author of the service, without the method's name.
     pub fn new(request: &MessageDescriptor) -> Result<Self, Vec<String>> {
-        let mut descriptors: Vec<_> = request.fields().filter(is_entity_key).collect();
+        let paths = key_paths(request);
+        let (mut descriptors, mut within) = (Vec::new(), None);
+        for (field, outer) in paths.iter().filter_map(|path| path.split_last()) {
+            let first = *within.get_or_insert(outer);
+            if first != outer {
+                return Err(vec![format!(
+                    "its request {} has an entity key in {} and another one in {}; mark a field of the request \
+                     itself with [(stead.entity_key) = true]",
+                    request.full_name(),
+                    dotted(first),
+                    dotted(outer)
+                )]);
+            }
+            descriptors.push(field.clone());
+        }
+        let within = within.unwrap_or_default();
+        let is_member =
+            |it: &&FieldDescriptor| it.containing_oneof().is_some_and(|it| !it.is_synthetic());
+        if let Some(member) = within.iter().find(is_member) {
+            return Err(vec![format!(
+                "the entity key of its request {} is within {}, which is in a oneof, so that a request may be \
+                 without it; mark a field of the request itself with [(stead.entity_key) = true]",
+                request.full_name(),
+                member.name()
+            )]);
+        }
         descriptors.sort_by_key(FieldDescriptor::number);
         if descriptors.is_empty() {
             return Err(vec![format!(
@@ -76,29 +139,52 @@ impl KeyReader {
         let mut faults = Vec::new();
         for descriptor in &descriptors {
             match KeyField::new(descriptor) {
-                Ok(field) => fields.push(field),
+                Ok(field) => {
+                    let name = dotted(&[within, std::slice::from_ref(descriptor)].concat()).into();
+                    fields.push(KeyField { name, ..field });
+                }
                 Err(fault) => faults.push(fault),
             }
         }
         if !faults.is_empty() {
             return Err(faults);
         }
-        Ok(Self { message: request.full_name().into(), fields: fields.into() })
+        let within = within.iter().map(FieldDescriptor::number).collect();
+        Ok(Self { message: request.full_name().into(), within, fields: fields.into() })
     }
 
-    /// Walks the top level of the message only, so a fault deeper inside goes unseen here.
+    /// Walks only the messages that lead to the key, so a fault in another one goes unseen here.
     pub fn read(&self, payload: &[u8]) -> Result<EntityId, KeyError> {
         let mut parts = [KeyPart::Text(""); KEY_FIELDS_MAX];
         for (part, field) in parts.iter_mut().zip(self.fields.iter()) {
             *part = field.default_part();
         }
-        for field in wire::fields(payload) {
+        if self.within.is_empty() {
+            self.read_parts(payload, &mut parts)?;
+        } else {
+            // A message may come in several pieces, which are merged.
+            let mut pieces = vec![payload];
+            for number in self.within.iter() {
+                pieces = pieces.into_iter().flat_map(|piece| wire::parts(piece, *number)).collect();
+            }
+            pieces.into_iter().try_for_each(|piece| self.read_parts(piece, &mut parts))?;
+        }
+        self.join(&parts)
+    }
+
+    #[inline]
+    fn read_parts<'a>(
+        &self,
+        message: &'a [u8],
+        parts: &mut [KeyPart<'a>; KEY_FIELDS_MAX],
+    ) -> Result<(), KeyError> {
+        for field in wire::fields(message) {
             let wire::Field { number, value, .. } = field.map_err(|error| self.malformed(error))?;
             if let Some(index) = self.fields.iter().position(|field| field.number == number) {
                 parts[index] = self.part(&self.fields[index], value)?;
             }
         }
-        self.join(&parts)
+        Ok(())
     }
 
     fn part<'a>(&self, field: &KeyField, value: WireValue<'a>) -> Result<KeyPart<'a>, KeyError> {

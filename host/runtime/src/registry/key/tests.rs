@@ -13,6 +13,8 @@ const KEYS: &str = r#"
 
     enum Colour { RED = 0; BLUE = 1; }
     message One { string id = 1 [(stead.entity_key) = true]; One rest = 2; }
+    message Update { string mask = 1; One book = 2; repeated One others = 3; Update again = 4; }
+    message Move { One from = 1; One to = 2; }
     message Legacy { string id = 7 [(cloudstate.legacy_entity_key) = true]; }
     message Pair {
         string last = 2 [(stead.entity_key) = true];
@@ -224,4 +226,14 @@ proptest! {
         };
         prop_assert_eq!(one == other, id(&one) == id(&other));
     }
+}
+
+#[test]
+fn a_key_may_be_in_one_nested_message() {
+    let update = reader("t.Update");
+    let pieces = b"\x0a\x01m\x12\x03\x0a\x01a\x12\x03\x0a\x01b\x12\x00\x1a\x03\x0a\x01c";
+    assert_eq!(update.read(pieces).unwrap().as_str(), "b");
+    assert_eq!(update.read(b""), Err(KeyError::Empty { field: "book.id".into() }));
+    let faults = KeyReader::new(&message("t.Move")).unwrap_err();
+    assert!(faults[0].contains("in from and another one in to"), "{faults:?}");
 }
