@@ -67,6 +67,8 @@ mod openapi;
 
 mod proto_files;
 
+mod codecs;
+
 mod languages;
 
 mod verification;
