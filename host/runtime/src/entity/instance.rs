@@ -5,12 +5,14 @@ use std::sync::Arc;
 use crate::entity::memory::MemoryShare;
 use crate::entity::receipts::PendingReceipts;
 use crate::entity::sharing::GroupMember;
+use crate::entity::turn::TurnOutcome;
+use crate::kind::value::UnknownFields;
 use crate::registry::Service;
 use crate::registry::canary::Canary;
 use stead_common::clock::Instant;
 use stead_common::{Fence, Seq, limits};
 use stead_journal::Commit;
-use stead_wasm::Instance;
+use stead_wasm::{Failure, Instance};
 
 pub(super) struct LiveInstance {
     pub(super) instance: Instance,
@@ -22,6 +24,7 @@ pub(super) struct LiveInstance {
     /// If one runs, it hears of the entity's commands.
     pub(super) canary: Option<Arc<Canary>>,
     pub(super) seq: Seq,
+    pub(super) unknown: UnknownFields,
     /// The shard, and the epoch under which it was held when the entity was loaded.
     pub(super) fence: Fence,
     pub(super) last_write: Option<Commit>,
@@ -34,6 +37,16 @@ pub(super) struct LiveInstance {
 }
 
 impl LiveInstance {
+    /// Adds to the new state of a value entity the stored fields that its module does not know.
+    #[inline]
+    pub(super) fn keep_unknown_fields(&mut self, outcome: &mut TurnOutcome) {
+        if let TurnOutcome::Changed(change) = outcome
+            && let Err(reason) = self.unknown.keep_in(&mut change.write.events)
+        {
+            *outcome = TurnOutcome::Crashed(Failure::Malformed { reason });
+        }
+    }
+
     /// Whether a write that this instance has applied was not stored: its state is wrong.
     pub(super) fn is_spoilt(&self) -> bool {
         self.last_write.as_ref().is_some_and(|commit| matches!(commit.outcome(), Some(Err(_))))

@@ -2,10 +2,14 @@
 //! a deletion one of the type [`DELETED`] without data. So a version is a sequence number, and the
 //! newest event is all that an activation needs.
 
+mod unknown_fields;
+
 use crate::history;
 use crate::kind::decision::{Before, Journaled, Violation};
 use stead_common::{Message, Seq, limits};
 use stead_wasm::StateChange;
+
+pub use unknown_fields::UnknownFields;
 
 /// The type name of the event that is a deletion.
 pub const DELETED: &str = "stead.Deleted";

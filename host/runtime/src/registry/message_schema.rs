@@ -14,7 +14,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use stead_proto::time::{is_duration, is_timestamp};
 
 /// Protobuf's own limit on nesting.
-const DEPTH_MAX: usize = 100;
+pub(crate) const DEPTH_MAX: usize = 100;
 
 /// Cheap to clone.
 #[derive(Clone)]
