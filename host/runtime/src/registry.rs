@@ -22,7 +22,7 @@ pub mod http_template;
 pub mod key;
 pub mod message_schema;
 mod view;
-mod wire;
+pub(crate) mod wire;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -92,6 +92,7 @@ impl Activator {
             next_snapshot: clock::now(),
             instance: loaded.instance,
             member: loaded.member,
+            unknown: loaded.unknown,
             service,
             generation: live.generation,
             canary: live.canary.clone(),

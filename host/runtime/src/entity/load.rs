@@ -35,6 +35,7 @@ pub(super) struct LoadedInstance {
     pub(super) member: Option<GroupMember>,
     pub(super) seq: Seq,
     pub(super) replayed: u64,
+    pub(super) unknown: value::UnknownFields,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -132,6 +133,7 @@ impl Loader {
         let mut loaded = LoadedInstance::empty(service, address, home).await?;
         if let Some(state) = state {
             loaded.restore(service, &state).await?;
+            loaded.unknown = value::UnknownFields::of(&state, &service.module.pool);
             loaded.replayed = 1;
         }
         loaded.seq = seq;
@@ -213,7 +215,7 @@ impl LoadedInstance {
                 (instance, Some(member))
             }
         };
-        Ok(Self { instance, member, seq: Seq::ZERO, replayed: 0 })
+        Ok(Self { instance, member, seq: Seq::ZERO, replayed: 0, unknown: Default::default() })
     }
 
     async fn restore(&mut self, service: &Service, state: &Message) -> Result<(), Failure> {

@@ -293,7 +293,8 @@ impl Runner {
             further_key,
         };
         let start = CallStart::now();
-        let outcome = turn.run();
+        let mut outcome = turn.run();
+        live.keep_unknown_fields(&mut outcome);
         let took = clock::now() - now;
         request.service.call_ended(start, took);
         self.note_costs(guard, request, &outcome, now, took);

@@ -4,7 +4,7 @@ use std::fmt;
 
 use prost_reflect::{FieldDescriptor, Kind as FieldKind, MessageDescriptor, MethodDescriptor};
 
-use crate::registry::descriptor::is_entity_key;
+use crate::registry::key::key_paths;
 use crate::registry::modules::LoadedModule;
 
 /// What must not change by accident. An operator can allow a rule's changes in one deployment.
@@ -105,8 +105,11 @@ fn compare_methods(was: &MethodDescriptor, is: &MethodDescriptor, found: &mut Ve
 }
 
 fn key(message: &MessageDescriptor) -> Vec<String> {
-    let fields = message.fields().filter(is_entity_key);
-    fields.map(|field| format!("field {}", field.number())).collect()
+    let shown = |path: Vec<FieldDescriptor>| {
+        let numbers: Vec<_> = path.iter().map(|field| field.number().to_string()).collect();
+        format!("field {}", numbers.join("."))
+    };
+    key_paths(message).into_iter().map(shown).collect()
 }
 
 fn compare_messages(was: &MessageDescriptor, is: &MessageDescriptor, found: &mut Vec<Break>) {
