@@ -115,7 +115,13 @@ def load() -> None:
     _ambient.drawn = set()
     try:
         contract.unused = frozenset(_ask("unused").decode().split())
-        importlib.import_module(_ask("entry").decode())
+        # The runtime holds the modules of this folder already, so a project may use their names.
+        for name in ("app", "contract", "entity", "importer", "stdlib", "poll_loop"):
+            sys.modules.pop(name, None)
+        entry = _ask("entry").decode()
+        if (package := entry.partition(".")[0]) in sys.modules:
+            raise ImportError(f"Python or the SDK has a module {package} too; give the project's package another name")
+        importlib.import_module(entry)
         for loaded in LATER.keys() & sys.modules.keys():
             for name in LATER[loaded]:
                 importlib.import_module(name)
