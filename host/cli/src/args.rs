@@ -237,6 +237,10 @@ pub struct ServeArgs {
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     pub peer_tls_ca: Option<String>,
 
+    /// Check after every command that the state follows from what is stored, as `stead dev` does; slow, for tests
+    #[arg(long)]
+    pub strict: bool,
+
     /// Stop when stdin ends; `stead dev` holds the other end
     #[arg(long, hide = true)]
     pub until_stdin_ends: bool,

@@ -18,8 +18,10 @@ pub fn run(args: ServeArgs, typed: &ArgMatches, run_node: RunNode) -> Result<(),
         let watch = std::thread::Builder::new().name("stdin".into());
         watch.spawn(stop_at_the_end_of_stdin).context("cannot start threads")?;
     }
+    let strict = args.strict;
     let config = Config::resolve(overrides(args, typed))
         .map_err(|error| Failed::usage(error.to_string()))?;
+    let config = Config { strict, ..config };
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("stead")
@@ -78,7 +80,9 @@ mod tests {
     fn every_flag_has_a_setting_and_only_secrets_have_no_flag() {
         let serve = ServeArgs::augment_args(clap::Command::new("serve"));
         let mut flags: Vec<_> = serve.get_arguments().map(|flag| flag.get_id().as_str()).collect();
-        flags.retain(|flag| !["config", "until_stdin_ends", "version_for_tests"].contains(flag));
+        flags.retain(|flag| {
+            !["config", "strict", "until_stdin_ends", "version_for_tests"].contains(flag)
+        });
         flags.extend(["admin_token", "admin_deploy_token", "admin_read_token"]);
         flags.extend(["cluster_key", "cluster_key_previous"]);
         flags.sort_unstable();

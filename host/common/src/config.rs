@@ -83,6 +83,8 @@ pub use tls_files::TlsFiles;
 #[derive(Clone, Debug)]
 pub struct Config {
     pub data_dir: PathBuf,
+    /// Whether a state or row that does not follow from its events is an error at once.
+    pub strict: bool,
     /// For compiled modules. Hosts of the same user may share it.
     pub cache_dir: PathBuf,
     pub listen: SocketAddr,
@@ -177,6 +179,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             data_dir: "stead-data".into(),
+            strict: false,
             cache_dir: "stead-data/compiled".into(),
             listen: SocketAddr::from(([127, 0, 0, 1], 7832)),
             admin: SocketAddr::from(([127, 0, 0, 1], 7833)),
@@ -235,6 +238,7 @@ impl Config {
         let default = Self::default();
         let data_dir = layers.get("data", value::path)?.unwrap_or(default.data_dir);
         let config = Self {
+            strict: default.strict,
             cache_dir: layers
                 .get("cache", value::path)?
                 .unwrap_or_else(|| data_dir.join("compiled")),

@@ -293,6 +293,7 @@ fn engine(config: &Config) -> anyhow::Result<Engine> {
         compiler: Some(std::env::current_exe().context("the path of this program is not known")?),
         instances_max: config.hot_entities_max,
     })
+    .inspect(|engine| engine.set_strict(config.strict))
     .context("the WebAssembly engine cannot start")
 }
 

@@ -39,6 +39,9 @@ mod instance;
 
 mod load;
 
+mod difference;
+mod twin;
+
 mod traced_timer;
 mod turn;
 

@@ -59,6 +59,9 @@ impl ActionInstance {
         let data = self.store.data_mut();
         data.host_calls = host_calls;
         data.set_command(command.now_ms, command.seed);
+        if let Some(wasi) = &mut data.wasi {
+            wasi.start_clock();
+        }
         if let Some(http) = &mut data.http {
             http.set_place(CallPlace::of(command));
         }

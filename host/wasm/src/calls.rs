@@ -13,6 +13,7 @@ use crate::contract::HostCalls;
 use crate::convert;
 use crate::failure::Interrupt;
 use crate::store::StoreData;
+use stead_common::clock;
 
 /// The linker accepts 0.1.x for 0.1.0.
 const INTERFACE: &str = "stead:function/calls@0.1.0";
@@ -71,6 +72,10 @@ async fn call(
     mut store: StoreContextMut<'_, StoreData>,
     target: types::Call,
 ) -> wasmtime::Result<CallResult> {
+    // The clock of a module without WASI.
+    if target.service == "stead.Host" && target.method == "Now" {
+        return Ok((Ok(clock::unix_ms().to_le_bytes().into()),));
+    }
     let call = convert::call(target).map_err(wasmtime::Error::new)?;
     let called = host_calls(&mut store)?.call(call).await;
     resume(&mut store);

@@ -16,6 +16,7 @@ use crate::long_calls::LongCalls;
 use crate::pool_budget::PoolBudget;
 use crate::slow_services::SlowServices;
 use crate::store::{self, StoreData};
+use crate::twins::Twins;
 use crate::validate::ModuleInfo;
 use stead_common::{ModuleGrants, limits};
 
@@ -38,6 +39,8 @@ struct Inner {
     replicated: Option<replicated::GuestIndices>,
     granted: Granted,
     pool_budget: PoolBudget,
+    is_strict: bool,
+    twins: Twins,
 }
 
 type Started<T> = Result<(Store<StoreData>, T), Failure>;
@@ -50,6 +53,7 @@ impl Component {
         long_calls: Arc<LongCalls>,
         outside: Outside,
         pool_budget: PoolBudget,
+        is_strict: bool,
     ) -> Result<Self, ModuleError> {
         let invalid =
             |error: wasmtime::Error| ModuleError::Invalid { reason: format!("{error:#}") };
@@ -88,6 +92,8 @@ impl Component {
             synchronous: pre,
             granted: Granted::new(outside),
             pool_budget,
+            is_strict,
+            twins: Twins::default(),
         };
         Ok(Self { inner: Arc::new(inner) })
     }
@@ -95,6 +101,15 @@ impl Component {
     /// Shared by all components of the engine.
     pub fn slow_services(&self) -> &SlowServices {
         &self.inner.long_calls.slow_services
+    }
+
+    /// See [`Engine::set_strict`](crate::Engine::set_strict).
+    pub fn is_strict(&self) -> bool {
+        self.inner.is_strict
+    }
+
+    pub fn twins(&self) -> &Twins {
+        &self.inner.twins
     }
 
     pub(crate) fn pool_budget(&self) -> &PoolBudget {
@@ -187,6 +202,7 @@ impl Component {
         let engine = self.inner.synchronous.engine();
         let mut store = store::new(engine, limits, service.into(), self.inner.long_calls.clone());
         store.data_mut().memory.kept_bytes = self.footprint_bytes();
+        store.data_mut().is_strict = self.inner.is_strict;
         if self.inner.info.imports_wasi {
             store.data_mut().wasi = Some(Box::default());
         }

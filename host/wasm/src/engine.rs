@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -54,6 +55,7 @@ struct Inner {
     /// Where memory is short, one child process runs at a time.
     turn: Semaphore,
     cache: Option<Cache>,
+    is_strict: AtomicBool,
 }
 
 impl Engine {
@@ -81,9 +83,16 @@ impl Engine {
                 large_compilations: Semaphore::new(limits::LARGE_COMPILATIONS_AT_ONCE_MAX),
                 turn: Semaphore::new(1),
                 cache,
+                is_strict: AtomicBool::default(),
                 wasmtime,
             }),
         })
+    }
+
+    /// Whether a state or row that does not follow from its events is an error at once. Call it
+    /// before a module is loaded.
+    pub fn set_strict(&self, is_strict: bool) {
+        self.inner.is_strict.store(is_strict, Relaxed);
     }
 
     /// What its modules have in common of the world outside.
@@ -185,7 +194,8 @@ impl Engine {
             .map_err(|error| unable(format!("what it made cannot be used: {error:#}")))?;
         let info = ModuleInfo::from_bytes(*info);
         let (outside, pool_budget) = (outside.clone(), pool_budget.clone());
-        Component::link(&component, info, linkers, long_calls.clone(), outside, pool_budget)
+        let (long_calls, is_strict) = (long_calls.clone(), self.inner.is_strict.load(Relaxed));
+        Component::link(&component, info, linkers, long_calls, outside, pool_budget, is_strict)
     }
 }
 

@@ -79,6 +79,9 @@ pub enum Failure {
     /// The guest cannot read its own state or events.
     #[error("the module cannot read the stored {what}: {reason}")]
     Refused { what: &'static str, reason: String },
+    /// The state of an entity is not what a replay gives.
+    #[error("the state does not follow from what is stored: {reason}")]
+    Diverged { reason: String },
     /// The host is at fault, not the guest: it had no memory for an instance, or no thread for a
     /// long call.
     #[error("no room for the instance: {reason}")]
@@ -105,6 +108,7 @@ impl Failure {
             Failure::Memory { .. } => "memory",
             Failure::Malformed { .. } => "malformed",
             Failure::Refused { .. } => "refused",
+            Failure::Diverged { .. } => "diverged",
             Failure::NoRoom { .. } => "no_room",
             Failure::Lost => "lost",
         }
@@ -117,6 +121,7 @@ impl Failure {
             Failure::Trap { .. }
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
+            | Failure::Diverged { .. }
             | Failure::Refused { .. } => false,
         }
     }
@@ -132,6 +137,8 @@ impl Failure {
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
             | Failure::Refused { .. } => Status::internal(crashed()),
+            // Only a strict host fails a command for it.
+            Failure::Diverged { .. } => Status::internal(format!("{self}; nothing was changed")),
         }
     }
 }

@@ -15,6 +15,8 @@ use crate::convert;
 use crate::failure::Failure;
 use crate::shared::{Running, SharedInstance};
 use crate::store::StoreData;
+use crate::trail::Trail;
+use stead_common::random::mix;
 use stead_common::{Message, limits};
 
 /// An instance that returned a [`Failure`] must not be used again.
@@ -28,6 +30,13 @@ pub struct Instance {
     resource: ResourceAny,
     is_alone: bool,
     spent: bool,
+    is_retired: bool,
+    has_handled: bool,
+    /// Of the random numbers of the last call without a command.
+    seed: u64,
+    trail: Option<Trail>,
+    /// What the shared instance has counted for the trail.
+    trail_bytes: usize,
 }
 
 impl Component {
@@ -39,21 +48,38 @@ impl Component {
         limits: InstanceLimits,
     ) -> Result<Instance, Failure> {
         let shared = SharedInstance::start(self, entity_type, limits)?;
-        let Some(mut claim) = shared.try_claim() else {
-            return Err(Failure::NoRoom { reason: "a fresh instance is in use".into() });
-        };
-        let resource = shared.construct(&mut claim, entity_id)?;
-        Ok(Instance { shared, claim: Some(claim), resource, is_alone: true, spent: false })
+        let mut instance = shared.try_add(entity_id)?;
+        instance.is_alone = true;
+        Ok(instance)
     }
 }
 
 impl SharedInstance {
     /// Another entity in this WebAssembly instance. It is claimed. Waits for the calls of others.
     pub async fn add(&self, entity_id: &str) -> Result<Instance, Failure> {
-        let mut claim = self.claim().await;
-        let resource = self.construct(&mut claim, entity_id)?;
-        let (shared, claim) = (self.clone(), Some(claim));
-        Ok(Instance { shared, claim, resource, is_alone: false, spent: false })
+        self.added(self.claim().await, entity_id)
+    }
+
+    /// The same where nobody else can have a claim.
+    pub fn try_add(&self, entity_id: &str) -> Result<Instance, Failure> {
+        let in_use = || Failure::NoRoom { reason: "a fresh instance is in use".into() };
+        self.added(self.try_claim().ok_or_else(in_use)?, entity_id)
+    }
+
+    fn added(&self, mut claim: OwnedMutexGuard<Running>, id: &str) -> Result<Instance, Failure> {
+        let seed = self.seed(id);
+        Ok(Instance {
+            resource: self.construct(&mut claim, id, seed)?,
+            shared: self.clone(),
+            claim: Some(claim),
+            is_alone: false,
+            spent: false,
+            is_retired: false,
+            has_handled: false,
+            seed,
+            trail: Some(Trail::default()),
+            trail_bytes: 0,
+        })
     }
 }
 
@@ -80,12 +106,65 @@ impl Instance {
         }
     }
 
-    /// Whether it cannot be used because another entity of the same WebAssembly instance failed.
+    /// Whether it cannot be used because another entity of the same WebAssembly instance failed,
+    /// or because it was retired.
     pub fn is_lost(&self) -> bool {
-        !self.spent && self.shared.is_lost()
+        self.is_retired || !self.spent && self.shared.is_lost()
+    }
+
+    /// Has the entity loaded again before its next command.
+    pub fn retire(&mut self) {
+        self.is_retired = true;
+    }
+
+    /// Whether no command has had the chance to change its state.
+    pub fn is_replayed(&self) -> bool {
+        !self.has_handled
+    }
+
+    pub fn has_drawn_random(&self) -> bool {
+        let wasi = self.claim.as_ref().and_then(|claim| claim.store.data().wasi.as_ref());
+        wasi.is_some_and(|wasi| wasi.has_drawn)
+    }
+
+    /// What its state should follow from. None if that has become too much, or is not wanted.
+    pub fn trail(&self) -> Option<&Trail> {
+        self.trail.as_ref()
+    }
+
+    pub fn set_trail(&mut self, trail: Option<Trail>) {
+        self.trail = trail;
+        self.count_trail();
+    }
+
+    fn extend_trail(&mut self, events: &[Message]) {
+        self.trail.take_if(|trail| trail.is_full());
+        if let Some(trail) = &mut self.trail {
+            trail.extend(events);
+        }
+        self.count_trail();
+    }
+
+    fn count_trail(&mut self) {
+        let bytes = self.trail.as_ref().map_or(0, Trail::bytes);
+        if bytes != self.trail_bytes {
+            self.shared.count_trail(std::mem::replace(&mut self.trail_bytes, bytes), bytes);
+        }
+    }
+
+    /// Sets the clock and the random numbers for a part of a replay.
+    fn begin_replay(&mut self) {
+        self.seed = mix(self.seed);
+        if let Some(claim) = &mut self.claim {
+            claim.store.data_mut().set_command(self.shared.now_ms(), self.seed);
+        }
     }
 
     pub fn restore(&mut self, state: &Message) -> Result<(), Failure> {
+        if self.trail.is_some() {
+            self.set_trail(Some(Trail::from(Some(state.clone()))));
+        }
+        self.begin_replay();
         let state = convert::lower_message(state);
         let answer = self.call(limits::GUEST_HOSTCALL_BYTES_MAX, |guest, resource, store| {
             guest.call_restore(store, resource, state)
@@ -95,6 +174,8 @@ impl Instance {
 
     /// Any number of events; the caller batches.
     pub fn apply(&mut self, events: &[Message]) -> Result<(), Failure> {
+        self.extend_trail(events);
+        self.begin_replay();
         let events: Vec<_> = events.iter().map(convert::lower_message).collect();
         let answer = self.call(limits::GUEST_HOSTCALL_BYTES_MAX, |guest, resource, store| {
             guest.call_apply(store, resource, &events)
@@ -107,14 +188,19 @@ impl Instance {
         let lowered = convert::lower_command(command, &metadata);
         let answer = self.call(limits::ANSWER_BYTES_MAX, |guest, resource, store| {
             store.data_mut().set_command(command.now_ms, command.seed);
-            let answer = guest.call_handle(&mut *store, resource, lowered);
-            store.data_mut().set_command(0, 0);
-            answer
+            guest.call_handle(store, resource, lowered)
         })?;
-        self.check(match answer {
+        self.has_handled = true;
+        let handled = match answer {
             Ok(outcome) => convert::outcome(outcome).map(Ok),
             Err(rejection) => convert::rejection(rejection).map(Err),
-        })
+        };
+        if let Ok(Ok(outcome)) = &handled
+            && !outcome.events.is_empty()
+        {
+            self.extend_trail(&outcome.events);
+        }
+        self.check(handled)
     }
 
     /// Headers and trailers that the last command added to its answer. Gone with the next call.
@@ -128,8 +214,9 @@ impl Instance {
     }
 
     pub fn snapshot(&mut self) -> Result<Option<Message>, Failure> {
-        let answer = self
-            .call(limits::SNAPSHOT_BYTES_MAX + limits::KIB, |guest, resource, store| {
+        let answer =
+            self.call(limits::SNAPSHOT_BYTES_MAX + limits::KIB, |guest, resource, store| {
+                store.data_mut().set_command(0, 0);
                 guest.call_snapshot(store, resource)
             })?;
         self.check(convert::snapshot(answer))
@@ -179,6 +266,7 @@ impl Instance {
 
 impl Drop for Instance {
     fn drop(&mut self) {
+        self.set_trail(None);
         if !self.is_alone {
             self.shared.leave(self.resource);
         }

@@ -15,6 +15,14 @@ const INTERFACE: &str = "stead:function/response@0.1.0";
 pub fn add_to_linker(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
     let mut response = linker.instance(INTERFACE)?;
     response.func_wrap("header", |mut store, (name, value): (String, String)| {
+        // A workflow sets the clock and the random numbers of its WASI.
+        if name == "stead-ambient"
+            && let Some((now_ms, seed)) = value.split_once(' ')
+            && let (Ok(now_ms), Ok(seed)) = (now_ms.parse(), seed.parse())
+        {
+            store.data_mut().set_command(now_ms, seed);
+            return Ok((Ok(()),));
+        }
         let metadata = store.data_mut().answer_metadata();
         let added = metadata.check(&name, &value);
         Ok((added.map(|()| metadata.headers.push((name, value))),))

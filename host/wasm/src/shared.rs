@@ -19,6 +19,7 @@ use crate::failure::Failure;
 use crate::resident::{self, Extent};
 use crate::store::{self, StoreData};
 use stead_common::limits;
+use stead_common::random::mix;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -28,11 +29,15 @@ pub struct SharedInstance {
 
 struct Inner {
     entity_type: Box<str>,
+    /// What its clock shows outside of commands.
+    now_ms: u64,
     running: Arc<tokio::sync::Mutex<Running>>,
     memories: Vec<Arc<Extent>>,
     // Read without disturbing a call.
     memory_bytes: AtomicUsize,
     host_bytes: AtomicUsize,
+    /// Of the trails of its entities.
+    trail_bytes: AtomicUsize,
     entities: AtomicUsize,
     is_lost: AtomicBool,
     /// Entities that are gone. The next call has the guest free them.
@@ -55,12 +60,24 @@ impl SharedInstance {
         entity_type: &str,
         limits: InstanceLimits,
     ) -> Result<Self, Failure> {
+        Self::start_at(component, entity_type, limits, 0)
+    }
+
+    /// The same with a clock that shows `now_ms` to constructors and replays.
+    pub fn start_at(
+        component: &Component,
+        entity_type: &str,
+        limits: InstanceLimits,
+        now_ms: u64,
+    ) -> Result<Self, Failure> {
         let (started, memories) = resident::memories_made(|| component.entity(limits, entity_type));
         let (store, guest) = started?;
         let running = Running { store, guest, calls: 0, has_hoarded: false };
         let inner = Inner {
             entity_type: entity_type.into(),
+            now_ms,
             memories,
+            trail_bytes: AtomicUsize::default(),
             memory_bytes: AtomicUsize::default(),
             host_bytes: AtomicUsize::default(),
             entities: AtomicUsize::default(),
@@ -79,13 +96,28 @@ impl SharedInstance {
         self.inner.running.clone().try_lock_owned().ok()
     }
 
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.inner.now_ms
+    }
+
+    /// The seed of an entity's constructor: its own, and the same at each activation.
+    pub(crate) fn seed(&self, entity_id: &str) -> u64 {
+        seed_of(&self.inner.entity_type, entity_id)
+    }
+
+    pub(crate) fn count_trail(&self, before: usize, now: usize) {
+        self.inner.trail_bytes.fetch_add(now.wrapping_sub(before), Relaxed);
+    }
+
     pub(crate) fn construct(
         &self,
         running: &mut Running,
         entity_id: &str,
+        seed: u64,
     ) -> Result<ResourceAny, Failure> {
         let entity_type = &*self.inner.entity_type;
         let resource = self.call(running, limits::GUEST_HOSTCALL_BYTES_MAX, |guest, store| {
+            store.data_mut().set_command(self.inner.now_ms, seed);
             guest.instance().call_constructor(store, entity_type, entity_id)
         })?;
         self.inner.entities.fetch_add(1, Relaxed);
@@ -155,8 +187,14 @@ impl SharedInstance {
     /// The memory that all entities really take together.
     pub fn resident_bytes(&self) -> usize {
         let memories = self.inner.memories.iter().map(|memory| memory.resident_bytes());
-        memories.sum::<usize>() + self.host_bytes()
+        memories.sum::<usize>() + self.host_bytes() + self.inner.trail_bytes.load(Relaxed)
     }
+}
+
+pub(crate) fn seed_of(service: &str, entity_id: &str) -> u64 {
+    let chunks = service.as_bytes().chunks(7).chain(entity_id.as_bytes().chunks(7));
+    let word = |chunk: &[u8]| chunk.iter().fold(1, |word, byte| word << 8 | u64::from(*byte));
+    chunks.fold(0, |seed, chunk| mix(seed ^ word(chunk)))
 }
 
 #[cfg(test)]

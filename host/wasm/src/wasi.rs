@@ -6,7 +6,7 @@
 //! wasmtime-wasi has most of this already. The host replaces four parts of it:
 //!
 //! - Clocks and random numbers follow from the command, so that a guest computes the same each
-//!   time. Random numbers have a limit for each call.
+//!   time. Only the clock of an action runs. Random numbers have a limit for each call.
 //! - Streams and polls ([`io`]). wasmtime-wasi blocks the thread in them, and tokio panics if that
 //!   is one of its workers. Here they never block: the streams are always ready, and a guest that
 //!   waits for anything else traps, since it would wait for ever.
@@ -32,9 +32,12 @@ use wasmtime_wasi::{WasiCtx, WasiCtxView, async_trait};
 use crate::failure::Interrupt;
 use crate::wasi::log::{PrintStream, PrintedText};
 use crate::wasi::resources::ResourceCount;
-use stead_common::{clock, limits, random::SplitMix64};
+use stead_common::{clock, limits, random::SplitMix64, random::mix};
 
 const NANOSECONDS_PER_MILLISECOND: u64 = 1_000_000;
+const NANOSECONDS_PER_SECOND: u64 = 1_000_000_000;
+/// Keeps these numbers apart from those that an SDK takes from the command's seed.
+const STREAM: u64 = u64::from_be_bytes(*b"wasi.ran");
 
 /// Every interface that is granted, at any version 0.2.x.
 const GRANTED: [&str; 27] = [
@@ -79,7 +82,11 @@ pub struct Wasi {
     table: ResourceTable,
     resources: ResourceCount,
     now_ms: u64,
+    /// When the clock showed `now_ms`, if it runs.
+    runs_since: Option<clock::Instant>,
     random: SplitMix64,
+    /// Whether the guest has ever asked for a random number.
+    pub has_drawn: bool,
     random_bytes_left: usize,
     /// Pollables of clocks that will not be ready within this call.
     never_ready: HashSet<u32>,
@@ -99,7 +106,9 @@ impl Default for Wasi {
             table,
             resources: ResourceCount::default(),
             now_ms: 0,
+            runs_since: None,
             random: SplitMix64::new(0),
+            has_drawn: false,
             random_bytes_left: limits::GUEST_RANDOM_BYTES_PER_CALL_MAX,
             never_ready: HashSet::new(),
             printed,
@@ -128,11 +137,15 @@ impl Wasi {
         self.table.set_max_capacity(0);
     }
 
-    /// Sets the clocks and the random numbers for the next call. Outside of commands both are 0, so
-    /// that a replay always computes the same.
+    /// Sets the clocks and the random numbers for the next call.
     pub fn set_command(&mut self, now_ms: u64, seed: u64) {
         self.now_ms = now_ms;
-        self.random = SplitMix64::new(seed);
+        self.random = SplitMix64::new(mix(seed ^ STREAM));
+    }
+
+    /// Lets the clocks go on from the time of the command.
+    pub fn start_clock(&mut self) {
+        self.runs_since = Some(clock::now());
     }
 
     /// Restores the guest's budget of random bytes.
@@ -141,7 +154,8 @@ impl Wasi {
     }
 
     fn now_ns(&self) -> u64 {
-        self.now_ms.saturating_mul(NANOSECONDS_PER_MILLISECOND)
+        let passed_ms = self.runs_since.map_or(0, |since| since.elapsed().as_millis() as u64);
+        self.now_ms.saturating_add(passed_ms).saturating_mul(NANOSECONDS_PER_MILLISECOND)
     }
 
     fn random_bytes(&mut self, count: u64) -> wasmtime::Result<Vec<u8>> {
@@ -152,6 +166,7 @@ impl Wasi {
             ))
         })?;
         self.random_bytes_left = left;
+        self.has_drawn = true;
         let mut bytes = vec![0; count];
         for chunk in bytes.chunks_mut(8) {
             let word = self.random.next_u64().to_le_bytes();
@@ -212,8 +227,9 @@ impl exit::Host for Wasi {
 
 impl wall_clock::Host for Wasi {
     fn now(&mut self) -> wasmtime::Result<wall_clock::Datetime> {
-        let nanoseconds = (self.now_ms % 1_000) * NANOSECONDS_PER_MILLISECOND;
-        Ok(wall_clock::Datetime { seconds: self.now_ms / 1_000, nanoseconds: nanoseconds as u32 })
+        let now_ns = self.now_ns();
+        let nanoseconds = (now_ns % NANOSECONDS_PER_SECOND) as u32;
+        Ok(wall_clock::Datetime { seconds: now_ns / NANOSECONDS_PER_SECOND, nanoseconds })
     }
 
     fn resolution(&mut self) -> wasmtime::Result<wall_clock::Datetime> {

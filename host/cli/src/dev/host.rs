@@ -37,7 +37,7 @@ impl DevHost {
         let mut command = tool(&project.dir, program);
         command.arg("serve").arg("--data").arg(data).arg("--cache").arg(cache);
         command.args(["--listen", &args.listen, "--admin", &args.admin, "--until-stdin-ends"]);
-        command.args(["--log-format", "json", "--log-filter", lines::FILTER]);
+        command.args(["--strict", "--log-format", "json", "--log-filter", lines::FILTER]);
         // They are meant for other hosts: a cluster's store, for example.
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("STEAD_") {

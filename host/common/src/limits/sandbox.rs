@@ -26,3 +26,20 @@ pub const COMPILE_IN_TURN_BELOW_BYTES: u64 = 8 * 1024 * MIB as u64;
 pub const COMPILE_THREAD_BYTES: u64 = 256 * MIB as u64;
 /// The compiler gets this much even if less seems to be free.
 pub const COMPILE_MEMORY_BYTES_MIN: u64 = 64 * MIB as u64;
+
+/// The events that an entity in memory keeps for its twin, unless its snapshot is larger.
+pub const TRAIL_BYTES_MAX: usize = MIB;
+/// A larger instance is not kept for the next twin of a service.
+pub const TWIN_SPARE_BYTES_MAX: usize = 32 * MIB;
+/// A twin gets so many events in one call, which has the deadline of one command.
+pub const TWIN_BATCH_EVENTS: usize = 25;
+/// After the check of a rejected command, a service has none for so many times as long.
+pub const TWIN_REST: u32 = 100;
+/// The clock of a strict twin is ahead by so much, which changes every part of a date.
+pub const TWIN_LATER_MS: u64 = ((400 * 24 + 13) * 3_600 + 1_861) * 1_000 + 7;
+/// Of a field's name or value in the report of a twin.
+pub const TWIN_VALUE_BYTES_MAX: usize = 200;
+/// A strict host checks every command of an entity that has fewer events since its snapshot.
+pub const STRICT_EVENTS_MAX: usize = 1_000;
+/// A service whose states diverge is named in the log at most so often.
+pub const TWIN_WARNING_EVERY: Duration = Duration::from_secs(10);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::entity::ids::Ids;
+use crate::entity::twin::{Checked, Handled, Twin};
 use crate::entity::{receipts, traced_timer};
 use crate::kind::{self, Before, Decision, PlannedEffect, Violation};
 use crate::registry::Service;
@@ -16,7 +17,7 @@ use stead_common::clock::{self, Instant};
 use stead_common::trace::Trace;
 use stead_common::{Address, Fence, Message, Seq, Status, limits};
 use stead_journal::{EffectId, EntityWrite, NewEffect, StoredCall, TimerUpdate};
-use stead_wasm::{Answer, Command, Failure, Instance, Outcome, Rejection};
+use stead_wasm::{Answer, Command, Failure, Instance, Outcome, Rejection, Trail};
 
 /// What a turn leads to.
 pub(super) enum TurnOutcome {
@@ -36,7 +37,7 @@ pub(super) struct EntityChange {
     pub(super) answer: Answer,
     /// The answer waits until these effects of the write have been tried once.
     pub(super) synchronous: Vec<EffectId>,
-    /// The instance crashed when it gave its snapshot. That costs the command nothing.
+    /// The instance crashed when it gave its snapshot, or that was not its twin's. That costs the command nothing.
     pub(super) snapshot_crash: Option<Failure>,
 }
 
@@ -70,16 +71,49 @@ impl Turn<'_> {
         {
             return TurnOutcome::Outdated;
         }
-        let handled = self.handle();
+        let before = match self.twin().prepare() {
+            Ok(before) => before,
+            Err(failure) => return TurnOutcome::Crashed(failure),
+        };
+        let command = self.command();
+        let handled = self.handle_command(&command);
         request.add_answer_metadata(self.instance.take_answer_metadata());
         request.add_output(self.address.id.as_str(), self.instance.take_output());
+        if let (Some(before), Ok(handled)) = (&before, &handled)
+            && let Err(failure) = self.twin().strictly(before, &command, handled)
+        {
+            return TurnOutcome::Crashed(failure);
+        }
+        if let Ok(Err(_)) = handled {
+            let Checked { failure, doubt, .. } = self.twin().after_rejection();
+            self.report(failure.map(|failure| failure.to_string()).or(doubt));
+        }
         self.conclude(handled)
     }
 
+    fn twin(&mut self) -> Twin<'_> {
+        Twin { service: self.service, address: self.address, live: self.instance }
+    }
+
+    /// Says why the entity is loaded again before its next command, if it is.
+    fn report(&mut self, reason: Option<String>) {
+        let Some(reason) = reason else { return };
+        self.instance.retire();
+        if self.twin().may_warn() {
+            tracing::warn!(address = %self.address, reason, "an entity is loaded again");
+            let text = format!("the entity is loaded again: {reason}\n");
+            self.request.add_output(self.address.id.as_str(), Some(text));
+        }
+    }
+
     /// Has the function answer.
-    pub(super) fn handle(&mut self) -> Result<Result<Outcome, Rejection>, Failure> {
+    pub(super) fn handle(&mut self) -> Result<Handled, Failure> {
+        self.handle_command(&self.command())
+    }
+
+    fn command(&self) -> Command {
         let request = self.request;
-        let command = Command {
+        Command {
             method: request.method.name.clone(),
             payload: request.payload.clone(),
             metadata: request.metadata_for_function(&self.trace),
@@ -87,10 +121,14 @@ impl Turn<'_> {
             now_ms: self.now_ms,
             seed: self.ids.random(),
             trace: Trace::default(),
-        };
-        let handled = self.instance.handle(&command);
+        }
+    }
+
+    fn handle_command(&mut self, command: &Command) -> Result<Handled, Failure> {
+        let request = self.request;
+        let handled = self.instance.handle(command);
         if let Some(shadow) = self.shadow {
-            shadow.take(self.service, self.address, self.seq, &request.method, &command, &handled);
+            shadow.take(self.service, self.address, self.seq, &request.method, command, &handled);
         }
         handled
     }
@@ -176,11 +214,13 @@ impl Turn<'_> {
     }
 
     fn change(&mut self, decision: Decision) -> TurnOutcome {
-        let (snapshot, snapshot_crash) =
-            match decision.snapshot_due && clock::now() >= *self.next_snapshot {
-                true => self.snapshot(),
-                false => (None, None),
-            };
+        let (snapshot, snapshot_crash) = match decision.snapshot_due
+            && clock::now() >= *self.next_snapshot
+        {
+            true => self.snapshot(),
+            false if self.instance.trail().is_some_and(Trail::is_full) => (None, self.snapshot().1),
+            false => (None, None),
+        };
         let mut synchronous = Vec::new();
         let mut effects = Vec::with_capacity(decision.effects.len());
         for PlannedEffect { call, synchronous: is_synchronous } in decision.effects {
@@ -247,24 +287,24 @@ impl Turn<'_> {
     /// The snapshot that is due, and the crash if the instance was lost over it.
     fn snapshot(&mut self) -> (Option<Message>, Option<Failure>) {
         let start = clock::now();
-        let snapshot = self.instance.snapshot();
-        if let Ok(Some(state)) = &snapshot
+        let Checked { snapshot, failure, doubt } = self.twin().snapshot();
+        self.report(doubt);
+        if let Some(state) = &snapshot
             && state.size() > limits::LARGE_SNAPSHOT_BYTES
         {
             // It costs others time, and only makes activations shorter.
             *self.next_snapshot = start + start.elapsed() * limits::LARGE_SNAPSHOT_REST;
         }
         match snapshot {
-            Ok(Some(state)) if state.size() <= limits::SNAPSHOT_BYTES_MAX => (Some(state), None),
-            Ok(Some(state)) => {
+            Some(state) if state.size() <= limits::SNAPSHOT_BYTES_MAX => (Some(state), failure),
+            Some(state) => {
                 tracing::warn!(
                     address = %self.address, bytes = state.size(), max = limits::SNAPSHOT_BYTES_MAX,
                     "the snapshot is too large to store; replays get longer"
                 );
-                (None, None)
+                (None, failure)
             }
-            Ok(None) => (None, None),
-            Err(failure) => (None, Some(failure)),
+            None => (None, failure),
         }
     }
 }

@@ -7,8 +7,9 @@ use wasmtime_wasi::p2::{DynInputStream, DynOutputStream, DynPollable, StreamErro
 use crate::failure::Interrupt;
 use crate::wasi::Wasi;
 
-const CANNOT_WAIT: Interrupt =
-    Interrupt::Forbidden("the function waits for something; a stateful function cannot wait");
+const CANNOT_WAIT: Interrupt = Interrupt::Forbidden(
+    "the function waits for something; a stateful function cannot wait, except through its context: ctx.sleep in an action or a workflow, a timer in an entity",
+);
 
 impl poll::Host for Wasi {
     fn poll(&mut self, pollables: Vec<Resource<DynPollable>>) -> wasmtime::Result<Vec<u32>> {
