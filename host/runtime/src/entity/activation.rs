@@ -225,7 +225,7 @@ fn backing_off(status: Status, failures: u32, wait: Duration) -> ActivationFailu
 /// For callers, who are told nothing of a module's internals.
 fn cause(failure: &Failure) -> String {
     match failure {
-        Failure::Trap { .. } => "the live module crashed".into(),
+        Failure::Trap { .. } | Failure::Diverged { .. } => "the live module crashed".into(),
         Failure::Deadline { .. } => "the live module took too long".into(),
         Failure::Memory { .. } => "the live module ran out of memory".into(),
         Failure::Malformed { .. } => "the live module gave a malformed answer".into(),

@@ -34,6 +34,7 @@ impl CrashReport {
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
             | Failure::Refused { .. }
+            | Failure::Diverged { .. }
             | Failure::NoRoom { .. }
             | Failure::Lost => String::new(),
         };
