@@ -169,9 +169,9 @@ def test_a_value_is_what_was_stored() -> None:
     assert stored.scenario.state == note("a")
     call = Call("test.Profiles", "Set", Note(), None)
     stored.when(Profile.set, note("twice")).then_unchanged().then_timers(timer("end", 3_600_000, call))
-    for cheat in ("cheat", "cheat and reject"):
-        with pytest.raises(AssertionError, match=r"pass the new state to `ctx\.update`"):
-            stored.when(Profile.set, note(cheat))
+    assert stored.when(Profile.set, note("cheat and reject")).scenario.state == note("a")
+    with pytest.raises(AssertionError, match=r"`self\.state\.text` .* pass the new state to `ctx\.update`"):
+        stored.when(Profile.set, note("cheat"))
 
 
 @pytest.mark.parametrize(("function", "handler"), [(Text, Text.add), (Profile, Profile.set)])

@@ -1,5 +1,7 @@
 //! Limits of the memory of instances and of the compiler.
 
+use std::time::Duration;
+
 use crate::limits::{KIB, MIB};
 
 /// What an instance takes of the host's own memory before its first call: globals, references to

@@ -10,7 +10,7 @@ from stead._ambient import Ambient, seed_of
 from stead._contract import NO_ANSWER, UNCHANGED, Answer, Command, Encoded, Entry, Outcome
 from stead._picture import fields
 from stead.call import TIMER, Duration, whole_ms
-from stead.entity import EventSourced, EventSourcedInstance
+from stead.entity import EventSourced, EventSourcedInstance, snapshots_of
 from stead.function import Method, encoded
 from stead.message import Message, encode
 from stead.rejection import Rejected
@@ -107,6 +107,7 @@ class EntityScenario(TimedScenario, Generic[E]):
 
     def __init__(self, function: type[E], entity_id: str) -> None:
         super().__init__(function, entity_id)
+        snapshots_of(function)
         self._journal: list[Encoded] = []
         self._live = self._replayed([])
         self._empty = self._unused()

@@ -1,0 +1,178 @@
+"""A state is the fold of its events: the clock, random numbers, and what else could change it."""
+
+from __future__ import annotations
+
+import os
+import random
+import secrets
+import time
+import uuid
+from collections.abc import Callable
+from datetime import UTC, date, datetime
+from time import time as imported_time
+from typing import Any
+
+import pytest
+from stead import Action, Call, Code, EventSourced, Message, Rejected, Value, View, _ambient
+from stead._ambient import Ambient
+from stead.message import field
+from stead.service import Service, rpc
+from stead.testing import fold_view, scenario
+
+
+class Reading(Message, name="state.Reading"):
+    value: float = field(1, "float")
+    votes: dict[str, int] = field(2, "int32", key="string")
+
+
+def service() -> Any:
+    class Gauges(Service, name=f"state.Gauges{secrets.token_hex(4)}"):
+        @rpc("Measure", Reading, Reading)
+        def measure(self, ctx: Any, request: Reading, /) -> Reading:
+            raise NotImplementedError
+
+    return Gauges
+
+
+def gauge(applied: Callable[[Any, Reading], Any], handled: Callable[[Any, Any, Reading], Any] | None = None) -> Any:
+    class Gauge(EventSourced, service(), journal="gauge"):
+        common: dict[str, int] = {}
+
+        def __init__(self) -> None:
+            self.seen: list[Any] = []
+            self.run, self.generator = uuid.uuid4(), random.Random()
+
+        def measure(self, ctx: Any, request: Reading) -> Reading:
+            ctx.emit(request)
+            if handled:
+                handled(self, ctx, request)
+            return Reading()
+
+        def apply(self, event: Reading) -> None:
+            self.seen.append(applied(self, event))
+
+    return scenario(Gauge, "one")
+
+
+def measure(entity: Any, **values: Any) -> Any:
+    return entity.when(type(entity.state).measure, Reading(**values))
+
+
+def test_apply_gets_the_event_as_it_was_stored_at_emit() -> None:
+    def handled(_: Any, ctx: Any, request: Reading) -> None:
+        request.value = 7
+        ctx.emit(Reading(value=0.1, votes={"z": 1, "a": 1}))
+
+    entity = gauge(lambda _, event: (event.value > 0.1, *event.votes), handled)
+    measure(entity)
+    assert entity.state.seen == [(False,), (True, "a", "z")]
+
+
+@pytest.mark.parametrize(
+    "source",
+    [date.today, lambda: datetime.now(UTC).year, lambda: random.random(), uuid.uuid4, lambda: time.time() // 1e4],
+)
+def test_a_state_from_the_clock_or_chance_is_named_and_a_log_line_is_fine(source: Any, capsys: Any) -> None:
+    with pytest.raises(AssertionError, match=r"seen\[0\] is"):
+        measure(gauge(lambda *_: source()))
+    measure(gauge(lambda *_: print(source())))
+    assert len(capsys.readouterr().out.splitlines()) == 1
+
+
+def test_an_attribute_of_the_class_is_named() -> None:
+    with pytest.raises(AssertionError, match=r"common\['a'\] is shared with other entities"):
+        measure(gauge(lambda self, event: self.common.update(event.votes)), votes={"a": 1})
+
+
+def test_a_rejected_command_leaves_a_value_as_it_was() -> None:
+    class Part(Value, service(), journal="part"):
+        state: Reading
+
+        def measure(self, ctx: Any, request: Reading) -> Reading:
+            self.state.value += request.value
+            if self.state.value > 10:
+                raise Rejected(Code.FAILED_PRECONDITION, "too much")
+            ctx.update(self.state)
+            return self.state
+
+    part = scenario(Part, "one").given(Reading(value=1))
+    part.when(Part.measure, Reading(value=100)).then_rejected(Code.FAILED_PRECONDITION)
+    part.when(Part.measure, Reading(value=-95)).then_updated(Reading(value=-94))
+
+
+def test_a_row_from_the_clock_is_named() -> None:
+    class Table(View, service(), journal="gauge"):
+        def update(self, entity_id: str, row: Reading | None, event: Reading) -> Reading:
+            return Reading(value=date.today().year)
+
+    with pytest.raises(AssertionError, match="another value"):
+        fold_view(Table, "one", Reading())
+
+
+def test_an_ambient_decides_time_and_chance_however_often_it_is_entered() -> None:
+    early = random.Random()
+
+    def draw(ambient: Ambient) -> list[Any]:
+        with ambient:
+            return [random.random(), early.randrange(10**12), uuid.uuid4(), secrets.token_hex(), os.urandom(9)]
+
+    one, again, other = Ambient(86_400_500, 1), Ambient(0, 1), Ambient(0, 2)
+    first, second = draw(one), draw(one)
+    assert [first, second] == [draw(again), draw(again)]
+    assert len({*first, *second, *draw(other)}) == 15
+    with one:
+        assert (imported_time(), time.gmtime().tm_mday) == (86_400.5, 2)
+        assert datetime.now(UTC) == datetime(1970, 1, 2, 0, 0, 0, 500_000, UTC)
+        assert random.Random(42).random() == 0.6394267984578837
+        with pytest.raises(RuntimeError, match=r"ctx\.sleep"):
+            time.sleep(1)
+    assert datetime.now(UTC).year > 2020
+
+
+def test_instances_with_the_same_memory_do_not_repeat_each_other(monkeypatch: Any) -> None:
+    _ambient.use(None)
+    monkeypatch.setattr(_ambient, "drawn", set())
+    generators = [random.Random(), random.Random(time.time()), random.Random(os.urandom(8)), random.Random(42)]
+    memory = [(random.Random.__mro__[1].getstate(each), dict(vars(each))) for each in generators]
+    found = []
+    for call in (1, 2):
+        monkeypatch.setattr(_ambient, "call", call)
+        for each, (state, attributes) in zip(generators, memory, strict=True):
+            random.Random.__mro__[1].setstate(each, state)
+            vars(each).update(attributes)
+        found.append([each.random() for each in generators])
+    assert [one == other for one, other in zip(*found, strict=True)] == [False, False, False, True]
+
+
+def test_the_clock_of_an_action_runs() -> None:
+    class Poller(Action, service()):
+        def measure(self, ctx: Any, request: Reading) -> Reading:
+            end = time.monotonic() + 60
+            while time.monotonic() < end:
+                time.sleep(20)
+            return Reading(value=ctx.now_ms)
+
+    scenario(Poller).when(Poller.measure, Reading()).then_reply(Reading(value=60_000))
+
+
+def test_advance_fires_the_timers_that_become_due() -> None:
+    def handled(_: Any, ctx: Any, request: Reading) -> None:
+        if ctx.fired_timer is None:
+            ctx.timer("tick", Call(ctx._service, "Measure", Reading(value=2), Reading), every=10)
+        elif time.time() == 30:
+            ctx.cancel_timer("tick")
+
+    entity = gauge(lambda _, event: event.value, handled)
+    assert not measure(entity).advance(9).fired
+    entity.advance(100).fired[0].then_events(Reading(value=2))
+    assert entity.state.seen == [0, 2, 2, 2]
+
+
+def test_slips_in_a_declaration_are_named() -> None:
+    with pytest.raises(TypeError, match="no setting snapshot_evry; did you mean snapshot_every"):
+        type("Slip", (EventSourced,), {}, snapshot_evry=2)
+    with pytest.raises(TypeError, match=r"def measure\(self, ctx, request\)"):
+        type("Slip", (Action, service()), {"measure": lambda self, request: None})
+    methods = {"measure": lambda *_: None, "snapshot": lambda _: None, "restor": lambda *_: None}
+    with pytest.raises(TypeError, match="is `restor` misspelt"):
+        scenario(type("Slip", (EventSourced, service()), methods, journal="slip"), "one")

@@ -1,0 +1,90 @@
+// What the test kit finds when a state is not the fold of its events, and its clock.
+
+import { expect, test, vi } from "vitest";
+import { action, type ActionContext, type Context, eventSourced, type Method, value, view } from "../src/index.js";
+import { message } from "../src/protobuf/codec.js";
+import { service } from "../src/protobuf/service.js";
+import { actionScenario, foldView, scenario, valueScenario } from "../src/testing/index.js";
+
+type Count = { n: number };
+const Count = message<Count, "test.Count">("test.Count", () => [[1, "n", "double"]]);
+const Counters = service<{ $type: string; add: Method<Count, Count> }>("test.Counters", { add: ["Add", Count, Count] });
+
+function counter(applied: (event: Count) => unknown, handled?: (seen: unknown[], ctx: Context) => void, common?: unknown[]) {
+  class Counter {
+    seen = common ?? [];
+    own = Math.random();
+
+    add(ctx: Context, request: Count) {
+      ctx.emit(Count(request));
+      handled?.(this.seen, ctx);
+      return {};
+    }
+
+    apply(event: Count) {
+      this.seen.push(applied(event));
+    }
+  }
+  eventSourced(Counter, { service: Counters, journal: "counter", events: [Count] });
+  return scenario(Counter, "one");
+}
+
+test("a handler that changes the state is found, and the field named", () => {
+  expect(() => counter(({ n }) => n, (seen) => seen.push(5)).when("add")).toThrow("after add, seen[0] is 5, but the events give 0");
+});
+
+test("a field that entities share is named", () => {
+  expect(() => counter(({ n }) => n, undefined, []).when("add")).toThrow("seen[0] is shared with other entities");
+});
+
+test.each([() => new Date().getFullYear(), () => Date.now() > 0 && Math.random(), () => crypto.randomUUID()])(
+  "a state from the clock or by chance is found, and a line in the log is fine",
+  (source) => {
+    expect(() => counter(source).when("add")).toThrow("seen[0] is");
+    const log = vi.spyOn(console, "log").mockImplementation(() => {});
+    counter(() => console.log(source())).when("add");
+    expect(log).toHaveBeenCalledOnce();
+    log.mockRestore();
+  },
+);
+
+test("a field of a value entity is not stored", () => {
+  class Part {
+    calls = 0;
+    add() {
+      return { n: ++this.calls };
+    }
+  }
+  value(Part, { service: Counters, journal: "part", state: Count });
+  expect(() => valueScenario(Part, "one").when("add")).toThrow("add has changed calls");
+});
+
+test("a row from the clock is found", () => {
+  const table = view({ service: Counters, journal: "counter", events: [Count], row: Count, update: () => ({ n: new Date().getFullYear() }) });
+  expect(() => foldView(table, "one", Count({}))).toThrow("another n");
+});
+
+test("advance fires the timers that become due", () => {
+  const ticking = counter(
+    ({ n }) => n,
+    (_, ctx) => {
+      if (!ctx.firedTimer) ctx.timer("tick", { every: 1000 }, Counters.add({ n: 2 }));
+      else if (Date.now() === 3000) ctx.cancelTimer("tick");
+    },
+  );
+  expect(ticking.when("add").and().advance(999).fired).toEqual([]);
+  ticking.advance(10_000).fired[0]!.thenEvents(Count({ n: 2 }));
+  expect(ticking.state.seen).toEqual([0, 2, 2, 2]);
+});
+
+test("a sleep moves the clock of an action", async () => {
+  class Poller {
+    async add(ctx: ActionContext) {
+      const end = Date.now() + 60_000;
+      while (Date.now() < end) await ctx.sleep(20_000);
+      return { n: +ctx.now };
+    }
+  }
+  action(Poller, { service: Counters });
+  (await actionScenario(Poller).at(5).when("add")).thenReply({ n: 60_005 });
+});
