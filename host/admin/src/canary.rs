@@ -36,7 +36,8 @@ impl Admin {
 
     pub(crate) async fn take_canary_step(&self) -> Result<api::DeployResponse, Status> {
         let of = self.registry.live().revision;
-        self.verifier.next_step(of).await.map(deploy_response).map_err(from_deploy)
+        let plan = self.verifier.next_step(of).await;
+        plan.map(deploy_response).map_err(|error| self.with_live(from_deploy(error)))
     }
 }
 

@@ -12,7 +12,7 @@ use stead_common::{Digest, Grants, ModuleGrants, Revision, RolloutSteps, Status,
 use stead_journal::ModuleRecord;
 use stead_runtime::registry::compatibility::Rule;
 use stead_runtime::registry::plan::{ChangeKind, DeployPlan, ServiceChange};
-use stead_runtime::registry::{DeployRequest, Service, describe_service};
+use stead_runtime::registry::{Allowed, DeployError, DeployRequest, Service, describe_service};
 
 impl Admin {
     pub(crate) async fn deploy(
@@ -21,8 +21,14 @@ impl Admin {
     ) -> Result<api::DeployResponse, Status> {
         let (scope, asked_by) = (verify::scope(request.verify()), request.asked_by.clone());
         let request = deploy_request(request)?;
-        let plan = self.verifier.deploy(request, scope, asked_by).await.map_err(from_deploy)?;
-        Ok(deploy_response(plan))
+        let plan = self.verifier.deploy(request, scope, asked_by).await;
+        plan.map(deploy_response).map_err(|error| self.with_live(from_deploy(error)))
+    }
+
+    /// Adds what is live to the reason why a revision was not made.
+    pub(crate) fn with_live(&self, status: Status) -> Status {
+        let message = format!("{}\n{}", status.message, self.registry.live().told());
+        Status { message, ..status }
     }
 
     pub(crate) async fn roll_back(
@@ -30,9 +36,12 @@ impl Admin {
         request: api::RollBackRequest,
     ) -> Result<api::RollBackResponse, Status> {
         let to = Some(Revision(request.revision)).filter(|revision| revision.0 > 0);
-        let plan = self.verifier.roll_back(to, request.force, request.asked_by);
-        let plan = plan.await.map_err(from_deploy)?;
-        Ok(api::RollBackResponse { revision: plan.revision.0, changes: changes(plan) })
+        let rules = request.allow.iter().map(|name| rule(name)).collect::<Result<_, _>>()?;
+        let plan =
+            self.verifier.roll_back(to, Allowed::new(rules, request.force), request.asked_by);
+        let plan = plan.await.map_err(|error| self.with_live(from_rollback(error)))?;
+        let api::DeployResponse { revision, changes, notes, .. } = deploy_response(plan);
+        Ok(api::RollBackResponse { revision, changes, notes })
     }
 
     pub(crate) async fn list_revisions(
@@ -102,7 +111,17 @@ impl Admin {
 
 pub(crate) fn deploy_response(plan: DeployPlan) -> api::DeployResponse {
     let (revision, grants) = (plan.revision.0, grants(&plan.grants));
-    api::DeployResponse { revision, changes: changes(plan), grants }
+    api::DeployResponse { revision, notes: plan.notes.clone(), changes: changes(plan), grants }
+}
+
+/// The advice at the end of a report is for a deploy, which has other flags.
+fn from_rollback(error: DeployError) -> Status {
+    let mut status = from_deploy(error);
+    if let Some((report, _)) = status.message.split_once("\nhave it accept") {
+        status.message =
+            format!("{report}\ndeploy code that reads all of it; --force rolls back all the same");
+    }
+    status
 }
 
 pub(crate) fn digests(modules: &[String]) -> Result<Vec<Digest>, Status> {
@@ -147,7 +166,7 @@ fn canary_steps(steps: api::CanarySteps) -> Result<RolloutSteps, Status> {
     RolloutSteps::new(percents.collect(), every).map_err(invalid)
 }
 
-fn rule(name: &str) -> Result<Rule, Status> {
+pub(crate) fn rule(name: &str) -> Result<Rule, Status> {
     Rule::parse(name).ok_or_else(|| {
         let known = Rule::ALL.map(Rule::name).join(", ");
         Status::invalid_argument(format!(
@@ -227,6 +246,7 @@ mod tests {
     fn a_plan_keeps_its_words() {
         let plan = DeployPlan {
             grants: Grants::default(),
+            notes: Vec::new(),
             revision: Revision(3),
             changes: vec![ServiceChange {
                 kind: ChangeKind::Replaced,

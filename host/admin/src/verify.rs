@@ -139,5 +139,6 @@ fn unreadable(journal: &UnreadableJournal) -> api::UnreadableJournal {
         seq: journal.seq.0,
         event_type: journal.type_name.clone(),
         reason: journal.reason.clone(),
+        ..Default::default()
     }
 }

@@ -32,7 +32,39 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
     }
     let files = modules(&args.files, out).await?;
     let mut admin = AdminConnection::connect(&args.port).await?;
-    let modules = upload_all(&mut admin, &files, out).await?;
+    let before = admin.services().await?;
+    match deploy(&mut admin, &args, &files, &before.services, out).await {
+        Ok(()) => Ok(()),
+        Err(failed) => Err(with_live(&mut admin, failed, before.revision).await),
+    }
+}
+
+/// Adds what is live to a failure, unless the host has done so.
+async fn with_live(admin: &mut AdminConnection, mut failed: Failed, before: u64) -> Failed {
+    let last = failed.message.lines().last().unwrap_or_default();
+    if last == "nothing is live" || last.starts_with("revision ") && last.contains(" is live") {
+        return failed;
+    }
+    let asked = tokio::time::timeout(limits::CLIENT_CONNECT_TIMEOUT, admin.services()).await;
+    let live = match asked.ok().and_then(Result::ok).map(|live| live.revision) {
+        Some(0) => "nothing is live".to_owned(),
+        Some(revision) => format!("revision {revision} is live"),
+        None => format!(
+            "the host does not say what is live now; before, it was revision {before}: look with `stead revisions`"
+        ),
+    };
+    failed.message = format!("{}\n{live}", failed.message);
+    failed
+}
+
+async fn deploy(
+    admin: &mut AdminConnection,
+    args: &DeployArgs,
+    files: &[ModuleFile],
+    before: &[api::Service],
+    out: &Printer,
+) -> Result<(), Failed> {
+    let modules = upload_all(admin, files, out).await?;
     let request = api::DeployRequest {
         modules: digests(&modules),
         plan: true,
@@ -40,22 +72,21 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
         note: args.note.clone(),
         allow: allowed(&args.allow, &args.secret),
         verify: Scope::from(args.verify).into(),
-        canary: canary::steps(&args),
+        canary: canary::steps(args),
         asked_by: verification::asker(),
     };
-    let before = admin.services().await?.services;
     let digests = request.modules.clone();
     let mut answer = admin.call(AdminApi::deploy, request.clone()).await?;
     if !args.plan {
         confirm_removals(&answer.changes, args.yes)?;
         if args.verify != Verify::None {
             let verified =
-                verification::verify(&mut admin, digests.clone(), args.verify, true, out).await?;
+                verification::verify(admin, digests.clone(), args.verify, true, out).await?;
             verification::readable(&verified)?;
         }
     }
     if let Some(length) = args.shadow {
-        let compared = shadow::compare(&mut admin, &request.modules, length, &args.ignore, out);
+        let compared = shadow::compare(admin, &request.modules, length, &args.ignore, out);
         shadow::print(&compared.await?, out)?;
     }
     if !args.plan {
@@ -63,7 +94,7 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
             admin.call(AdminApi::deploy, api::DeployRequest { plan: false, ..request }).await?;
     }
     let live = admin.services().await?.services;
-    let (added, removed) = (methods_without(&live, &before), methods_without(&before, &live));
+    let (added, removed) = (methods_without(&live, before), methods_without(before, &live));
     if out.is_json() {
         let modules: Vec<Value> =
             files.iter().zip(&modules).map(|(file, module)| uploaded(file, module)).collect();
@@ -75,19 +106,21 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
             "methods_added": added,
             "methods_removed": removed,
             "grants": render::grants(&answer.grants),
+            "notes": answer.notes,
         }));
-        return canary::wait(&mut admin, &args, &digests, out).await;
+        return canary::wait(admin, args, &digests, out).await;
     }
     print_changes(&answer.changes, out);
-    print_methods(&added, &removed, &before, out);
+    print_methods(&added, &removed, before, out);
     print_grants(&answer.grants, out);
+    answer.notes.iter().for_each(|note| out.say(note));
     if args.plan {
         out.say(&format!("\nthis would become revision {}; nothing was deployed", answer.revision));
         return Ok(());
     }
     if !args.canary.is_empty() {
-        canary::begun(&mut admin, out).await?;
-        return canary::wait(&mut admin, &args, &digests, out).await;
+        canary::begun(admin, out).await?;
+        return canary::wait(admin, args, &digests, out).await;
     }
     out.say(&format!("\nrevision {} is live", answer.revision));
     let changed: Vec<api::Service> = live
@@ -95,8 +128,8 @@ pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
         .filter(|service| answer.changes.iter().any(|change| change.service == service.name))
         .map(|service| with_new_methods(service, &added))
         .collect();
-    let target = CallTarget::of(&mut admin, &args.port, &args.services).await;
-    let calls = examples::calls(&mut admin, &changed, &target, examples::first_call).await;
+    let target = CallTarget::of(admin, &args.port, &args.services).await;
+    let calls = examples::calls(admin, &changed, &target, examples::first_call).await;
     if !calls.is_empty() {
         out.say(&format!("try it:\n  {}", calls.join("\n  ")));
     }
@@ -325,6 +358,7 @@ pub async fn roll_back(args: RollbackArgs, out: &Printer) -> Result<(), Failed> 
     let request = api::RollBackRequest {
         revision: args.revision.unwrap_or_default(),
         force: args.force,
+        allow: args.allow.iter().map(|rule| rule.name().to_owned()).collect(),
         asked_by: verification::asker(),
     };
     let answer = admin.client.roll_back(request).await.map_err(|status| {
@@ -334,8 +368,9 @@ pub async fn roll_back(args: RollbackArgs, out: &Printer) -> Result<(), Failed> 
         admin.failed(status)
     });
     let answer = answer?.into_inner();
-    out.json(&json!({ "revision": answer.revision, "changes": render::changes(&answer.changes) }));
+    out.json(&json!({ "revision": answer.revision, "changes": render::changes(&answer.changes), "notes": answer.notes }));
     print_changes(&answer.changes, out);
+    answer.notes.iter().for_each(|note| out.say(note));
     out.say(&format!("\nrevision {} is live", answer.revision));
     Ok(())
 }

@@ -49,6 +49,10 @@ impl Origin {
         Ok(origin)
     }
 
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
     /// None if the URI has no host, or is neither HTTP nor HTTPS.
     pub fn of(uri: &http::Uri) -> Option<Self> {
         let https = match uri.scheme_str()? {

@@ -216,8 +216,8 @@ pub const MODULE_BYTES_MAX: usize = 32 * MIB;
 /// may take much longer.
 pub const COMPILE_CPU_SECONDS_MAX: u64 = 300;
 pub const COMPILE_WALL_MAX: Duration = Duration::from_secs(1_800);
-/// Lowers the priority of the compiler below that of calls.
-pub const COMPILE_NICE: i32 = 10;
+/// Lowers the priority of the compiler below that of calls. It still gets about a quarter of a busy processor.
+pub const COMPILE_NICE: i32 = 5;
 pub const COMPILE_MEMORY_BYTES_MAX: u64 = 4 * 1024 * MIB as u64;
 pub const COMPILED_BYTES_MAX: usize = 512 * MIB;
 pub const COMPILED_CACHE_BYTES_MAX: u64 = 2 * 1024 * MIB as u64;
@@ -232,7 +232,7 @@ pub const COMPILATIONS_AT_ONCE_MAX: usize = 2;
 pub const MODULE_SMALL_BYTES_MAX: usize = 2 * MIB;
 pub const LARGE_COMPILATIONS_AT_ONCE_MAX: usize = 1;
 pub const VALIDATE_CPU_SECONDS_MAX: u64 = 10;
-pub const VALIDATE_WALL_MAX: Duration = Duration::from_secs(40);
+pub const VALIDATE_WALL_MAX: Duration = Duration::from_secs(120);
 pub const VALIDATE_MEMORY_BYTES_MAX: u64 = 1024 * MIB as u64;
 pub const COMPILE_REPORT_BYTES_MAX: usize = 4 * KIB;
 pub const COMPONENT_NESTING_MAX: usize = 16;

@@ -356,7 +356,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
             if copied.is_none_or(|copied| copied != (record.clone(), bytes)) {
                 return Err(different(&format!("module {}", record.digest)));
             }
-            self.counts.modules += 1;
+            self.counts.modules += u64::from(!record.is_schema());
         }
         let revisions = self.source.revisions().await.map_err(CopyError::Source)?;
         for record in &revisions {

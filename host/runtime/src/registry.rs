@@ -11,7 +11,10 @@ pub mod error;
 pub mod live;
 mod live_method;
 mod modules;
+mod needs;
 pub mod plan;
+pub mod rule;
+mod schema_history;
 
 pub mod validate;
 pub mod verify_report;
@@ -38,5 +41,6 @@ pub use live::{InHand, Kind, Live, Method, Module, Service};
 pub use message_schema::MessageSchema;
 pub use modules::LoadedModule;
 pub use plan::{ChangeKind, DeployPlan, ServiceChange, TypeName};
+pub use rule::{Allowed, Break, Rule};
 pub use validate::is_journal_name;
 pub use view::{ListMethod, ListRequest, ViewMethod, ViewSchema};

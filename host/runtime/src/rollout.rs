@@ -64,7 +64,7 @@ async fn undo(verifier: &Verifier, revision: Revision, reason: String) -> bool {
     tracing::error!(%revision, reason, "the canary is worse than the old code, so it is undone");
     match verifier.undo_canary(format!("the canary was worse; {reason}")).await {
         Ok(_) => true,
-        Err(error @ DeployError::Unreadable(_)) => {
+        Err(error @ (DeployError::Unreadable(_) | DeployError::Incompatible(_))) => {
             tracing::error!(
                 %error,
                 "the canary cannot be undone, because the old code cannot read what the new code has stored; it takes \

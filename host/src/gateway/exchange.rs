@@ -48,6 +48,12 @@ pub struct Exchange<'a> {
     pub answer_metadata: answer_metadata::Slot,
 }
 
+/// Such a call compiles and verifies, which on a busy node takes longer than the default deadline of calls.
+fn changes_revision(endpoint: &Endpoint) -> bool {
+    matches!(endpoint.callee, Callee::Admin)
+        && matches!(&*endpoint.method, "Deploy" | "RollBack" | "TakeCanaryStep")
+}
+
 impl Exchange<'_> {
     /// Checks the headers, and returns until when the caller waits.
     pub fn deadline(&mut self) -> Result<Instant, Status> {
@@ -119,8 +125,11 @@ impl Exchange<'_> {
         &mut self,
         endpoint: &Endpoint,
         payload: Bytes,
-        deadline: Instant,
+        mut deadline: Instant,
     ) -> Result<Bytes, Status> {
+        if changes_revision(endpoint) {
+            deadline = self.stream_deadline()?;
+        }
         let context = self.context(endpoint, deadline);
         let mut call = self.backend.call(endpoint, payload, context);
         let answer = clock::until(deadline, Pin::new(&mut call)).await;

@@ -28,6 +28,8 @@ const RESPONSE: &str = "stead:function/response@";
 const SECRETS: &str = "stead:function/secrets@";
 /// The custom section with the names of interfaces that the component imports and never calls.
 const UNUSED: &str = "stead:unused";
+/// The same for interfaces that it may never call.
+const OPTIONAL: &str = "stead:optional";
 const VERSION: &str = "0.1.0";
 const ACCEPTED: &str = "0.1.";
 
@@ -98,6 +100,19 @@ pub fn check(module: &[u8]) -> Result<ModuleInfo, ModuleError> {
     let info = check_world(&names).map_err(|refusal| sdk::explained(refusal, module))?;
     Validator::new_with_features(features()).validate_all(module).map_err(invalid)?;
     Ok(ModuleInfo { footprint_bytes: footprint_bytes(module, features())?, ..info })
+}
+
+/// Whether the module says that it may do without HTTP requests.
+pub fn is_http_optional(module: &[u8]) -> bool {
+    let mut payloads = Parser::new(0).parse_all(module).map_while(Result::ok);
+    payloads.any(|payload| match payload {
+        Payload::CustomSection(section) if section.name() == OPTIONAL => {
+            String::from_utf8_lossy(section.data())
+                .split_whitespace()
+                .any(|it| it.starts_with(HTTP))
+        }
+        _ => false,
+    })
 }
 
 /// The same proposals as in the engine's [`configuration`](crate::compile::configuration).

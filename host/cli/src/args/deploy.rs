@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::{AdminPort, ServicesUrl, Verify};
 use crate::units;
+use stead_runtime::registry::Rule;
 
 const DEPLOY_HELP: &str = "\
 Replaces every live module that has a service or a journal in common with one of the files. Services \
@@ -15,7 +16,7 @@ module between two commands.
 
 JSON: {revision, plan, modules: [{file, name, digest, bytes, sdk, already_present}],
        changes: [{action: added|replaced|removed|unchanged, service, kind, journal, module_digest}],
-       methods_added: [SERVICE/METHOD], methods_removed: [SERVICE/METHOD], grants: [{module, allow}]}
+       methods_added: [SERVICE/METHOD], methods_removed: [SERVICE/METHOD], grants: [{module, allow}], notes}
 With --status: {revision, from_revision, percent, percents, every_ms, modules, next_step_time, broken,
                 new_code: {commands, entities, crashed, rejected: {CODE: entities}, median_us}, old_code: {..},
                 verifications: [{purpose: verify|deploy|rollback|canary, asked_by, modules, start_time, journals,
@@ -133,7 +134,7 @@ pub struct RevisionsArgs {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "JSON: {revision, changes: [{action, service, kind, journal, module_digest}]}"
+    after_help = "JSON: {revision, changes: [{action, service, kind, journal, module_digest}], notes}"
 )]
 pub struct RollbackArgs {
     /// The revision whose modules become live again [default: the one before the live revision].
@@ -144,6 +145,10 @@ pub struct RollbackArgs {
     /// read what was stored since.
     #[arg(long)]
     pub force: bool,
+
+    /// Let this rollback break a rule, as in `field-type`. Repeat the flag, or separate several by commas.
+    #[arg(long, value_name = "RULE", value_delimiter = ',', value_parser = rule)]
+    pub allow: Vec<Rule>,
 
     #[command(flatten)]
     pub port: AdminPort,
@@ -169,6 +174,15 @@ impl ShadowLength {
             .map(Self::Lasts)
             .map_err(|_| format!("{text:?} is neither a time, as in 5m, nor a number"))
     }
+}
+
+fn rule(text: &str) -> Result<Rule, String> {
+    Rule::parse(text).ok_or_else(|| {
+        let rules = Rule::ALL.map(Rule::name).join(", ");
+        format!(
+            "a rollback restores the grants of its revision, and takes only these rules: {rules}"
+        )
+    })
 }
 
 fn percent(text: &str) -> Result<u32, String> {

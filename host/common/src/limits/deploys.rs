@@ -33,6 +33,8 @@ pub const VERIFY_QUEUED_MAX: usize = 64;
 pub const VERIFY_BATCHES_QUEUED_MAX: usize = 8;
 /// Lets everything else come first.
 pub const VERIFY_NICE: i32 = 19;
+/// The same when a switch waits for the result: about a quarter of a busy processor.
+pub const VERIFY_URGENT_NICE: i32 = 5;
 /// The part of its time for which a thread folds journals while the node is busy, and its shortest rest.
 pub const VERIFY_SHARE_MIN: f64 = 0.07;
 pub const VERIFY_REST_MIN: Duration = Duration::from_millis(1);
@@ -77,6 +79,8 @@ pub const CANARY_FALSE_ALARMS_MAX: f64 = 0.01;
 pub const CANARY_COMMANDS_FIRST: u64 = 10;
 /// A canary may be slower by this factor, however sure that is.
 pub const CANARY_SLOWER_MAX: f64 = 1.25;
+/// Nor does it count if a command takes less than this longer: the network and the commit hide that from callers.
+pub const CANARY_SLOWER_NOTICED: Duration = Duration::from_millis(1);
 
 /// Commands that wait to be repeated with new code. Others are left out.
 pub const SHADOW_QUEUED_MAX: usize = 8_192;

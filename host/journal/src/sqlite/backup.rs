@@ -302,7 +302,7 @@ async fn read_all(store: &dyn Store) -> Result<BackupContents, StoreError> {
     }
     for module in store.modules().await? {
         store.module(&module.digest).await?;
-        contents.modules += 1;
+        contents.modules += u64::from(!module.is_schema());
     }
     contents.revision = store.newest_revision().await?.map(|it| it.revision).unwrap_or_default();
     contents.secrets = store.secrets().await?;

@@ -15,6 +15,15 @@ pub struct ModuleRecord {
     pub uploaded_at_ms: u64,
 }
 
+impl ModuleRecord {
+    /// The name of a record that has no module, but the .proto types of one that was replaced.
+    pub const SCHEMA: &str = "stead:schema";
+
+    pub fn is_schema(&self) -> bool {
+        self.name == Self::SCHEMA
+    }
+}
+
 /// A revision: which modules are live. The newest one is in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RevisionRecord {

@@ -1,5 +1,7 @@
 //! Earlier states: an entity goes back to one, or another entity begins with it.
 
+pub(super) mod undone;
+
 use crate::entity::entities::Entities;
 use crate::entity::operate::unreadable;
 use crate::history;
@@ -8,7 +10,9 @@ use crate::registry::Kind;
 use crate::request::CallError;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, EntityId, Message, Seq, Status, limits};
+use stead_journal::EntityWrite;
 use stead_proto::history::v1::EventRange;
+use undone::Undone;
 
 /// An entity as it was.
 struct Past {
@@ -25,17 +29,25 @@ impl Entities {
     /// returned. Pending effects and timers stay. Errors as of [`fork`](Self::fork).
     pub async fn restore(&self, address: &Address, at: Seq) -> Result<Seq, CallError> {
         let past = self.past(address, Some(at)).await?;
+        let counting = (past.kind != Kind::Value).then_some(&past.events[..]);
+        let undone =
+            Undone::by_restore(self.journal(), address, at, counting).await.map_err(unreadable)?;
         let (events, snapshot) = match past.kind {
             Kind::Value => (vec![value::event(past.state)], None),
             _ => (vec![history::restored(past.seq, past.events)], past.state),
         };
-        let check = |newest: Seq| match newest == at {
+        let fill = |new: EntityWrite| match new.after == at {
             true => Err(Status::failed_precondition(format!(
                 "{at} is the newest event of {address}; name an earlier one to go back to"
             ))),
-            false => Ok(()),
+            false => Ok(EntityWrite {
+                events,
+                snapshot,
+                receipt: Some(undone.into_receipt(&new)),
+                ..new
+            }),
         };
-        let seq = self.store_for(address, events, snapshot, check).await?;
+        let seq = self.write_for(address, fill).await?;
         tracing::warn!(
             target: OPERATOR, %address, %at, event = %seq,
             "an operator brought an entity back to an earlier state"

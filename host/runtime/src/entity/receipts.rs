@@ -13,6 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::entity::key_owner::{KeyOwner, ReceiptSender};
 use crate::entity::keys;
+use crate::entity::past::undone::Undone;
 use crate::kind::call::to_stored;
 use crate::request::{CallError, Request};
 use stead_common::{Address, Status, clock, limits};
@@ -54,6 +55,9 @@ pub(super) async fn look_up(
         && let Some(receipt) = journal.receipt(address, keys, clock::unix_ms()).await?
     {
         match answer(request, &receipt) {
+            Some(Ok(_)) if Undone::read(journal, address).await?.has(&receipt) => {
+                return Ok(ReceiptLookup::Answered(Err(undone()), None));
+            }
             Some(answer) => return Ok(ReceiptLookup::Answered(answer, None)),
             None => is_taken = true,
         }
@@ -120,6 +124,15 @@ fn answer_of_same_caller(
         return Ok(Answer::Forward(call));
     }
     Err(used("for another request"))
+}
+
+/// Running it again would repeat its effects, and overrule the operator.
+fn undone() -> CallError {
+    Status::failed_precondition(
+        "the command with this idempotency key has run, but an operator has restored the entity to a state from before \
+         it; look at the entity, and use a fresh key to run the command again",
+    )
+    .into()
 }
 
 fn used(how: &str) -> CallError {

@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::registry::Live;
 use crate::registry::live::Service;
-use stead_common::{Address, JournalName, Rollout};
+use stead_common::{Address, JournalName, Revision, Rollout};
 
 pub use evidence::{CanaryEvidence, ShareSummary, TurnEnd};
 
@@ -24,6 +25,28 @@ pub struct Canary {
     services: HashMap<JournalName, Arc<Service>>,
     /// The outcomes of commands of both shares on this node, since the step began.
     pub evidence: CanaryEvidence,
+}
+
+impl Live {
+    /// The revision that a rollback goes back to unless it names one.
+    pub fn earlier(&self) -> Revision {
+        match &self.canary {
+            Some(canary) => canary.rollout.from,
+            None => Revision(self.revision.0.saturating_sub(1)),
+        }
+    }
+
+    /// For the operator whose deploy has failed.
+    pub fn told(&self) -> String {
+        match (&self.canary, self.revision.0) {
+            (_, 0) => "nothing is live".to_owned(),
+            (None, revision) => format!("revision {revision} is live"),
+            (Some(canary), revision) => format!(
+                "revision {revision} is live, with a canary for {}% of the entities",
+                canary.rollout.percent()
+            ),
+        }
+    }
 }
 
 impl Canary {

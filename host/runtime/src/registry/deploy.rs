@@ -1,5 +1,6 @@
 //! Uploads, deploys and rollbacks.
 
+mod checks;
 mod deployer;
 mod loaded_revision;
 mod retries;
@@ -15,6 +16,7 @@ use crate::registry::error::DeployError;
 use crate::registry::live::Live;
 use crate::registry::modules::{LoadedModule, Modules};
 use crate::registry::plan::{DeployPlan, TypeName};
+use crate::registry::rule::Allowed;
 use stead_common::limits::{
     DEPLOYMENTS_QUEUED_MAX, MODULE_NAME_BYTES_MAX, REVISION_FOLLOWERS_QUEUED_MAX,
 };
@@ -98,6 +100,11 @@ impl Registry {
                 name.len()
             )));
         }
+        if name == ModuleRecord::SCHEMA {
+            return Err(DeployError::invalid(format!(
+                "the name {name} is the host's; choose another"
+            )));
+        }
         let digest = Digest::of(&bytes);
         let size = bytes.len() as u64;
         let loaded = self.modules.prepare(digest, name, bytes.clone()).await?;
@@ -126,16 +133,17 @@ impl Registry {
     pub async fn roll_back(
         &self,
         to: Option<Revision>,
-        force: bool,
+        allowed: Allowed,
     ) -> Result<DeployPlan, DeployError> {
-        self.change(RevisionChange::RollBack { to, force, reason: None }).await
+        self.change(RevisionChange::RollBack { to, allowed, reason: None }).await
     }
 
     /// Gives all entities the modules again that they had before the canary.
     pub async fn undo_canary(&self, reason: String) -> Result<DeployPlan, DeployError> {
         let Some(canary) = self.live().canary.clone() else { return Err(DeployError::NoCanary) };
         let to = Some(canary.rollout.from);
-        self.change(RevisionChange::RollBack { to, force: true, reason: Some(reason) }).await
+        let allowed = Allowed::default();
+        self.change(RevisionChange::RollBack { to, allowed, reason: Some(reason) }).await
     }
 
     /// Gives the modules of a canary to more entities.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::registry::compatibility::Break;
+use crate::registry::rule::{Break, Rule};
 use crate::registry::verify_report::VerifyReport;
+use stead_common::limits::FAULTS_TOLD_MAX;
 use stead_common::{Digest, JournalName, Revision};
 use stead_journal::StoreError;
 use stead_wasm::{Failure, ModuleError};
@@ -98,11 +99,21 @@ impl DeployError {
 fn incompatible(breaks: &[Break]) -> String {
     let rules: BTreeSet<&str> = breaks.iter().map(|found| found.rule.name()).collect();
     let rules: Vec<&str> = rules.into_iter().collect();
-    let lines: String = breaks.iter().map(|found| format!("\n  {found}")).collect();
+    let told = breaks.iter().take(FAULTS_TOLD_MAX);
+    let mut lines: String = told.map(|found| format!("\n  {found}")).collect();
+    if breaks.len() > FAULTS_TOLD_MAX {
+        lines.push_str(&format!("\n  and {} more", breaks.len() - FAULTS_TOLD_MAX));
+    }
+    let is_of_grants = |it: &Break| matches!(it.rule, Rule::GrantMissing | Rule::GrantDropped);
+    let rules = rules.join(",");
+    if breaks.iter().all(is_of_grants) {
+        return format!(
+            "actions would fail for lack of grants:{lines}\ngrant them, or deploy without them with --allow {rules}"
+        );
+    }
     format!(
         "clients and stored data would be read wrongly, because of these changes:{lines}\nundo them, or allow them \
-         with --allow {}",
-        rules.join(",")
+         with --allow {rules}"
     )
 }
 

@@ -14,6 +14,8 @@ pub struct DeployPlan {
     pub changes: Vec<ServiceChange>,
     /// The origins that each module of the revision may reach.
     pub grants: Grants,
+    /// What the operator should know, although it is no reason to refuse.
+    pub notes: Vec<String>,
 }
 
 /// A change of one service.

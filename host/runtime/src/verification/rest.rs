@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use stead_common::clock;
-use stead_common::limits::{VERIFY_REST_MAX, VERIFY_REST_MIN};
+use stead_common::limits::{VERIFY_NICE, VERIFY_REST_MAX, VERIFY_REST_MIN, VERIFY_URGENT_NICE};
 use stead_common::telemetry::Metrics;
 
 /// How fast journals are folded. Cheap to clone.
@@ -14,6 +14,16 @@ pub enum FoldPace {
     Urgent,
     /// The more commands this node has in hand, the slower.
     BesideCommands(Box<Metrics>),
+}
+
+impl FoldPace {
+    /// The priority of the threads that fold.
+    pub fn nice(&self) -> i32 {
+        match self {
+            Self::Urgent => VERIFY_URGENT_NICE,
+            Self::BesideCommands(_) => VERIFY_NICE,
+        }
+    }
 }
 
 /// The rests of one thread.

@@ -18,7 +18,9 @@ use parking_lot::Mutex;
 use statrs::stats_tests::{Alternative, fishers_exact};
 
 use stead_common::Code;
-use stead_common::limits::{CANARY_COMMANDS_FIRST, CANARY_ENTITIES_MAX, CANARY_SLOWER_MAX};
+use stead_common::limits::{
+    CANARY_COMMANDS_FIRST, CANARY_ENTITIES_MAX, CANARY_SLOWER_MAX, CANARY_SLOWER_NOTICED,
+};
 
 /// How the false alarms are divided among the kinds of problem. The rest is for rejections, by code.
 const CRASHES_SHARE: f64 = 0.5;
@@ -154,11 +156,12 @@ impl Shares {
         significant(what, alpha, count(&self.new), count(&self.old))
     }
 
-    /// By Mood's median test, if the difference is large enough to matter.
+    /// By Mood's median test, if callers could notice the difference.
     fn slower(&self, alpha: f64) -> Option<Worse> {
         let (new, old) = (self.new.times(), self.old.times());
         let (new_median, old_median) = (median(&new)?, median(&old)?);
-        if new_median < old_median * CANARY_SLOWER_MAX {
+        let is_noticed = new_median - old_median >= CANARY_SLOWER_NOTICED.as_nanos() as f64;
+        if new_median < old_median * CANARY_SLOWER_MAX || !is_noticed {
             return None;
         }
         let mut all = [&new[..], &old].concat();
@@ -245,7 +248,7 @@ mod tests {
     use super::*;
     use stead_common::random::SplitMix64;
 
-    const ANSWERED: TurnEnd = TurnEnd::Answered(Some(Duration::from_micros(50)));
+    const ANSWERED: TurnEnd = TurnEnd::Answered(Some(Duration::from_millis(50)));
 
     /// Entities of both shares, of which `percent` have a problem.
     fn evidence(sizes: (u64, u64), percents: (u64, u64), problem: TurnEnd) -> CanaryEvidence {
@@ -283,11 +286,22 @@ mod tests {
 
     #[test]
     fn a_canary_that_is_slower_is_worse_and_a_little_does_not_matter() {
-        let slow = |micros| TurnEnd::Answered(Some(Duration::from_micros(micros)));
+        let slow = |millis| TurnEnd::Answered(Some(Duration::from_millis(millis)));
         let worse = evidence((100, 1_900), (100, 0), slow(100)).worse(0.01);
         let text = worse.expect("it is worse").to_string();
-        assert!(text.starts_with("slower than 50µs: 100 of 100"), "{text}");
+        assert!(text.starts_with("slower than 50ms: 100 of 100"), "{text}");
         assert_eq!(evidence((100, 1_900), (100, 0), slow(60)).worse(0.01), None);
+    }
+
+    #[test]
+    fn a_canary_that_is_slower_by_microseconds_is_not_worse() {
+        let evidence = CanaryEvidence::default();
+        for entity in 0..2_000 {
+            let is_new = entity % 10 == 0;
+            let took = Duration::from_micros(if is_new { 400 } else { 16 });
+            evidence.note(entity << 8, is_new, TurnEnd::Answered(Some(took)));
+        }
+        assert_eq!(evidence.worse(0.01), None);
     }
 
     #[test]

@@ -6,16 +6,17 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::checks;
 use super::loaded_revision::{LoadedCanary, LoadedRevision};
 use super::retries::{Retried, Retries};
-use crate::registry::Kind;
-use crate::registry::compatibility::{self, Rule};
 use crate::registry::error::DeployError;
 use crate::registry::live::Live;
 use crate::registry::modules::{LoadedModule, Modules};
 use crate::registry::plan::{self, DeployPlan};
+use crate::registry::rule::{Allowed, Rule};
+use crate::registry::schema_history;
 use stead_common::limits::{
-    DEPLOYMENT_ATTEMPTS_MAX, DEPLOYMENT_NOTE_BYTES_MAX, GRANTS_MAX, LIVE_MODULES_MAX,
+    DEPLOYMENT_ATTEMPTS_MAX, DEPLOYMENT_NOTE_BYTES_MAX, LIVE_MODULES_MAX,
     REVISION_FOLLOWERS_QUEUED_MAX,
 };
 use stead_common::{Digest, ModuleGrants, Revision, Rollout, RolloutSteps, clock};
@@ -37,12 +38,18 @@ pub struct DeployRequest {
     pub canary: Option<RolloutSteps>,
 }
 
+impl DeployRequest {
+    pub fn allowed(&self) -> Allowed {
+        Allowed::new(self.allow_breaks.clone(), self.force)
+    }
+}
+
 /// The ways to a new revision.
 pub enum RevisionChange {
     Deploy(DeployRequest),
     RollBack {
         to: Option<Revision>,
-        force: bool,
+        allowed: Allowed,
         /// Why, if not an operator wants it.
         reason: Option<String>,
     },
@@ -178,8 +185,8 @@ impl Deployer {
             self.follow().await?;
             let result = match &change {
                 RevisionChange::Deploy(request) => self.deploy(request).await,
-                RevisionChange::RollBack { to, force, reason } => {
-                    self.roll_back(*to, *force, reason.as_deref()).await
+                RevisionChange::RollBack { to, allowed, reason } => {
+                    self.roll_back(*to, allowed, reason.as_deref()).await
                 }
                 RevisionChange::NextStep { of } => self.next_step(*of).await,
             };
@@ -219,14 +226,14 @@ impl Deployer {
         new.iter().try_for_each(|loaded| loaded.check_for_deploy())?;
         let new_outlines: Vec<_> = new.iter().map(|loaded| loaded.outline.clone()).collect();
         DeployError::if_any(plan::conflicts(&new_outlines))?;
-        self.check_compatibility(&new, request)?;
-        check_grants(&new, &request.allow)?;
+        let notes =
+            checks::check_deploy(&self.journal, &stored, &self.current, &new, request).await?;
         self.check_secrets(&request.allow.secrets).await?;
         let next = self.current.replace(new, &new_outlines, &request.allow);
         if next.len() > LIVE_MODULES_MAX {
             return invalid(format!("at most {LIVE_MODULES_MAX} modules can be live"));
         }
-        let planned = self.plan(&next, request.force).await?;
+        let planned = DeployPlan { notes, ..self.plan(&next, request.force).await? };
         let Some(steps) = request.canary.clone().filter(|_| planned.revision > self.revision())
         else {
             return self.take_over(next, planned, request.plan, request.note.clone()).await;
@@ -273,23 +280,6 @@ impl Deployer {
         self.take_over(next, planned, false, note).await
     }
 
-    fn check_compatibility(
-        &self,
-        new: &[Arc<LoadedModule>],
-        request: &DeployRequest,
-    ) -> Result<(), DeployError> {
-        let mut found = Vec::new();
-        for old in self.current.loaded() {
-            let successors = new.iter().filter(|new| new.outline.clash(&old.outline).is_some());
-            for new in successors.filter(|new| new.module.digest != old.module.digest) {
-                found.extend(compatibility::breaks(old, new));
-            }
-        }
-        found.retain(|found| !request.force && !request.allow_breaks.contains(&found.rule));
-        found.dedup();
-        if found.is_empty() { Ok(()) } else { Err(DeployError::Incompatible(found)) }
-    }
-
     /// A secret that is not there yet is more likely a wrong name.
     async fn check_secrets(&self, names: &[String]) -> Result<(), DeployError> {
         if names.is_empty() {
@@ -306,13 +296,10 @@ impl Deployer {
     async fn roll_back(
         &mut self,
         to: Option<Revision>,
-        force: bool,
+        allowed: &Allowed,
         reason: Option<&str>,
     ) -> Result<DeployPlan, DeployError> {
-        let earlier = match &self.current.canary {
-            Some(canary) => canary.rollout.from,
-            None => Revision(self.revision().0.saturating_sub(1)),
-        };
+        let earlier = self.live.load().earlier();
         let records = self.journal.revisions().await?;
         let record = records.into_iter().find(|record| record.revision == to.unwrap_or(earlier));
         let record = record.ok_or(match to {
@@ -324,6 +311,9 @@ impl Deployer {
             modules.push(self.current.load_module(&self.modules, digest).await?);
         }
         let next = LoadedRevision::of(modules, record.grants);
+        checks::check_rollback(&self.current, &next, allowed)?;
+        // Entities of the services that a canary adds do not exist yet.
+        let force = allowed.is_forced() || reason.is_some();
         let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
         let note = format!("rollback to revision {}{reason}", record.revision);
         let planned = self.plan(&next, force).await?;
@@ -339,8 +329,14 @@ impl Deployer {
         let current = self.revision();
         let (before, after) = (self.current.outlines(), next.outlines());
         let changes = plan::changes(&before, &after);
+        let plan = |revision| DeployPlan {
+            revision,
+            changes,
+            grants: next.grants.clone(),
+            notes: Vec::new(),
+        };
         if self.current.is_like(next) {
-            return Ok(DeployPlan { revision: current, changes, grants: next.grants.clone() });
+            return Ok(plan(current));
         }
         DeployError::if_any(plan::shared_claims(&after))?;
         if !force {
@@ -353,7 +349,7 @@ impl Deployer {
                 }
             }
         }
-        Ok(DeployPlan { revision: Revision(current.0 + 1), changes, grants: next.grants.clone() })
+        Ok(plan(Revision(current.0 + 1)))
     }
 
     async fn take_over(
@@ -366,6 +362,12 @@ impl Deployer {
         let revision = planned.revision;
         if only_plan || revision == self.revision() {
             return Ok(planned);
+        }
+        let stays =
+            |old: &LoadedModule| next.in_use().any(|it| it.module.digest == old.module.digest);
+        let retired: Vec<_> = self.current.in_use().filter(|old| !stays(old)).collect();
+        for old in retired {
+            schema_history::keep(&self.journal, old).await?;
         }
         let record = RevisionRecord {
             revision,
@@ -408,32 +410,4 @@ impl Deployer {
 fn is_same(one: &RevisionRecord, other: &RevisionRecord) -> bool {
     (one.revision, one.created_at_ms, &one.modules)
         == (other.revision, other.created_at_ms, &other.modules)
-}
-
-/// A module that may send requests nowhere although it can send them would only fail later.
-fn check_grants(new: &[Arc<LoadedModule>], allow: &ModuleGrants) -> Result<(), DeployError> {
-    let sends = |loaded: &&Arc<LoadedModule>| {
-        let mut services = loaded.services.iter();
-        loaded.module.component.needs_origins() && services.any(|it| it.kind == Kind::Action)
-    };
-    let reads = |loaded: &Arc<LoadedModule>| loaded.module.component.reads_secrets();
-    let granted = allow.origins.len() + allow.secrets.len();
-    let fault = match (new.iter().find(sends), allow.origins.len()) {
-        (Some(loaded), 0) => format!(
-            "{} can send HTTP requests, and nothing is granted to it; say which origins its actions may \
-             send them to: --allow https://api.example.com",
-            loaded.module.name
-        ),
-        (None, 1..) => {
-            "--allow was given, but none of the modules can send HTTP requests".to_owned()
-        }
-        _ if !allow.secrets.is_empty() && !new.iter().any(reads) => {
-            "--secret was given, but none of the modules reads secrets".to_owned()
-        }
-        _ if granted > GRANTS_MAX => {
-            format!("{granted} origins and secrets are granted; the limit is {GRANTS_MAX}")
-        }
-        _ => return Ok(()),
-    };
-    Err(DeployError::invalid(fault))
 }

@@ -336,25 +336,25 @@ async fn what_was_never_uploaded_cannot_be_deployed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_back_is_a_new_revision_with_the_modules_of_an_old_one() {
     let host = Host::start().await;
-    let unknown = host.registry.roll_back(None, false).await;
+    let unknown = host.registry.roll_back(None, Allowed::default()).await;
     assert!(matches!(unknown, Err(DeployError::NoEarlierRevision)));
 
     host.deploy(host.upload(&[("t.A", "a")]).await).await.unwrap();
     host.deploy(host.upload(&[("t.B", "b")]).await).await.unwrap();
     host.deploy(host.upload(&[("t.C", "c")]).await).await.unwrap();
 
-    let plan = host.registry.roll_back(None, false).await.unwrap();
+    let plan = host.registry.roll_back(None, Allowed::default()).await.unwrap();
     assert_eq!(plan.revision, Revision(4));
     assert_eq!(host.services(), ["t.A", "t.B"]);
     let record = host.registry.revisions().await.unwrap().pop().unwrap();
     assert_eq!(record.note, "rollback to revision 2");
 
     host.store_an_event("b").await;
-    let refused = host.registry.roll_back(Some(Revision(1)), false).await;
+    let refused = host.registry.roll_back(Some(Revision(1)), Allowed::default()).await;
     assert!(matches!(refused, Err(DeployError::WouldOrphan { .. })));
-    host.registry.roll_back(Some(Revision(1)), true).await.unwrap();
+    host.registry.roll_back(Some(Revision(1)), Allowed::ALL).await.unwrap();
     assert_eq!(host.services(), ["t.A"]);
-    let unknown = host.registry.roll_back(Some(Revision(9)), false).await;
+    let unknown = host.registry.roll_back(Some(Revision(9)), Allowed::default()).await;
     assert!(matches!(unknown, Err(DeployError::UnknownRevision(Revision(9)))));
 }
 
@@ -593,7 +593,28 @@ async fn a_rollback_undoes_a_canary_at_any_step() {
     let steps = RolloutSteps::new(vec![20, 60], None).unwrap();
     host.registry.deploy(DeployRequest { canary: Some(steps), ..request(new) }).await.unwrap();
     host.registry.next_step(Revision(2)).await.unwrap();
-    host.registry.roll_back(None, false).await.unwrap();
+    host.registry.roll_back(None, Allowed::default()).await.unwrap();
     let live = host.registry.live();
     assert!(live.canary.is_none() && live.modules.iter().all(|module| module.digest == old));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_number_is_remembered_after_its_field_is_gone_and_a_rollback_cuts_nothing_off() {
+    let mut host = Host::start().await;
+    let with = async |host: &Host, field: &str| {
+        let source = SERVICES.replace("true]; }", &format!("true]; {field} }}"));
+        let module = component(&describe(source.leak(), &[("t.A", "a")]));
+        host.deploy(host.registry.upload("m.wasm", module).await.unwrap().record.digest).await
+    };
+    with(&host, "int32 cents = 2;").await.unwrap();
+    with(&host, "").await.unwrap();
+    host.restart().await;
+    let refused = with(&host, "int32 grams = 2;").await.unwrap_err().to_string();
+    assert!(refused.contains("`int32 cents` may be stored (number-reused)"), "{refused}");
+
+    with(&host, "int64 cents = 2;").await.unwrap();
+    let back = |allowed| host.registry.roll_back(Some(Revision(1)), allowed);
+    let refused = back(Allowed::default()).await.unwrap_err().to_string();
+    assert!(refused.ends_with("--allow field-type"), "{refused}");
+    back(Allowed::new(vec![Rule::FieldType], false)).await.unwrap();
 }

@@ -1,0 +1,294 @@
+//! Whether bytes that were written with one version of a message mean the same with another.
+//!
+//! This is stricter than protobuf's wire compatibility, which accepts that a value is cut off or changes its sign.
+
+use std::collections::BTreeSet;
+
+use prost_reflect::{DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
+
+use crate::registry::descriptor::shorten;
+use crate::registry::rule::{Break, Rule};
+
+/// The differences between types that wrote bytes and types that read them.
+#[derive(Default)]
+pub struct Comparison {
+    pub breaks: Vec<Break>,
+    /// New names for old numbers. Only the author knows whether they mean the same.
+    pub renames: Vec<String>,
+    /// Pairs of messages with different names that were found, and those whose fields are still to be compared. Types
+    /// may be recursive, and nested to any depth.
+    paired: BTreeSet<(String, String)>,
+    waiting: Vec<(MessageDescriptor, MessageDescriptor)>,
+}
+
+impl Comparison {
+    /// Compares the types that have the same name.
+    pub fn pools(&mut self, written: &DescriptorPool, read: &DescriptorPool) {
+        for (was, is) in same_messages(written, read) {
+            self.messages(&was, &is);
+        }
+        for (was, is) in same_enums(written, read) {
+            self.enums(&was, &is);
+        }
+        self.finish();
+    }
+
+    pub(super) fn broken(&mut self, rule: Rule, what: String) {
+        self.breaks.push(Break::new(rule, what));
+    }
+
+    /// A method takes or returns another type, which may have other fields, but not under the same numbers.
+    pub(super) fn replaced_message(
+        &mut self,
+        method: &str,
+        was: &MessageDescriptor,
+        is: &MessageDescriptor,
+    ) {
+        for field in was.fields() {
+            if let Some(now) = is.get_field(field.number()).filter(|now| now.name() != field.name())
+            {
+                let (now, field, number) = (now.full_name(), field.full_name(), field.number());
+                let what = format!("{method} has {now} as field {number}, and had {field}");
+                self.broken(Rule::FieldType, what);
+            }
+        }
+        self.messages(was, is);
+        self.finish();
+    }
+
+    fn finish(&mut self) {
+        while let Some((was, is)) = self.waiting.pop() {
+            self.messages(&was, &is);
+        }
+    }
+
+    fn messages(&mut self, was: &MessageDescriptor, is: &MessageDescriptor) {
+        for field in was.fields() {
+            let (name, number) = (field.full_name(), field.number());
+            if let Some(now) = is.get_field_by_name(field.name()).filter(|it| it.number() != number)
+            {
+                let what = format!("{name} has the number {}, and had {number}", now.number());
+                self.broken(Rule::FieldRenumbered, what);
+                continue;
+            }
+            let Some(now) = is.get_field(number) else { continue };
+            if !self.reads(&field, &now) {
+                let what = format!("{name} is {}, and was {}", shown(&now), shown(&field));
+                self.broken(Rule::FieldType, what);
+            } else if default(&field) != default(&now) {
+                self.broken(Rule::FieldDefault, format!("{name} has another default than before"));
+            } else if now.name() != field.name() {
+                self.renamed(name, now.name());
+            }
+        }
+        for oneof in is.oneofs() {
+            let mut members = oneof.fields().filter_map(|now| was.get_field(now.number()));
+            let Some(first) = members.next() else { continue };
+            let together = first.containing_oneof();
+            if let Some(other) =
+                members.find(|it| together.is_none() || it.containing_oneof() != together)
+            {
+                let (first, other, oneof) = (first.full_name(), other.name(), oneof.name());
+                let what = format!(
+                    "{first} and {other} are in the oneof {oneof}, so a message that has both loses one"
+                );
+                self.broken(Rule::FieldOneof, what);
+            }
+        }
+        // A stored message has no field that was added since.
+        let is_optional_before = |now: &FieldDescriptor| {
+            was.get_field(now.number()).is_none_or(|field| !field.is_required())
+        };
+        for now in is.fields().filter(|now| now.is_required() && is_optional_before(now)) {
+            self.broken(
+                Rule::FieldDefault,
+                format!("{} is required, and was not", now.full_name()),
+            );
+        }
+    }
+
+    fn enums(&mut self, was: &EnumDescriptor, is: &EnumDescriptor) {
+        for value in was.values() {
+            let (name, number) = (format!("{}.{}", was.full_name(), value.name()), value.number());
+            match (is.get_value_by_name(value.name()), is.get_value(number)) {
+                (Some(now), _) if now.number() == number => {}
+                (Some(now), _) => self.broken(
+                    Rule::EnumRenumbered,
+                    format!("{name} has the number {}, and had {number}", now.number()),
+                ),
+                (None, Some(now)) => self.renamed(&name, now.name()),
+                (None, None) if is.reserved_ranges().any(|range| range.contains(&number)) => {}
+                (None, None) => self.broken(
+                    Rule::EnumValueRemoved,
+                    format!("{name} is gone, and its number {number} is not reserved"),
+                ),
+            }
+        }
+    }
+
+    fn renamed(&mut self, was: &str, is: &str) {
+        self.renames.push(shorten(format!("what was stored as {was} is now read as {is}")));
+    }
+
+    /// Whether every value of the one field is the same value of the other.
+    fn reads(&mut self, was: &FieldDescriptor, is: &FieldDescriptor) -> bool {
+        let is_repeated = |field: &FieldDescriptor| field.is_list() || field.is_map();
+        if is_repeated(was) != is_repeated(is) || was.is_group() != is.is_group() {
+            return false;
+        }
+        match (was.kind(), is.kind()) {
+            // A map keeps only one of the elements with the same key.
+            (Kind::Message(from), Kind::Message(to)) if is.is_map() => {
+                was.is_map()
+                    && self.reads_kind(
+                        from.map_entry_key_field().kind(),
+                        to.map_entry_key_field().kind(),
+                    )
+                    && self.reads_kind(
+                        from.map_entry_value_field().kind(),
+                        to.map_entry_value_field().kind(),
+                    )
+            }
+            (from, to) => self.reads_kind(from, to),
+        }
+    }
+
+    fn reads_kind(&mut self, was: Kind, is: Kind) -> bool {
+        match (was, is) {
+            (Kind::Message(was), Kind::Message(is)) => {
+                was.full_name() == is.full_name() || self.is_renamed(was, is)
+            }
+            (Kind::Enum(was), Kind::Enum(is)) => {
+                let keeps = |value: prost_reflect::EnumValueDescriptor| {
+                    is.get_value_by_name(value.name())
+                        .is_some_and(|it| it.number() == value.number())
+                };
+                was.full_name() == is.full_name() || was.values().all(keeps)
+            }
+            (Kind::Int32, Kind::Int64)
+            | (Kind::Uint32, Kind::Uint64 | Kind::Int64)
+            | (Kind::Sint32, Kind::Sint64)
+            | (Kind::String, Kind::Bytes) => true,
+            (was, is) => was == is,
+        }
+    }
+
+    /// Whether `is` is a new name for `was`. Types that existed side by side mean different things, even with the same
+    /// fields, as a Timestamp and a Duration do.
+    fn is_renamed(&mut self, was: MessageDescriptor, is: MessageDescriptor) -> bool {
+        let existed = was.parent_pool().get_message_by_name(is.full_name()).is_some();
+        let is_kept = |field: FieldDescriptor| {
+            is.get_field(field.number()).is_some_and(|now| now.name() == field.name())
+        };
+        let is_ours = !is_foreign(was.full_name()) && !is_foreign(is.full_name());
+        let is_renamed = is_ours && !existed && was.fields().all(is_kept);
+        if is_renamed && self.paired.insert((was.full_name().into(), is.full_name().into())) {
+            self.waiting.push((was, is));
+        }
+        is_renamed
+    }
+}
+
+/// What `new` has that the `live` types lack, and that one of the `earlier` versions had with another meaning.
+pub fn reused_numbers(
+    earlier: &[DescriptorPool],
+    live: &[&DescriptorPool],
+    new: &DescriptorPool,
+) -> Vec<Break> {
+    let mut found = Vec::new();
+    let mut returned = Comparison::default();
+    let mut reused = |is: String, number: i64, was: String| {
+        let what = format!("{is} has the number {number}, under which {was} may be stored");
+        found.push(Break::new(Rule::NumberReused, what));
+    };
+    for is in new.all_messages().filter(is_compared) {
+        let of = |pool: &DescriptorPool| pool.get_message_by_name(is.full_name());
+        let before: Vec<_> = earlier.iter().filter_map(of).collect();
+        let now: Vec<_> = live.iter().copied().filter_map(of).collect();
+        for field in
+            is.fields().filter(|it| now.iter().all(|now| now.get_field(it.number()).is_none()))
+        {
+            let had: Vec<_> =
+                before.iter().filter_map(|was| was.get_field(field.number())).collect();
+            let is_back = had.iter().any(|was| was.name() == field.name());
+            if let Some(was) = had.iter().find(|was| !is_back || !returned.reads(was, &field)) {
+                let was = format!("the earlier field `{} {}`", shown(was), was.name());
+                reused(field.full_name().into(), field.number().into(), was);
+            }
+        }
+    }
+    for is in new.all_enums().filter(|it| !is_foreign(it.full_name())) {
+        let of = |pool: &DescriptorPool| pool.get_enum_by_name(is.full_name());
+        let before: Vec<_> = earlier.iter().filter_map(of).collect();
+        let now: Vec<_> = live.iter().copied().filter_map(of).collect();
+        for value in
+            is.values().filter(|it| now.iter().all(|now| now.get_value(it.number()).is_none()))
+        {
+            let had: Vec<_> =
+                before.iter().filter_map(|was| was.get_value(value.number())).collect();
+            if let Some(was) =
+                had.first().filter(|_| had.iter().all(|it| it.name() != value.name()))
+            {
+                let name = format!("{}.{}", is.full_name(), value.name());
+                reused(name, value.number().into(), format!("the earlier value {}", was.name()));
+            }
+        }
+    }
+    found
+}
+
+fn is_foreign(name: &str) -> bool {
+    name.starts_with("google.") || name.starts_with("stead.")
+}
+
+/// The entries of maps are compared with their fields.
+fn is_compared(message: &MessageDescriptor) -> bool {
+    !is_foreign(message.full_name()) && !message.is_map_entry()
+}
+
+fn same_messages<'a>(
+    one: &'a DescriptorPool,
+    other: &'a DescriptorPool,
+) -> impl Iterator<Item = (MessageDescriptor, MessageDescriptor)> {
+    let own = one.all_messages().filter(is_compared);
+    own.filter_map(|was| other.get_message_by_name(was.full_name()).map(|is| (was, is)))
+}
+
+fn same_enums<'a>(
+    one: &'a DescriptorPool,
+    other: &'a DescriptorPool,
+) -> impl Iterator<Item = (EnumDescriptor, EnumDescriptor)> {
+    let own = one.all_enums().filter(|was| !is_foreign(was.full_name()));
+    own.filter_map(|was| other.get_enum_by_name(was.full_name()).map(|is| (was, is)))
+}
+
+/// What a field of proto2 reads as if it is absent. None for zero and the empty text.
+fn default(field: &FieldDescriptor) -> Option<String> {
+    let written = field.field_descriptor_proto().default_value();
+    let value = match field.kind() {
+        Kind::Enum(kind) if !field.is_list() => {
+            kind.get_value_by_name(written).unwrap_or(kind.default_value()).number().to_string()
+        }
+        Kind::String | Kind::Bytes => return (!written.is_empty()).then(|| written.into()),
+        _ => written.into(),
+    };
+    (!["", "0", "false"].contains(&&*value)).then_some(value)
+}
+
+/// As in a .proto.
+fn shown(field: &FieldDescriptor) -> String {
+    let name = |kind| match kind {
+        Kind::Message(message) => message.full_name().to_owned(),
+        Kind::Enum(kind) => kind.full_name().to_owned(),
+        kind => format!("{kind:?}").to_lowercase(),
+    };
+    match field.kind() {
+        Kind::Message(entry) if field.is_map() => {
+            let (key, value) = (entry.map_entry_key_field(), entry.map_entry_value_field());
+            format!("map<{}, {}>", name(key.kind()), name(value.kind()))
+        }
+        kind if field.is_list() => format!("repeated {}", name(kind)),
+        kind if field.is_group() => format!("group {}", name(kind)),
+        kind => name(kind),
+    }
+}

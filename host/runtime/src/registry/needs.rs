@@ -1,0 +1,182 @@
+//! Whether a deploy grants what the actions of its modules need.
+//!
+//! A module declares that by `(stead.needs)`. Without the option, its imports say whether it sends requests or reads
+//! secrets, and a grant counts as needed until the module gives evidence to the contrary.
+
+use prost::Message as _;
+
+use crate::registry::Kind;
+use crate::registry::error::DeployError;
+use crate::registry::modules::LoadedModule;
+use crate::registry::rule::{Break, Rule};
+use stead_common::limits::GRANTS_MAX;
+use stead_common::text::shell_word;
+use stead_common::{Digest, ModuleGrants, Origin};
+use stead_journal::Journal;
+
+/// The pool need not know the option.
+#[derive(Clone, PartialEq, prost::Message)]
+struct NeedsOption {
+    #[prost(message, optional, tag = "50820")]
+    needs: Option<Needs>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Needs {
+    #[prost(string, repeated, tag = "1")]
+    origins: Vec<String>,
+    #[prost(string, repeated, tag = "2")]
+    secrets: Vec<String>,
+    #[prost(bool, tag = "3")]
+    other_origins: bool,
+}
+
+/// What the services of actions in a module declare together.
+#[derive(Default)]
+struct Declared {
+    grants: ModuleGrants,
+    other_origins: bool,
+    /// Each of them has the option. True if there are none.
+    is_complete: bool,
+}
+
+impl Declared {
+    fn of(loaded: &LoadedModule) -> Result<Self, DeployError> {
+        let mut declared = Self { is_complete: true, ..Self::default() };
+        for service in loaded.services.iter().filter(|it| it.kind == Kind::Action) {
+            let invalid = |fault: String| {
+                DeployError::invalid(format!("{}: in its (stead.needs), {fault}", service.name))
+            };
+            let described = loaded.module.pool.get_service_by_name(service.name.as_str());
+            let options = described.map(|it| it.options().encode_to_vec()).unwrap_or_default();
+            // Another option may have the number.
+            let Some(needs) = NeedsOption::decode(&*options).ok().and_then(|it| it.needs) else {
+                declared.is_complete = false;
+                continue;
+            };
+            if needs.origins.len() + needs.secrets.len() > GRANTS_MAX {
+                return Err(invalid(format!(
+                    "there are more than {GRANTS_MAX} origins and secrets"
+                )));
+            }
+            declared.other_origins |= needs.other_origins;
+            let origins = needs.origins.iter().map(|origin| format!("http={origin}"));
+            for grant in origins.chain(needs.secrets.iter().map(|name| format!("secret={name}"))) {
+                declared.grants.add(&grant).map_err(invalid)?;
+            }
+        }
+        Ok(declared)
+    }
+}
+
+/// One thing that can be granted.
+#[derive(PartialEq)]
+enum Grant<'a> {
+    Origin(&'a Origin),
+    Secret(&'a str),
+}
+
+impl<'a> Grant<'a> {
+    /// Those of `grants` that `others` lacks.
+    fn without(grants: &'a ModuleGrants, others: &ModuleGrants) -> Vec<Self> {
+        let origins = grants.origins.iter().filter(|it| !others.origins.contains(it));
+        let secrets = grants.secrets.iter().filter(|it| !others.secrets.contains(it));
+        origins.map(Self::Origin).chain(secrets.map(|name| Self::Secret(name))).collect()
+    }
+
+    fn flag(&self) -> String {
+        match self {
+            Self::Origin(origin) => format!("--allow {}", shell_word(&origin.to_string())),
+            Self::Secret(name) => format!("--secret {}", shell_word(name)),
+        }
+    }
+
+    fn is_named_in(&self, module: &[u8]) -> bool {
+        let name = match self {
+            Self::Origin(origin) => origin.host(),
+            Self::Secret(name) => name,
+        };
+        memchr::memmem::find(module, name.as_bytes()).is_some()
+    }
+}
+
+/// What `allow` lacks for a new module. `replaced` are the modules whose place it takes, with their grants. Grants that
+/// end without harm are added to `notes`.
+pub async fn unmet(
+    journal: &Journal,
+    new: &LoadedModule,
+    replaced: &[(Digest, ModuleGrants)],
+    allow: &ModuleGrants,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Break>, DeployError> {
+    let bytes = async |digest| {
+        let stored = journal.module(&digest).await?;
+        stored.map(|(_, bytes)| bytes).ok_or(DeployError::UnknownModule(digest))
+    };
+    let (name, component) = (&new.module.name, &new.module.component);
+    let declared = Declared::of(new)?;
+    let missing = Grant::without(&declared.grants, allow);
+    let declares = |grant: &Grant| format!("{name} declares that it needs {}", grant.flag());
+    let mut found: Vec<_> =
+        missing.iter().map(|it| Break::new(Rule::GrantMissing, declares(it))).collect();
+    let chooses_origins =
+        component.needs_origins() && (declared.other_origins || !declared.is_complete);
+    let chooses_secrets = component.reads_secrets() && !declared.is_complete;
+    let mut drops_origin = false;
+    for (old, granted) in replaced {
+        let mut code = None;
+        for grant in Grant::without(granted, allow).into_iter().filter(|it| !missing.contains(it)) {
+            let is_origin = matches!(grant, Grant::Origin(_));
+            let mut is_needed = if is_origin { chooses_origins } else { chooses_secrets };
+            if is_needed {
+                let (before, now) = match &code {
+                    Some(code) => code,
+                    None => code.insert((bytes(*old).await?, bytes(new.module.digest).await?)),
+                };
+                // A name that neither module contains is computed, or comes with a request.
+                is_needed = !grant.is_named_in(before) || grant.is_named_in(now);
+            }
+            let flag = grant.flag();
+            if is_needed {
+                drops_origin |= is_origin;
+                let what = format!(
+                    "the live module has {flag}, which {name} may still need; pass it again"
+                );
+                found.push(Break::new(Rule::GrantDropped, what));
+            } else {
+                notes.push(format!("{name} no longer has {flag}"));
+            }
+        }
+    }
+    if chooses_origins && allow.origins.is_empty() && !drops_origin {
+        let is_certain = declared.other_origins
+            || !stead_wasm::is_http_optional(&bytes(new.module.digest).await?);
+        if is_certain {
+            let what = format!(
+                "{name} can send HTTP requests, and nothing is granted to it; say which origins its actions may \
+                 send them to: --allow https://api.example.com"
+            );
+            found.push(Break::new(Rule::GrantMissing, what));
+        }
+    }
+    Ok(found)
+}
+
+/// A grant that no module can use is more likely a mistake.
+pub fn check_usable(new: &[&LoadedModule], allow: &ModuleGrants) -> Result<(), DeployError> {
+    let components = || new.iter().map(|loaded| &loaded.module.component);
+    let granted = allow.origins.len() + allow.secrets.len();
+    let fault = if !allow.origins.is_empty() && !components().any(|it| it.needs_origins()) {
+        let rules = Rule::ALL.map(Rule::name).join(", ");
+        format!(
+            "--allow was given, but none of the modules can send HTTP requests; if you meant a rule, those are {rules}"
+        )
+    } else if !allow.secrets.is_empty() && !components().any(|it| it.reads_secrets()) {
+        "--secret was given, but none of the modules reads secrets".to_owned()
+    } else if granted > GRANTS_MAX {
+        format!("{granted} origins and secrets are granted; the limit is {GRANTS_MAX}")
+    } else {
+        return Ok(());
+    };
+    Err(DeployError::invalid(fault))
+}
