@@ -12,8 +12,6 @@ const SDK = fileURLToPath(new URL("../..", import.meta.url));
 
 export interface Bundle {
   code: string;
-  /** The interfaces of the contract that it does not use. */
-  unused: string[];
   positions: Positions;
 }
 
@@ -45,18 +43,7 @@ serve(entry.default);`;
   });
   const file = (ending: string) => result.outputFiles.find(({ path }) => path.endsWith(ending))!.text;
   const code = file(".js");
-  return { code, unused: unused(code), positions: positions(project, JSON.parse(file(".js.map"))) };
-}
-
-/** What a function calls on its context to use an interface. */
-const USES = {
-  http: /\.fetch\(/,
-  response: /\.(header|trailer)\(/,
-  secrets: /\.secret\(/,
-};
-
-function unused(code: string): string[] {
-  return Object.entries(USES).flatMap(([name, use]) => (use.test(code) ? [] : [name]));
+  return { code, positions: positions(project, JSON.parse(file(".js.map"))) };
 }
 
 function sentence({ text, location }: Message): string {

@@ -8,11 +8,13 @@ import { toBinary } from "@bufbuild/protobuf";
 import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 import { initialize } from "esbuild";
 import { type Bundle, bundle } from "./bundle.js";
+import { withSection } from "./component.js";
 import { Failure } from "./failure.js";
 import { generate, readDescriptors, write } from "./generate.js";
 import { load, startLoader, type Task } from "./loading.js";
 import { readProject } from "./project.js";
 import { startTypecheck } from "./typecheck.js";
+import { uses } from "./uses.js";
 
 const USAGE = "usage: build.js build|generate --descriptors FILE [--out FILE.wasm], in the folder of a project";
 
@@ -36,7 +38,12 @@ async function main(): Promise<void> {
   }
   const { project, set } = writeTypes(descriptors);
   const bundled = bundle(project);
-  const component = bundled.then((parts) => load(loader, taskOf(parts, set)));
+  const component = bundled.then(async (parts) => {
+    const methods = set.file.flatMap((file) => file.service.flatMap((service) => service.method.map(({ name }) => name)));
+    const { unused, optional } = uses(parts.code, methods);
+    const loaded = await load(loader, taskOf(parts, unused, set));
+    return withSection(loaded, "stead:optional", optional.map((name) => `stead:function/${name}@0.1.0`).join(" "));
+  });
   // An error in the types explains more than the failure to load that follows from it.
   component.catch(() => {});
   await Promise.all([bundled, typecheck()]);
@@ -50,7 +57,7 @@ function writeTypes(descriptors: string) {
   return { project, set };
 }
 
-function taskOf({ code, unused, positions }: Bundle, set: FileDescriptorSet): Task {
+function taskOf({ code, positions }: Bundle, unused: string[], set: FileDescriptorSet): Task {
   const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
   const sdk = `stead-sdk-typescript/${version}`;
   const built = `{

@@ -13,7 +13,7 @@ from stead.build.descriptor import without_comments
 from stead.build.fault import BuildError
 from stead.build.generate import Generator
 from stead.build.project import Project
-from stead.build.sources import Sources, unused
+from stead.build.sources import Sources
 
 CONTRACT = "0.1.0"
 
@@ -41,7 +41,6 @@ def component(found: Project, descriptors: bytes) -> bytes:
             "wasmtime is not installed, which runs the functions to prepare them: pip install wasmtime"
         ) from None
     sources = Sources(found, base.library)
-    not_used = unused(found)
 
     def answer(what: str, about: str) -> bytes | None:
         match what:
@@ -53,7 +52,7 @@ def component(found: Project, descriptors: bytes) -> bytes:
             case "file":
                 return sources.file(about)
             case "unused":
-                return " ".join(not_used).encode()
+                return " ".join(sources.uses.unused()).encode()
             case "descriptors":
                 return without_comments(descriptors)
             case "printed":
@@ -65,8 +64,11 @@ def component(found: Project, descriptors: bytes) -> bytes:
     binary = base.component.read_bytes()
     running = Running(binary, answer)
     running.describe()
-    interfaces = " ".join(f"stead:function/{name}@{CONTRACT}" for name in not_used)
-    marks = custom("stead:unused", interfaces.encode()), custom("stead:sdk", f"stead-sdk-python/{__version__}".encode())
+    marks = [
+        custom(section, " ".join(f"stead:function/{name}@{CONTRACT}" for name in names).encode())
+        for section, names in (("stead:optional", sources.uses.optional()), ("stead:unused", sources.uses.unused()))
+    ]
+    marks.append(custom("stead:sdk", f"stead-sdk-python/{__version__}".encode()))
     return running.written(binary) + b"".join(mark.encoded() for mark in marks)
 
 

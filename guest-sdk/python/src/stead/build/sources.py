@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 import sysconfig
 from importlib.machinery import EXTENSION_SUFFIXES
@@ -11,26 +10,14 @@ from zipfile import ZipFile
 
 from stead.build.project import Project
 from stead.build.text_file import read_text
-
-#: What a function calls on its context to use an interface of the contract.
-USES = {
-    "http": re.compile(r"\.fetch\("),
-    "response": re.compile(r"\.(header|trailer)\("),
-    "secrets": re.compile(r"\.secret\("),
-}
-
-
-def unused(project: Project) -> list[str]:
-    """The interfaces that the project's source does not use. The host is told so: it asks for no origins, for example."""
-    files = (file for file in project.generated.parent.rglob("*.py") if project.generated not in file.parents)
-    # Without its zeros, UTF-16 has the same ASCII characters as any other encoding.
-    source = "\n".join(file.read_bytes().replace(b"\0", b"").decode(errors="replace") for file in files)
-    return [name for name, use in USES.items() if not use.search(source)]
+from stead.build.uses import Uses
 
 
 class Sources:
     def __init__(self, project: Project, library: Path) -> None:
         self.project = project
+        #: Of the modules that were asked for, apart from the standard library and the SDK.
+        self.uses = Uses()
         #: The standard library of the interpreter in the component, which is another one than this.
         self.library = ZipFile(library)
         self.names = set(self.library.namelist())
@@ -62,9 +49,12 @@ class Sources:
         for kind, file in (("package", root / path / "__init__.py"), ("module", root / f"{path}.py")):
             if file.is_file():
                 try:
-                    return f"{whose}{kind}\n{self._shown(file)}\n{read_text(file)}"
+                    source = read_text(file)
                 except ValueError as fault:
                     return f"refused\n{self._shown(file)} cannot be read: {fault}\n"
+                if path.partition("/")[0] != "stead":
+                    self.uses.add(source)
+                return f"{whose}{kind}\n{self._shown(file)}\n{source}"
         for suffix in EXTENSION_SUFFIXES:
             native = root / f"{path}{suffix}"
             if native.is_file():

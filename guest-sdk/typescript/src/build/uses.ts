@@ -1,0 +1,97 @@
+// Finds out from the syntax of a bundle which of the host's interfaces its functions use.
+//
+// JavaScript cannot be analysed exactly, so there are three answers. An interface is unused if no code reads a property with the name
+// of its methods. Requests are certain if a handler's context is followed to its `fetch`. Anything else is possible: the host then
+// accepts a grant, but does not demand one.
+
+import { type AnyNode, type Function as FunctionNode, parse } from "acorn";
+
+/** The methods of a context that use an interface of the contract. */
+const METHODS = { http: ["fetch"], response: ["header", "trailer"], secrets: ["secret"] };
+
+export interface Uses {
+  unused: string[];
+  optional: string[];
+}
+
+/** `methods` are those of the services, as in the .proto files. */
+export function uses(code: string, methods: readonly string[]): Uses {
+  const read = new Set<string | undefined>();
+  const functions = new Map<string | undefined, FunctionNode[]>();
+  for (const node of within(parse(code, { ecmaVersion: "latest" }))) {
+    for (const name of propertiesRead(node)) read.add(name);
+    const [name, value] = definition(node);
+    if (!name || !isFunction(value)) continue;
+    if (!functions.has(name)) functions.set(name, []);
+    functions.get(name)!.push(value);
+  }
+  const unused = Object.entries(METHODS).flatMap(([name, used]) => (used.some((method) => read.has(method)) ? [] : [name]));
+  const plain = (name = "") => name.replaceAll("_", "").toLowerCase();
+  const wanted = new Set(methods.map(plain));
+  const handlers = [...functions].flatMap(([name, found]) => (wanted.has(plain(name)) ? found : []));
+  return { unused, optional: unused.includes("http") || fetches(handlers, functions) ? [] : ["http"] };
+}
+
+/** Follows the first parameter of the handlers, also into functions whose name is unique. */
+function fetches(handlers: FunctionNode[], functions: Map<string | undefined, FunctionNode[]>): boolean {
+  // A map's iterator also visits what is added meanwhile.
+  const owners = new Map(handlers.map((handler) => [handler.params[0], handler]));
+  for (const [parameter, owner] of owners) {
+    if (parameter && propertiesRead(parameter).includes("fetch")) return true;
+    if (parameter?.type !== "Identifier") continue;
+    const isContext = (node?: AnyNode | null) => node?.type === "Identifier" && node.name === parameter.name;
+    const hides = (node: AnyNode) => isFunction(node) && node.params.some(isContext);
+    for (const node of within(owner.body, hides)) {
+      if (node.type === "MemberExpression" && isContext(node.object) && propertiesRead(node).includes("fetch")) return true;
+      if (node.type === "VariableDeclarator" && isContext(node.init) && propertiesRead(node.id).includes("fetch")) return true;
+      if (node.type !== "CallExpression" || !node.arguments.some(isContext)) continue;
+      const [callee, ...others] = functions.get(node.callee.type === "Identifier" ? node.callee.name : propertiesRead(node.callee)[0]) ?? [];
+      if (callee && others.length === 0) owners.set(callee.params[node.arguments.findIndex(isContext)], callee);
+    }
+  }
+  return false;
+}
+
+function isFunction(node?: AnyNode | null): node is AnyNode & FunctionNode {
+  return node?.type === "FunctionDeclaration" || node?.type === "FunctionExpression" || node?.type === "ArrowFunctionExpression";
+}
+
+/** The name that a node defines, and its value. */
+function definition(node: AnyNode): [(string | undefined)?, (AnyNode | null | undefined)?] {
+  switch (node.type) {
+    case "FunctionDeclaration":
+      return [node.id?.name, node];
+    case "VariableDeclarator":
+      return [nameOf(node.id, false), node.init];
+    case "MethodDefinition":
+    case "PropertyDefinition":
+    case "Property":
+      return [nameOf(node.key, node.computed), node.value];
+    default:
+      return [];
+  }
+}
+
+function propertiesRead(node: AnyNode): (string | undefined)[] {
+  if (node.type === "MemberExpression") return [nameOf(node.property, node.computed)];
+  if (node.type !== "ObjectPattern") return [];
+  return node.properties.map((property) => (property.type === "Property" ? nameOf(property.key, property.computed) : undefined));
+}
+
+function nameOf(key: AnyNode, isComputed: boolean): string | undefined {
+  if (key.type === "Literal") return String(key.value);
+  if (key.type === "PrivateIdentifier") return `#${key.name}`;
+  return key.type === "Identifier" && !isComputed ? key.name : undefined;
+}
+
+/** A node and all nodes in it, without recursion: generated code nests deeply. */
+function* within(root: AnyNode, isSkipped: (node: AnyNode) => boolean = () => false): Generator<AnyNode> {
+  const waiting = [root];
+  for (let node = waiting.pop(); node; node = waiting.pop()) {
+    if (isSkipped(node)) continue;
+    yield node;
+    for (const child of Object.values(node).flat() as (AnyNode | null | undefined)[]) {
+      if (typeof child?.type === "string") waiting.push(child);
+    }
+  }
+}
