@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use stead_tests::cart::{GUEST, SERVICE};
+use stead_tests::model::{EVENT_SOURCED, EVERY_KIND, VALUE};
 use stead_tests::{Answer, Host};
 
 async fn add_once(host: &Host, key: &str, quantity: i32) -> Answer {
@@ -38,6 +39,35 @@ async fn a_key_is_remembered_over_passivation_and_kill() {
     add_once(&host, "k1", 1).await.ok();
     assert_eq!(host.cart("ada").await["kettle"], 1);
     assert_eq!(host.events(SERVICE, "ada").await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_command_that_a_restore_has_undone_is_not_reported_as_done() {
+    let host = Host::with_guest(EVERY_KIND).await;
+    for kind in [EVENT_SOURCED, VALUE] {
+        let send = async |key: &str| {
+            let request = json!({"id": "a", "actions": [kind.change(key)]});
+            let client = host.services.with_header("idempotency-key", key);
+            client.post(&format!("/{}/Process", kind.model), &request).await
+        };
+        let restore = async |at: &str| {
+            host.stead(&["entity", "restore", kind.model, "a", "--at", at]).await.ok()
+        };
+        let kept = send("kept").await.ok();
+        // Commands are told apart by their millisecond.
+        host.passivate(kind.model, "a").await;
+        let undone = send("undone").await.ok();
+        restore("1").await;
+        assert_eq!(send("kept").await.ok(), kept);
+        let sentence = send("undone").await.refused(400, "failed_precondition");
+        assert!(sentence.contains("restored"), "{sentence}");
+        let later = send("later").await.ok();
+        assert_eq!(send("later").await.ok(), later);
+
+        restore("2").await;
+        assert_eq!(send("undone").await.ok(), undone);
+        send("later").await.refused(400, "failed_precondition");
+    }
 }
 
 #[tokio::test]

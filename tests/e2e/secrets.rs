@@ -84,6 +84,25 @@ async fn a_secret_reaches_the_functions_that_it_was_granted_to_and_nobody_else()
     assert_eq!(missing.code, 3);
 }
 
+#[tokio::test]
+async fn a_grant_that_is_left_out_is_dropped_only_on_purpose() {
+    let host = Host::start().await;
+    let outside = Outside::start().await;
+    set(&host, "KEY", "value").await;
+    deploy(&host, &outside, &["KEY"]).await.ok();
+    let refused = deploy(&host, &outside, &[]).await;
+    assert_eq!(refused.code, 3);
+    for part in ["--secret KEY", "(grant-dropped)", "revision 1 is live"] {
+        assert_eq!(refused.stderr.matches(part).count(), 1, "{}", refused.stderr);
+    }
+    assert_eq!(token(&host, &outside).await, "authorization: Bearer value");
+
+    let guest = files::guest("http-bridge").display().to_string();
+    let allow = format!("{},grant-dropped", outside.origin);
+    host.stead(&["deploy", &guest, "--allow", &allow]).await.ok();
+    send(&host, &outside, "KEY").await.refused(500, "internal");
+}
+
 /// Everything in the database and its log.
 fn database(host: &Host) -> Vec<u8> {
     let files = ["stead.db", "stead.db-wal"].map(|name| host.data().join(name));

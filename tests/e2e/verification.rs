@@ -43,6 +43,11 @@ async fn code_that_cannot_read_what_is_stored_is_refused_and_changes_nothing() {
     host.add("eve", "tea", 1).await.ok();
     let refused = host.stead(&["rollback"]).await;
     assert!(refused.stderr.contains("shopping-cart/eve, event 1"), "{}", refused.stderr);
+    assert!(
+        refused.stderr.contains("--force") && !refused.stderr.contains("--verify"),
+        "{}",
+        refused.stderr
+    );
     host.stead(&["rollback", "--force"]).await.ok();
     assert_eq!(host.cart("ada").await["tea"], 2);
 }

@@ -2,7 +2,7 @@
 
 use stead_common::{Code, Status};
 use stead_journal::StoreError;
-use stead_runtime::registry::DeployError;
+use stead_runtime::registry::{DeployError, Rule};
 use stead_wasm::{Failure, ModuleError};
 
 pub fn from_deploy(error: DeployError) -> Status {
@@ -15,6 +15,11 @@ pub fn from_deploy(error: DeployError) -> Status {
             Status::resource_exhausted(text)
         }
         DeployError::Refused(ModuleError::NoCompiler { .. }) => Status::unavailable(text),
+        DeployError::Incompatible(found)
+            if found.iter().any(|it| it.rule == Rule::GrantMissing) =>
+        {
+            Status::invalid_argument(text)
+        }
         DeployError::Refused(_) | DeployError::Invalid(_) | DeployError::Describe(_) => {
             Status::invalid_argument(text)
         }

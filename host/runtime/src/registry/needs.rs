@@ -133,8 +133,10 @@ pub async fn unmet(
                     Some(code) => code,
                     None => code.insert((bytes(*old).await?, bytes(new.module.digest).await?)),
                 };
-                // A name that neither module contains is computed, or comes with a request.
-                is_needed = !grant.is_named_in(before) || grant.is_named_in(now);
+                // A name that neither module contains is computed, or comes with a request. Such an origin may
+                // move, as to another server of a provider.
+                let has_moved = is_origin && allow.origins.len() >= granted.origins.len();
+                is_needed = grant.is_named_in(now) || !(has_moved || grant.is_named_in(before));
             }
             let flag = grant.flag();
             if is_needed {

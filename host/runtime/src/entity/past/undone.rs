@@ -65,7 +65,9 @@ impl Undone {
         }
         gaps.push((next, newest.0));
         for (first, last) in gaps.into_iter().filter(|(first, last)| first <= last) {
-            let (first, last) = (time(first).await?, time(last).await?);
+            // The first events may have been pruned.
+            let first = if first == 1 { 0 } else { time(first).await? };
+            let last = time(last).await?;
             spans.push((first.min(last), first.max(last)));
         }
         Ok(Self { spans, newest })
