@@ -23,7 +23,7 @@ use stead_proto::peer::v1::{FoldJournals, FoldedJournals};
 
 use crate::registry::plan::DeployPlan;
 use crate::registry::verify_report::VerifyReport;
-use crate::registry::{DeployError, DeployRequest, Registry, Service};
+use crate::registry::{Allowed, DeployError, DeployRequest, Registry, Service};
 use candidates::NewReaders;
 use nodes::FoldingNodes;
 use ongoing::{
@@ -150,22 +150,21 @@ impl Verifier {
     pub async fn roll_back(
         &self,
         to: Option<Revision>,
-        force: bool,
+        allowed: Allowed,
         asked_by: String,
     ) -> Result<DeployPlan, DeployError> {
         let registry = &self.0.registry;
-        let live = registry.live().revision;
-        let to_find = to.unwrap_or(Revision(live.0.saturating_sub(1)));
+        let to_find = to.unwrap_or_else(|| registry.live().earlier());
         let records = registry.revisions().await?;
         let found = records.into_iter().find(|record| record.revision == to_find);
         match found {
-            Some(record) if !force => {
-                let registry = registry.clone();
-                let roll_back = async move { registry.roll_back(to, force).await };
+            Some(record) if !allowed.is_forced() => {
+                let (registry, rules) = (registry.clone(), allowed.clone());
+                let roll_back = async move { registry.roll_back(to, rules).await };
                 let order = VerifyOrder { purpose: VerifyPurpose::RollBack, asked_by };
                 self.switch(&record.modules, VerifyScope::Newest, order, roll_back).await
             }
-            _ => registry.roll_back(to, force).await,
+            _ => registry.roll_back(to, allowed).await,
         }
     }
 
@@ -244,13 +243,19 @@ impl Verifier {
                 ends
             }
         };
+        // Throttled, it would never catch up with a busy node's writes.
+        let proof = self.proof(&readers, FoldPace::Urgent);
+        let mut written = u64::MAX;
         for _ in 0..VERIFY_ROUNDS_MAX {
             let next = self.0.journal.feed_ends().await?;
             let report = proof.run(Selection::Written(&ends, &next), |_| ()).await?;
-            let few = report.journals <= VERIFY_WRITTEN_FEW as u64;
+            // Under load the same journals are written all the time, so further rounds gain nothing.
+            let is_last =
+                report.journals <= VERIFY_WRITTEN_FEW as u64 || report.journals > written / 2;
+            written = report.journals;
             readable(report)?;
             ends = next;
-            if few {
+            if is_last {
                 break;
             }
         }
@@ -280,7 +285,7 @@ impl Verifier {
             return Err(DeployError::Unreadable(report));
         }
         tracing::error!(revision = %plan.revision, %report, "the deployment is undone");
-        registry.roll_back(Some(before), true).await?;
+        registry.roll_back(Some(before), Allowed::ALL).await?;
         Err(DeployError::Unreadable(report))
     }
 

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use crate::registry::Service;
 use crate::verification::instances::Instances;
 use crate::verification::rest::{FoldPace, Rests};
-use stead_common::limits::{VERIFY_NICE, VERIFY_SHARE_MIN};
+use stead_common::limits::VERIFY_SHARE_MIN;
 use stead_common::{Address, Message};
 use stead_wasm::{Failure, Instance};
 
@@ -49,7 +49,7 @@ struct Fold {
 /// Runs until the sender is gone.
 pub fn fold(mut steps: mpsc::Receiver<Step>, tally: Arc<FoldTally>, pace: FoldPace) {
     // Without it, the other threads would only be slower.
-    let _ = rustix::process::nice(VERIFY_NICE);
+    let _ = rustix::process::nice(pace.nice());
     let mut rests = Rests::new(pace, VERIFY_SHARE_MIN);
     let mut fold = Fold { tally, instances: Instances::default(), current: None };
     while let Some(step) = steps.blocking_recv() {
