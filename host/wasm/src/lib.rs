@@ -53,6 +53,7 @@ pub mod fixtures;
 
 pub use action::ActionInstance;
 pub use comments::comments;
+pub use validate::is_http_optional;
 pub use component::Component;
 pub use contract::{
     Answer, AnswerMetadata, Call, CallerGone, Command, Conclusion, Description, Due, Effect,

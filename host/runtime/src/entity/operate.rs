@@ -77,6 +77,16 @@ impl Entities {
         snapshot: Option<Message>,
         check: impl FnOnce(Seq) -> Result<(), Status>,
     ) -> Result<Seq, CallError> {
+        let fill = |new: EntityWrite| check(new.after).map(|()| EntityWrite { events, snapshot, ..new });
+        self.write_for(address, fill).await
+    }
+
+    /// The same for any write. `fill` gets an empty one.
+    pub(super) async fn write_for(
+        &self,
+        address: &Address,
+        fill: impl FnOnce(EntityWrite) -> Result<EntityWrite, Status>,
+    ) -> Result<Seq, CallError> {
         let guard = self.seize(address).await?;
         let (shard, last_write) = (guard.actor.shard, guard.last_write());
         let prepare = async {
@@ -85,10 +95,8 @@ impl Entities {
                 write.ended().await;
             }
             let seq = self.journal().load(address, None).await.map_err(unreadable)?.seq;
-            check(seq)?;
             let fence = Fence { shard, epoch };
-            let new = EntityWrite::new(address.clone(), fence, seq, clock::unix_ms());
-            Ok(EntityWrite { events, snapshot, ..new })
+            Ok(fill(EntityWrite::new(address.clone(), fence, seq, clock::unix_ms()))?)
         };
         let stored = match prepare.await {
             Ok(write) => {
