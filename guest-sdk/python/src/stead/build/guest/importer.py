@@ -114,7 +114,6 @@ def load() -> None:
     builtins.open = io.open = _open
     _ambient.drawn = set()
     try:
-        contract.unused = frozenset(_ask("unused").decode().split())
         # The runtime holds the modules of this folder already, so a project may use their names.
         for name in ("app", "contract", "entity", "importer", "stdlib", "poll_loop"):
             sys.modules.pop(name, None)
@@ -122,6 +121,7 @@ def load() -> None:
         if (package := entry.partition(".")[0]) in sys.modules:
             raise ImportError(f"Python or the SDK has a module {package} too; give the project's package another name")
         importlib.import_module(entry)
+        contract.unused = frozenset(_ask("unused").decode().split())
         for loaded in LATER.keys() & sys.modules.keys():
             for name in LATER[loaded]:
                 importlib.import_module(name)
