@@ -166,7 +166,7 @@ fn canary_steps(steps: api::CanarySteps) -> Result<RolloutSteps, Status> {
     RolloutSteps::new(percents.collect(), every).map_err(invalid)
 }
 
-pub(crate) fn rule(name: &str) -> Result<Rule, Status> {
+fn rule(name: &str) -> Result<Rule, Status> {
     Rule::parse(name).ok_or_else(|| {
         let known = Rule::ALL.map(Rule::name).join(", ");
         Status::invalid_argument(format!(

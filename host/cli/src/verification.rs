@@ -33,13 +33,7 @@ pub async fn verify(
     out: &Printer,
 ) -> Result<VerifyReport, Failed> {
     let scope = api::verify_modules_request::Scope::from(scope).into();
-    let request = api::VerifyModulesRequest {
-        modules,
-        scope,
-        asked_by: asker(),
-        for_deployment,
-        ..Default::default()
-    };
+    let request = api::VerifyModulesRequest { modules, scope, asked_by: asker(), for_deployment };
     let mut messages = admin.call(AdminApi::verify_modules, request).await?;
     let bar = out.progress(
         0,

@@ -53,7 +53,6 @@ pub mod fixtures;
 
 pub use action::ActionInstance;
 pub use comments::comments;
-pub use validate::is_http_optional;
 pub use component::Component;
 pub use contract::{
     Answer, AnswerMetadata, Call, CallerGone, Command, Conclusion, Description, Due, Effect,
@@ -74,4 +73,5 @@ pub use shared::SharedInstance;
 pub use slow_services::{CallStart, SlowServices, WorkerPermit};
 pub use trail::Trail;
 pub use twins::{TwinRecord, Twins};
+pub use validate::is_http_optional;
 pub use view::ViewInstance;

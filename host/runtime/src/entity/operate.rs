@@ -77,7 +77,8 @@ impl Entities {
         snapshot: Option<Message>,
         check: impl FnOnce(Seq) -> Result<(), Status>,
     ) -> Result<Seq, CallError> {
-        let fill = |new: EntityWrite| check(new.after).map(|()| EntityWrite { events, snapshot, ..new });
+        let fill =
+            |new: EntityWrite| check(new.after).map(|()| EntityWrite { events, snapshot, ..new });
         self.write_for(address, fill).await
     }
 

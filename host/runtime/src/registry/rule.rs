@@ -40,6 +40,9 @@ rules! {
     EnumRenumbered = "enum-renumbered",
     EnumValueRemoved = "enum-value-removed",
     // Verification, views and consumers.
+    SnapshotDiffers = "snapshot-differs",
+    ViewFails = "view-fails",
+    ConsumerStarved = "consumer-starved",
     // Grants.
     GrantMissing = "grant-missing",
     GrantDropped = "grant-dropped",

@@ -198,10 +198,16 @@ async fn a_roll_back_to_code_that_cannot_read_what_was_stored_since_is_refused()
     let new = host.upload(Guest::new()).await;
     host.deploy(new).await.unwrap();
     host.write("one", 0, &["x"]).await;
-    let refused =
-        host.verifier.roll_back(None, Default::default(), String::new()).await.unwrap_err().to_string();
+    let refused = host
+        .verifier
+        .roll_back(None, Default::default(), String::new())
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(refused.contains("a/one, event 1"), "{refused}");
-    assert!(host.verifier.roll_back(None, crate::registry::Allowed::ALL, String::new()).await.is_ok());
+    assert!(
+        host.verifier.roll_back(None, crate::registry::Allowed::ALL, String::new()).await.is_ok()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
