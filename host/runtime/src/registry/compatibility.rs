@@ -5,7 +5,7 @@
 
 mod messages;
 
-use prost_reflect::{MessageDescriptor, MethodDescriptor};
+use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 
 use crate::registry::key::key_paths;
 use crate::registry::modules::LoadedModule;
