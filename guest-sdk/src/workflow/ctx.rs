@@ -24,9 +24,9 @@ impl Ctx {
     /// PaymentClient::charge(..)).await`. The result is stored before the code continues; a step
     /// that has a result is never called again.
     ///
-    /// After UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED, INTERNAL, UNKNOWN,
-    /// CANCELLED or UNIMPLEMENTED the call is tried again; for an entity, all attempts together
-    /// take effect once. Any other failure is the step's result at once.
+    /// The call is retried if its target is unreachable, not deployed, overloaded, too slow or
+    /// crashes; for an entity, all attempts together take effect once. A rejection is the step's
+    /// result at once, unless its code is UNAVAILABLE or ABORTED.
     ///
     /// `name` is shown in the status. It MUST not change while workflows with this step run.
     pub fn step<R>(&self, name: &str, call: Call<R>) -> Step<R> {

@@ -13,6 +13,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use prost::{Message, Name};
 
+use crate::random::split_mix;
 use crate::rejection::{Code, Rejection};
 use crate::workflow::ctx::Ctx;
 use crate::workflow::history::Event;
@@ -32,6 +33,8 @@ pub struct Engine<W: Workflow> {
     code: Option<RunFuture<W::Output>>,
     status: Status,
     events: u32,
+    /// Of the language's own random numbers.
+    seed: u64,
     /// Events of a command that led to nothing yet, and their bytes: the parts of a reply.
     causes: (usize, usize),
     /// In a replay: events that the code asked for and that were not compared with stored ones yet.
@@ -52,6 +55,7 @@ impl<W: Workflow> Engine<W> {
             code: None,
             status: Status::default(),
             events: 0,
+            seed: 0,
             causes: (0, 0),
             unconfirmed: VecDeque::new(),
         }
@@ -59,6 +63,11 @@ impl<W: Workflow> Engine<W> {
 
     pub fn state(&self) -> State {
         self.status.state()
+    }
+
+    /// Takes the status of a workflow that has ended, in place of its events.
+    pub fn restore_ended(&mut self, status: Status) {
+        self.status = status;
     }
 
     /// Applies a new event; returns the events that the code asks for next.
@@ -147,6 +156,7 @@ impl<W: Workflow> Engine<W> {
                 let mut run = self.run.borrow_mut();
                 if let Some(step) = run.step(failed.step) {
                     step.pausing = true;
+                    step.uncertain |= !failed.without_effect;
                     step.failure = Some(failed.clone());
                 }
                 run.set_timer(TimerKind::Retry, failed.step, failed.retry_at_ms);
@@ -163,7 +173,7 @@ impl<W: Workflow> Engine<W> {
                         0 => Ok(reply),
                         code => Err(Rejection::new(Code::from_number(code), &*completed.message)),
                     };
-                    step.end(result, completed.rejected);
+                    step.end(result, completed);
                     if let Some(undone) = step.undoes.map(|_| step.name.clone()) {
                         self.status.compensated.push(undone);
                     }
@@ -215,6 +225,8 @@ impl<W: Workflow> Engine<W> {
         run.random = started.seed;
         run.key = format!("{}/{:x}-{:x}", run.service, started.at_ms, started.seed);
         drop(run);
+        self.seed = !started.seed;
+        self.set_ambient();
         self.status.set_state(State::Running);
         self.status.started_ms = started.at_ms;
         // It was checked before it was stored.
@@ -233,6 +245,7 @@ impl<W: Workflow> Engine<W> {
             return self.returned(Err(Rejection::new(Code::ResourceExhausted, text)));
         }
         let mark = self.run.borrow().mark();
+        self.set_ambient();
         let result = self.poll_code();
         let excess = self.run.borrow().excess(&mark, self.causes.0, self.causes.1);
         if let Some(excess) = excess {
@@ -244,6 +257,11 @@ impl<W: Workflow> Engine<W> {
         if let Some(result) = result {
             self.returned(result);
         }
+    }
+
+    /// Makes the language's clock and random numbers follow from the history.
+    fn set_ambient(&mut self) {
+        crate::ambient::set(self.run.borrow().now_ms, split_mix(&mut self.seed));
     }
 
     fn poll_code(&mut self) -> Option<Result<W::Output, Rejection>> {
@@ -358,16 +376,16 @@ impl<W: Workflow> Engine<W> {
 }
 
 impl StepWait {
-    /// `rejected`: the function itself has refused, so nothing happened.
-    fn end(&mut self, result: Result<Vec<u8>, Rejection>, rejected: bool) {
+    fn end(&mut self, result: Result<Vec<u8>, Rejection>, completed: &v1::StepCompleted) {
         self.pausing = false;
         self.call.payload = Vec::new();
         self.undo = match (std::mem::take(&mut self.undo), &result) {
             (Undo::OfReply(make), Ok(reply)) => make(reply).map_or(Undo::Nothing, Undo::Call),
             (Undo::OfReply(_), Err(_)) => Undo::Nothing,
-            // An attempt before this one may have taken effect.
+            // Older histories never say `uncertain`: there the last attempt decides.
             (Undo::Call(_), Err(rejection))
-                if rejected && self.attempt == 1 || !may_pass(rejection.code) =>
+                if !completed.uncertain
+                    && (completed.rejected && self.attempt == 1 || !may_pass(rejection.code)) =>
             {
                 Undo::Nothing
             }

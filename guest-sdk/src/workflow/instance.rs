@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use prost::Message;
+use prost::{Message, Name};
 
 use crate::call::TIMER;
 use crate::event::Events;
@@ -13,7 +13,7 @@ use crate::rejection::{Code, Rejection};
 use crate::workflow::engine::Engine;
 use crate::workflow::history::Event;
 use crate::workflow::method::MethodAnswer;
-use crate::workflow::run::{Awaited, TimerKind, parse_token};
+use crate::workflow::run::{Awaited, TimerKind, may_pass, parse_token};
 use crate::workflow::service::WorkflowService;
 use crate::workflow::v1::{
     Cancelled, End, Signalled, Started, State, Status, StepCompleted, StepFailed, StepReplyPart,
@@ -153,14 +153,16 @@ impl<W: Workflow> WorkflowInstance<W> {
         if step.result.is_some() || step.pausing || step.attempt != attempt {
             return Vec::new();
         }
-        let StepResult { code, message, mut reply, rejected, .. } = result;
+        let StepResult { code, message, mut reply, rejected, repeated, .. } = result;
+        let without_effect = !repeated && (rejected || !may_pass(Code::from_number(code)));
         let pause_ms = match code {
             0 => None,
             code => step.retry.pause_ms(attempt, Code::from_number(code), rejected),
         };
         if let Some(pause_ms) = pause_ms.filter(|_| !full) {
             let retry_at_ms = now_ms.saturating_add(pause_ms);
-            let failed = StepFailed { step: number, attempt, code, message, retry_at_ms };
+            let failed =
+                StepFailed { step: number, attempt, code, message, retry_at_ms, without_effect };
             return vec![Event::Failed(failed)];
         }
         let mut events = Vec::new();
@@ -176,6 +178,7 @@ impl<W: Workflow> WorkflowInstance<W> {
             reply,
             at_ms: now_ms,
             rejected,
+            uncertain: code != 0 && (step.uncertain || !without_effect),
             service: step.call.service.to_string(),
             method: step.call.method.to_string(),
         }));
@@ -225,8 +228,13 @@ fn check_size(payload: &[u8]) -> Result<(), Rejection> {
 }
 
 impl<W: Workflow> Entity for WorkflowInstance<W> {
-    fn restore(&mut self, _state: &EncodedMessage) -> Result<(), String> {
-        Err("a workflow has no snapshots".to_owned())
+    fn restore(&mut self, state: &EncodedMessage) -> Result<(), String> {
+        if state.type_name != Status::full_name() {
+            return Err("a workflow has no snapshots".to_owned());
+        }
+        let status = Status::decode(&*state.data).map_err(|error| error.to_string())?;
+        self.engine.restore_ended(status);
+        Ok(())
     }
 
     fn apply(&mut self, type_name: &str, data: &[u8]) -> Result<(), String> {

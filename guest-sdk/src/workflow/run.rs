@@ -78,6 +78,8 @@ pub struct StepWait {
     pub pausing: bool,
     /// Why the last attempt failed, and when the next begins.
     pub failure: Option<StepFailed>,
+    /// An attempt that failed may have taken effect.
+    pub uncertain: bool,
     /// The beginning of a reply that comes in parts.
     pub reply: Vec<u8>,
     pub result: Option<Result<Vec<u8>, Rejection>>,
@@ -102,6 +104,7 @@ impl StepWait {
             attempt: 1,
             pausing: false,
             failure: None,
+            uncertain: false,
             reply: Vec::new(),
             result: None,
             undo,

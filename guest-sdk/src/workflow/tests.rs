@@ -477,3 +477,18 @@ fn the_status_says_why_a_step_is_tried_again() {
     let status = refused(Code::ResourceExhausted);
     assert_eq!((status.state(), &*status.message), (State::Failed, "no room"));
 }
+
+#[test]
+fn a_step_is_undone_if_an_attempt_before_its_rejection_may_have_taken_effect() {
+    for (first, wanted) in [(Code::DeadlineExceeded, true), (Code::Unavailable, false)] {
+        let mut codes = [first, Code::AlreadyExists].into_iter();
+        let refuse = move |_| Err(Rejection::new(codes.next().unwrap(), "no"));
+        let mut flow = long()
+            .answering(|_: Note| call("First"), refuse)
+            .answering(|_: Note| call("UndoFirst"), |_| Ok(note("")));
+        flow.send(begin()).unwrap();
+        flow.advance(Duration::from_secs(1));
+        assert_eq!(flow.status().code, Code::AlreadyExists as u32);
+        assert_eq!(flow.calls().contains(&"UndoFirst"), wanted, "{first:?}");
+    }
+}

@@ -82,6 +82,18 @@ impl Loader {
         let stored = self.journal.load(address, at).await?;
         let until = at.unwrap_or(stored.seq).min(stored.seq);
         let mut loaded = LoadedInstance::empty(service, address, home).await?;
+        if service.kind == Kind::Workflow
+            && let Some(status) = workflow::ended_status(&self.journal, address, until).await?
+        {
+            match loaded.restore(service, &status).await {
+                Ok(()) => return Ok(LoadedInstance { seq: until, ..loaded }),
+                // Modules of older SDKs need the events.
+                Err(Failure::Refused { .. }) => {
+                    loaded = LoadedInstance::empty(service, address, home).await?;
+                }
+                Err(failure) => return Err(failure.into()),
+            }
+        }
         if let Some(Snapshot { seq, state }) = stored.snapshot {
             match loaded.restore(service, &state).await {
                 Ok(()) => loaded.seq = seq,

@@ -20,8 +20,9 @@ use crate::entity::instance::LiveInstance;
 use crate::entity::receipts;
 use crate::entity::receipts::ReceiptLookup;
 use crate::entity::turn::{EntityChange, Turn, TurnOutcome};
-use crate::registry::Registry;
+use crate::kind::workflow;
 use crate::registry::canary::TurnEnd;
+use crate::registry::{Kind, Registry};
 use crate::request::{CallError, Request};
 use crate::verification::shadow::ShadowSlot;
 use stead_common::clock::Instant;
@@ -316,6 +317,13 @@ impl Runner {
                 from_memory(&live, Err(request.must_only_read()))
             }
             TurnOutcome::Outdated => CallError::NotHere.into(),
+            TurnOutcome::Answered(Ok(Answer::Reply(reply)))
+                if live.service.kind == Kind::Workflow
+                    && self.crashes.is_stuck(&guard.actor.address, live.seq) =>
+            {
+                let reply = workflow::with_crash(&request.method, &reply).unwrap_or(reply);
+                from_memory(&live, Ok(Answer::Reply(reply)))
+            }
             TurnOutcome::Answered(answer) => from_memory(&live, answer),
             TurnOutcome::Changed(mut change) => {
                 let snapshot_crash = change.snapshot_crash.take();
@@ -329,6 +337,12 @@ impl Runner {
             TurnOutcome::Crashed(failure) => {
                 let method = &request.method.name;
                 self.record_crash(&live, guard, request, &failure, format!("handle {method}"));
+                if live.service.kind == Kind::Workflow
+                    && !workflow::is_query(&request.method)
+                    && !matches!(failure, Failure::NoRoom { .. } | Failure::Lost)
+                {
+                    self.crashes.record_stuck(&guard.actor.address, live.seq);
+                }
                 let status = failure.to_status(|| {
                     format!(
                         "the entity crashed while it handled {method}; nothing was changed, and `stead \

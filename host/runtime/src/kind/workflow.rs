@@ -1,11 +1,16 @@
 //! Workflows: event-sourced entities whose effects may ask for their results. A result comes back
 //! as a command that only the host sends.
 
+mod status;
+
 use bytes::Bytes;
 use prost::Message as _;
 
+use crate::registry::{Method, descriptor};
 use stead_common::{Message, Status};
 use stead_proto::workflow::v1::{End, StepResult, Terminated};
+
+pub use status::{ended_status, with_crash};
 
 const TERMINATED: &str = "stead.workflow.v1.Terminated";
 
@@ -26,7 +31,7 @@ pub fn is_terminated(event: &Message) -> bool {
 }
 
 /// The payload of the command.
-pub fn result(token: &str, result: Result<Bytes, Status>) -> Bytes {
+pub fn result(token: &str, result: Result<Bytes, Status>, repeated: bool) -> Bytes {
     let token = token.to_owned();
     let result = match result {
         Ok(reply) => StepResult { token, reply, ..StepResult::default() },
@@ -36,7 +41,14 @@ pub fn result(token: &str, result: Result<Bytes, Status>) -> Bytes {
             message: status.message,
             reply: Bytes::new(),
             rejected: status.is_rejection,
+            repeated,
         },
     };
     result.encode_to_vec().into()
+}
+
+/// Whether a command of this method leaves the workflow's code where it is.
+pub fn is_query(method: &Method) -> bool {
+    // The host's own methods borrow the descriptor of another.
+    *method.name == *method.descriptor.name() && descriptor::is_workflow_query(&method.descriptor)
 }

@@ -86,6 +86,12 @@ pub fn start_of_workflow(service: &ServiceDescriptor) -> Option<MethodDescriptor
     service.methods().find(starts).or_else(|| unary.next())
 }
 
+/// Whether the method has the `(stead.workflow_role)` QUERY.
+pub fn is_workflow_query(method: &MethodDescriptor) -> bool {
+    const QUERY: u64 = 3;
+    has_option(method, WORKFLOW_ROLE_OPTION, QUERY)
+}
+
 /// Whether the method is declared `NO_SIDE_EFFECTS`.
 pub fn has_no_side_effects(method: &MethodDescriptor) -> bool {
     has_option(method, IDEMPOTENCY_LEVEL, NO_SIDE_EFFECTS)

@@ -112,7 +112,10 @@ async fn hand_back(
     };
     // The service may have become an entity of another kind.
     let Some(method) = &service.result else { return over };
-    let payload = workflow::result(token, result.clone());
+    // An entity would answer a repeated call from its receipt.
+    let target = live.services.get(effect.call.service.as_str());
+    let has_receipts = target.is_some_and(|target| target.kind.folds_journals());
+    let payload = workflow::result(token, result.clone(), !effect.is_untried() && !has_receipts);
     let mut request = Request {
         idempotency_key: Some(result_key(effect.id)),
         deadline: clock::now() + limits::EFFECT_TIMEOUT_DEFAULT,

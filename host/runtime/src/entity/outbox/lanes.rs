@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use crate::entity::outbox::deliver::deliver;
 use crate::entity::outbox::effect::{EffectBatch, PendingEffect};
 use crate::entity::outbox::memory::{Outbox, State};
+use crate::registry::Kind;
 use stead_common::{Address, clock};
 use stead_journal::StoredCall;
 
@@ -86,7 +87,11 @@ pub(super) fn start(outbox: &Arc<Outbox>, effect: PendingEffect) {
     if outbox.is_stopped() {
         return;
     }
-    let target = target(outbox, &effect.call);
+    let Some(target) = target(outbox, &effect.call) else {
+        let outbox = outbox.clone();
+        tokio::spawn(async move { deliver(&outbox, effect).await });
+        return;
+    };
     let address = effect.source.clone();
     let mut state = outbox.state.lock();
     let source = state.sources.entry(address.clone()).or_default();
@@ -100,14 +105,18 @@ pub(super) fn start(outbox: &Arc<Outbox>, effect: PendingEffect) {
 }
 
 /// Effects for the same target must not overtake each other: an entity, or otherwise a service.
-fn target(outbox: &Outbox, call: &StoredCall) -> String {
+/// None for a workflow's step to an action: the workflow's code decides which steps run at once.
+fn target(outbox: &Outbox, call: &StoredCall) -> Option<String> {
     let live = outbox.commands.runner.registry.live();
     let method = live.method(&call.service, &call.method);
+    if call.result_to.is_some() && method.is_some_and(|(service, _)| service.kind == Kind::Action) {
+        return None;
+    }
     let key = method.and_then(|(_, method)| method.key.as_ref()?.read(&call.payload).ok());
-    match key {
+    Some(match key {
         Some(id) => format!("{}\0{}", call.service, id.as_str()),
         None => call.service.clone(),
-    }
+    })
 }
 
 async fn run_lane(outbox: Arc<Outbox>, address: Address, target: String) {

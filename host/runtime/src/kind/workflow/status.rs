@@ -1,0 +1,77 @@
+//! What the host knows of a workflow's status without running its code.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use crate::history::{History, HistoryStep};
+use crate::registry::Method;
+use stead_common::limits::REPLAY_BATCH_BYTES;
+use stead_common::{Address, Code, Message, Seq};
+use stead_journal::{Journal, StoreError};
+use stead_proto::workflow::v1::{
+    Completed, Started, State, Status, StepCompleted, StepScheduled, Terminated,
+};
+
+const STATUS: &str = "stead.workflow.v1.Status";
+
+/// The status of a workflow that has ended with event `last`, which its code can restore in place
+/// of a replay. None if it has not ended there.
+pub async fn ended_status(
+    journal: &Journal,
+    address: &Address,
+    last: Seq,
+) -> Result<Option<Message>, StoreError> {
+    if last == Seq::ZERO {
+        return Ok(None);
+    }
+    let page = journal.events(address, last, 1, REPLAY_BATCH_BYTES).await?;
+    let Some(end) = page.events.first().and_then(|stored| end_of(&stored.event)) else {
+        return Ok(None);
+    };
+    let Completed { code, message, result, at_ms: ended_ms } = end;
+    let state = if code == 0 { State::Completed } else { State::Failed }.into();
+    let mut status = Status { state, code, message, result, ended_ms, ..Status::default() };
+    let mut compensations = HashMap::new();
+    // Only a workflow that failed has compensations.
+    let until = if code == 0 { Seq(1) } else { last };
+    let mut history = History::new(journal, address, Seq::ZERO, until);
+    while let Some(HistoryStep::Events(events)) = history.next().await? {
+        for event in events.iter().map(|stored| &stored.event) {
+            if let Some(started) = read::<Started>(event, "Started") {
+                status.started_ms = started.at_ms;
+            } else if let Some(step) = read::<StepScheduled>(event, "StepScheduled") {
+                compensations.extend(step.compensation.then_some((step.step, step.name)));
+            } else if let Some(step) = read::<StepCompleted>(event, "StepCompleted") {
+                status.compensated.extend(compensations.remove(&step.step));
+            }
+        }
+    }
+    Ok(Some(Message::new(STATUS, status.encode_to_vec())))
+}
+
+fn end_of(event: &Message) -> Option<Completed> {
+    read(event, "Completed").or_else(|| {
+        let Terminated { message, at_ms } = read(event, "Terminated")?;
+        Some(Completed { code: Code::Aborted.number(), message, result: None, at_ms })
+    })
+}
+
+fn read<M: prost::Message + Default>(event: &Message, name: &str) -> Option<M> {
+    let is_named = event.type_name.strip_prefix("stead.workflow.v1.") == Some(name);
+    is_named.then(|| M::decode(&*event.data).ok()).flatten()
+}
+
+/// The reply of a workflow whose code crashes, with that fact. None unless the reply is the status
+/// of a running workflow. Callers are told nothing of a module's internals.
+pub fn with_crash(method: &Method, reply: &Bytes) -> Option<Bytes> {
+    if method.descriptor.output().full_name() != STATUS {
+        return None;
+    }
+    let status = Status::decode(&**reply).ok().filter(|status| status.state() == State::Running)?;
+    let message = "the workflow's code crashed, and cannot continue until a fix is deployed; \
+                   `stead logs` shows why";
+    let status = Status { code: Code::Internal.number(), message: message.into(), ..status };
+    Some(status.encode_to_vec().into())
+}
