@@ -56,16 +56,22 @@ export function story(events) {
   return told;
 }
 
+// The code has crashed if the newest crash is younger than the newest event.
+function withCrash(told, entity, events) {
+  const isStuck = told.state === 'running' && entity.lastCrash && Date.parse(entity.lastCrash.time) >= timeOf(events.at(-1) ?? {});
+  return isStuck ? { ...told, hasCrashed: true } : told;
+}
+
 const Waiting = ({ rows }) => rows.map((row, at) => html`${at > 0 && ', '}${row.due
   ? html`a signal, or <${Time} at=${row.due} />`
   : html`${row.name}${row.attempts > 1 && ` (attempt ${row.attempts})`}`}`);
 
-export const State = ({ told }) => html`<span class=${`state-${told.state}`}>${told.state}</span>`;
+export const State = ({ told }) => html`<span class=${`state-${told.state}`}>${told.state}</span>${told.hasCrashed && html` <span class="is-fault">its code crashes</span>`}`;
 
 function Row({ entity }) {
   const from = Math.max(1, Number(entity.seq) - TAIL + 1);
   const tail = useData((signal) => ask('ListEvents', { entityType: entity.journal, id: entity.id, from, pageSize: TAIL }, signal), [entity.seq]);
-  const told = tail.data && story(tail.data.events);
+  const told = tail.data && withCrash(story(tail.data.events), entity, tail.data.events);
   return html`<tr>
     <td><a class="name" href=${to('workflows', entity.journal, entity.id)}>${entity.id}</a></td>
     <td>${told && html`<${State} told=${told} />`}</td>
@@ -134,7 +140,7 @@ export function Workflow({ parts: [type, id] }) {
   };
   return html`<${Head} title=${id} copied="id" before=${html`<a href=${to('workflows')}>Workflows</a> / ${shortName(type)}`} />
     <${Loaded} ...${found}>${({ entity, events, nextFrom }) => {
-      const told = story(events);
+      const told = withCrash(story(events), entity, events);
       return html`
         <div class="facts"><${State} told=${told} />
           ${told.waiting?.length > 0 && html`<span>waits for <${Waiting} rows=${told.waiting} /></span>`}

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import uuid
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -488,3 +490,38 @@ def test_a_query_with_code_sees_the_result() -> None:
 def test_an_event_that_is_unknown_is_an_error_that_names_it() -> None:
     with pytest.raises(ValueError, match=r"test\.Unheard"):
         live(Long).apply([Encoded("test.Unheard", b"")])
+
+
+@pytest.mark.parametrize(("first", "wanted"), [(Code.DEADLINE_EXCEEDED, True), (Code.UNAVAILABLE, False)])
+def test_a_step_is_undone_if_an_attempt_before_its_rejection_may_have_taken_effect(first: Code, wanted: bool) -> None:
+    codes = [first, Code.ALREADY_EXISTS]
+    flow = long().answering(to("First"), lambda note: refuses(codes.pop(0))(note)).answering(to("UndoFirst"), says(""))
+    flow.send(begin())
+    flow.advance(1)
+    assert (flow.status.code, "UndoFirst" in flow.calls) == (Code.ALREADY_EXISTS, wanted)
+
+
+class Ticket(Workflow, service("Ticket"), journal="ticket"):
+    async def run(self, ctx: WorkflowContext, request: Note) -> Note:
+        ticket = Note(text=f"{uuid.uuid4()} {datetime.now(UTC).timestamp()}")
+        await ctx.step("first", to("First")(ticket))
+        await ctx.sleep(1)
+        return ticket
+
+
+def test_uuids_and_times_are_the_same_in_a_replay_and_uuids_differ_between_workflows() -> None:
+    def ticket(entity_id: str) -> str:
+        sent: list[Note] = []
+        flow = scenario(Ticket, entity_id).answering(to("First"), lambda note: sent.append(note) or note).advance(7)
+        flow.send(begin())
+        assert [flow.advance(1).result()] == sent
+        return sent[0].text
+
+    assert ticket("a") != ticket("b")
+    assert ticket("a").endswith(" 7.0")
+
+
+def test_a_workflow_that_has_ended_needs_only_its_status() -> None:
+    instance, status = live(Long), Status(state=State.FAILED, code=9, compensated=["gone"], started_ms=1, ended_ms=2)
+    instance.restore(encoded(status))
+    assert instance.status() == status

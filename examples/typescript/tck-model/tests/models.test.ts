@@ -1,6 +1,6 @@
 // The models without a host.
 
-import { Code } from "@stead/sdk";
+import { Code, Rejection } from "@stead/sdk";
 import { actionScenario, effect, effectSync, foldView, noTimer, scenario, timer, valueScenario, workflowScenario } from "@stead/sdk/testing";
 import { expect, test } from "vitest";
 import { Acting, Passing } from "../src/action.js";
@@ -100,7 +100,22 @@ test("a view counts events", () => {
   expect(foldView(view, "e", Persisted({ value: "A" }), Persisted({ value: "B" }))).toEqual({ id: "e", text: "AB", events: 2n });
 });
 
-test("a workflow undoes what it did when a step is refused", async () => {
+test.each([
+  [[Code.FailedPrecondition], ["step 0"]],
+  [[Code.Unavailable, Code.AlreadyExists], ["step 0"]],
+  [[Code.DeadlineExceeded, Code.AlreadyExists], ["step 1", "step 0"]],
+])("after attempts that end with %j, a workflow undoes %j", async (codes, undone) => {
+  const left = [...codes];
+  const flow = workflowScenario(Steps, "f").answering(EventSourcedTwo.call, ({ id, actions }) => {
+    if (id === "b" && actions.length === 0) throw new Rejection(left.shift()!, "no");
+    return {};
+  });
+  await flow.send(FlowModel.start({ id: "f", steps: ["a", "b"].map((id) => ({ id, undo: [emit("undone")], retries: 1 })) }));
+  await flow.advance(1000);
+  expect(flow.status).toMatchObject({ code: codes.at(-1), compensated: undone });
+});
+
+test("a workflow takes one step after the other", async () => {
   const step = (id: string, actions: RequestAction[]) => ({ id, actions, undo: [emit("undone")], retries: 0 });
   const seen: string[] = [];
   const flow = workflowScenario(Steps, "f").answering(EventSourcedTwo.call, ({ id, actions }) => {

@@ -82,8 +82,8 @@ export class WorkflowContext {
    * Calls another function: `await ctx.step("charge", Account.charge({ .. }))`. The result is stored before the code continues;
    * a step that has a result is never called again.
    *
-   * After UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED, INTERNAL, UNKNOWN, CANCELLED or UNIMPLEMENTED the call is
-   * tried again; for an entity, all attempts together take effect once. Any other failure is thrown at once, as a Rejection.
+   * The call is retried if its target is unreachable, not deployed, overloaded, too slow or crashes; for an entity, all attempts
+   * together take effect once. A Rejection is thrown at once, unless its code is UNAVAILABLE or ABORTED.
    *
    * `name` is shown in the status. It MUST not change while workflows with this step run.
    */

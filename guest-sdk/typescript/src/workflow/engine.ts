@@ -5,6 +5,7 @@
 // Where the code has to run until it waits for something, a generator here yields. `guest/` then runs its queue of promises, and
 // a test waits for the one of Node.
 
+import { Ambient, seedOf, useAmbient, within } from "../ambient.js";
 import type { Call } from "../call.js";
 import type { Message } from "../contract.js";
 import { type Any, pack } from "../protobuf/google.js";
@@ -12,7 +13,7 @@ import type { MessageType } from "../protobuf/types.js";
 import { Random } from "../random.js";
 import { Code, fromRecord, Rejection } from "../rejection.js";
 import { WorkflowContext } from "./ctx.js";
-import { Compensating, Completed, type HistoryEvent, type Started, State, type Status } from "./messages.js";
+import { Compensating, Completed, type HistoryEvent, type Started, State, type Status, type StepCompleted } from "./messages.js";
 import { encoded, mayPass, RETRY_FOR_EVER, Run, type StepWait } from "./run.js";
 
 /** The most events of a workflow. */
@@ -42,6 +43,8 @@ export class Engine {
     state: State.STATE_UNSPECIFIED, waitingFor: [], code: 0, message: "", compensated: [], startedMs: 0n, endedMs: 0n, retrying: [],
   };
   private events = 0;
+  /** The language's own clock and random numbers. */
+  private ambient = new Ambient(0, 0n);
   /** Events of a command that led to nothing yet, and their bytes: the parts of a reply. */
   private causes = 0;
   private causeBytes = 0;
@@ -57,6 +60,11 @@ export class Engine {
 
   get state(): State {
     return this.status.state;
+  }
+
+  /** Takes the status of a workflow that has ended, in place of its events. */
+  restoreEnded(status: Status): void {
+    Object.assign(this.status, status);
   }
 
   /** Applies a new event; returns the events that the code asks for next. */
@@ -111,6 +119,7 @@ export class Engine {
       case "stead.workflow.v1.Started":
         run.nowMs = event.atMs;
         run.random = new Random(event.seed);
+        this.ambient = new Ambient(0, event.seed ^ seedOf(run.service, run.entityId));
         run.key = `${run.service}/${event.atMs.toString(16)}-${event.seed.toString(16)}`;
         this.status.state = State.RUNNING;
         this.status.startedMs = event.atMs;
@@ -126,7 +135,7 @@ export class Engine {
       }
       case "stead.workflow.v1.StepFailed": {
         const step = this.step(event.step);
-        if (step) [step.pausing, step.failure] = [true, event];
+        if (step) [step.pausing, step.failure, step.uncertain] = [true, event, step.uncertain || !event.withoutEffect];
         run.setTimer("retry", event.step, event.retryAtMs);
         goesOn = false;
         break;
@@ -138,7 +147,8 @@ export class Engine {
         const reply = joined([...step.parts, event.reply]);
         step.parts = [];
         const outcome = event.code === 0 ? { reply } : { rejection: fromRecord({ code: event.code, message: event.message, details: [] }) };
-        finish(step, outcome, event.rejected);
+        this.ambient.nowMs = Number(run.nowMs);
+        within(this.ambient, () => finish(step, outcome, event));
         if (step.undoes !== undefined) this.status.compensated.push(step.name);
         run.woken.push(() => step.settle(outcome));
         break;
@@ -192,9 +202,15 @@ export class Engine {
     }
     if (!run.isOpen) return;
     const mark = run.mark();
-    this.begin();
-    for (const wake of run.woken.splice(0)) wake();
-    yield;
+    this.ambient.nowMs = Number(run.nowMs);
+    const previous = useAmbient(this.ambient);
+    try {
+      this.begin();
+      for (const wake of run.woken.splice(0)) wake();
+      yield;
+    } finally {
+      useAmbient(previous);
+    }
     const excess = run.excess(mark, this.causes, this.causeBytes);
     if (excess) {
       run.close();
@@ -301,13 +317,12 @@ export class Engine {
   }
 }
 
-/** `rejected`: the function itself has refused, so nothing happened. */
-function finish(step: StepWait, outcome: NonNullable<StepWait["outcome"]>, rejected: boolean): void {
+function finish(step: StepWait, outcome: NonNullable<StepWait["outcome"]>, { rejected, uncertain }: StepCompleted): void {
   step.pausing = false;
   if (typeof step.undo === "function") {
     step.undo = "reply" in outcome ? step.undo(outcome.reply) : undefined;
-  } else if ("rejection" in outcome && ((rejected && step.attempt === 1) || !mayPass(outcome.rejection.code))) {
-    // Otherwise an attempt before this one may have taken effect.
+  } else if ("rejection" in outcome && !uncertain && ((rejected && step.attempt === 1) || !mayPass(outcome.rejection.code))) {
+    // Older histories never say `uncertain`: there the last attempt decides.
     step.undo = undefined;
   }
   step.outcome = outcome;

@@ -12,7 +12,7 @@ import {
   Cancelled, End, type HistoryEvent, Signalled, Started, State, Status, StepCompleted, StepFailed, StepReplyPart, StepResult,
   Terminated, TimerFired,
 } from "./messages.js";
-import { decoded, encoded, pauseAfter, scheduled } from "./run.js";
+import { decoded, encoded, mayPass, pauseAfter, scheduled } from "./run.js";
 
 /** The method under which the host sends the results of steps. */
 export const RESULT = "stead.Result";
@@ -58,8 +58,9 @@ export class WorkflowEntity implements Entity {
     return this.engine.current();
   }
 
-  restore(): void {
-    throw "a workflow has no snapshots";
+  restore({ typeName, data }: Message): void {
+    if (typeName !== Status.$type) throw "a workflow has no snapshots";
+    this.engine.restoreEnded(Status.decode(data));
   }
 
   *apply(events: readonly Message[]): Generator<void, void> {
@@ -160,20 +161,22 @@ export class WorkflowEntity implements Entity {
   }
 
   /** The events for the result of an attempt; none if it is too late. */
-  private resulted({ token, code, message, reply, rejected }: StepResult, atMs: bigint): HistoryEvent[] {
+  private resulted({ token, code, message, reply, rejected, repeated }: StepResult, atMs: bigint): HistoryEvent[] {
     const [number, attempt] = token.split(".").map(Number) as [number, number];
     const step = this.engine.run.waits.get(number);
     if (step?.kind !== "step" || step.outcome || step.pausing || step.attempt !== attempt) return [];
     const isFull = this.engine.isFull() && this.engine.state === State.RUNNING;
     const pause = code === 0 || isFull ? undefined : pauseAfter(step.retry, attempt, code, rejected);
-    if (pause !== undefined) return [StepFailed({ step: number, attempt, code, message, retryAtMs: atMs + pause })];
+    const withoutEffect = !repeated && (rejected || !mayPass(code));
+    if (pause !== undefined) return [StepFailed({ step: number, attempt, code, message, retryAtMs: atMs + pause, withoutEffect })];
     const events: HistoryEvent[] = [];
     let at = 0;
     for (; reply.length - at > PART_BYTES_MAX; at += PART_BYTES_MAX) {
       events.push(StepReplyPart({ step: number, data: reply.slice(at, at + PART_BYTES_MAX) }));
     }
     const { service, method } = step.call;
-    events.push(StepCompleted({ step: number, code, message, reply: reply.slice(at), atMs, rejected, service, method }));
+    const uncertain = code !== 0 && (step.uncertain || !withoutEffect);
+    events.push(StepCompleted({ step: number, code, message, reply: reply.slice(at), atMs, rejected, service, method, uncertain }));
     return events;
   }
 

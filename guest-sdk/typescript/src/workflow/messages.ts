@@ -63,6 +63,7 @@ export interface StepResult {
   message: string;
   reply: Uint8Array;
   rejected: boolean;
+  repeated: boolean;
 }
 export const StepResult = /* @__PURE__ */ message<StepResult, "stead.workflow.v1.StepResult">("stead.workflow.v1.StepResult", () => [
   [1, "token", "string"],
@@ -70,6 +71,7 @@ export const StepResult = /* @__PURE__ */ message<StepResult, "stead.workflow.v1
   [3, "message", "string"],
   [4, "reply", "bytes"],
   [5, "rejected", "bool"],
+  [6, "repeated", "bool"],
 ]);
 
 export interface End {
@@ -111,6 +113,7 @@ export interface StepFailed {
   code: number;
   message: string;
   retryAtMs: bigint;
+  withoutEffect: boolean;
 }
 export const StepFailed = /* @__PURE__ */ message<StepFailed, "stead.workflow.v1.StepFailed">("stead.workflow.v1.StepFailed", () => [
   [1, "step", "uint32"],
@@ -118,6 +121,7 @@ export const StepFailed = /* @__PURE__ */ message<StepFailed, "stead.workflow.v1
   [3, "code", "uint32"],
   [4, "message", "string"],
   [5, "retryAtMs", "uint64"],
+  [6, "withoutEffect", "bool"],
 ]);
 
 export interface StepReplyPart {
@@ -138,6 +142,7 @@ export interface StepCompleted {
   rejected: boolean;
   service: string;
   method: string;
+  uncertain: boolean;
 }
 export const StepCompleted = /* @__PURE__ */ message<StepCompleted, "stead.workflow.v1.StepCompleted">("stead.workflow.v1.StepCompleted", () => [
   [1, "step", "uint32"],
@@ -148,6 +153,7 @@ export const StepCompleted = /* @__PURE__ */ message<StepCompleted, "stead.workf
   [6, "rejected", "bool"],
   [7, "service", "string"],
   [8, "method", "string"],
+  [9, "uncertain", "bool"],
 ]);
 
 export interface TimerSet {

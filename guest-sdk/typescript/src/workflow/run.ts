@@ -37,6 +37,8 @@ export interface StepWait {
   pausing: boolean;
   /** Why the last attempt failed, and when the next begins. */
   failure: StepFailed | undefined;
+  /** An attempt that failed may have taken effect. */
+  uncertain?: boolean;
   /** The beginning of a reply that comes in parts. */
   parts: Uint8Array[];
   outcome: StepOutcome | undefined;

@@ -44,9 +44,9 @@ class WorkflowContext:
         stored before the code continues; a step that has a result is never called again. Raises `Rejected` if the
         step fails.
 
-        After UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED, INTERNAL, UNKNOWN, CANCELLED or UNIMPLEMENTED
-        the call is tried again; for an entity, all attempts together take effect once. Any other failure is the step's
-        result at once. `retries` and the first `pause` between them change how often: each further pause is twice as
+        The call is retried if its target is unreachable, not deployed, overloaded, too slow or crashes; for an entity,
+        all attempts together take effect once. A rejection is the step's result at once, unless its code is UNAVAILABLE
+        or ABORTED. `retries` and the first `pause` between attempts change how often: each further pause is twice as
         long, up to a minute. The default is 9 times, with pauses from 100 ms to 30 s. `timeout` limits each attempt
         (30 s).
 

@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
+from stead._ambient import Ambient, seed_of
 from stead.message import Message, encode
 from stead.rejection import Code, Rejected
 from stead.wellknown import Any as AnyMessage
@@ -39,6 +40,8 @@ class Engine:
         self.code: Coroutine[Any, Any, Message | None] | None = None
         self.status_so_far = v1.Status()
         self.events = 0
+        #: The language's own clock and random numbers.
+        self.ambient = Ambient(0, 0)
         #: Events of a command that led to nothing yet, and their bytes: the parts of a reply.
         self.causes = (0, 0)
         #: In a replay: events that the code asked for and that were not compared with stored ones yet.
@@ -82,6 +85,13 @@ class Engine:
             raise ValueError(_strayed(_described(self.unconfirmed[0]), _NOTHING))
 
     def _advance(self, event: Message) -> list[Message]:
+        if isinstance(event, v1.Started):
+            self.ambient = Ambient(0, event.seed ^ seed_of(self.run.service, self.run.entity_id))
+        self.ambient.now_ms = getattr(event, "at_ms", self.run.now_ms)
+        with self.ambient:
+            return self._apply(event)
+
+    def _apply(self, event: Message) -> list[Message]:
         self.events += 1
         self.causes = (self.causes[0] + 1, self.causes[1] + len(encode(event)))
         goes_on = True
@@ -100,6 +110,7 @@ class Engine:
             case v1.StepFailed(step=number):
                 if step := self.run.step(number):
                     step.pausing, step.failure = True, event
+                    step.uncertain |= not event.without_effect
                 self.run.set_timer(RETRY, number, event.retry_at_ms)
                 goes_on = False
             case v1.StepCompleted(step=number, code=code):
@@ -107,7 +118,7 @@ class Engine:
                 if step := self.run.step(number):
                     reply = step.parts + event.reply
                     step.parts = b""
-                    step.end(Rejected(Code(code), event.message) if code else reply, event.rejected)
+                    step.end(Rejected(Code(code), event.message) if code else reply, event)
                     if step.undoes is not None:
                         self.status_so_far.compensated.append(step.name)
             case v1.TimerFired(step=number, at_ms=at_ms):

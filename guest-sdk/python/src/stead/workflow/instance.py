@@ -11,7 +11,7 @@ from stead.message import DecodeError, Message, decode, encode
 from stead.rejection import Code, Rejected
 from stead.workflow import v1
 from stead.workflow.engine import EVENT_BYTES_MAX, Engine
-from stead.workflow.run import DUE, RETRY, Signal, Sleep, Step, scheduled
+from stead.workflow.run import DUE, RETRY, Signal, Sleep, Step, may_pass, scheduled
 from stead.workflow.v1 import State
 
 if TYPE_CHECKING:
@@ -39,7 +39,11 @@ class WorkflowInstance:
         self.engine = Engine(function, entity_id)
 
     def restore(self, state: Encoded) -> None:
-        raise ValueError("a workflow has no snapshots")
+        """Takes the status of a workflow that has ended, in place of its events."""
+        statuses: dict[str, type[Message]] = {v1.Status.__type_name__: v1.Status}
+        status = read(statuses, state, "a workflow has no snapshots: one")
+        assert isinstance(status, v1.Status)
+        self.engine.status_so_far = status
 
     def apply(self, events: list[Encoded]) -> None:
         for event in events:
@@ -148,6 +152,7 @@ class WorkflowInstance:
         if step is None or step.result is not None or step.pausing or step.attempt != int(attempt):
             return []
         full = self.engine.is_full and self.engine.state == State.RUNNING
+        without_effect = not result.repeated and (result.rejected or not may_pass(Code(result.code)))
         if result.code and not full:
             pause_ms = step.retrying.next_pause_ms(step.attempt, Code(result.code), result.rejected)
             if pause_ms is not None:
@@ -157,6 +162,7 @@ class WorkflowInstance:
                     code=result.code,
                     message=result.message,
                     retry_at_ms=now_ms + pause_ms,
+                    without_effect=without_effect,
                 )
                 return [failed]
         events: list[Message] = []
@@ -173,6 +179,7 @@ class WorkflowInstance:
             rejected=result.rejected,
             service=step.call.service,
             method=step.call.method,
+            uncertain=result.code != 0 and (step.uncertain or not without_effect),
         )
         return [*events, completed]
 

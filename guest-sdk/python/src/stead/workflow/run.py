@@ -10,7 +10,7 @@ from stead._contract import AfterMs, Effect, Entry, Target, Timer, TimerChange
 from stead.call import IDEMPOTENCY_KEY, RESULT_TO
 from stead.message import Message, encode
 from stead.rejection import Code, Rejected
-from stead.workflow.v1 import StepFailed, StepScheduled, TimerSet
+from stead.workflow.v1 import StepCompleted, StepFailed, StepScheduled, TimerSet
 
 #: The host takes so many events, effects and timers, each, from one command.
 EVENTS_PER_COMMAND_MAX = 1_000
@@ -76,6 +76,8 @@ class Step:
     pausing: bool = False
     #: Why the last attempt failed, and when the next begins.
     failure: StepFailed | None = None
+    #: An attempt that failed may have taken effect.
+    uncertain: bool = False
     #: The beginning of a reply that comes in parts.
     parts: bytes = b""
     result: bytes | Rejected | None = None
@@ -83,15 +85,14 @@ class Step:
     #: The number of the step that this one undoes.
     undoes: int | None = None
 
-    def end(self, result: bytes | Rejected, rejected: bool) -> None:
-        """`rejected`: the function itself has refused, so nothing happened."""
+    def end(self, result: bytes | Rejected, completed: StepCompleted) -> None:
         self.pausing = False
         self.call = Target(self.call.service, self.call.method, b"", [])
         if callable(self.undo):
             self.undo = self.undo(result) if isinstance(result, bytes) else None
-        elif isinstance(result, Rejected):
-            # An attempt before this one may have taken effect.
-            if (rejected and self.attempt == 1) or not may_pass(result.code):
+        elif isinstance(result, Rejected) and not completed.uncertain:
+            # Older histories never say `uncertain`: there the last attempt decides.
+            if (completed.rejected and self.attempt == 1) or not may_pass(result.code):
                 self.undo = None
         self.result = result
 

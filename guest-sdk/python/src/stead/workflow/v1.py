@@ -41,6 +41,7 @@ class StepResult(Message, name="stead.workflow.v1.StepResult"):
     message: str = field(3, "string")
     reply: bytes = field(4, "bytes")
     rejected: bool = field(5, "bool")
+    repeated: bool = field(6, "bool")
 
 
 class End(Message, name="stead.workflow.v1.End"):
@@ -68,6 +69,7 @@ class StepFailed(Message, name="stead.workflow.v1.StepFailed"):
     code: int = field(3, "uint32")
     message: str = field(4, "string")
     retry_at_ms: int = field(5, "uint64")
+    without_effect: bool = field(6, "bool")
 
 
 class StepReplyPart(Message, name="stead.workflow.v1.StepReplyPart"):
@@ -84,6 +86,7 @@ class StepCompleted(Message, name="stead.workflow.v1.StepCompleted"):
     rejected: bool = field(6, "bool")
     service: str = field(7, "string")
     method: str = field(8, "string")
+    uncertain: bool = field(9, "bool")
 
 
 class TimerSet(Message, name="stead.workflow.v1.TimerSet"):
