@@ -38,6 +38,12 @@ pub async fn pinpoint(
         Ok(instance) => instance,
         Err(failure) => return unreadable(&last, failure),
     };
+    if service.kind == Kind::Workflow
+        && let Some(status) = workflow::ended_status(journal, address, newest).await?
+        && service.instantiate(address).is_ok_and(|mut ended| ended.restore(&status).is_ok())
+    {
+        return Ok(None);
+    }
     if let Some(state) = state {
         let restored = instance.restore(state);
         return restored.map_or_else(|failure| unreadable(&last, failure), |()| Ok(None));
