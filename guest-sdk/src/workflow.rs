@@ -3,8 +3,10 @@
 //! The code runs until it waits for a step, a time or a signal. Every result is stored as an event.
 //! To restore a lost instance, the SDK runs the code again and gives it the stored results. So the
 //! code MUST ask for the same things in the same order when it is given the same results. It takes
-//! the time, random numbers and results of other functions only from [`Ctx`], and never depends on
-//! statics or on the order of a `HashMap`. If the code asks for another step than the stored one,
+//! the results of other functions only from [`Ctx`], and never depends on statics or on the order of
+//! a `HashMap`.
+//!
+//! If the code asks for another step than the stored one,
 //! after a change for example, the workflow cannot be activated, and the error names the step.
 //!
 //! A workflow has at most 10,000 events: a step takes two, and each further attempt two more. At
@@ -36,6 +38,9 @@ pub trait Workflow: 'static {
     /// The result, which the status shows.
     type Output: Name + Default;
 
+    /// The names that the code gives to [`Ctx::patched`].
+    const MARKERS: &'static [&'static str] = &[];
+
     /// Runs the workflow. If it returns an error, the compensations of its steps are called, newest
     /// first, each until it succeeds.
     fn run(
@@ -63,5 +68,14 @@ const MESSAGE_BYTES_MAX: usize = 4 << 10;
 /// The most signals that are kept until the code waits for them.
 const SIGNALS_KEPT_MAX: usize = 1_000;
 
+/// The rules of new workflows, as `Started` explains them.
+const RULES: u32 = 1;
+
+/// The most markers of a workflow, and the most bytes of each: together they fit into any event.
+const MARKERS_MAX: usize = 100;
+const MARKER_BYTES_MAX: usize = 100;
+
+#[cfg(test)]
+mod cases;
 #[cfg(test)]
 mod tests;

@@ -454,11 +454,11 @@ class Stubborn(Workflow, service("Stubborn"), journal="stubborn"):
         return Note()
 
 
-def test_code_that_waits_while_it_is_cancelled_ends_all_the_same() -> None:
-    flow = scenario(Stubborn, "one")
+def test_code_that_is_cancelled_runs_the_steps_of_its_finally() -> None:
+    flow = scenario(Stubborn, "one").answering(to("First"), says(""))
     flow.send(begin())
     flow.send(end("stead.Cancel"))
-    assert (flow.status.state, flow.calls) == (State.FAILED, [])
+    assert (flow.status.state, flow.status.code, flow.calls) == (State.FAILED, Code.CANCELLED, ["First"])
 
 
 def test_a_query_with_code_sees_the_result() -> None:

@@ -133,6 +133,16 @@ impl<W: Workflow> WorkflowScenario<W> {
         &self.journal
     }
 
+    /// Continues with these events in place of its own.
+    #[cfg(test)]
+    pub(crate) fn load(&mut self, journal: Vec<EncodedMessage>) {
+        self.live = WorkflowInstance::new(self.service, &self.id);
+        for event in &journal {
+            self.live.apply(&event.type_name, &event.data).expect("a stored event is replayed");
+        }
+        self.journal = journal;
+    }
+
     /// The number of stored events.
     pub fn events(&self) -> usize {
         self.journal.len()

@@ -14,6 +14,7 @@ use crate::outcome::whole_ms;
 use crate::random::split_mix;
 use crate::rejection::{Code, Rejection};
 use crate::workflow::run::{Awaited, Retry, Shared, StepWait, TimerKind, Undo, Wait};
+use crate::workflow::{MARKER_BYTES_MAX, MARKERS_MAX};
 
 /// A workflow as its code sees it.
 #[derive(Clone)]
@@ -28,7 +29,7 @@ impl Ctx {
     /// crashes; for an entity, all attempts together take effect once. A rejection is the step's
     /// result at once, unless its code is UNAVAILABLE or ABORTED.
     ///
-    /// `name` is shown in the status. It MUST not change while workflows with this step run.
+    /// `name` is shown in the status. To change it while workflows run, see [`Ctx::patched`].
     pub fn step<R>(&self, name: &str, call: Call<R>) -> Step<R> {
         Step {
             ctx: self.clone(),
@@ -39,6 +40,7 @@ impl Ctx {
                 undo: Undo::Nothing,
             }),
             number: 0,
+            polls_before: self.0.borrow().polls,
         }
     }
 
@@ -72,6 +74,33 @@ impl Ctx {
         })
     }
 
+    /// Whether the workflow takes the new way at a change of its code. False for one that had passed
+    /// this place before the change was deployed. A workflow always gets the same answer for a name.
+    ///
+    /// # Panics
+    ///
+    /// If the name is not among [`Workflow::MARKERS`](crate::Workflow::MARKERS).
+    pub fn patched(&self, name: &str) -> bool {
+        let mut run = self.0.borrow_mut();
+        assert!(
+            run.declared_markers.contains(&name),
+            "the marker {name:?} is not declared; add it to the workflow's MARKERS"
+        );
+        assert!(
+            name.len() <= MARKER_BYTES_MAX && run.declared_markers.len() <= MARKERS_MAX,
+            "a workflow has at most {MARKERS_MAX} markers of {MARKER_BYTES_MAX} bytes each"
+        );
+        if let Some(&is_new) = run.markers.get(name) {
+            return is_new;
+        }
+        if !run.is_replaying {
+            run.event_markers.push(name.to_owned());
+        }
+        let is_new = run.event_markers.iter().any(|marker| marker == name);
+        run.markers.insert(name.to_owned(), is_new);
+        is_new
+    }
+
     /// The id of this workflow's entity.
     pub fn entity_id(&self) -> String {
         self.0.borrow().entity_id.to_string()
@@ -95,6 +124,7 @@ pub struct Step<R> {
     /// Until it is first polled.
     request: Option<StepRequest<R>>,
     number: u32,
+    polls_before: u64,
 }
 
 struct StepRequest<R> {
@@ -151,6 +181,7 @@ impl<R: Message + Default> Future for Step<R> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let shared = self.ctx.0.clone();
         let mut run = shared.borrow_mut();
+        run.polls += 1;
         if let Some(StepRequest { name, call, retry, undo }) = self.request.take() {
             let step = StepWait::new(name, call.into_untyped(), retry, undo, None);
             self.number = run.schedule(step, Some(cx.waker().clone()));
@@ -186,6 +217,7 @@ impl Future for Sleep {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let shared = self.ctx.0.clone();
         let mut run = shared.borrow_mut();
+        run.polls += 1;
         let Some(number) = self.number else {
             let number = run.wait(Awaited::Sleep { due: false }, Some(cx.waker().clone()));
             let due_ms = run.now_ms.saturating_add(whole_ms(self.duration));
@@ -251,6 +283,7 @@ impl<M: Name + Default> Future for SignalWithin<M> {
 impl<M: Name + Default> Waiting<M> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<M>> {
         let mut run = self.ctx.0.borrow_mut();
+        run.polls += 1;
         let number = match self.number {
             Some(number) => number,
             None => {
@@ -294,6 +327,17 @@ impl<M> Drop for Waiting<M> {
         }
         if let Some(payload) = payload {
             run.kept.push_front((name, payload));
+        }
+    }
+}
+
+// A step that was not polled may have lost a race, but only if something else was polled meanwhile.
+impl<R> Drop for Step<R> {
+    fn drop(&mut self) {
+        let Some(request) = self.request.take() else { return };
+        let Ok(mut run) = self.ctx.0.try_borrow_mut() else { return };
+        if run.rules > 0 && run.polls == self.polls_before {
+            run.dropped_step.get_or_insert(request.name);
         }
     }
 }

@@ -48,6 +48,7 @@ impl<W: Workflow> Engine<W> {
             service: service.name,
             timer_method: service.start.method,
             signals: service.signals,
+            declared_markers: W::MARKERS,
             ..Run::default()
         };
         Self {
@@ -70,9 +71,14 @@ impl<W: Workflow> Engine<W> {
         self.status = status;
     }
 
-    /// Applies a new event; returns the events that the code asks for next.
-    pub fn happened(&mut self, event: &Event) -> Vec<Event> {
+    /// Applies a new event, and adds its markers. Returns the events that the code asks for next.
+    pub fn happened(&mut self, event: &mut Event) -> Vec<Event> {
+        self.run.borrow_mut().is_replaying = false;
+        self.run.borrow_mut().event_markers.clear();
         let asked = self.advance(event);
+        if let Some(markers) = event.markers() {
+            *markers = std::mem::take(&mut self.run.borrow_mut().event_markers);
+        }
         self.events = self.events.saturating_add(u32::try_from(asked.len()).unwrap_or(u32::MAX));
         asked
     }
@@ -82,7 +88,7 @@ impl<W: Workflow> Engine<W> {
     /// # Errors
     ///
     /// The code asks for something else.
-    pub fn replayed(&mut self, event: Event) -> Result<(), String> {
+    pub fn replayed(&mut self, mut event: Event) -> Result<(), String> {
         let derived = match &event {
             Event::Scheduled(scheduled) => scheduled.attempt == 1,
             Event::TimerSet(_) | Event::Compensating(_) | Event::Completed(_) => true,
@@ -97,6 +103,8 @@ impl<W: Workflow> Engine<W> {
         };
         if !derived {
             self.confirmed()?;
+            self.run.borrow_mut().is_replaying = true;
+            self.run.borrow_mut().event_markers = event.markers().cloned().unwrap_or_default();
             let asked = self.advance(&event);
             self.unconfirmed.extend(asked);
             let mut run = self.run.borrow_mut();
@@ -223,6 +231,7 @@ impl<W: Workflow> Engine<W> {
         let mut run = self.run.borrow_mut();
         run.now_ms = started.at_ms;
         run.random = started.seed;
+        run.rules = started.rules;
         run.key = format!("{}/{:x}-{:x}", run.service, started.at_ms, started.seed);
         drop(run);
         self.seed = !started.seed;
@@ -254,8 +263,25 @@ impl<W: Workflow> Engine<W> {
             self.run.borrow_mut().rewind(&mark);
             return self.returned(Err(Rejection::new(Code::ResourceExhausted, excess)));
         }
-        if let Some(result) = result {
-            self.returned(result);
+        let dropped = self.run.borrow_mut().dropped_step.take();
+        match (result, dropped) {
+            (Some(Err(rejection)), _) => self.returned(Err(rejection)),
+            (_, Some(name)) => {
+                self.code = None;
+                self.run.borrow_mut().rewind(&mark);
+                let text = format!("the step \"{name}\" was never awaited, so it was not called");
+                self.returned(Err(Rejection::new(Code::Internal, text)));
+            }
+            (Some(output), None) => self.returned(output),
+            (None, None) => {
+                let run = self.run.borrow();
+                let waits = run.waits.values().any(|wait| wait.awaited.described().is_some());
+                assert!(
+                    waits || self.code.is_none() || run.rules == 0,
+                    "the workflow's code awaits something that never comes: it can await only \
+                     steps, sleeps and signals of its context"
+                );
+            }
         }
     }
 
@@ -364,6 +390,15 @@ impl<W: Workflow> Engine<W> {
         self.status.ended_ms = completed.at_ms;
     }
 
+    pub fn markers(&self) -> v1::Markers {
+        let run = self.run.borrow();
+        let old = run.markers.iter().filter(|(_, is_new)| !**is_new);
+        v1::Markers {
+            declared: W::MARKERS.iter().map(|&name| name.to_owned()).collect(),
+            old: old.map(|(name, _)| name.clone()).collect(),
+        }
+    }
+
     /// The status for callers.
     pub fn status(&self) -> v1::Status {
         let run = self.run.borrow();
@@ -451,7 +486,8 @@ impl Awaited {
 fn strayed(asked: &str, stored: &str) -> String {
     format!(
         "the workflow's code asks {asked} where its history asked {stored}: the code has changed, or does \
-         not ask for the same each time it runs; deploy a module with the earlier order of steps"
+         not ask for the same each time it runs; deploy a module with the earlier order of steps, and put \
+         the change behind `ctx.patched`"
     )
 }
 

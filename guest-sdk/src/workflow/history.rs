@@ -37,6 +37,24 @@ impl Event {
         }
     }
 
+    /// None unless the code continues after this event.
+    pub fn markers(&mut self) -> Option<&mut Vec<String>> {
+        match self {
+            Self::Started(event) => Some(&mut event.markers),
+            Self::Stepped(event) => Some(&mut event.markers),
+            Self::TimerFired(event) => Some(&mut event.markers),
+            Self::Signalled(event) => Some(&mut event.markers),
+            Self::Cancelled(event) => Some(&mut event.markers),
+            Self::Scheduled(_)
+            | Self::Failed(_)
+            | Self::ReplyPart(_)
+            | Self::TimerSet(_)
+            | Self::Terminated(_)
+            | Self::Compensating(_)
+            | Self::Completed(_) => None,
+        }
+    }
+
     /// For error messages.
     pub fn described(&self) -> String {
         match self {

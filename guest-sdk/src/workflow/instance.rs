@@ -19,7 +19,7 @@ use crate::workflow::v1::{
     Cancelled, End, Signalled, Started, State, Status, StepCompleted, StepFailed, StepReplyPart,
     StepResult, Terminated, TimerFired,
 };
-use crate::workflow::{EVENT_BYTES_MAX, Progress, SIGNALS_KEPT_MAX, Workflow};
+use crate::workflow::{EVENT_BYTES_MAX, Progress, RULES, SIGNALS_KEPT_MAX, Workflow};
 
 /// The method under which the host sends the results of steps.
 pub const RESULT: &str = "stead.Result";
@@ -27,6 +27,9 @@ pub const RESULT: &str = "stead.Result";
 /// The methods with which the host ends a workflow for an operator.
 pub const CANCEL: &str = "stead.Cancel";
 pub const TERMINATE: &str = "stead.Terminate";
+
+/// The method with which the host asks for the markers.
+const MARKERS: &str = "stead.Markers";
 
 /// The bytes of a reply or a request that fit into one event, beside its other fields.
 const PART_BYTES_MAX: usize = EVENT_BYTES_MAX - 16 * 1024;
@@ -83,7 +86,13 @@ impl<W: Workflow> WorkflowInstance<W> {
             (start.check)(payload)?;
             check_size(payload)?;
             let (input, seed) = (payload.to_vec(), command.invocation.seed);
-            let started = Event::Started(Started { input, at_ms: now_ms, seed });
+            let started = Event::Started(Started {
+                input,
+                at_ms: now_ms,
+                seed,
+                rules: RULES,
+                markers: Vec::new(),
+            });
             return Ok((vec![started], start.answer));
         }
         let signal = self.service.signals.iter().find(|signal| signal.method == method);
@@ -94,14 +103,16 @@ impl<W: Workflow> WorkflowInstance<W> {
         check_size(payload)?;
         self.takes_signals()?;
         let (name, payload) = (method.to_owned(), payload.to_vec());
-        let signalled = Signalled { name, payload, at_ms: now_ms };
+        let signalled = Signalled { name, payload, at_ms: now_ms, markers: Vec::new() };
         Ok((vec![Event::Signalled(signalled)], signal.answer))
     }
 
     /// None if it is being undone already.
     fn cancelled(&self, message: String, at_ms: u64) -> Result<Option<Event>, Rejection> {
         match self.engine.state() {
-            State::Running => Ok(Some(Event::Cancelled(Cancelled { message, at_ms }))),
+            State::Running => {
+                Ok(Some(Event::Cancelled(Cancelled { message, at_ms, markers: Vec::new() })))
+            }
             State::Compensating => Ok(None),
             State::Unspecified => Err(self.absent()),
             State::Completed | State::Failed => Err(self.over()),
@@ -181,6 +192,7 @@ impl<W: Workflow> WorkflowInstance<W> {
             uncertain: code != 0 && (step.uncertain || !without_effect),
             service: step.call.service.to_string(),
             method: step.call.method.to_string(),
+            markers: Vec::new(),
         }));
         events
     }
@@ -195,7 +207,11 @@ impl<W: Workflow> WorkflowInstance<W> {
             }
             (Awaited::Sleep { due: false }, TimerKind::Due)
             | (Awaited::Signal { payload: None, limited: true, due: false, .. }, TimerKind::Due) => {
-                Some(Event::TimerFired(TimerFired { step: number, at_ms: now_ms }))
+                Some(Event::TimerFired(TimerFired {
+                    step: number,
+                    at_ms: now_ms,
+                    markers: Vec::new(),
+                }))
             }
             (Awaited::Step(_) | Awaited::Sleep { .. } | Awaited::Signal { .. }, _) => None,
         }
@@ -245,6 +261,10 @@ impl<W: Workflow> Entity for WorkflowInstance<W> {
 
     fn handle(&mut self, command: Command) -> Result<Handled, Rejection> {
         self.engine.confirmed().map_err(|fault| Rejection::new(Code::Internal, fault))?;
+        if &*command.method == MARKERS {
+            let answer = Answer::Reply(self.engine.markers().encode_to_vec());
+            return Ok(Handled { answer, ..Handled::default() });
+        }
         if self.is_query(&command.method) && command.invocation.metadata.get(TIMER).is_none() {
             if self.engine.state() == State::Unspecified {
                 return Err(self.absent());
@@ -256,8 +276,8 @@ impl<W: Workflow> Entity for WorkflowInstance<W> {
         let mut handled = Handled::default();
         self.engine.run.borrow_mut().command_ms = command.invocation.now_ms;
         // From here on the command cannot be rejected.
-        for event in events {
-            let asked = self.engine.happened(&event);
+        for mut event in events {
+            let asked = self.engine.happened(&mut event);
             handled.events.extend(std::iter::once(&event).chain(&asked).map(Events::encode));
         }
         let mut run = self.engine.run.borrow_mut();

@@ -30,6 +30,17 @@ pub struct Run {
     /// The time of the command that runs, from which its timers count.
     pub command_ms: u64,
     pub random: u64,
+    pub rules: u32,
+    pub declared_markers: &'static [&'static str],
+    /// For each marker that the code has reached: whether it takes the new way.
+    pub markers: BTreeMap<String, bool>,
+    /// The markers of the event after which the code continues.
+    pub event_markers: Vec<String>,
+    pub is_replaying: bool,
+    /// How often the code has polled something that it waits for.
+    pub polls: u64,
+    /// A step that the code has made and dropped at once.
+    pub dropped_step: Option<String>,
     pub waits: BTreeMap<u32, Wait>,
     pub next: u32,
     /// Signals that the code has not waited for yet, oldest first.

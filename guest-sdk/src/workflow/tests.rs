@@ -21,9 +21,9 @@ use crate::testing::WorkflowScenario;
 
 /// Input, request, reply, signal and result in one.
 #[derive(Clone, PartialEq, Message)]
-struct Note {
+pub(super) struct Note {
     #[prost(string, tag = "1")]
-    text: String,
+    pub(super) text: String,
 }
 
 impl Name for Note {
@@ -31,7 +31,7 @@ impl Name for Note {
     const PACKAGE: &'static str = "test";
 }
 
-fn note(text: &str) -> Note {
+pub(super) fn note(text: &str) -> Note {
     Note { text: text.to_owned() }
 }
 
@@ -58,11 +58,11 @@ fn service<W: Workflow<Input = Note>>() -> WorkflowService<W> {
     }
 }
 
-fn begin() -> Call<v1::Status> {
+pub(super) fn begin() -> Call<v1::Status> {
     Call::new("test.Flow", "Begin", &note("input"))
 }
 
-fn tell(text: &str) -> Call<()> {
+pub(super) fn tell(text: &str) -> Call<()> {
     Call::new("test.Flow", "Tell", &note(text))
 }
 
@@ -70,7 +70,7 @@ fn get() -> Call<v1::Status> {
     Call::new("test.Flow", "Get", &note(""))
 }
 
-fn scenario<W: Workflow<Input = Note>>() -> WorkflowScenario<W> {
+pub(super) fn scenario<W: Workflow<Input = Note>>() -> WorkflowScenario<W> {
     WorkflowScenario::new(service::<W>(), "one")
 }
 
@@ -420,7 +420,7 @@ fn a_workflow_that_asks_for_too_much_fails_and_is_undone() {
     assert_eq!(flow.events(), 0);
 }
 
-fn end(method: &'static str) -> Call<()> {
+pub(super) fn end(method: &'static str) -> Call<()> {
     Call::new("test.Flow", method, &v1::End { reason: "too late".to_owned() })
 }
 
@@ -491,4 +491,35 @@ fn a_step_is_undone_if_an_attempt_before_its_rejection_may_have_taken_effect() {
         assert_eq!(flow.status().code, Code::AlreadyExists as u32);
         assert_eq!(flow.calls().contains(&"UndoFirst"), wanted, "{first:?}");
     }
+}
+
+/// Forgets to await a step, or awaits what never comes.
+struct Careless;
+
+impl Workflow for Careless {
+    type Input = Note;
+    type Output = Note;
+
+    async fn run(ctx: Ctx, input: Note) -> Result<Note, Rejection> {
+        if input.text == "never" {
+            std::future::pending::<()>().await;
+        }
+        drop(ctx.step("charge", call("First")));
+        ctx.step("ship", call("Second")).await
+    }
+}
+
+#[test]
+fn a_step_that_is_dropped_fails_the_workflow_before_the_next_begins() {
+    let mut flow = scenario::<Careless>().answering(|_: Note| call("Second"), |_| Ok(note("")));
+    let status = flow.send(begin()).unwrap();
+    assert_eq!(status.state(), State::Failed);
+    assert!(status.message.contains("\"charge\" was never awaited") && flow.calls().is_empty());
+}
+
+#[test]
+#[should_panic = "never comes"]
+fn code_that_awaits_something_else_is_told_so() {
+    let start = Call::<v1::Status>::new("test.Flow", "Begin", &note("never"));
+    scenario::<Careless>().send(start).unwrap();
 }

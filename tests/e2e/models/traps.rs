@@ -126,6 +126,8 @@ async fn a_workflow_undoes_what_it_did_when_its_step_traps_at_every_try() {
     assert_eq!(status["compensated"], json!(["step 1", "step 0"]), "{status}");
     assert_eq!(model.stored_by_two("a").await, values(&["1", "undone"]));
     assert_eq!(model.stored_by_two("b").await, values(&["undone"]));
+    model.host.stead(&["entity", "passivate", FLOW, "flow"]).await.ok();
+    assert_eq!(ended(&model, "flow").await, status, "the stored status is the live one");
     assert_eq!(model.host.metric("stead_crashes_total").await, 3.0, "a try and two more");
     others_go_on(&model).await;
 }
@@ -167,7 +169,9 @@ async fn a_workflow_that_traps_itself_keeps_what_it_has_and_its_result_waits() {
     assert_eq!((&letter["entity_id"], &letter["tries"]), (&json!("bad"), &json!(3)), "{letter}");
     let error = letter["error"].as_str().expect("an error");
     assert!(error.contains("its result could not be given back"), "{error}");
-    assert_eq!(status(&model, "bad").await["state"], "RUNNING");
+    let crashed = status(&model, "bad").await;
+    assert_eq!((&crashed["state"], &crashed["code"]), (&json!("RUNNING"), &json!(13)), "{crashed}");
+    assert!(crashed["message"].as_str().expect("a message").contains("crashed"), "{crashed}");
     assert_eq!(model.stored_by_two("a").await, values(&["1"]), "the step happened once");
 }
 

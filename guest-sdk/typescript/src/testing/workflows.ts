@@ -10,6 +10,7 @@ import { Code, Rejection } from "../rejection.js";
 import { updateRow } from "../view.js";
 import { RESULT, type WorkflowEntity } from "../workflow/instance.js";
 import { State, type Status, StepResult } from "../workflow/messages.js";
+import { Cancellation } from "../workflow/run.js";
 import { encode, find } from "./entities.js";
 import { Fakes, Invocation } from "./fakes.js";
 
@@ -146,14 +147,36 @@ export class WorkflowScenario {
   }
 }
 
+/** The code of a workflow replaces globals while it runs, so scenarios take turns. */
+let driving: Promise<unknown> = Promise.resolve();
+
 /** Runs a generator that yields where promises have to go on. */
 async function driven<T>(steps: ReturnType<Entity["handle"]> | Generator<void, T>): Promise<T> {
   const generator = steps as Generator<void, T>;
-  for (;;) {
-    const { done, value } = generator.next();
-    if (done) return value;
-    await new Promise((resolve) => setImmediate(resolve));
-  }
+  const drive = async () => {
+    for (;;) {
+      const { done, value } = generator.next();
+      if (done) return value;
+      await jobs();
+    }
+  };
+  const result = driving.then(drive);
+  driving = result.catch(() => {});
+  return result;
+}
+
+/** Lets promises go on. A cancellation also ends the parts of the code that nobody awaits, which is no fault. */
+async function jobs(): Promise<void> {
+  const listeners = process.listeners("unhandledRejection");
+  const filter = (reason: unknown, promise: Promise<unknown>) => {
+    if (reason instanceof Cancellation) return;
+    if (listeners.length === 0) throw reason;
+    for (const listener of listeners) listener(reason, promise);
+  };
+  process.removeAllListeners("unhandledRejection").on("unhandledRejection", filter);
+  await new Promise((resolve) => setImmediate(resolve));
+  process.off("unhandledRejection", filter);
+  for (const listener of listeners) process.on("unhandledRejection", listener);
 }
 
 /**

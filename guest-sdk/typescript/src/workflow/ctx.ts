@@ -5,7 +5,8 @@ import { whole } from "../context.js";
 import type { Init, MessageOf, Method, Service } from "../protobuf/types.js";
 import { Code, Rejection } from "../rejection.js";
 import type { Status } from "./messages.js";
-import { RETRY_DEFAULT, type Run, type StepOutcome } from "./run.js";
+import { Promises } from "./promises.js";
+import { RETRY_DEFAULT, type Run, type SignalWait, type StepOutcome, type Wait } from "./run.js";
 
 /** The request of the method that starts a workflow: the one with the role START, or else the first. */
 type InputOf<S> = {
@@ -17,7 +18,7 @@ type InputOf<S> = {
  *
  * The code runs until it awaits a step, a time or a signal. Every result is stored. To restore a lost instance, the SDK runs
  * the code again and gives it the stored results. So the code MUST ask for the same things in the same order when it is given
- * the same results: it takes the time, random numbers and results of other functions only from the context.
+ * the same results: it takes the results of other functions only from the context.
  */
 export interface Workflow<S, R extends object> {
   /** If it throws a Rejection, the compensations of its steps are called, newest first, each until it succeeds. */
@@ -56,12 +57,52 @@ export interface StepOptions<R extends object> {
    * that there is nothing to undo. A function computes the call from the reply, and is used only if the step succeeded.
    */
   readonly compensate?: Call<any> | ((reply: R) => Call<any>);
+  /** Calls the step even after a cancellation: for steps in `finally`. Other steps then throw at once. */
+  readonly cleanup?: boolean;
 }
 
 const NEVER = new Promise<never>(() => {});
+/** Ends code that catches its cancellation in a loop. */
+const REFUSED_MAX = 100;
+/** The most markers of a workflow, and the most bytes of each: together they fit into any event. */
+const MARKERS_MAX = 100;
+const MARKER_BYTES_MAX = 100;
 
 export class WorkflowContext {
-  constructor(private readonly run_: Run) {}
+  constructor(
+    private readonly run_: Run,
+    private readonly promises_ = new Promises(run_),
+  ) {}
+
+  /**
+   * Whether the workflow takes the new way at a change of its code. False for one that had passed this place before the change
+   * was deployed. A workflow always gets the same answer for a name. The class lists the names: `static markers = ["check"]`.
+   */
+  patched(name: string): boolean {
+    const { declaredMarkers, markers, eventMarkers, isReplaying } = this.run_;
+    if (!declaredMarkers.includes(name)) {
+      throw new TypeError(`the marker "${name}" is not declared; add it to the \`static markers\` of the workflow's class`);
+    }
+    if (declaredMarkers.length > MARKERS_MAX || encodeURIComponent(name).replace(/%../g, "x").length > MARKER_BYTES_MAX) {
+      throw new RangeError(`a workflow has at most ${MARKERS_MAX} markers of ${MARKER_BYTES_MAX} bytes each`);
+    }
+    if (!markers.has(name)) {
+      if (!isReplaying) eventMarkers.push(name);
+      markers.set(name, eventMarkers.includes(name));
+    }
+    return markers.get(name)!;
+  }
+
+  private waiting<T>(begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => Wait): Promise<T> {
+    let wait: Wait | undefined;
+    const promise = new Promise<T>((resolve, reject) => (wait = begin(resolve, reject)));
+    return this.promises_.watch(promise, wait);
+  }
+
+  private refuse(step?: string): Promise<never> {
+    const { refused, cancellation } = this.run_;
+    return refused.push(step) > REFUSED_MAX ? NEVER : this.promises_.watch(Promise.reject(cancellation));
+  }
 
   /** The id of this workflow's entity. */
   get entityId(): string {
@@ -85,18 +126,21 @@ export class WorkflowContext {
    * The call is retried if its target is unreachable, not deployed, overloaded, too slow or crashes; for an entity, all attempts
    * together take effect once. A Rejection is thrown at once, unless its code is UNAVAILABLE or ABORTED.
    *
-   * `name` is shown in the status. It MUST not change while workflows with this step run.
+   * The step begins at once. If nobody awaits it, the workflow waits for it at its end, and fails if it does.
+   *
+   * `name` is shown in the status. To change it while workflows run, see `patched`.
    */
   step<R extends object>(name: string, call: Call<R>, options: StepOptions<R> = {}): Promise<R> {
     const run = this.run_;
     if (!run.isOpen) return NEVER;
-    const { timeout, retries, pause, compensate } = options;
+    const { timeout, retries, pause, compensate, cleanup } = options;
+    if (run.cancellation && !cleanup) return this.refuse(name);
     const first = pause ?? RETRY_DEFAULT.pause;
     const retry =
       retries === undefined && pause === undefined
         ? RETRY_DEFAULT
         : { retries: retries ?? RETRY_DEFAULT.retries, pause: first, pauseMax: Math.max(first, 60_000) };
-    return new Promise((resolve, reject) => {
+    return this.waiting((resolve, reject) => {
       const settle = (outcome: StepOutcome) => {
         if ("rejection" in outcome) return reject(outcome.rejection);
         try {
@@ -105,13 +149,15 @@ export class WorkflowContext {
           reject(new Rejection(Code.Internal, `the reply to the step "${name}" is ${(error as Error).message}`));
         }
       };
-      run.schedule({
+      return run.schedule({
         name,
         call: timeout === undefined ? call : call.withTimeout(timeout),
         retry,
         undo: typeof compensate === "function" ? (reply) => compensate(call.response.decode(reply)) : compensate,
         undoes: undefined,
         settle,
+        reject,
+        isCleanup: run.cancellation !== undefined,
       });
     });
   }
@@ -120,16 +166,18 @@ export class WorkflowContext {
   sleep(milliseconds: number): Promise<void> {
     const run = this.run_;
     if (!run.isOpen) return NEVER;
-    return new Promise((resolve) => {
-      const number = run.wait({ kind: "sleep", settle: resolve });
-      run.dueAt(number, run.nowMs + whole(milliseconds));
+    if (run.cancellation) return this.refuse();
+    return this.waiting((resolve, reject) => {
+      const wait: Wait = { kind: "sleep", settle: resolve, reject };
+      run.dueAt(run.wait(wait), run.nowMs + whole(milliseconds));
+      return wait;
     });
   }
 
   /**
    * Waits for a signal: the request of a method with the role SIGNAL, as in `await ctx.signal(Checkout.approve)`. Signals that
-   * arrive earlier are kept, in order. With `within` it waits at most so many milliseconds, and then gives undefined. Use that
-   * instead of Promise.race: the code cannot stop to wait, and the signal would be lost.
+   * arrive earlier are kept, in order. With `within` it waits at most so many milliseconds, and then gives undefined. A wait that
+   * loses a `Promise.race` leaves the signal to the next one.
    */
   signal<I extends object>(method: Method<I, any>): Promise<I>;
   signal<I extends object>(method: Method<I, any>, options: { readonly within: number }): Promise<I | undefined>;
@@ -139,15 +187,20 @@ export class WorkflowContext {
       throw new TypeError(`${method.service}/${method.method} is no signal of ${run.service}: it needs (stead.workflow_role) = SIGNAL`);
     }
     if (!run.isOpen) return NEVER;
-    const kept = run.takeKept(method.method);
-    if (kept) {
-      run.next++;
-      return Promise.resolve(method.request.decode(kept));
-    }
-    return new Promise((resolve) => {
+    if (run.cancellation) return this.refuse();
+    return this.waiting((resolve, reject) => {
       const settle = (payload: Uint8Array | undefined) => resolve(payload && method.request.decode(payload));
-      const number = run.wait({ kind: "signal", name: method.method, limited: options !== undefined, settle });
-      if (options) run.dueAt(number, run.nowMs + whole(options.within));
+      const wait: SignalWait = { kind: "signal", name: method.method, limited: options !== undefined, settle, reject };
+      const kept = run.takeKept(method.method);
+      if (kept) {
+        run.next++;
+        wait.received = kept;
+        settle(kept.payload);
+      } else {
+        const number = run.wait(wait);
+        if (options) run.dueAt(number, run.nowMs + whole(options.within));
+      }
+      return wait;
     });
   }
 }

@@ -13,7 +13,8 @@ import type { MessageType } from "../protobuf/types.js";
 import { Random } from "../random.js";
 import { Code, fromRecord, Rejection } from "../rejection.js";
 import { WorkflowContext } from "./ctx.js";
-import { Compensating, Completed, type HistoryEvent, type Started, State, type Status, type StepCompleted } from "./messages.js";
+import { Compensating, Completed, type HistoryEvent, type Markers, type Started, State, type Status, type StepCompleted } from "./messages.js";
+import { Promises, usePromises } from "./promises.js";
 import { encoded, mayPass, RETRY_FOR_EVER, Run, type StepWait } from "./run.js";
 
 /** The most events of a workflow. */
@@ -43,6 +44,9 @@ export class Engine {
     state: State.STATE_UNSPECIFIED, waitingFor: [], code: 0, message: "", compensated: [], startedMs: 0n, endedMs: 0n, retrying: [],
   };
   private events = 0;
+  private readonly promises: Promises;
+  /** What has gone wrong since the code returned or was cancelled, for the status. */
+  private readonly remarks: string[] = [];
   /** The language's own clock and random numbers. */
   private ambient = new Ambient(0, 0n);
   /** Events of a command that led to nothing yet, and their bytes: the parts of a reply. */
@@ -56,6 +60,8 @@ export class Engine {
     entityId: string,
   ) {
     this.run = new Run(entityId, program.service, program.timerMethod);
+    this.run.declaredMarkers = (program.make as { markers?: readonly string[] }).markers ?? [];
+    this.promises = new Promises(this.run);
   }
 
   get state(): State {
@@ -67,11 +73,15 @@ export class Engine {
     Object.assign(this.status, status);
   }
 
-  /** Applies a new event; returns the events that the code asks for next. */
-  *happened(event: HistoryEvent, message: Message): Generator<void, Message[]> {
+  /** Applies a new event; returns it with its markers, and then the events that the code asks for next. */
+  *happened(event: HistoryEvent): Generator<void, Message[]> {
+    let { message } = encoded(event);
+    const markers: string[] = (this.run.eventMarkers = []);
+    this.run.isReplaying = false;
     const asked = yield* this.advance(event, message.data.length);
     this.events += asked.length;
-    return asked.map(({ message }) => message);
+    if (markers.length > 0) ({ message } = encoded({ ...event, markers } as HistoryEvent));
+    return [message, ...asked.map(({ message }) => message)];
   }
 
   /** Applies a stored event. Throws a string if the code asks for something else. */
@@ -82,6 +92,8 @@ export class Engine {
         : ["TimerSet", "Compensating", "Completed"].some((name) => event.$type === `stead.workflow.v1.${name}`);
     if (!isAsked) {
       this.confirmed();
+      this.run.isReplaying = true;
+      this.run.eventMarkers = "markers" in event ? event.markers : [];
       const asked = yield* this.advance(event, size);
       this.unconfirmed.push(...asked.map(({ event }) => event));
       this.run.effects = [];
@@ -112,6 +124,7 @@ export class Engine {
     this.causes++;
     this.causeBytes += size;
     let goesOn = true;
+    run.isAside = "step" in event && this.step(event.step)?.isLeft === true;
     switch (event.$type) {
       case "stead.workflow.v1.StepReplyPart":
         this.step(event.step)?.parts.push(event.data);
@@ -119,6 +132,7 @@ export class Engine {
       case "stead.workflow.v1.Started":
         run.nowMs = event.atMs;
         run.random = new Random(event.seed);
+        run.rules = event.rules;
         this.ambient = new Ambient(0, event.seed ^ seedOf(run.service, run.entityId));
         run.key = `${run.service}/${event.atMs.toString(16)}-${event.seed.toString(16)}`;
         this.status.state = State.RUNNING;
@@ -150,6 +164,9 @@ export class Engine {
         this.ambient.nowMs = Number(run.nowMs);
         within(this.ambient, () => finish(step, outcome, event));
         if (step.undoes !== undefined) this.status.compensated.push(step.name);
+        if (event.code !== 0 && (step.isCleanup || (this.ending && !step.isLeft))) {
+          this.remarks.push(`the step "${step.name}" failed: ${event.message}`);
+        }
         run.woken.push(() => step.settle(outcome));
         break;
       }
@@ -167,8 +184,13 @@ export class Engine {
         break;
       case "stead.workflow.v1.Cancelled":
         run.nowMs = event.atMs;
-        if (this.state === State.RUNNING) this.returned(new Rejection(Code.Cancelled, event.message));
-        goesOn = false;
+        goesOn = this.state === State.RUNNING && run.rules > 0;
+        if (goesOn) {
+          Object.assign(this.status, { state: State.COMPENSATING, code: Code.Cancelled, message: event.message });
+          run.cancel(event.message);
+        } else if (this.state === State.RUNNING) {
+          this.returned(new Rejection(Code.Cancelled, event.message));
+        }
         break;
       case "stead.workflow.v1.Terminated":
         run.nowMs = event.atMs;
@@ -192,11 +214,11 @@ export class Engine {
 
   private *goOn(): Generator<void, void> {
     const run = this.run;
-    if (this.state === State.COMPENSATING) {
+    if (this.state === State.COMPENSATING && !run.isOpen) {
       run.woken.length = 0;
       return this.compensate();
     }
-    if (run.isOpen && this.isFull()) {
+    if (run.isOpen && !run.cancellation && this.isFull()) {
       const text = `the workflow has ${EVENTS_MAX} events, which is the limit; let it start others to go on`;
       return this.returned(new Rejection(Code.ResourceExhausted, text));
     }
@@ -204,11 +226,13 @@ export class Engine {
     const mark = run.mark();
     this.ambient.nowMs = Number(run.nowMs);
     const previous = useAmbient(this.ambient);
+    const outer = usePromises(run.rules > 0 ? this.promises : undefined);
     try {
       this.begin();
       for (const wake of run.woken.splice(0)) wake();
       yield;
     } finally {
+      usePromises(outer);
       useAmbient(previous);
     }
     const excess = run.excess(mark, this.causes, this.causeBytes);
@@ -217,9 +241,19 @@ export class Engine {
       run.rewind(mark);
       return this.returned(new Rejection(Code.ResourceExhausted, excess));
     }
+    if (run.cancellation) {
+      if (this.hasPending((step) => step.isCleanup) && !this.isFull()) return;
+      const refused = [...new Set(run.refused)].filter((name) => name !== undefined);
+      const skipped = refused.map((name) => `the step "${name}" was not called, because it lacks the option \`cleanup\``);
+      return this.returned(new Rejection(Code.Cancelled, [run.cancellation.message, ...this.remarks, ...skipped].join("; ")));
+    }
     if (this.ending) {
       if ("crash" in this.ending) throw this.ending.crash;
-      return this.returned("result" in this.ending ? this.ending.result : this.ending.rejection);
+      if ("rejection" in this.ending) return this.returned(this.ending.rejection);
+      const unseen = this.promises.unseen();
+      if (unseen) return this.returned(new Rejection(unseen.code, `a step that nobody awaited failed: ${unseen.message}`));
+      if (run.rules > 0 && this.hasPending((step) => !step.isLeft || step.uses === undefined)) return;
+      return this.returned(this.ending.result);
     }
     if (![...run.waits.values()].some((wait) => wait.kind !== "step" || !wait.outcome)) {
       throw new Error(
@@ -228,12 +262,16 @@ export class Engine {
     }
   }
 
+  private hasPending(matches: (step: StepWait) => boolean | undefined): boolean {
+    return [...this.run.waits.values()].some((wait) => wait.kind === "step" && !wait.outcome && matches(wait));
+  }
+
   private begin(): void {
     if (!this.start) return;
     // It was checked before it was stored.
     const input = this.program.input.decode(this.start.input);
     this.start = undefined;
-    new this.program.make().run(new WorkflowContext(this.run), input).then(
+    new this.program.make().run(new WorkflowContext(this.run, this.promises), input).then(
       (result) => {
         this.ending ??= { result };
       },
@@ -251,7 +289,9 @@ export class Engine {
       rejection = result;
     } else {
       const packed = pack(this.program.result, result);
-      if (packed.value.length + 256 <= EVENT_BYTES_MAX) return this.complete(0, "", packed);
+      const hasRoom = packed.value.length + 256 + 3 * MESSAGE_MAX <= EVENT_BYTES_MAX;
+      const remarks = this.remarks.join("; ").slice(0, hasRoom ? MESSAGE_MAX : 0);
+      if (packed.value.length + 256 <= EVENT_BYTES_MAX) return this.complete(0, remarks, packed);
       const text =
         `the workflow's result has ${packed.value.length} bytes, and at most ${EVENT_BYTES_MAX - 256} fit; return a reference to it`;
       rejection = new Rejection(Code.ResourceExhausted, text);
@@ -299,12 +339,17 @@ export class Engine {
     Object.assign(this.status, { state: code === 0 ? State.COMPLETED : State.FAILED, code, message, result, endedMs: atMs });
   }
 
+  markers(): Markers {
+    const old = [...this.run.markers].filter(([, isNew]) => !isNew).map(([name]) => name);
+    return { declared: [...this.run.declaredMarkers], old };
+  }
+
   /** The status for callers. */
   current(): Status {
     const status: Status = { ...this.status, compensated: [...this.status.compensated], waitingFor: [], retrying: [] };
     for (const wait of this.run.waits.values()) {
       if (wait.kind !== "step") {
-        status.waitingFor.push(wait.kind === "sleep" ? "sleep" : wait.name);
+        if (!wait.isAbandoned) status.waitingFor.push(wait.kind === "sleep" ? "sleep" : wait.name);
         continue;
       }
       if (wait.outcome) continue;
@@ -373,6 +418,6 @@ function described(event: HistoryEvent): string {
 function strayed(asked: string, stored: string): string {
   return (
     `the workflow's code asks ${asked} where its history asked ${stored}: the code has changed, or does not ask for the same each ` +
-    "time it runs; deploy a module with the earlier order of steps"
+    "time it runs; deploy a module with the earlier order of steps, and put the change behind `ctx.patched`"
   );
 }

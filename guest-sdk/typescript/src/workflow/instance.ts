@@ -9,16 +9,20 @@ import type { MessageType, Method, Service } from "../protobuf/types.js";
 import { Code, decodeRequest, Rejection } from "../rejection.js";
 import { Engine, EVENT_BYTES_MAX, type Program } from "./engine.js";
 import {
-  Cancelled, End, type HistoryEvent, Signalled, Started, State, Status, StepCompleted, StepFailed, StepReplyPart, StepResult,
+  Cancelled, End, type HistoryEvent, Markers, Signalled, Started, State, Status, StepCompleted, StepFailed, StepReplyPart, StepResult,
   Terminated, TimerFired,
 } from "./messages.js";
-import { decoded, encoded, mayPass, pauseAfter, scheduled } from "./run.js";
+import { decoded, mayPass, pauseAfter, scheduled } from "./run.js";
 
 /** The method under which the host sends the results of steps. */
 export const RESULT = "stead.Result";
 /** The methods with which the host ends a workflow for an operator. */
 const CANCEL = "stead.Cancel";
 const TERMINATE = "stead.Terminate";
+/** The method with which the host asks for the markers. */
+const MARKERS = "stead.Markers";
+/** The rules of new workflows, as `Started` explains them. */
+const RULES = 1;
 
 /** The most signals that are kept until the code waits for them. */
 const SIGNALS_KEPT_MAX = 1_000;
@@ -75,18 +79,16 @@ export class WorkflowEntity implements Entity {
     }
     const isTimer = command.metadata.some((entry) => entry.name === TIMER);
     const method = this.type.methods.get(command.method);
-    if (method?.role === "query" && !isTimer) {
-      return { answer: { tag: "reply", val: this.query(method, command.payload) }, effects: [], events: [], stateChange: NONE, timers: [] };
+    if (command.method === MARKERS || (method?.role === "query" && !isTimer)) {
+      const val = method ? this.query(method, command.payload) : Markers.encode(this.engine.markers());
+      return { answer: { tag: "reply", val }, effects: [], events: [], stateChange: NONE, timers: [] };
     }
     const happening = this.happens(command, method);
     const run = this.engine.run;
     run.commandMs = command.nowMs;
     // From here on the command cannot be rejected.
     const events: Message[] = [];
-    for (const event of happening) {
-      const { message } = encoded(event);
-      events.push(message, ...(yield* this.engine.happened(event, message)));
-    }
+    for (const event of happening) events.push(...(yield* this.engine.happened(event)));
     const { effects, timers } = run;
     run.effects = [];
     run.timers = [];
@@ -129,7 +131,7 @@ export class WorkflowEntity implements Entity {
     if (method.role === "start") {
       if (this.engine.state !== State.STATE_UNSPECIFIED) return [];
       checkRequest(method.request, payload);
-      return [Started({ input: payload, atMs, seed: command.seed })];
+      return [Started({ input: payload, atMs, seed: command.seed, rules: RULES })];
     }
     checkRequest(method.request, payload);
     this.notOver();

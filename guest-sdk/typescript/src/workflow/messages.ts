@@ -79,15 +79,28 @@ export interface End {
 }
 export const End = /* @__PURE__ */ message<End, "stead.workflow.v1.End">("stead.workflow.v1.End", () => [[1, "reason", "string"]]);
 
+export interface Markers {
+  declared: string[];
+  old: string[];
+}
+export const Markers = /* @__PURE__ */ message<Markers, "stead.workflow.v1.Markers">("stead.workflow.v1.Markers", () => [
+  [1, "declared", "string", "repeated"],
+  [2, "old", "string", "repeated"],
+]);
+
 export interface Started {
   input: Uint8Array;
   atMs: bigint;
   seed: bigint;
+  rules: number;
+  markers: string[];
 }
 export const Started = /* @__PURE__ */ message<Started, "stead.workflow.v1.Started">("stead.workflow.v1.Started", () => [
   [1, "input", "bytes"],
   [2, "atMs", "uint64"],
   [3, "seed", "uint64"],
+  [4, "rules", "uint32"],
+  [15, "markers", "string", "repeated"],
 ]);
 
 export interface StepScheduled {
@@ -143,6 +156,7 @@ export interface StepCompleted {
   service: string;
   method: string;
   uncertain: boolean;
+  markers: string[];
 }
 export const StepCompleted = /* @__PURE__ */ message<StepCompleted, "stead.workflow.v1.StepCompleted">("stead.workflow.v1.StepCompleted", () => [
   [1, "step", "uint32"],
@@ -154,6 +168,7 @@ export const StepCompleted = /* @__PURE__ */ message<StepCompleted, "stead.workf
   [7, "service", "string"],
   [8, "method", "string"],
   [9, "uncertain", "bool"],
+  [15, "markers", "string", "repeated"],
 ]);
 
 export interface TimerSet {
@@ -168,30 +183,35 @@ export const TimerSet = /* @__PURE__ */ message<TimerSet, "stead.workflow.v1.Tim
 export interface TimerFired {
   step: number;
   atMs: bigint;
+  markers: string[];
 }
 export const TimerFired = /* @__PURE__ */ message<TimerFired, "stead.workflow.v1.TimerFired">("stead.workflow.v1.TimerFired", () => [
   [1, "step", "uint32"],
   [2, "atMs", "uint64"],
+  [15, "markers", "string", "repeated"],
 ]);
 
 export interface Signalled {
   name: string;
   payload: Uint8Array;
   atMs: bigint;
+  markers: string[];
 }
 export const Signalled = /* @__PURE__ */ message<Signalled, "stead.workflow.v1.Signalled">("stead.workflow.v1.Signalled", () => [
   [1, "name", "string"],
   [2, "payload", "bytes"],
   [3, "atMs", "uint64"],
+  [15, "markers", "string", "repeated"],
 ]);
 
 export interface Ended {
   message: string;
   atMs: bigint;
 }
-export const Cancelled = /* @__PURE__ */ message<Ended, "stead.workflow.v1.Cancelled">("stead.workflow.v1.Cancelled", () => [
+export const Cancelled = /* @__PURE__ */ message<Ended & { markers: string[] }, "stead.workflow.v1.Cancelled">("stead.workflow.v1.Cancelled", () => [
   [1, "message", "string"],
   [2, "atMs", "uint64"],
+  [15, "markers", "string", "repeated"],
 ]);
 export const Terminated = /* @__PURE__ */ message<Ended, "stead.workflow.v1.Terminated">("stead.workflow.v1.Terminated", () => [
   [1, "message", "string"],

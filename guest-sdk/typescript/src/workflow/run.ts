@@ -27,7 +27,22 @@ export const RETRY_FOR_EVER: RetryPolicy = { retries: undefined, pause: 1_000, p
 
 export type StepOutcome = { reply: Uint8Array } | { rejection: Rejection };
 
-export interface StepWait {
+/** What the code has done with the promise of a wait. */
+interface Usage {
+  /** How often it, or a promise chained to it, was awaited or continued outside of a race. */
+  uses?: number;
+  /** The undecided races that it is in. */
+  races?: number;
+  /** A race was decided while it was pending, so the code may have left it behind on purpose. */
+  isLeft?: boolean;
+  /** It has lost a race, and nothing else waits for it. */
+  isAbandoned?: boolean;
+  reject?: (error: unknown) => void;
+}
+
+export interface StepWait extends Usage {
+  /** It was begun after a cancellation. */
+  isCleanup?: boolean;
   kind: "step";
   name: string;
   call: Call<any>;
@@ -49,12 +64,14 @@ export interface StepWait {
   settle: (outcome: StepOutcome) => void;
 }
 
-export interface SleepWait {
+export interface SleepWait extends Usage {
   kind: "sleep";
   settle: () => void;
 }
 
-export interface SignalWait {
+export interface SignalWait extends Usage {
+  /** The signal that it has got. */
+  received?: Kept;
   kind: "signal";
   name: string;
   limited: boolean;
@@ -63,6 +80,14 @@ export interface SignalWait {
 
 /** Something that the code waits for. Steps stay when they are done: they may have to be undone. */
 export type Wait = StepWait | SleepWait | SignalWait;
+
+export interface Kept {
+  name: string;
+  payload: Uint8Array;
+}
+
+/** Thrown into the code of a workflow that is cancelled, so that its `finally` blocks run. */
+export class Cancellation extends Error {}
 
 /** A new event, encoded for the host. */
 export interface Asked {
@@ -95,11 +120,23 @@ export class Run {
   /** The time of the command that runs, from which its timers count. */
   commandMs = 0n;
   random = new Random(0n);
+  rules = 0;
+  declaredMarkers: readonly string[] = [];
+  /** For each marker that the code has reached: whether it takes the new way. */
+  readonly markers = new Map<string, boolean>();
+  /** The markers of the event after which the code continues. */
+  eventMarkers: string[] = [];
+  isReplaying = false;
+  /** The code continues after a wait that it has left behind, so its next steps are left behind too. */
+  isAside = false;
+  cancellation: Cancellation | undefined;
+  /** What the code has asked for in vain since the cancellation: the names of steps, and undefined for other waits. */
+  readonly refused: (string | undefined)[] = [];
   /** In the order of their numbers. */
   readonly waits = new Map<number, Wait>();
   next = 0;
   /** Signals that the code has not waited for yet, oldest first. */
-  kept: { name: string; payload: Uint8Array }[] = [];
+  kept: Kept[] = [];
   /** What the code has asked for since the engine last looked. */
   asked: Asked[] = [];
   effects: Effect[] = [];
@@ -117,11 +154,13 @@ export class Run {
   ) {}
 
   /** Begins a step. */
-  schedule(given: Pick<StepWait, "name" | "call" | "retry" | "undo" | "undoes" | "settle">): void {
+  schedule(given: Pick<StepWait, "name" | "call" | "retry" | "undo" | "undoes" | "settle" | "reject" | "isCleanup">): StepWait {
     const step: StepWait = { kind: "step", attempt: 1, pausing: false, failure: undefined, parts: [], outcome: undefined, ...given };
+    step.isLeft = this.isAside;
     const number = this.wait(step);
     this.asked.push(encoded(scheduled(number, step, 1)));
     this.call(number);
+    return step;
   }
 
   /** Has the host make the call of a step. */
@@ -156,22 +195,53 @@ export class Run {
     this.timers.push({ name: `${kind}-${number}`, timer: null });
   }
 
-  /** Gives a signal to the oldest wait for it, or keeps it. */
+  /** Gives a signal to the oldest wait for it, or keeps it. Waits that the code may have left behind come last. */
   signal(name: string, payload: Uint8Array): void {
-    for (const [number, wait] of this.waits) {
-      if (wait.kind !== "signal" || wait.name !== name) continue;
-      if (wait.limited) this.cancelTimer("due", number);
-      this.waits.delete(number);
-      this.woken.push(() => wait.settle(payload));
-      return;
-    }
-    this.kept.push({ name, payload });
+    const waiting = [...this.waits].filter(([, wait]) => wait.kind === "signal" && wait.name === name && !wait.isAbandoned);
+    const found = waiting.find(([, wait]) => !wait.isLeft) ?? waiting[0];
+    if (found) this.woken.push(this.give(found[0], found[1] as SignalWait, { name, payload }));
+    else this.kept.push({ name, payload });
+  }
+
+  /** Returns what lets the code continue. */
+  private give(number: number, wait: SignalWait, signal: Kept): () => void {
+    if (wait.limited) this.cancelTimer("due", number);
+    this.waits.delete(number);
+    wait.received = signal;
+    return () => wait.settle(signal.payload);
   }
 
   /** Takes the oldest kept signal of this name. */
-  takeKept(name: string): Uint8Array | undefined {
+  takeKept(name: string): Kept | undefined {
     const position = this.kept.findIndex((signal) => signal.name === name);
-    return position < 0 ? undefined : this.kept.splice(position, 1)[0]!.payload;
+    return position < 0 ? undefined : this.kept.splice(position, 1)[0];
+  }
+
+  /** A wait that has lost a race takes no signal, and returns the one that it has. */
+  abandon(wait: Wait): void {
+    if (wait.kind === "step" || wait.isAbandoned) return;
+    wait.isAbandoned = true;
+    if (wait.kind === "signal" && wait.received) this.kept.unshift(wait.received);
+  }
+
+  /** The code uses the promise of a wait again. */
+  resume(wait: Wait): void {
+    if (!wait.isAbandoned) return;
+    wait.isAbandoned = false;
+    if (wait.kind !== "signal") return;
+    this.kept = this.kept.filter((signal) => signal !== wait.received);
+    const number = [...this.waits].find(([, other]) => other === wait)?.[0];
+    const kept = number === undefined ? undefined : this.takeKept(wait.name);
+    if (kept) this.give(number!, wait, kept)();
+  }
+
+  /** Has all that the code waits for throw a cancellation. */
+  cancel(message: string): void {
+    const cancellation = (this.cancellation = new Cancellation(message));
+    const waits = [...this.waits.values()];
+    this.close();
+    this.isOpen = true;
+    for (const wait of waits) this.woken.push(() => wait.reject?.(cancellation));
   }
 
   /** The code has ended: nothing sleeps or waits for a signal any more. */

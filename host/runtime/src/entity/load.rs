@@ -211,6 +211,14 @@ impl Loader {
             *loaded = LoadedInstance::empty(service, address, home).await?;
             loaded.replayed = replayed;
         }
+        if service.kind == Kind::Workflow && until > Seq::ZERO {
+            // Code that asks for more than is stored would reject, and so lose, results and timers.
+            loaded.instance.claim().await;
+            let permit = service.worker_permit().await;
+            let checked = permit.run(|| workflow::replayed_markers(&mut loaded.instance));
+            loaded.instance.release();
+            checked?;
+        }
         loaded.seq = until;
         Ok(())
     }

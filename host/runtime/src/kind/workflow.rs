@@ -1,6 +1,7 @@
 //! Workflows: event-sourced entities whose effects may ask for their results. A result comes back
 //! as a command that only the host sends.
 
+mod markers;
 mod status;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use crate::registry::{Method, descriptor};
 use stead_common::{Message, Status};
 use stead_proto::workflow::v1::{End, StepResult, Terminated};
 
+pub use markers::{marker_notes, replayed_markers};
 pub use status::{ended_status, with_crash};
 
 const TERMINATED: &str = "stead.workflow.v1.Terminated";

@@ -2,13 +2,14 @@
 
 The code runs until it waits for a step, a time or a signal. Every result is stored as an event. To restore a lost instance,
 the SDK runs the code again and gives it the stored results. So the code must ask for the same things in the same order when
-it is given the same results. It takes the time, random numbers and results of other functions only from its context, and
+it is given the same results. It takes the results of other functions only from its context, and
 never depends on globals. If it asks for another step than the stored one, after a change for example, the workflow cannot be
 activated, and the error names the step.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, ClassVar, Generic, TypeVar
 
 from stead.function import SHARE_DEFAULT, Function, Method, declare, named_types, once
@@ -21,6 +22,9 @@ from stead.workflow.v1 import State, Status
 __all__ = ["Progress", "State", "Status", "Workflow", "WorkflowContext"]
 
 R = TypeVar("R", bound=Message)
+
+#: The most markers of a workflow, and the most bytes of each: together they fit into any event.
+MARKERS_MAX = MARKER_BYTES_MAX = 100
 
 
 class Progress(Generic[R]):
@@ -40,10 +44,12 @@ class Workflow(Function):
 
     The methods of the service need no code, except queries that answer something else than the status: these receive a
     `Progress` instead of a context. The settings in the class statement are those of `EventSourced`; there are no snapshots.
+    `markers` lists the names that the code gives to `ctx.patched`.
     """
 
     _kind = "workflow"
     _start: ClassVar[Any]
+    _markers: ClassVar[tuple[str, ...]] = ()
 
     def __init_subclass__(
         cls,
@@ -53,9 +59,13 @@ class Workflow(Function):
         memory_max_mib: int | None = None,
         deadline_ms: int | None = None,
         share: int = SHARE_DEFAULT,
+        markers: Sequence[str] = (),
         **other: Any,
     ) -> None:
         super().__init_subclass__(**other)
+        cls._markers += (markers,) if isinstance(markers, str) else tuple(markers)
+        if len(cls._markers) > MARKERS_MAX or any(len(name.encode()) > MARKER_BYTES_MAX for name in cls._markers):
+            raise ValueError(f"a workflow has at most {MARKERS_MAX} markers of {MARKER_BYTES_MAX} bytes each")
         settings = {"memory-max-mib": memory_max_mib, "deadline-ms": deadline_ms, "share": share}
         declare(cls, journal, settings, passivate_after_ms=passivate_after_ms, handlers=False)
         if journal is None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+import warnings
 from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime, timedelta
 from typing import Any, Generic, TypeVar, overload
@@ -12,7 +14,7 @@ from stead.context import EPOCH
 from stead.message import Message, decode
 from stead.rejection import Code, Rejected
 from stead.workflow import run
-from stead.workflow.run import DUE, Retrying, Run
+from stead.workflow.run import DUE, Cancellation, Retrying, Run
 
 R = TypeVar("R")
 M = TypeVar("M", bound=Message)
@@ -54,7 +56,7 @@ class WorkflowContext:
         succeeded, so it must tolerate that there is nothing to undo. A function computes the call from the step's
         reply, and only if the step succeeded.
 
-        `name` is shown in the status. It must not change while workflows with this step run.
+        `name` is shown in the status. To change it while workflows run, see `patched`.
         """
         retrying = run.DEFAULT
         if retries is not None or pause is not None:
@@ -92,6 +94,19 @@ class WorkflowContext:
         longer waited for."""
         return _Together(awaited, all_of_them=False)
 
+    def patched(self, name: str) -> bool:
+        """Whether the workflow takes the new way at a change of its code. False for one that had passed this place
+        before the change was deployed. A workflow always gets the same answer for a name. The class statement lists
+        the names: `markers=["check"]`."""
+        shared = self._run
+        if name not in shared.declared_markers:
+            raise ValueError(f"the marker {name!r} is not declared; add it to `markers` in the workflow's class statement")
+        if name not in shared.markers:
+            if not shared.is_replaying:
+                shared.event_markers.append(name)
+            shared.markers[name] = name in shared.event_markers
+        return shared.markers[name]
+
     @property
     def entity_id(self) -> str:
         """The id of this workflow's entity."""
@@ -108,7 +123,56 @@ class WorkflowContext:
         return number
 
 
-class _Step(Awaitable[R], Generic[R]):
+class _Wait(Awaitable[R]):
+    """Tells its run if the code drops it at once, without awaiting it."""
+
+    is_awaited = True
+
+    def __init__(self, shared: Run, what: str) -> None:
+        self.run = shared
+        self.what = what
+        self.made_at = shared.next
+        self.is_awaited = False
+
+    def note_awaited(self) -> None:
+        self.is_awaited = True
+        self.run.unawaited.pop(id(self), None)
+
+    def begin(self, *, may_clean_up: bool = True) -> Waiting[None]:
+        """Waits for ever if the code has caught its cancellation and goes on."""
+        self.note_awaited()
+        if self.run.is_cancelled and not (may_clean_up and _is_unwinding()):
+            self.run.is_over = True
+            while True:
+                yield WAITING
+
+    def __del__(self) -> None:
+        if not self.is_awaited and self.run.next == self.made_at:
+            self.run.dropped = self.run.dropped or self.what
+
+
+def _is_unwinding() -> bool:
+    error = sys.exception()
+    while error is not None and not isinstance(error, Cancellation):
+        error = error.__context__
+    return error is not None
+
+
+def _note_dropped(coroutine: Any) -> None:
+    """The interpreter calls this for a coroutine that was never awaited. If it had a context, it had steps to take."""
+    frame = getattr(coroutine, "cr_frame", None)
+    for value in frame.f_locals.values() if frame else ():
+        for held in (value, *getattr(value, "__dict__", {}).values()):
+            if isinstance(held, WorkflowContext):
+                held._run.dropped = held._run.dropped or f"{coroutine.__qualname__}()"
+    _warn_unawaited(coroutine)
+
+
+_warn_unawaited = vars(warnings)["_warn_unawaited_coroutine"]
+vars(warnings)["_warn_unawaited_coroutine"] = _note_dropped
+
+
+class _Step(_Wait[R], Generic[R]):
     def __init__(
         self,
         shared: Run,
@@ -117,21 +181,28 @@ class _Step(Awaitable[R], Generic[R]):
         retrying: Retrying,
         compensate: Call[Any] | Callable[[R], Call[Any]] | None,
     ) -> None:
-        self.run = shared
         self.name = name
         self.call = call
+        self.is_scheduled = False
         undo: run.Undo = None
         if isinstance(compensate, Call):
             undo = compensate._target()
         elif compensate is not None:
             undo = lambda reply: compensate(call._answer(reply))._target()  # noqa: E731
         self.step = run.Step(name, call._target(), retrying, undo=undo)
+        super().__init__(shared, f'the step "{name}"')
+        shared.unawaited[id(self)] = self.what
 
     def __await__(self) -> Waiting[R]:
-        self.run.schedule(self.step)
+        yield from self.begin()
+        if not (self.is_scheduled and self.run.rules):
+            self.run.schedule(self.step)
+        self.is_scheduled = True
         while self.step.result is None:
             yield WAITING
         if isinstance(self.step.result, Rejected):
+            # The error may keep the code from awaiting steps that it has made.
+            self.run.unawaited.clear()
             raise self.step.result
         try:
             return self.call._answer(self.step.result)
@@ -140,12 +211,13 @@ class _Step(Awaitable[R], Generic[R]):
             raise Rejected(Code.INTERNAL, text) from None
 
 
-class _Sleep(Awaitable[None]):
+class _Sleep(_Wait[None]):
     def __init__(self, shared: Run, duration_ms: int) -> None:
-        self.run = shared
+        super().__init__(shared, "a sleep")
         self.duration_ms = duration_ms
 
     def __await__(self) -> Waiting[None]:
+        yield from self.begin()
         sleep = run.Sleep()
         number = self.run.wait(sleep)
         self.run.due_at(number, self.run.now_ms + self.duration_ms)
@@ -157,14 +229,15 @@ class _Sleep(Awaitable[None]):
                 self.run.cancel_timer(DUE, number)
 
 
-class _Signal(Awaitable[M | None], Generic[M]):
+class _Signal(_Wait[M | None], Generic[M]):
     def __init__(self, shared: Run, name: str, kind: type[M] | None, limit_ms: int | None) -> None:
-        self.run = shared
+        super().__init__(shared, f"the signal {name}")
         self.name = name
         self.kind = kind
         self.limit_ms = limit_ms
 
     def __await__(self) -> Waiting[M | None]:
+        yield from self.begin(may_clean_up=False)
         kept = self.run.take_kept(self.name)
         signal = run.Signal(self.name, kept, limited=self.limit_ms is not None and kept is None)
         number = self.run.wait(signal)
@@ -192,8 +265,14 @@ class _Together(Awaitable[Any]):
         self.awaited = awaited
         self.all_of_them = all_of_them
 
+    def note_awaited(self) -> None:
+        for awaited in self.awaited:
+            if isinstance(awaited, _Wait | _Together):
+                awaited.note_awaited()
+
     def __await__(self) -> Waiting[Any]:
         results: list[Any] = [None] * len(self.awaited)
+        self.note_awaited()
         waiting = {position: awaited.__await__() for position, awaited in enumerate(self.awaited)}
         try:
             while waiting:
@@ -210,10 +289,25 @@ class _Together(Awaitable[Any]):
                 if waiting:
                     yield WAITING
             return results
+        except Cancellation as cancellation:
+            cleaning = [part for part in waiting.values() if _waits(part.throw, cancellation)]
+            while cleaning:
+                yield WAITING
+                cleaning = [part for part in cleaning if _waits(part.send, None)]
+            raise
         finally:
             for part in waiting.values():
                 if isinstance(part, Generator) or hasattr(part, "close"):
                     part.close()
+
+
+def _waits(resume: Callable[[Any], object], value: object) -> bool:
+    """Lets a part of cancelled code go on. False once it has ended."""
+    try:
+        resume(value)
+    except (Cancellation, StopIteration, Rejected):
+        return False
+    return True
 
 
 def check(asked: object) -> None:

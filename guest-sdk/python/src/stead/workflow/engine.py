@@ -15,7 +15,7 @@ from stead.wellknown import Any as AnyMessage
 from stead.wellknown import Empty
 from stead.workflow import run, v1
 from stead.workflow.ctx import WorkflowContext, check
-from stead.workflow.run import RETRY, Run, Signal, Sleep, Step
+from stead.workflow.run import RETRY, Cancellation, Run, Signal, Sleep, Step
 from stead.workflow.v1 import State
 
 if TYPE_CHECKING:
@@ -29,13 +29,17 @@ EVENT_BYTES_MAX = 1 << 20
 MESSAGE_BYTES_MAX = 4 << 10
 
 _NOTHING = "for nothing"
+#: The events after which the code continues.
+_Cause = v1.Started | v1.StepCompleted | v1.TimerFired | v1.Signalled | v1.Cancelled
 
 
 class Engine:
     def __init__(self, function: type[Workflow], entity_id: str) -> None:
         self.function = function
         start = function._start
-        self.run = Run(entity_id, function._declared.service, start.name)
+        self.run = Run(entity_id, function._declared.service, start.name, declared_markers=function._markers)
+        #: What has gone wrong since the code was cancelled, for the status.
+        self.remarks: list[str] = []
         #: None before the code has started and after it has ended.
         self.code: Coroutine[Any, Any, Message | None] | None = None
         self.status_so_far = v1.Status()
@@ -57,8 +61,11 @@ class Engine:
         return self.events >= EVENTS_MAX
 
     def happened(self, event: Message) -> list[Message]:
-        """Applies a new event; returns the events that the code asks for next."""
+        """Applies a new event, and adds its markers. Returns the events that the code asks for next."""
+        self.run.is_replaying, self.run.event_markers = False, []
         asked = self._advance(event)
+        if isinstance(event, _Cause):
+            event.markers = self.run.event_markers
         self.events += len(asked)
         return asked
 
@@ -67,6 +74,8 @@ class Engine:
         derived = isinstance(event, v1.TimerSet | v1.Compensating | v1.Completed)
         if not derived and not (isinstance(event, v1.StepScheduled) and event.attempt == 1):
             self.confirm()
+            self.run.is_replaying = True
+            self.run.event_markers = event.markers if isinstance(event, _Cause) else []
             self.unconfirmed.extend(self._advance(event))
             self.run.effects.clear()
             self.run.timers.clear()
@@ -119,6 +128,8 @@ class Engine:
                     reply = step.parts + event.reply
                     step.parts = b""
                     step.end(Rejected(Code(code), event.message) if code else reply, event)
+                    if code and self.run.is_cancelled:
+                        self.remarks.append(f'the step "{step.name}" failed: {event.message}')
                     if step.undoes is not None:
                         self.status_so_far.compensated.append(step.name)
             case v1.TimerFired(step=number, at_ms=at_ms):
@@ -131,7 +142,12 @@ class Engine:
                 self.run.signal(name, payload)
             case v1.Cancelled(message=message, at_ms=at_ms):
                 self.run.now_ms = at_ms
-                if self.state == State.RUNNING:
+                if self.state == State.RUNNING and self.run.rules:
+                    status = self.status_so_far
+                    status.state, status.code, status.message = State.COMPENSATING, int(Code.CANCELLED), message
+                    self.run.is_cancelled = True
+                    self._unwind(Cancellation(message))
+                elif self.state == State.RUNNING:
                     self._returned(Rejected(Code.CANCELLED, message))
                 goes_on = False
             case v1.Terminated(message=message, at_ms=at_ms):
@@ -148,6 +164,7 @@ class Engine:
     def _start(self, started: v1.Started) -> None:
         self.run.now_ms = started.at_ms
         self.run.random = started.seed
+        self.run.rules = started.rules
         self.run.key = f"{self.run.service}/{started.at_ms:x}-{started.seed:x}"
         self.status_so_far.state = State.RUNNING
         self.status_so_far.started_ms = started.at_ms
@@ -157,7 +174,7 @@ class Engine:
 
     def _go_on(self) -> None:
         if self.state == State.COMPENSATING:
-            return self._compensate()
+            return self._compensate() if self.code is None else self._unwind(None)
         if self.code is None:
             return
         if self.is_full:
@@ -179,8 +196,30 @@ class Engine:
             self._close()
             self.run.rewind(mark)
             return self._returned(Rejected(Code.RESOURCE_EXHAUSTED, excess))
+        forgotten = self.run.dropped or (next(iter(self.run.unawaited.values()), None) if ended else None)
+        if forgotten and self.run.rules and not isinstance(result, Rejected):
+            self._close()
+            self.run.rewind(mark)
+            return self._returned(Rejected(Code.INTERNAL, f"{forgotten} was never awaited, so it did not run"))
         if ended:
             self._returned(result)
+
+    def _unwind(self, cancellation: Cancellation | None) -> None:
+        """Lets cancelled code run its `finally` blocks. However they end, the workflow is cancelled."""
+        if self.code is None:
+            return
+        mark = self.run.mark()
+        try:
+            check(self.code.send(None) if cancellation is None else self.code.throw(cancellation))
+            if not (self.run.is_over or self.is_full or self.run.excess(mark, *self.causes)):
+                return
+            self._close()
+            self.run.rewind(mark)
+        except (Cancellation, StopIteration, Rejected):
+            pass
+        except Exception as error:
+            self.remarks.append(f"its code then raised {type(error).__name__}")
+        self._returned(Rejected(Code.CANCELLED, "; ".join([self.status_so_far.message, *self.remarks])))
 
     def _close(self) -> None:
         if self.code is None:
@@ -249,6 +288,10 @@ class Engine:
         status.code, status.message, status.result = completed.code, completed.message, completed.result
         status.ended_ms = completed.at_ms
 
+    def markers(self) -> v1.Markers:
+        old = [name for name, is_new in self.run.markers.items() if not is_new]
+        return v1.Markers(declared=list(self.run.declared_markers), old=old)
+
     def status(self) -> v1.Status:
         """The status for callers."""
         waits = self.run.waits.values()
@@ -311,5 +354,5 @@ def _described(event: Message) -> str:
 def _strayed(asked: str, stored: str) -> str:
     return (
         f"the workflow's code asks {asked} where its history asked {stored}: the code has changed, or does not ask for the "
-        "same each time it runs; deploy a module with the earlier order of steps"
+        "same each time it runs; deploy a module with the earlier order of steps, and put the change behind `ctx.patched`"
     )

@@ -23,6 +23,10 @@ M = TypeVar("M", bound=Message)
 RESULT = "stead.Result"
 #: The methods with which the host ends a workflow for an operator.
 CANCEL, TERMINATE = "stead.Cancel", "stead.Terminate"
+#: The method with which the host asks for the markers.
+MARKERS = "stead.Markers"
+#: The rules of new workflows, as `Started` explains them.
+RULES = 1
 
 #: The bytes of a reply or a request that fit into one event, beside its other fields.
 PART_BYTES_MAX = EVENT_BYTES_MAX - 16 * 1024
@@ -60,6 +64,8 @@ class WorkflowInstance:
             self.engine.confirm()
         except ValueError as fault:
             raise Rejected(Code.INTERNAL, str(fault)) from None
+        if command.method == MARKERS:
+            return Outcome(Reply(encode(self.engine.markers())), [], [], UNCHANGED, [])
         timer = Metadata(command.metadata).get(TIMER)
         if timer is None and self._role(command.method) == "query":
             return Outcome(self._query(command), [], [], UNCHANGED, [])
@@ -101,7 +107,7 @@ class WorkflowInstance:
                 return []
             case "start":
                 self._check(method, payload)
-                return [v1.Started(input=payload, at_ms=now_ms, seed=command.seed)]
+                return [v1.Started(input=payload, at_ms=now_ms, seed=command.seed, rules=RULES)]
         self._check(method, payload)
         self._takes_signals()
         return [v1.Signalled(name=method, payload=payload, at_ms=now_ms)]

@@ -23,6 +23,10 @@ ASKED_BYTES_MAX = 9 << 20
 DUE, RETRY = "due", "retry"
 
 
+class Cancellation(BaseException):
+    """Raised in the code of a workflow that is cancelled, so that its `finally` blocks run."""
+
+
 @dataclass(frozen=True, slots=True)
 class Retrying:
     """How often a step is tried again, and with which pauses."""
@@ -133,6 +137,21 @@ class Run:
     #: The time of the command that runs, from which its timers count.
     command_ms: int = 0
     random: int = 0
+    rules: int = 0
+    declared_markers: tuple[str, ...] = ()
+    #: For each marker that the code has reached: whether it takes the new way.
+    markers: dict[str, bool] = field(default_factory=dict)
+    #: The markers of the event after which the code continues.
+    event_markers: list[str] = field(default_factory=list)
+    is_replaying: bool = False
+    #: The steps that the code has made and not awaited yet: their names, by their ids.
+    unawaited: dict[int, str] = field(default_factory=dict)
+    #: What the code has dropped without awaiting it.
+    dropped: str | None = None
+    #: The code was cancelled, and may only clean up.
+    is_cancelled: bool = False
+    #: The code has tried to go on in spite of that.
+    is_over: bool = False
     waits: dict[int, Step | Sleep | Signal] = field(default_factory=dict)
     next: int = 0
     #: Signals that the code has not waited for yet, oldest first.

@@ -48,10 +48,17 @@ class End(Message, name="stead.workflow.v1.End"):
     reason: str = field(1, "string")
 
 
+class Markers(Message, name="stead.workflow.v1.Markers"):
+    declared: list[str] = field(1, "string", repeated=True)
+    old: list[str] = field(2, "string", repeated=True)
+
+
 class Started(Message, name="stead.workflow.v1.Started"):
     input: bytes = field(1, "bytes")
     at_ms: int = field(2, "uint64")
     seed: int = field(3, "uint64")
+    rules: int = field(4, "uint32")
+    markers: list[str] = field(15, "string", repeated=True)
 
 
 class StepScheduled(Message, name="stead.workflow.v1.StepScheduled"):
@@ -87,6 +94,7 @@ class StepCompleted(Message, name="stead.workflow.v1.StepCompleted"):
     service: str = field(7, "string")
     method: str = field(8, "string")
     uncertain: bool = field(9, "bool")
+    markers: list[str] = field(15, "string", repeated=True)
 
 
 class TimerSet(Message, name="stead.workflow.v1.TimerSet"):
@@ -97,17 +105,20 @@ class TimerSet(Message, name="stead.workflow.v1.TimerSet"):
 class TimerFired(Message, name="stead.workflow.v1.TimerFired"):
     step: int = field(1, "uint32")
     at_ms: int = field(2, "uint64")
+    markers: list[str] = field(15, "string", repeated=True)
 
 
 class Signalled(Message, name="stead.workflow.v1.Signalled"):
     name: str = field(1, "string")
     payload: bytes = field(2, "bytes")
     at_ms: int = field(3, "uint64")
+    markers: list[str] = field(15, "string", repeated=True)
 
 
 class Cancelled(Message, name="stead.workflow.v1.Cancelled"):
     message: str = field(1, "string")
     at_ms: int = field(2, "uint64")
+    markers: list[str] = field(15, "string", repeated=True)
 
 
 class Terminated(Message, name="stead.workflow.v1.Terminated"):

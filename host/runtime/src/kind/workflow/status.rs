@@ -23,13 +23,7 @@ pub async fn ended_status(
     address: &Address,
     last: Seq,
 ) -> Result<Option<Message>, StoreError> {
-    if last == Seq::ZERO {
-        return Ok(None);
-    }
-    let page = journal.events(address, last, 1, REPLAY_BATCH_BYTES).await?;
-    let Some(end) = page.events.first().and_then(|stored| end_of(&stored.event)) else {
-        return Ok(None);
-    };
+    let Some(end) = end_at(journal, address, last).await? else { return Ok(None) };
     let Completed { code, message, result, at_ms: ended_ms } = end;
     let state = if code == 0 { State::Completed } else { State::Failed }.into();
     let mut status = Status { state, code, message, result, ended_ms, ..Status::default() };
@@ -49,6 +43,19 @@ pub async fn ended_status(
         }
     }
     Ok(Some(Message::new(STATUS, status.encode_to_vec())))
+}
+
+/// How the workflow has ended with event `last`, if it has.
+pub(super) async fn end_at(
+    journal: &Journal,
+    address: &Address,
+    last: Seq,
+) -> Result<Option<Completed>, StoreError> {
+    if last == Seq::ZERO {
+        return Ok(None);
+    }
+    let page = journal.events(address, last, 1, REPLAY_BATCH_BYTES).await?;
+    Ok(page.events.first().and_then(|stored| end_of(&stored.event)))
 }
 
 fn end_of(event: &Message) -> Option<Completed> {

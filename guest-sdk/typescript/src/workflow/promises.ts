@@ -1,0 +1,103 @@
+// What a workflow's code does with its promises. A promise tells neither that nobody awaits it nor that it has lost a race.
+//
+// `await` and `then` both read the `constructor` of a promise, so a getter there sees every use and delays nothing.
+
+import { Rejection } from "../rejection.js";
+import type { Run, Wait } from "./run.js";
+
+const { then } = Promise.prototype;
+const COMBINATORS = ["race", "any", "all"] as const;
+type Combinator = (typeof COMBINATORS)[number];
+const NATIVE = Object.fromEntries(COMBINATORS.map((name) => [name, Reflect.get(Promise, name)])) as Record<
+  Combinator,
+  (values: unknown[]) => Promise<unknown>
+>;
+
+interface Watched {
+  wait: Wait | undefined;
+  /** How many calls of `then` lie between the wait's own promise and this one. */
+  depth: number;
+  isUsed: boolean;
+}
+
+let active: Promises | undefined;
+
+/** Has `Promise.race`, `any` and `all` tell these promises their outcome. Returns the previous ones. */
+export function usePromises(next: Promises | undefined): Promises | undefined {
+  const previous = active;
+  active = next;
+  for (const name of COMBINATORS) Reflect.set(Promise, name, next ? next.combinators[name] : NATIVE[name]);
+  return previous;
+}
+
+export class Promises {
+  private readonly watched = new WeakMap<object, Watched>();
+  private readonly failed: [Watched, Rejection][] = [];
+  private isOwnUse = false;
+  readonly combinators = Object.fromEntries(
+    COMBINATORS.map((name) => [name, (values: Iterable<unknown>) => this.combine(name, [...values])]),
+  ) as Record<Combinator, (values: Iterable<unknown>) => Promise<unknown>>;
+
+  constructor(private readonly run: Run) {}
+
+  /** The first rejection that the code has not looked at. */
+  unseen(): Rejection | undefined {
+    return this.failed.find(([watched]) => !watched.isUsed)?.[1];
+  }
+
+  watch<T>(promise: Promise<T>, wait?: Wait, depth = 0): Promise<T> {
+    if (this.run.rules === 0) return promise;
+    const watched: Watched = { wait, depth, isUsed: false };
+    this.watched.set(promise, watched);
+    then.call(promise, undefined, (error: unknown) => {
+      if (error instanceof Rejection) this.failed.push([watched, error]);
+    });
+    const get = () => {
+      watched.isUsed = true;
+      if (wait) {
+        wait.uses = (wait.uses ?? 0) + (this.isOwnUse ? 0 : 1);
+        this.run.resume(wait);
+      }
+      return Promise;
+    };
+    const value = (...handlers: Parameters<typeof then>) => this.watch(then.apply(promise, handlers), wait, depth + 1);
+    return Object.defineProperties(promise, { constructor: { get }, then: { value } });
+  }
+
+  private combine(name: Combinator, values: unknown[]): Promise<unknown> {
+    this.isOwnUse = true;
+    try {
+      const members = values.map((value) => Promise.resolve(value));
+      const watched = members.map((member) => this.watched.get(member));
+      /** The positions of the members that could decide it, in the order in which they settled. */
+      const settled: number[] = [];
+      members.forEach((member, at) => then.call(member, () => settled.push(at), () => name === "race" && settled.push(at)));
+      for (const each of watched) if (each?.wait) each.wait.races = (each.wait.races ?? 0) + 1;
+      const decide = () => {
+        for (const wait of this.run.waits.values()) wait.isLeft = true;
+        // Backwards, so that returned signals keep their order.
+        for (let at = watched.length - 1; at >= 0; at--) {
+          const { wait, depth } = watched[at] ?? {};
+          if (!wait) continue;
+          wait.races!--;
+          const isTaken = settled.includes(at) ? name === "all" || at === settled[0] : wait.kind === "signal" && wait.received;
+          if (isTaken) wait.uses!++;
+          else if (wait.races === 0 && wait.uses === depth) this.run.abandon(wait);
+        }
+      };
+      const decided = NATIVE[name].call(Promise, members).then(
+        (value) => {
+          if (name !== "all") decide();
+          return value;
+        },
+        (error: unknown) => {
+          decide();
+          throw error;
+        },
+      );
+      return this.watch(decided);
+    } finally {
+      this.isOwnUse = false;
+    }
+  }
+}
