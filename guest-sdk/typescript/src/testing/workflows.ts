@@ -1,17 +1,16 @@
-// Workflows and views under test.
+// Workflows under test.
 
 import { deepStrictEqual, fail } from "node:assert";
 import { type Call, RESULT_TO, TIMER } from "../call.js";
 import type { Effect, Message, Outcome } from "../contract.js";
 import type { Registered } from "../functions.js";
 import type { Entity } from "../instance/entity.js";
-import type { Init, Method, Typed } from "../protobuf/types.js";
+import type { Init, Method } from "../protobuf/types.js";
 import { Code, Rejection } from "../rejection.js";
-import { updateRow } from "../view.js";
 import { RESULT, type WorkflowEntity } from "../workflow/instance.js";
 import { State, type Status, StepResult } from "../workflow/messages.js";
 import { Cancellation } from "../workflow/run.js";
-import { encode, find } from "./entities.js";
+import { find } from "./entities.js";
 import { Fakes, Invocation } from "./fakes.js";
 
 /**
@@ -177,27 +176,4 @@ async function jobs(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
   process.off("unhandledRejection", filter);
   for (const listener of listeners) process.on("unhandledRejection", listener);
-}
-
-/**
- * The row of an entity after these events; undefined if there is none. The host may pass on any number of events at a time, so the
- * events are also applied one by one and in two halves, which must give the same.
- */
-export function foldView(view: Registered, entityId: string, ...events: Typed<object>[]): any {
-  const type = view.view;
-  if (!type) throw new Error(`${view.description.service} is not a view`);
-  const encoded = events.map((event) => encode(view.types, event));
-  const folded = (size: number) => {
-    let row: Message | null = null;
-    for (let at = 0; at < encoded.length; at += size) {
-      const change = updateRow(type, entityId, row, encoded.slice(at, at + size));
-      if (change.tag !== "none") row = change.tag === "update" ? change.val : null;
-    }
-    return row;
-  };
-  const whole = folded(Math.max(1, encoded.length));
-  for (const size of [1, Math.ceil(encoded.length / 2) || 1]) {
-    deepStrictEqual(folded(size), whole, `${size} events at a time give another row than all at once`);
-  }
-  return whole ? type.row.decode((whole as Message).data) : undefined;
 }
