@@ -128,7 +128,9 @@ class Careless(Workflow, service("Careless"), journal="careless"):
 
 
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
-@pytest.mark.parametrize(("code", "name"), [("step", "charge"), ("sleep", "sleep"), ("helper", "helper"), ("kept", "charge")])
+@pytest.mark.parametrize(
+    ("code", "name"), [("step", "charge"), ("sleep", "sleep"), ("helper", "helper"), ("kept", "charge")]
+)
 def test_what_is_never_awaited_fails_the_workflow(code, name):
     status = run(f"start {code}\nadvance 0\ncalls a undo-a", Careless).status
     assert status.state == State.FAILED

@@ -100,7 +100,9 @@ class WorkflowContext:
         the names: `markers=["check"]`."""
         shared = self._run
         if name not in shared.declared_markers:
-            raise ValueError(f"the marker {name!r} is not declared; add it to `markers` in the workflow's class statement")
+            raise ValueError(
+                f"the marker {name!r} is not declared; add it to `markers` in the workflow's class statement"
+            )
         if name not in shared.markers:
             if not shared.is_replaying:
                 shared.event_markers.append(name)
