@@ -20,7 +20,7 @@ const SERVICES_SHOWN_MAX: usize = 3;
 /// What commands take without a flag and a variable.
 const USUAL_URL: &str = "http://127.0.0.1:7832";
 const USUAL_ADMIN_URL: &str = "http://127.0.0.1:7833";
-const USUAL_CA: &str = "/etc/ssl/certs/ca-certificates.crt";
+const USUAL_CA: &str = stead_common::os::TRUSTED_CERTIFICATES;
 
 /// The services port that the commands call.
 pub struct CallTarget {

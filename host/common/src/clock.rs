@@ -41,7 +41,7 @@ pub fn unix_nanos() -> u64 {
     u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Monotonic time for leases. It goes on while the machine is suspended (CLOCK_BOOTTIME);
+/// Monotonic time for leases. It goes on while the machine is suspended;
 /// [`Instant`] does not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BootTime {
@@ -73,7 +73,7 @@ impl std::ops::Add<Duration> for BootTime {
 }
 
 pub fn boot_time() -> BootTime {
-    BootTime { nanos: nanos(rustix::time::ClockId::Boottime) }
+    BootTime { nanos: nanos(crate::os::system().boot_clock()) }
 }
 
 /// The processor time that this thread has had.

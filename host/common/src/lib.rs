@@ -1,5 +1,5 @@
 //! The basis of all other crates of the host: ids, errors, configuration, limits, time and metrics.
-//! It does no I/O, except that it reads the configuration and writes the log.
+//! It does no I/O, except that it reads the configuration, writes the log and asks the operating system about itself.
 
 pub mod backoff;
 pub mod budget;
@@ -15,6 +15,7 @@ pub mod limits;
 pub mod log;
 pub mod message;
 pub mod names;
+pub mod os;
 pub mod random;
 mod rollout;
 pub mod signals;

@@ -218,6 +218,8 @@ pub const COMPILE_CPU_SECONDS_MAX: u64 = 300;
 pub const COMPILE_WALL_MAX: Duration = Duration::from_secs(1_800);
 /// Lowers the priority of the compiler below that of calls. It still gets about a quarter of a busy processor.
 pub const COMPILE_NICE: i32 = 5;
+/// How often the compiler checks its memory and its parent, on systems that do not do that for it.
+pub const CHILD_WATCH_EVERY: Duration = Duration::from_millis(50);
 pub const COMPILE_MEMORY_BYTES_MAX: u64 = 4 * 1024 * MIB as u64;
 pub const COMPILED_BYTES_MAX: usize = 512 * MIB;
 pub const COMPILED_CACHE_BYTES_MAX: u64 = 2 * 1024 * MIB as u64;

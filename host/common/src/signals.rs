@@ -48,8 +48,10 @@ async fn hung_up(signal: &mut Option<Signal>) -> Option<()> {
 
 /// Whether the process was started with this signal ignored. False if the system does not say.
 fn is_ignored(signal: SignalKind) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (signal.as_raw_value() - 1)) != 0)
+    // SAFETY: zeros are a valid `sigaction`. Without a new action, the kernel only reports the present one.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(signal.as_raw_value(), std::ptr::null(), &mut action) == 0
+            && action.sa_sigaction == libc::SIG_IGN
+    }
 }

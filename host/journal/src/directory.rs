@@ -84,16 +84,9 @@ pub fn lock_to_read(data_dir: &Path) -> Result<DirectoryLock, OpenError> {
     }
 }
 
-/// The name of a file system on which locks and syncs may not hold. `magic` is from `statfs(2)`.
-pub fn network_file_system(magic: u64) -> Option<&'static str> {
-    match magic {
-        0x6969 => Some("NFS"),
-        0xff53_4d42 | 0xfe53_4d42 | 0x517b => Some("SMB"),
-        0x00c3_6400 => Some("CephFS"),
-        0x0102_1997 => Some("9p"),
-        0x6573_5546 => Some("FUSE"),
-        _ => None,
-    }
+/// The process that has locked the directory.
+pub fn lock_holder(data_dir: &Path) -> Option<u32> {
+    stead_common::os::system().lock_holder(&data_dir.join(LOCK))
 }
 
 fn in_use(data_dir: &Path, file: Option<File>) -> OpenError {

@@ -7,8 +7,8 @@ use std::path::Path;
 use anyhow::bail;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use stead_common::os::{self, FileSystem, FileSystemRisk};
 use stead_common::{limits, log};
-use stead_journal::directory;
 
 /// Ends the process at once. Everything that was acknowledged is on disk.
 pub fn exit_now(reason: &str) -> ! {
@@ -20,9 +20,11 @@ pub fn exit_now(reason: &str) -> ! {
 /// Many connections need many file descriptors; the soft limit is often 1024.
 pub fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => tracing::debug!(files = ?limit.maximum, "open files allowed"),
+    let raise =
+        |current| setrlimit(Resource::Nofile, Rlimit { current, ..limit }).map(|()| current);
+    // macOS reports no hard limit, and yet may refuse more than its OPEN_MAX.
+    match raise(limit.maximum).or_else(|_| raise(limit.current.map(|now| now.max(10_240)))) {
+        Ok(files) => tracing::debug!(?files, "open files allowed"),
         Err(error) => {
             tracing::warn!(%error, "the limit of open files stays at {:?}", limit.current);
         }
@@ -60,8 +62,9 @@ pub fn create_data_dir(path: &Path) -> anyhow::Result<()> {
 
 /// The journal of a single node relies on the locks and syncs of its file system.
 pub fn warn_of_network_file_system(data_dir: &Path) {
-    let magic = rustix::fs::statfs(data_dir).map(|found| u64::from(found.f_type as u32));
-    if let Some(name) = magic.ok().and_then(directory::network_file_system) {
+    if let Some(FileSystem { name, risk: Some(FileSystemRisk::Network) }) =
+        os::system().file_system(data_dir)
+    {
         tracing::warn!(
             "the data directory {} is on {name}, where locks and syncs may not hold, so acknowledged \
              commands can be lost; use a local disk or a block device",

@@ -19,12 +19,12 @@ use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rustix::param::page_size;
 use wasmtime::{LinearMemory, MemoryCreator, MemoryType};
 
 use crate::mapping::{Mapping, has_guard_pages};
 use crate::resident::{self, Extent};
 use stead_common::limits;
+use stead_common::os::{copy_without_zeros, page_size};
 
 /// The error message of an allocation begins with this if the host is full, which is not the
 /// guest's fault.
@@ -299,16 +299,6 @@ impl Memory {
     }
 }
 
-/// Copies into new memory. Pages that are left out stay untouched, and so cost nothing.
-fn copy_without_zeros(from: &[u8], to: &mut [u8]) {
-    const ZEROS: [u8; 4096] = [0; 4096];
-    for (from, to) in from.chunks(ZEROS.len()).zip(to.chunks_mut(ZEROS.len())) {
-        if from != ZEROS {
-            to.copy_from_slice(from);
-        }
-    }
-}
-
 // SAFETY: `as_ptr` is the start of at least `byte_capacity` readable and writable bytes that belong
 // to this memory alone and were zero at first; growth keeps the contents.
 unsafe impl LinearMemory for Memory {
@@ -413,7 +403,8 @@ mod tests {
         let system = rustix::system::uname();
         let release = system.release().to_string_lossy();
         let version: Vec<u32> = release.split(['.', '-']).map_while(|n| n.parse().ok()).collect();
-        assert!(has_guard_pages() || version < vec![6, 13], "{release}");
+        let is_linux = stead_common::os::system().name() == "Linux";
+        assert!(has_guard_pages() == is_linux || version < vec![6, 13], "{release}");
     }
 
     #[test]
@@ -616,6 +607,7 @@ mod tests {
         }
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn more_instances_fit_than_the_kernel_has_mappings_for() {
         const INSTANCES: usize = 20_000;

@@ -8,18 +8,18 @@ use std::path::Path;
 use std::process::{ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
 
-use rustix::event::{PollFd, PollFlags, poll};
-use rustix::io::Errno;
-use rustix::process::{Pid, Resource, Rlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
-use stead_common::{limits, text};
+use stead_common::{limits, os, text};
 
 /// The exit status if the module is at fault.
 const REFUSED: u8 = 1;
 /// The exit status if the machine or the host is at fault.
 const UNABLE: u8 = 2;
+/// Tells the child how many bytes of memory it may take.
+const MEMORY: &str = "STEAD_CHILD_MEMORY";
 
 #[derive(Clone, Copy)]
 pub struct ChildTask {
@@ -54,6 +54,8 @@ impl ChildTask {
             .arg(self.command)
             .env_clear()
             .env("RAYON_NUM_THREADS", threads.to_string())
+            .env(MEMORY, self.memory_bytes_max.to_string())
+            .envs(std::env::var_os(os::PORTABLE).map(|value| (os::PORTABLE, value)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -62,12 +64,6 @@ impl ChildTask {
             .map_err(|error| {
                 ChildFailure::Unable(format!("cannot start {}: {error}", program.display()))
             })?;
-        // It has no input yet. If this fails, it has ended, or has only the limits that it sets itself.
-        if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id as i32))
-            && let Err(error) = limit_memory(pid, self.memory_bytes_max)
-        {
-            tracing::debug!(%error, "cannot limit the memory of a child process");
-        }
         let finished = tokio::time::timeout(self.wall_max, finish(child, input)).await;
         let (status, result, report) = finished
             .map_err(|_| ChildFailure::Limit(format!("{} seconds", self.wall_max.as_secs())))?
@@ -110,7 +106,9 @@ impl ChildTask {
         rustix::process::nice(limits::COMPILE_NICE)?;
         limit(Resource::Core, 0)?;
         limit(Resource::Cpu, self.cpu_seconds_max)?;
-        limit(Resource::As, self.memory_bytes_max)?;
+        let bytes = std::env::var(MEMORY).ok().and_then(|bytes| bytes.parse().ok());
+        os::system()
+            .limit_own_memory(bytes.unwrap_or(self.memory_bytes_max), self.memory_bytes_max)?;
         std::thread::Builder::new().name("orphaned".into()).spawn(end_when_nobody_reads)?;
         let mut input = Vec::new();
         std::io::stdin().take(self.input_bytes_max as u64).read_to_end(&mut input)?;
@@ -147,28 +145,11 @@ async fn read_all(pipe: Option<impl AsyncRead + Unpin>, max: usize) -> std::io::
     Ok(bytes)
 }
 
-/// Ends this process when the host dies, which closes its end of the pipe. (`PR_SET_PDEATHSIG`
-/// would not do: it sends its signal when the host's thread ends that started this process, and the
-/// host may live on.)
+/// Ends this process when the host dies.
 fn end_when_nobody_reads() {
-    let stdout = std::io::stdout();
-    loop {
-        // `poll` always reports errors, without being asked for them.
-        let mut pipe = [PollFd::new(&stdout, PollFlags::empty())];
-        match poll(&mut pipe, None) {
-            Ok(_) if pipe[0].revents().contains(PollFlags::ERR) => std::process::exit(1),
-            Err(Errno::INTR) => {}
-            _ => return,
-        }
+    if os::system().wait_until_orphaned() {
+        std::process::exit(1);
     }
-}
-
-/// Limits the memory that the child can write to. Its address space would say little: each thread
-/// reserves far more than it uses. If memory runs out all the same, Linux kills the child first.
-fn limit_memory(child: Pid, bytes: u64) -> std::io::Result<()> {
-    let max = Rlimit { current: Some(bytes), maximum: Some(bytes) };
-    rustix::process::prlimit(Some(child), Resource::Data, max)?;
-    std::fs::write(format!("/proc/{}/oom_score_adj", child.as_raw_nonzero()), "1000")
 }
 
 fn limit(resource: Resource, max: u64) -> std::io::Result<()> {

@@ -1,17 +1,10 @@
-//! Address space from the kernel, and guard pages in it. All that the arena needs of Linux is here.
+//! Address space from the kernel, and guard pages in it.
 
 use std::io;
 use std::ptr::NonNull;
 use std::sync::OnceLock;
 
-use rustix::mm::{
-    Advice, MapFlags, MremapFlags, ProtFlags, madvise, mmap_anonymous, mremap, munmap,
-};
-use rustix::param::page_size;
-
-/// Advice that Linux has since 6.13. It marks pages in the page table, and so needs no mapping.
-const MADV_GUARD_INSTALL: libc::c_int = 102;
-const MADV_GUARD_REMOVE: libc::c_int = 103;
+use stead_common::os::{self, page_size};
 
 /// Whether the kernel can make single pages of a mapping fault.
 pub fn has_guard_pages() -> bool {
@@ -45,17 +38,7 @@ unsafe impl Sync for Mapping {}
 
 impl Mapping {
     pub fn new(bytes: usize) -> io::Result<Self> {
-        // SAFETY: a fresh mapping at an address that the kernel chooses touches nothing else.
-        let base = unsafe {
-            mmap_anonymous(
-                std::ptr::null_mut(),
-                bytes,
-                ProtFlags::READ | ProtFlags::WRITE,
-                MapFlags::PRIVATE | MapFlags::NORESERVE,
-            )?
-        };
-        let base = NonNull::new(base.cast()).ok_or(io::ErrorKind::OutOfMemory)?;
-        Ok(Self { base, bytes })
+        Ok(Self { base: os::map(bytes)?, bytes })
     }
 
     pub fn bytes(&self) -> usize {
@@ -70,19 +53,13 @@ impl Mapping {
     pub fn grow(&mut self, bytes: usize) -> io::Result<()> {
         // SAFETY: `self` owns exactly this range, and its users ask for the address again after
         // growth.
-        let base = unsafe { mremap(self.at(0).cast(), self.bytes, bytes, MremapFlags::MAYMOVE)? };
-        self.base = NonNull::new(base.cast()).ok_or(io::ErrorKind::OutOfMemory)?;
+        self.base = unsafe { os::system().grow(self.base, self.bytes, bytes) }?;
         self.bytes = bytes;
         Ok(())
     }
 
-    /// Kernels without huge pages refuse the advice and do not need it.
     pub fn avoid_huge_pages(&self) {
-        // SAFETY: advice about a range that `self` owns; it changes no contents.
-        let advised = unsafe { madvise(self.at(0).cast(), self.bytes, Advice::LinuxNoHugepage) };
-        if let Err(error) = advised {
-            tracing::debug!(%error, "the kernel does not take advice on huge pages");
-        }
+        os::system().avoid_huge_pages(self.base, self.bytes);
     }
 
     /// Gives pages back to the kernel, so that they read as zeros. Guards among them stay.
@@ -92,7 +69,7 @@ impl Mapping {
     /// The range is within the mapping, and nobody uses it.
     pub unsafe fn clear(&self, offset: usize, bytes: usize) -> io::Result<()> {
         // SAFETY: the caller's promise.
-        Ok(unsafe { madvise(self.at(offset).cast(), bytes, Advice::LinuxDontNeed) }?)
+        unsafe { os::system().clear(self.at(offset), bytes) }
     }
 
     /// Makes every access to the page at this offset fault.
@@ -102,7 +79,7 @@ impl Mapping {
     /// The page is within the mapping, and nobody uses it.
     pub unsafe fn guard(&self, offset: usize) -> io::Result<()> {
         // SAFETY: the caller's promise.
-        unsafe { self.advise_page(offset, MADV_GUARD_INSTALL) }
+        unsafe { os::system().set_guard(self.at(offset), true) }
     }
 
     /// Makes a guard a page of zeros again.
@@ -112,23 +89,13 @@ impl Mapping {
     /// The page is within the mapping.
     pub unsafe fn unguard(&self, offset: usize) -> io::Result<()> {
         // SAFETY: the caller's promise.
-        unsafe { self.advise_page(offset, MADV_GUARD_REMOVE) }
-    }
-
-    unsafe fn advise_page(&self, offset: usize, advice: libc::c_int) -> io::Result<()> {
-        // SAFETY: the caller's promise.
-        match unsafe { libc::madvise(self.at(offset).cast(), page_size(), advice) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        }
+        unsafe { os::system().set_guard(self.at(offset), false) }
     }
 }
 
 impl Drop for Mapping {
     fn drop(&mut self) {
         // SAFETY: `self` owns exactly this range and is gone after this.
-        if let Err(error) = unsafe { munmap(self.at(0).cast(), self.bytes) } {
-            tracing::error!(%error, bytes = self.bytes, "cannot unmap a linear memory");
-        }
+        unsafe { os::unmap(self.base, self.bytes) }
     }
 }

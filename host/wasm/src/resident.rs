@@ -2,10 +2,10 @@
 //! touched. The size of a memory says little, because untouched pages cost nothing.
 
 use std::cell::RefCell;
-use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
+
+use stead_common::os;
 
 /// Where a linear memory is at the moment.
 #[derive(Debug, Default)]
@@ -23,10 +23,11 @@ impl Extent {
     /// How much of it is in memory or swapped out. All of it, if the kernel does not tell.
     pub fn resident_bytes(&self) -> usize {
         let (address, bytes) = (self.address.load(Relaxed), self.bytes.load(Relaxed));
-        let page = rustix::param::page_size();
+        let page = os::page_size();
         let first = address / page;
         let pages = (address + bytes).div_ceil(page) - first;
-        let touched = if counts_touched_pages() { pages_in_memory(first, pages) } else { None };
+        let touched =
+            if counts_touched_pages() { os::system().touched_pages(first, pages) } else { None };
         touched.map_or(bytes, |pages| (pages * page).min(bytes))
     }
 }
@@ -38,7 +39,7 @@ pub fn counts_touched_pages() -> bool {
     *COUNTS.get_or_init(|| {
         let touched = 1_u8;
         let address = std::hint::black_box(&raw const touched).addr();
-        pages_in_memory(address / rustix::param::page_size(), 1) == Some(1)
+        os::system().touched_pages(address / os::page_size(), 1) == Some(1)
     })
 }
 
@@ -56,27 +57,6 @@ pub fn memories_made<R>(make: impl FnOnce() -> R) -> (R, Vec<Arc<Extent>>) {
 /// For the arena, when it makes a memory.
 pub fn note(extent: &Arc<Extent>) {
     MADE.with_borrow_mut(|made| made.iter_mut().for_each(|made| made.push(extent.clone())));
-}
-
-/// Reads `/proc/self/pagemap`, which has a number for each page: bit 63 says that it is in memory,
-/// bit 62 that it is swapped out.
-fn pages_in_memory(first: usize, pages: usize) -> Option<usize> {
-    static PAGE_MAP: OnceLock<Option<File>> = OnceLock::new();
-    const ENTRY_BYTES: usize = 8;
-    let map = PAGE_MAP.get_or_init(|| File::open("/proc/self/pagemap").ok()).as_ref()?;
-    let mut buffer = [0; 512 * ENTRY_BYTES];
-    let (mut at, end, mut resident) = (first, first + pages, 0);
-    while at < end {
-        let wanted = (end - at).min(buffer.len() / ENTRY_BYTES) * ENTRY_BYTES;
-        let read = map.read_at(&mut buffer[..wanted], (at * ENTRY_BYTES) as u64).ok()?;
-        let entries = buffer[..read].as_chunks::<ENTRY_BYTES>().0;
-        if entries.is_empty() {
-            return None;
-        }
-        resident += entries.iter().filter(|entry| u64::from_ne_bytes(**entry) >> 62 != 0).count();
-        at += entries.len();
-    }
-    Some(resident)
 }
 
 #[cfg(test)]

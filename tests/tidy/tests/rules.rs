@@ -69,6 +69,24 @@ const PANICS_ALLOWED: &[(&str, &str, &str)] = &[
 /// Only `common/src/clock.rs` asks what time it is, so that tests can stop it.
 const CLOCKS: &[&str] = &["Instant::now()", "SystemTime::now()"];
 
+/// What macOS lacks, or does differently. CI does not compile for it.
+const ONLY_LINUX: &[&str] = &[
+    "\"/proc",
+    "\"/sys",
+    "target_os",
+    "os::linux",
+    "mremap",
+    "madvise",
+    "statx",
+    "statfs",
+    "prlimit",
+    "prctl",
+    "Boottime",
+    "set_parent_process_death_signal",
+    "pidfd",
+    "inotify",
+];
+
 /// Bounds that are not the host's to set: file, constant, and why it stays there.
 const BOUNDS_ALLOWED: &[(&str, &str, &str)] = &[
     ("runtime/src/registry/message_schema.rs", "DEPTH_MAX", "protobuf's"),
@@ -206,6 +224,22 @@ fn only_the_clock_asks_for_the_time() {
         }
     }
     assert!(faults.is_empty(), "use stead_common::clock:\n{faults}");
+}
+
+#[test]
+fn only_one_module_uses_what_only_linux_has() {
+    let mut faults = String::new();
+    for file in host_files_without_test_modules() {
+        if file.path.contains("common/src/os") {
+            continue;
+        }
+        for (line, code) in code_lines(file.before_tests()) {
+            if ONLY_LINUX.iter().any(|word| code.contains(word)) {
+                let _ = writeln!(faults, "{}:{line}: {}", file.path, code.trim());
+            }
+        }
+    }
+    assert!(faults.is_empty(), "use stead_common::os:\n{faults}");
 }
 
 #[test]

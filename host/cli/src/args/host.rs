@@ -18,7 +18,7 @@ pub struct ServicesUrl {
 pub struct TrustedCertificates {
     /// PEM file with the certificates to trust for https:// URLs.
     #[arg(long, env = "STEAD_CA", value_name = "FILE", help_heading = "Host")]
-    #[arg(default_value = "/etc/ssl/certs/ca-certificates.crt")]
+    #[arg(default_value = stead_common::os::TRUSTED_CERTIFICATES)]
     pub ca: PathBuf,
 }
 

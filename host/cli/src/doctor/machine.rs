@@ -1,6 +1,5 @@
 //! Checks of the machine: toolchain, disk, limits and clock.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use rustix::fs::{Access, StatVfs};
@@ -9,7 +8,9 @@ use rustix::process::Resource;
 use crate::doctor::Check;
 use crate::units;
 use stead_common::config::{Config, MemoryLimit, Overrides};
+use stead_common::os::{self, FileSystem, FileSystemRisk};
 use stead_common::{clock, limits};
+use stead_journal::directory::lock_holder;
 
 const TARGET: &str = "wasm32-unknown-unknown";
 const DISK_BYTES_LOW: u64 = 1 << 30;
@@ -67,10 +68,7 @@ pub fn data_directory(path: &Path) -> Vec<Check> {
         });
     }
     checks.extend(rustix::fs::statvfs(place).as_ref().map(free_space));
-    #[cfg(target_os = "linux")]
-    if let Ok(stat) = rustix::fs::statfs(place) {
-        checks.push(file_system(stat.f_type as u64 & 0xffff_ffff));
-    }
+    checks.extend(os::system().file_system(place).map(file_system));
     checks
 }
 
@@ -95,66 +93,30 @@ fn free_space(stat: &StatVfs) -> Check {
     }
 }
 
-/// `magic` is from `statfs(2)`.
-#[cfg(target_os = "linux")]
-fn file_system(magic: u64) -> Check {
+fn file_system(FileSystem { name, risk }: FileSystem) -> Check {
     const NAME: &str = "file_system";
-    if let Some(name) = stead_journal::directory::network_file_system(magic) {
-        return Check::warn(
-            NAME,
-            format!("{name}: locks and syncs may not hold; use a local disk"),
-        );
-    }
-    match magic {
-        0x0102_1994 => Check::warn(NAME, "tmpfs: the data is gone when the machine restarts"),
-        0x794c_7630 => {
-            Check::warn(NAME, "overlayfs: the data is gone with the container; mount a volume")
+    let risk = match risk {
+        None => return Check::ok(NAME, name),
+        Some(FileSystemRisk::Network) => "locks and syncs may not hold; use a local disk",
+        Some(FileSystemRisk::EndsWithMachine) => "the data is gone when the machine restarts",
+        Some(FileSystemRisk::EndsWithContainer) => {
+            "the data is gone with the container; mount a volume"
         }
-        0xef53 => Check::ok(NAME, "ext4"),
-        0x5846_5342 => Check::ok(NAME, "XFS"),
-        0x9123_683e => Check::ok(NAME, "Btrfs"),
-        0x2fc1_2fc1 => Check::ok(NAME, "ZFS"),
-        other => Check::ok(NAME, format!("type {other:#x}")),
-    }
-}
-
-/// The process that has a write lock on a file of the directory.
-fn lock_holder(directory: &Path) -> Option<u32> {
-    let locks = std::fs::read_to_string("/proc/locks").ok()?;
-    let files = std::fs::read_dir(directory).ok()?;
-    let inodes: Vec<u64> =
-        files.flatten().filter_map(|file| Some(file.metadata().ok()?.ino())).collect();
-    locks.lines().find_map(|line| {
-        let (pid, inode) = write_lock(line)?;
-        inodes.contains(&inode).then_some(pid)
-    })
-}
-
-/// Reads `1: FLOCK  ADVISORY  WRITE 30580 fe:00:5996547 0 EOF`.
-fn write_lock(line: &str) -> Option<(u32, u64)> {
-    let mut words = line.split_whitespace().skip(3);
-    if words.next()? != "WRITE" {
-        return None;
-    }
-    let pid = words.next()?.parse().ok()?;
-    let inode = words.next()?.rsplit(':').next()?.parse().ok()?;
-    Some((pid, inode))
+    };
+    Check::warn(NAME, format!("{name}: {risk}"))
 }
 
 pub fn limits() -> Vec<Check> {
     let mut checks = vec![open_files(rustix::process::getrlimit(Resource::Nofile).maximum)];
     let limit = MemoryLimit::read();
     let within_limit = |available: u64| available.min(limit.bytes().unwrap_or(u64::MAX));
-    checks.extend(memory_available().map(within_limit).map(memory));
+    checks.extend(os::system().available_bytes().map(within_limit).map(memory));
     // With settings that `stead serve` would refuse, the default is shown.
     let set = Config::resolve(Overrides::default()).map(|config| config.hot_bytes_max);
     checks.push(memory_limit(&limit, set.unwrap_or_else(|_| limit.hot_bytes_default())));
     checks.push(page_map(stead_wasm::counts_touched_pages()));
     checks.push(guard_pages(stead_wasm::has_guard_pages()));
-    let read = |name: &str| {
-        let text = std::fs::read_to_string(format!("/proc/sys/vm/{name}")).ok()?;
-        text.trim().parse::<u64>().ok()
-    };
+    let read = |name| os::system().memory_setting(name);
     checks.extend(read("overcommit_memory").map(overcommit));
     checks.extend(read("max_map_count").map(memory_maps));
     checks
@@ -175,13 +137,6 @@ fn open_files(limit: Option<u64>) -> Check {
         Some(limit) => Check::ok(NAME, format!("at most {limit}")),
         None => Check::ok(NAME, "unlimited"),
     }
-}
-
-fn memory_available() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    let line = text.lines().find(|line| line.starts_with("MemAvailable:"))?;
-    let kib: u64 = line.split_whitespace().nth(1)?.parse().ok()?;
-    Some(kib * 1024)
 }
 
 fn memory(available: u64) -> Check {
@@ -215,7 +170,7 @@ fn page_map(is_readable: bool) -> Check {
         true => Check::ok(NAME, "the memory budget counts the pages that entities have touched"),
         false => Check::warn(
             NAME,
-            "/proc/self/pagemap cannot be read: the memory budget counts whole memories, so fewer entities stay in memory",
+            "the kernel does not say which pages are in memory: the memory budget counts whole memories, so fewer entities stay in memory",
         ),
     }
 }
@@ -272,20 +227,10 @@ mod tests {
     use crate::doctor::CheckResult;
 
     #[test]
-    fn lock_lines_of_the_kernel_are_read() {
-        let line = "1: FLOCK  ADVISORY  WRITE 30580 fe:00:5996547 0 EOF";
-        assert_eq!(write_lock(line), Some((30580, 5_996_547)));
-        assert_eq!(write_lock("3: FLOCK  ADVISORY  READ 30564 fe:00:10133512 0 EOF"), None);
-        assert_eq!(write_lock("1: -> FLOCK"), None);
-        assert_eq!(write_lock(""), None);
-    }
-
-    #[test]
     fn the_holder_of_a_locked_directory_is_found() {
         let directory = tempfile::tempdir().unwrap();
-        let file = std::fs::File::create(directory.path().join("lock")).unwrap();
         assert_eq!(lock_holder(directory.path()), None);
-        rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive).unwrap();
+        let _lock = stead_journal::directory::lock(directory.path()).unwrap();
         assert_eq!(lock_holder(directory.path()), Some(std::process::id()));
     }
 
@@ -303,12 +248,15 @@ mod tests {
         assert_eq!(data_directory(file.path())[0].outcome, CheckResult::Fail);
     }
 
-    #[cfg(target_os = "linux")]
     #[test]
     fn file_systems_that_lose_data_are_warnings() {
-        assert_eq!(file_system(0x0102_1994).outcome, CheckResult::Warn);
-        assert_eq!(file_system(0x6969).outcome, CheckResult::Warn);
-        assert_eq!(file_system(0xef53), Check::ok("file_system", "ext4"));
+        let check = |name: &str, risk| file_system(FileSystem { name: name.into(), risk });
+        assert_eq!(
+            check("tmpfs", Some(FileSystemRisk::EndsWithMachine)).outcome,
+            CheckResult::Warn
+        );
+        assert_eq!(check("NFS", Some(FileSystemRisk::Network)).outcome, CheckResult::Warn);
+        assert_eq!(check("ext4", None), Check::ok("file_system", "ext4"));
     }
 
     #[test]

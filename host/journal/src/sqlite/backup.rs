@@ -212,6 +212,7 @@ impl Drop for CreatedDirectories {
 fn settings(path: &Path) -> SqliteConnectOptions {
     SqliteConnectOptions::new()
         .filename(path)
+        .pragma("fullfsync", "on")
         .busy_timeout(JOURNAL_BUSY_WAIT_MAX)
         .disable_statement_logging()
 }

@@ -3,10 +3,9 @@
 
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
+use stead_common::os;
 
 pub struct DatabaseFiles {
     database: WatchedFile,
@@ -64,13 +63,13 @@ impl DatabaseFiles {
 
 impl WatchedFile {
     fn new(path: PathBuf) -> io::Result<Self> {
-        let inode = inode(&path)?;
+        let inode = os::system().file_id(&path)?;
         Ok(Self { path, inode })
     }
 
     fn lost(&self) -> Option<String> {
         let path = self.path.display();
-        match inode(&self.path) {
+        match os::system().file_id(&self.path) {
             Ok(inode) if inode == self.inode => None,
             Ok(_) => Some(format!("{path} was replaced while the node ran")),
             Err(error)
@@ -81,14 +80,5 @@ impl WatchedFile {
             // The fault may pass. If it does not, commits fail.
             Err(_) => None,
         }
-    }
-}
-
-fn inode(path: &Path) -> io::Result<(u64, u64)> {
-    // Once the times of a file were asked for, Linux records the time of its next write, at a cost.
-    match statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
-        Ok(found) => Ok((makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino)),
-        // Some sandboxes have no statx.
-        Err(_) => fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino())),
     }
 }

@@ -48,6 +48,8 @@ pub async fn open(data_dir: &Path, options: SqliteOptions) -> Result<Inner, Open
         .auto_vacuum(SqliteAutoVacuum::None)
         .journal_mode(SqliteJournalMode::Wal)
         .synchronous(SqliteSynchronous::Full)
+        // On macOS only F_FULLFSYNC empties the cache of the disk. Other systems ignore this.
+        .pragma("fullfsync", "on")
         .foreign_keys(false)
         .pragma("wal_autocheckpoint", WAL_CHECKPOINT_PAGES.to_string())
         .statement_cache_capacity(JOURNAL_STATEMENTS_KEPT)

@@ -19,7 +19,6 @@ use stead_journal::directory::{self, DirectoryLock};
 
 const FILE: &str = "node-id";
 const FILE_NEW: &str = "node-id.new";
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// A UUID and a line's end.
 const FILE_BYTES: u64 = 37;
 
@@ -53,7 +52,7 @@ impl NodeIdentity {
             Err(error) => return Err(failed(error)),
         };
         let process = Process(random().map_err(other)?);
-        let place = place(lock.file()).map_err(failed)?;
+        let place = place(lock.file(), process).map_err(failed)?;
         Ok(Self { node, process, place, _lock: Arc::new(lock) })
     }
 }
@@ -82,10 +81,11 @@ fn write(data_dir: &Path, node: NodeId) -> std::io::Result<()> {
     File::open(data_dir)?.sync_all()
 }
 
-fn place(lock: &File) -> std::io::Result<[u8; 32]> {
+fn place(lock: &File, process: Process) -> std::io::Result<[u8; 32]> {
     let metadata = lock.metadata()?;
     let mut hash = Sha256::new();
-    hash.update(std::fs::read(BOOT_ID)?);
+    // Without an id of the boot, no earlier process is known to be dead, and its lease has to expire.
+    hash.update(stead_common::os::system().boot_id().unwrap_or_else(|| process.0.to_vec()));
     hash.update(metadata.dev().to_le_bytes());
     hash.update(metadata.ino().to_le_bytes());
     Ok(hash.finalize().into())
@@ -104,7 +104,8 @@ mod tests {
         let (node, process, place) = (first.node, first.process, first.place);
         drop(first);
         let second = NodeIdentity::open(dir.path()).unwrap();
-        assert_eq!((second.node, second.place), (node, place));
+        assert_eq!(second.node, node);
+        assert_eq!(second.place == place, stead_common::os::system().boot_id().is_some());
         assert_ne!(second.process, process);
     }
 

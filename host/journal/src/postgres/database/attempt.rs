@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::sync::Arc;
 
 use rustls::pki_types::ServerName;
@@ -107,8 +108,8 @@ impl PgAttempt<'_> {
         if let Some(keepalive) = &self.target.keepalive {
             socket.set_tcp_keepalive(keepalive)?;
         }
-        if self.target.tcp_user_timeout.is_some() {
-            socket.set_tcp_user_timeout(self.target.tcp_user_timeout)?;
+        if let Some(timeout) = self.target.tcp_user_timeout {
+            stead_common::os::system().set_tcp_user_timeout(stream.as_fd(), timeout)?;
         }
         Ok(stream)
     }

@@ -2,8 +2,8 @@
 //!
 //! sqlx can neither take a connection that is open nor report a server's notices. The node needs
 //! both: libpq's rules for TLS differ from sqlx's, and only a notice says that a commit has not
-//! reached the synchronous standby. So sqlx connects to a Unix socket of this process, which has
-//! no file and accepts no other process.
+//! reached the synchronous standby. So sqlx connects to a Unix socket of this process, which
+//! accepts no other process.
 
 use std::io;
 use std::sync::Arc;
@@ -51,10 +51,11 @@ pub async fn log_in(
 ) -> Result<(PgConnection, PgWire), sqlx::Error> {
     let mut name = [0; 16];
     getrandom::fill(&mut name).map_err(|error| io::Error::other(error.to_string()))?;
-    // The zero byte puts the name into Linux's abstract namespace.
-    let directory = format!("\0stead-{}", hex::encode(name));
-    let listener = UnixListener::bind(format!("{directory}/.s.PGSQL.{}", login.get_port()))?;
-    let login = login.socket(directory);
+    let directory =
+        stead_common::os::system().socket_directory(&format!("stead-{}", hex::encode(name)))?;
+    let listener =
+        UnixListener::bind(directory.path().join(format!(".s.PGSQL.{}", login.get_port())))?;
+    let login = login.socket(directory.path());
     let pid = Arc::new(AtomicI32::new(0));
     let start_carrier = async {
         let local = accept_own(listener).await?;

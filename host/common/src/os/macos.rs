@@ -1,0 +1,40 @@
+//! What macOS adds to the portable way.
+
+use std::ffi::CStr;
+use std::path::Path;
+
+use crate::os::{FileSystem, FileSystemRisk, OperatingSystem};
+
+pub struct MacOs;
+
+impl OperatingSystem for MacOs {
+    fn name(&self) -> &'static str {
+        "macOS"
+    }
+
+    fn lower_thread_priority(&self, nice: i32) {
+        if nice > 0 {
+            // SAFETY: it takes only numbers, and applies to this thread.
+            unsafe { libc::pthread_set_qos_class_self_np(libc::qos_class_t::QOS_CLASS_UTILITY, 0) };
+        }
+    }
+
+    fn boot_id(&self) -> Option<Vec<u8>> {
+        let mut id = vec![0_u8; 64];
+        let (name, mut length) = (c"kern.bootsessionuuid".as_ptr(), id.len());
+        // SAFETY: the kernel writes at most `length` bytes.
+        let result = unsafe {
+            libc::sysctlbyname(name, id.as_mut_ptr().cast(), &mut length, std::ptr::null_mut(), 0)
+        };
+        id.truncate(length);
+        (result == 0 && length > 1).then_some(id)
+    }
+
+    fn file_system(&self, path: &Path) -> Option<FileSystem> {
+        let found = rustix::fs::statfs(path).ok()?;
+        let name = found.f_fstypename.map(i8::cast_unsigned);
+        let name = CStr::from_bytes_until_nul(&name).ok()?.to_string_lossy().into_owned();
+        let is_local = found.f_flags & libc::MNT_LOCAL.cast_unsigned() != 0;
+        Some(FileSystem { name, risk: (!is_local).then_some(FileSystemRisk::Network) })
+    }
+}
