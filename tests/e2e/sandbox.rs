@@ -1,5 +1,9 @@
 //! The memory that instances take, and the memory that the host may have.
 
+use std::os::unix::process::ExitStatusExt;
+use std::process::Stdio;
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use stead_tests::cart::GUEST;
 use stead_tests::cli::run;
@@ -7,6 +11,7 @@ use stead_tests::eventually::eventually;
 use stead_tests::host::Options;
 use stead_tests::model::EVERY_KIND;
 use stead_tests::{Host, files, skipped};
+use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 const MIB: f64 = 1024.0 * 1024.0;
@@ -143,6 +148,19 @@ async fn a_budget_beyond_the_limit_of_the_container_is_warned_of() {
     let host = within(&container).argument("--hot-memory=1GiB").start().await;
     host.logs("is 1024 MiB, but the container's limit is 600 MiB").await;
     assert_eq!(doctor_on_memory(&container, "1GiB").await["result"], "warn");
+}
+
+#[tokio::test]
+async fn the_portable_way_ends_a_compiler_that_takes_too_much_memory() {
+    let mut command = Command::new(files::binary());
+    command.arg("internal-validate").env("STEAD_TEST_PORTABLE", "1");
+    command.env("STEAD_CHILD_MEMORY", "1048576").stdin(Stdio::piped()).kill_on_drop(true);
+    let mut child = command.spawn().expect("it starts");
+    let mut stdin = child.stdin.take().expect("a pipe");
+    // The input stays open, so only the limit can end the child.
+    let _ = stdin.write_all(&vec![1; 30 << 20]).await;
+    let status = tokio::time::timeout(Duration::from_secs(60), child.wait()).await;
+    assert_eq!(status.expect("it ends").expect("a status").signal(), Some(libc::SIGKILL));
 }
 
 #[tokio::test]

@@ -58,6 +58,15 @@ async fn a_directory_in_use_is_refused_naming_the_process() {
 }
 
 #[tokio::test]
+async fn commits_ask_macos_for_a_full_sync() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path()).await;
+    let mut writer = store.0.writer.lock().await;
+    let asked = sqlx::query_scalar("PRAGMA fullfsync").fetch_one(writer.connection.as_mut().unwrap());
+    assert_eq!(asked.await.ok(), Some(1));
+}
+
+#[tokio::test]
 async fn a_missing_directory_is_created_for_the_owner_only() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("deep/data");
