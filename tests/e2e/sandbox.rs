@@ -1,6 +1,5 @@
 //! The memory that instances take, and the memory that the host may have.
 
-use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -152,15 +151,17 @@ async fn a_budget_beyond_the_limit_of_the_container_is_warned_of() {
 
 #[tokio::test]
 async fn the_portable_way_ends_a_compiler_that_takes_too_much_memory() {
-    let mut command = Command::new(files::binary());
-    command.arg("internal-validate").env("STEAD_TEST_PORTABLE", "1");
+    let mut command = Command::new("sh");
+    // Linux would count the memory of this process as the peak of its direct child.
+    command.args(["-c", r#""$0" internal-validate; exit"#]).arg(files::binary());
+    command.env("STEAD_TEST_PORTABLE", "1");
     command.env("STEAD_CHILD_MEMORY", "1048576").stdin(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().expect("it starts");
     let mut stdin = child.stdin.take().expect("a pipe");
     // The input stays open, so only the limit can end the child.
     let _ = stdin.write_all(&vec![1; 30 << 20]).await;
     let status = tokio::time::timeout(Duration::from_secs(60), child.wait()).await;
-    assert_eq!(status.expect("it ends").expect("a status").signal(), Some(libc::SIGKILL));
+    assert_eq!(status.expect("it ends").expect("a status").code(), Some(128 + libc::SIGKILL));
 }
 
 #[tokio::test]

@@ -62,7 +62,8 @@ async fn commits_ask_macos_for_a_full_sync() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path()).await;
     let mut writer = store.0.writer.lock().await;
-    let asked = sqlx::query_scalar("PRAGMA fullfsync").fetch_one(writer.connection.as_mut().unwrap());
+    let asked =
+        sqlx::query_scalar("PRAGMA fullfsync").fetch_one(writer.connection.as_mut().unwrap());
     assert_eq!(asked.await.ok(), Some(1));
 }
 
