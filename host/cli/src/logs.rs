@@ -15,6 +15,7 @@ pub async fn run(args: LogsArgs, out: &Printer) -> Result<(), Failed> {
         Some(typed) => service(&mut admin, typed).await?,
         None => String::new(),
     };
+    let nothing = nothing_printed(&service, args.entity.as_deref());
     let request = api::WatchOutputRequest {
         service,
         entity_id: args.entity.unwrap_or_default(),
@@ -37,9 +38,19 @@ pub async fn run(args: LogsArgs, out: &Printer) -> Result<(), Failed> {
         return Err(Failed::unreachable("the host is stopping, so there is nothing more to show"));
     }
     if is_empty {
-        out.say("no function has printed anything since the host was started");
+        out.say(&nothing);
     }
     Ok(())
+}
+
+fn nothing_printed(service: &str, entity: Option<&str>) -> String {
+    let who = match (service, entity) {
+        ("", None) => return "no function has printed anything since the host was started".into(),
+        ("", Some(id)) => format!("the entity {id}"),
+        (service, None) => service.to_owned(),
+        (service, Some(id)) => format!("{service}/{id}"),
+    };
+    format!("{} has printed nothing since the host was started", printable(&who))
 }
 
 /// The full name of a service. Other names are passed on: there may be output of a service that is no longer
@@ -88,6 +99,13 @@ fn shown(entry: &api::OutputEntry, paint: impl Fn(Tone, &str) -> String) -> Stri
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_empty_log_speaks_only_of_what_was_asked_for() {
+        assert!(nothing_printed("", None).starts_with("no function has printed"));
+        assert!(nothing_printed("Cart", None).starts_with("Cart has printed nothing"));
+        assert!(nothing_printed("Cart", Some("ada")).starts_with("Cart/ada has printed nothing"));
+    }
 
     #[test]
     fn an_entry_names_its_source_and_cannot_forge_another() {
