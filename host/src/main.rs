@@ -6,6 +6,8 @@ mod allocator;
 mod gateway;
 mod ports;
 
+const SDKS: stead_cli::Sdks = include!(concat!(env!("OUT_DIR"), "/sdks.rs"));
+
 fn main() -> std::process::ExitCode {
     #[cfg(target_env = "gnu")]
     // SAFETY: no thread has been started.
@@ -13,5 +15,5 @@ fn main() -> std::process::ExitCode {
         allocator::configure();
     }
     // SAFETY: no thread has been started.
-    unsafe { stead_cli::main(|config| stead_node::run(config, ports::open)) }
+    unsafe { stead_cli::main(|config| stead_node::run(config, ports::open), &SDKS) }
 }

@@ -1,6 +1,7 @@
 //! From `stead new` to a function that answers: what users do in their first minutes.
 
 mod crates;
+mod git;
 mod packages;
 
 use std::path::Path;
@@ -11,14 +12,13 @@ use stead_tests::dev::Dev;
 use stead_tests::{Host, files};
 use tokio::process::Command;
 
-/// Begins a Rust project that takes the SDK from the packaged crates.
+/// Begins a Rust project.
 ///
 /// Each test has a name of its own, because cargo writes the components into one folder.
-async fn rust_project(parent: &Path, name: &str) -> std::path::PathBuf {
+async fn rust_project(parent: &Path, name: &str, flags: &[&str]) -> std::path::PathBuf {
     let dir = parent.join(name);
-    let sdk = files::packages().display().to_string();
     let name = dir.display().to_string();
-    stead(&["new", &name, "--lang", "rust", "--packages", &sdk]).await.ok();
+    stead(&[&["new", &name, "--lang", "rust"], flags].concat()).await.ok();
     // The versions that are compiled already.
     std::fs::copy(files::source("Cargo.lock"), dir.join("Cargo.lock")).expect("a lock file");
     dir
@@ -44,7 +44,9 @@ fn replace(file: &Path, from: &str, to: &str) {
 #[tokio::test]
 async fn a_new_rust_project_passes_its_tests_and_can_be_deployed() {
     let parent = tempfile::tempdir().expect("a directory");
-    let dir = rust_project(parent.path(), "tea-bar").await;
+    let first = rust_project(parent.path(), "tea-bar", &[]).await;
+    let dir = parent.path().join("elsewhere");
+    std::fs::rename(first, &dir).expect("the project is moved");
     let mut test = Command::new("cargo");
     test.arg("test").env("CARGO_TARGET_DIR", target_dir()).current_dir(&dir);
     run(&mut test).await.ok();
@@ -61,7 +63,8 @@ async fn a_new_rust_project_passes_its_tests_and_can_be_deployed() {
 #[tokio::test]
 async fn dev_serves_a_project_and_its_changes() {
     let parent = tempfile::tempdir().expect("a directory");
-    let dir = rust_project(parent.path(), "tea-shop").await;
+    let sdk = files::packages().display().to_string();
+    let dir = rust_project(parent.path(), "tea-shop", &["--packages", &sdk]).await;
     let source = dir.join("src/lib.rs");
     replace(&source, "= command;", r#"= command; stead_sdk::println!("adding {item}");"#);
     let mut dev = Dev::start(stead_for_rust(), &dir, &[]);
@@ -137,9 +140,6 @@ async fn a_missing_node_or_python_is_named_with_where_to_get_it() {
         let parent = tempfile::tempdir().expect("a directory");
         let dir = parent.path().join("cart");
         stead(&["new", &dir.display().to_string(), "--lang", language]).await.ok();
-        let builder = dir.join("node_modules/@stead/sdk/bin");
-        std::fs::create_dir_all(&builder).expect("a folder");
-        std::fs::write(builder.join("build.js"), "").expect("a file");
         let mut build = Command::new(files::binary());
         build.arg("build").arg(&dir).env("PATH", parent.path()).env_remove("VIRTUAL_ENV");
         let ended = run(&mut build).await;

@@ -8,9 +8,8 @@ use crate::browser::{chromium, run_script};
 async fn a_reader_of_the_tutorial_sees_what_it_says() {
     let Some(chromium) = chromium() else { return };
     let page = files::source("docs/learn/tutorial.md");
-    let [binary, page, packages, cache] =
-        [files::binary(), page, files::packages(), files::cache()]
-            .map(|path| path.display().to_string());
-    let environment = [("STEAD_PACKAGES", packages.as_str()), ("STEAD_CACHE", cache.as_str())];
+    let [binary, page, cache] =
+        [files::binary(), page, files::cache()].map(|path| path.display().to_string());
+    let environment = [("STEAD_CACHE", cache.as_str())];
     run_script("tutorial", "reader", &chromium, &[&binary, &page], &environment).await;
 }

@@ -3,6 +3,7 @@
 use std::io::{BufReader, IsTerminal, Read, stderr};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -14,11 +15,15 @@ use crate::{steps, tools};
 const FIRST_BUILD_CORE_SECONDS: u64 = 800;
 const PROGRESS_EVERY: Duration = Duration::from_secs(20);
 
+/// The npm package of the SDK, once this process has built it. Each later build puts it into the binary.
+pub static TYPESCRIPT_PACKAGE: OnceLock<PathBuf> = OnceLock::new();
+
 /// A cargo command that runs in the root of the repository.
 pub fn cargo(arguments: &[&str]) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(program);
     command.args(arguments).current_dir(tools::root());
+    command.envs(TYPESCRIPT_PACKAGE.get().map(|file| ("STEAD_TYPESCRIPT_PACKAGE", file)));
     // `cargo run` sets these for xtask. Build scripts that read them (ring's does) would run again,
     // and rebuild everything above them, whenever a plain `cargo build` follows.
     for (name, _) in std::env::vars_os() {

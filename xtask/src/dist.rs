@@ -38,6 +38,11 @@ pub fn run(debug: bool, publish: bool) -> anyhow::Result<()> {
     tools::ensure_toolchain()?;
     tools::ensure_python()?;
     tools::ensure_node()?;
+    anyhow::ensure!(
+        !publish || crates::are_published()?,
+        "set `published = true` in host/Cargo.toml first, so that new projects use the registries"
+    );
+    prepare()?;
     let host = match debug {
         true => steps::long("host", "building the host", "the host is built", cargo::build_host)?,
         false => pgo::build_host()?,
@@ -46,7 +51,14 @@ pub fn run(debug: bool, publish: bool) -> anyhow::Result<()> {
     if publish { publish::run(&dir()) } else { Ok(()) }
 }
 
-/// Makes the packages with a binary that was built before.
+/// Builds what every platform's binary carries. Call it before the host is built.
+pub fn prepare() -> anyhow::Result<()> {
+    let package = npm::build_sdk()?;
+    cargo::TYPESCRIPT_PACKAGE.get_or_init(|| package);
+    Ok(())
+}
+
+/// Makes the packages with a binary that was built after [`prepare`].
 pub fn build(stead: &Path) -> anyhow::Result<()> {
     let work = dir().join("work");
     let _ = fs::remove_dir_all(dir());

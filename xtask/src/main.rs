@@ -1,4 +1,4 @@
-//! The commands of this repository: `cargo xtask demo | test | faults | bench | guests | dist |
+//! The commands of this repository: `cargo xtask demo | test | faults | bench | guests | install | dist |
 //! record-release | ci-checks`.
 
 mod bench;
@@ -11,6 +11,7 @@ mod faults;
 mod guests;
 mod host;
 mod http;
+mod install;
 mod languages;
 mod pgo;
 mod releases;
@@ -18,6 +19,7 @@ mod steps;
 mod test;
 mod tools;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -54,6 +56,15 @@ enum Task {
     Bench(bench::BenchArgs),
     /// Build every example and test guest into target/guests
     Guests,
+    /// Build Stead, and install the command `stead` with the SDKs in it
+    Install {
+        /// Install the development build of the host: it is made faster, and runs slower
+        #[arg(long)]
+        debug: bool,
+        /// Install into DIR/bin [default: ~/.cargo]
+        #[arg(long, value_name = "DIR")]
+        root: Option<PathBuf>,
+    },
     /// Make the packages for npm, PyPI, crates.io and Debian in target/dist, for this machine's platform
     Dist {
         /// Pack the development build of the host, as tests do: it is made faster, and runs slower
@@ -80,6 +91,7 @@ fn main() -> ExitCode {
         Task::Faults { filter } => faults::run(filter.as_deref()),
         Task::Bench(args) => bench::run(&args),
         Task::Guests => guests::run(),
+        Task::Install { debug, root } => install::run(debug, root),
         Task::Dist { debug, publish } => dist::run(debug, publish),
         Task::RecordRelease { commit } => releases::record(&commit),
         Task::CiChecks => timed(checks::run()),

@@ -35,6 +35,7 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
     // A missing tool is told before the long build.
     tools::ensure_python()?;
     tools::ensure_node()?;
+    dist::prepare()?;
     steps::both(compile, || {
         tools::install_test_programs();
         clients::install()
@@ -78,7 +79,19 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
     for language in LANGUAGES {
         test_models(language, &end_to_end, &stead, filter)?;
     }
+    if filter.is_none() {
+        test_installation_from_git(&end_to_end, &stead)?;
+    }
     sdk_tests
+}
+
+/// Alone and last, because cargo replaces the binary that the other tests run.
+fn test_installation_from_git(end_to_end: &Path, stead: &Path) -> anyhow::Result<()> {
+    steps::long("install", "cargo install --git", "the installed host works", || {
+        let mut test = Command::new(end_to_end);
+        test.current_dir(tools::root().join("tests")).args(["--ignored", "projects::git::"]);
+        tools::run(with_parts(&mut test, stead))
+    })
 }
 
 /// cargo passes if no test has that name.

@@ -1,6 +1,7 @@
 //! `stead build` and `stead generate`: from a project to a component that can be deployed.
 
 mod cargo;
+mod packages;
 mod script;
 mod tools;
 
@@ -15,11 +16,14 @@ use crate::failed::Failed;
 use crate::module_file::ModuleFile;
 use crate::output::Printer;
 use crate::project::{Language, Project};
+use crate::sdk::{self, Sdks};
 use crate::units;
 use stead_common::Digest;
 
-pub use script::{StandbyBuilder, has_sdk};
-pub use tools::{ToolMessages, run_tool, stdout_to_stderr, tool};
+pub use cargo::require_target;
+pub use packages::Packages;
+pub use script::StandbyBuilder;
+pub use tools::{ToolMessages, output, require_node, run as run_for_output, tool};
 
 #[derive(Clone, Debug, Default)]
 pub struct BuildOptions {
@@ -30,12 +34,16 @@ pub struct BuildOptions {
     pub messages: ToolMessages,
 }
 
-pub async fn run(args: BuildArgs, out: &Printer) -> Result<(), Failed> {
+pub async fn run(args: BuildArgs, sdks: &Sdks, out: &Printer) -> Result<(), Failed> {
     let project = Project::find(&args.dir)?;
     if !args.features.is_empty() && project.language != Language::Rust {
         return Err(Failed::usage("--features is for Rust packages; leave it out"));
     }
     let messages = messages(out);
+    if args.update_sdk {
+        sdk::update(sdks, &project, messages, &|step| out.say(step)).await?;
+        Packages::forget(&project)?;
+    }
     let options = BuildOptions { out: args.out, features: args.features, messages };
     let path = component(&project, &options, &|step| out.say(step)).await?;
     let file = ModuleFile::read(&path)?;
@@ -59,6 +67,7 @@ pub async fn generate(args: GenerateArgs, out: &Printer) -> Result<(), Failed> {
             "a Rust package generates its types itself, in build.rs; `cargo check` runs it",
         ));
     }
+    install_held_sdk(&project, messages(out), &|step| out.say(step)).await?;
     Ok(script::generate(&project, messages(out)).await?)
 }
 
@@ -80,6 +89,7 @@ pub async fn component(
     if project.language == Language::Rust {
         return cargo::build(project, options, progress).await;
     }
+    install_held_sdk(project, options.messages, progress).await?;
     let name = project.name();
     progress(&format!("building {name}"));
     let partial = project.private_dir()?.join(format!("{name}.wasm.partial"));
@@ -95,6 +105,18 @@ pub async fn component(
     });
     moved.with_context(|| format!("{} cannot be written", out.display()))?;
     Ok(out)
+}
+
+/// So a new project, or a fresh clone of one, needs no other command first.
+async fn install_held_sdk(
+    project: &Project,
+    messages: ToolMessages,
+    progress: &dyn Fn(&str),
+) -> anyhow::Result<()> {
+    match sdk::held_by(project) {
+        Some(_) => Packages { project, messages, progress }.install().await,
+        None => Ok(()),
+    }
 }
 
 fn create_parent(file: &Path) -> anyhow::Result<()> {

@@ -4,12 +4,11 @@
 
 mod host;
 mod lines;
-mod packages;
 mod reset;
 mod source;
 mod stored;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::Context;
 use indicatif::ProgressBar;
@@ -18,18 +17,17 @@ use stead_proto::admin::v1::verify_modules_request::Scope;
 
 use crate::admin::{AdminApi, AdminConnection};
 use crate::args::{AdminPort, DevArgs};
-use crate::build::{self, BuildOptions, StandbyBuilder};
+use crate::build::{self, BuildOptions, Packages, StandbyBuilder, ToolMessages};
 use crate::dev::host::DevHost;
-use crate::dev::packages::Packages;
 use crate::dev::source::SourceFiles;
 use crate::examples::CallTarget;
 use crate::failed::Failed;
 use crate::module_file::ModuleFile;
 use crate::output::Printer;
 use crate::project::Project;
-use crate::{check, deploy, examples};
-use stead_common::clock;
+use crate::{check, deploy, examples, sdk};
 use stead_common::signals::Signals;
+use stead_common::{clock, limits};
 use stead_wasm::Engine;
 
 pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
@@ -39,7 +37,8 @@ pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
     let project = Project::find(&args.dir)?;
     let data = project.private_dir()?.join("data");
     let mut signals = Signals::listen().context("signals cannot be received")?;
-    let cache = cache_dir().unwrap_or_else(|| data.join("compiled"));
+    // The modules of all projects in one language have most of their code in common.
+    let cache = sdk::cache_dir().unwrap_or_else(|| data.clone()).join("compiled");
     loop {
         if args.reset {
             delete(&data)?;
@@ -49,8 +48,8 @@ pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
             project: &project,
             admin: AdminPort { admin_url: host.admin.clone(), ..AdminPort::default() },
             services: host.services.clone(),
+            secrets: &args.secret,
             allow: deploy::allowed(&args.allow, &args.secret),
-            packages: Packages::default(),
             engine: check::engine(Some(cache.clone()))?,
             live: None,
             reads_stored: true,
@@ -73,13 +72,6 @@ pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
     }
 }
 
-/// The compiled modules of all projects of this user: those in one language have most of their code in common.
-fn cache_dir() -> Option<PathBuf> {
-    let dir = |name: &str| std::env::var_os(name).filter(|dir| !dir.is_empty()).map(PathBuf::from);
-    let caches = dir("XDG_CACHE_HOME").or_else(|| Some(dir("HOME")?.join(".cache")))?;
-    Some(caches.join("stead/compiled"))
-}
-
 fn delete(data: &Path) -> Result<(), Failed> {
     match std::fs::remove_dir_all(data) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -95,7 +87,7 @@ struct DevSession<'a> {
     /// URL of the services port.
     services: String,
     allow: Vec<String>,
-    packages: Packages,
+    secrets: &'a [String],
     /// Loads the modules that the host has compiled.
     engine: Engine,
     /// The digest of the module that was deployed last.
@@ -108,11 +100,14 @@ struct DevSession<'a> {
 impl DevSession<'_> {
     /// Follows the changes of the source. Returns if the developer wants to forget the data.
     async fn until_reset(mut self) {
-        let mut source = SourceFiles::of(&self.project.dir);
+        let mut source = SourceFiles::of(self.project);
         let mut standby = None;
         loop {
-            if let Err(failed) = self.update(standby).await {
-                self.out.fail(&failed);
+            // Before the attempt, so that a secret that is set meanwhile is not missed.
+            let lacked_secrets = self.has_secrets().await == Some(false);
+            let updated = self.update(standby).await;
+            if let Err(failed) = &updated {
+                self.out.fail(failed);
                 self.out.say(match self.live {
                     Some(_) => "the code from before still serves; waiting for a change",
                     None => "waiting for a change",
@@ -121,16 +116,37 @@ impl DevSession<'_> {
             standby = StandbyBuilder::start(self.project).await;
             let changed = tokio::select! {
                 changed = source.changed() => changed,
+                () = self.until_secrets_are_set(), if lacked_secrets && updated.is_err() => "the secrets".into(),
                 () = reset::accepted(self.out), if !self.reads_stored => return,
             };
             self.out.say(&format!("\n{} changed", changed.display()));
         }
     }
 
+    /// Whether all that `--secret` names are set. None if the host does not say.
+    async fn has_secrets(&self) -> Option<bool> {
+        if self.secrets.is_empty() {
+            return Some(true);
+        }
+        let mut admin = AdminConnection::connect(&self.admin).await.ok()?;
+        let set =
+            admin.call(AdminApi::list_secrets, api::ListSecretsRequest {}).await.ok()?.secrets;
+        Some(self.secrets.iter().all(|name| set.iter().any(|secret| secret.name == *name)))
+    }
+
+    async fn until_secrets_are_set(&self) {
+        while self.has_secrets().await != Some(true) {
+            tokio::time::sleep(limits::SOURCE_LOOKED_AT_EVERY).await;
+        }
+    }
+
     /// Builds the project and makes it live.
     async fn update(&mut self, mut standby: Option<StandbyBuilder>) -> Result<(), Failed> {
-        self.packages.install(self.project, self.out).await?;
         let (out, name) = (self.out, self.project.name());
+        let progress = &|step: &str| out.say(step);
+        Packages { project: self.project, messages: ToolMessages::Shown, progress }
+            .install()
+            .await?;
         let begin = clock::now();
         out.say(&format!("building {name}"));
         let path = match standby.take_if(|standby| standby.can_build(self.project)) {

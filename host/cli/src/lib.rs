@@ -31,6 +31,7 @@ mod output;
 mod project;
 mod remote;
 mod render;
+mod sdk;
 mod secret;
 mod serve;
 mod services;
@@ -57,13 +58,15 @@ use crate::output::Printer;
 use stead_common::config::{Config, without_passwords};
 use stead_wasm::compile;
 
+pub use crate::sdk::Sdks;
+
 /// Runs a node until it has a reason to stop.
 pub type RunNode = fn(Config) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
 /// # Safety
 ///
 /// No other thread may run yet.
-pub unsafe fn main(run_node: RunNode) -> ExitCode {
+pub unsafe fn main(run_node: RunNode, sdks: &Sdks) -> ExitCode {
     // SAFETY: the caller's promise.
     let arguments = unsafe { hidden_arguments::hide() };
     let matches = Cli::command()
@@ -78,7 +81,7 @@ pub unsafe fn main(run_node: RunNode) -> ExitCode {
         _ => {}
     }
     let out = Printer::new(cli.format);
-    match run(cli.command, typed, run_node, &out).and_then(|()| out.finish()) {
+    match run(cli.command, typed, run_node, sdks, &out).and_then(|()| out.finish()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(mut failed) => {
             failed.message = without_passwords(&failed.message);
@@ -103,13 +106,14 @@ fn run(
     command: CliCommand,
     typed: &ArgMatches,
     run_node: RunNode,
+    sdks: &Sdks,
     out: &Printer,
 ) -> Result<(), Failed> {
     match command {
         CliCommand::Serve(args) => serve::run(*args, typed, run_node),
-        CliCommand::New(args) => new::run(&args, out),
+        CliCommand::New(args) => on_runtime(new::run(&args, sdks, out)),
         CliCommand::Dev(args) => on_runtime(dev::run(args, out)),
-        CliCommand::Build(args) => on_runtime(build::run(args, out)),
+        CliCommand::Build(args) => on_runtime(build::run(args, sdks, out)),
         CliCommand::Generate(args) => on_runtime(build::generate(args, out)),
         CliCommand::Check(args) => on_runtime(check::run(args, out)),
         CliCommand::Verify(args) => on_runtime(verify::run(args, out)),

@@ -6,17 +6,18 @@ mod packages;
 mod templates;
 
 use std::fs;
-use std::path::Path;
 
 use serde_json::json;
 
 use crate::args::NewArgs;
+use crate::build;
 use crate::failed::Failed;
 use crate::new::names::ProjectNames;
 use crate::new::packages::SdkPackages;
 use crate::output::Printer;
+use crate::sdk::{self, SdkCopy, Sdks};
 
-pub fn run(args: &NewArgs, out: &Printer) -> Result<(), Failed> {
+pub async fn run(args: &NewArgs, sdks: &Sdks, out: &Printer) -> Result<(), Failed> {
     let dir = &args.name;
     let shown = dir.display();
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
@@ -29,15 +30,23 @@ pub fn run(args: &NewArgs, out: &Printer) -> Result<(), Failed> {
         None => language::ask()?,
     };
     let names = ProjectNames::of(&name, Some(language)).map_err(Failed::usage)?;
+    let mut copy = None;
     let packages = match &args.packages {
         Some(dir) => SdkPackages::of_folder(dir, language)?,
-        None => SdkPackages::of_registry(),
+        None if sdks.are_published => SdkPackages::of_registry(),
+        None => {
+            let made =
+                SdkCopy::of(sdks, language, build::messages(out), &|step| out.say(step)).await?;
+            SdkPackages::of_copy(&copy.insert(made).name, language)
+        }
     };
-    for (path, text) in templates::files(language) {
+    let written = templates::files(language).iter().try_for_each(|(path, text)| {
         let text = packages.name_in(&names.put_into(text));
-        write(&dir.join(names.put_into(path)), &text)
-            .map_err(|error| Failed::local(format!("{shown} cannot be created: {error}")))?;
-    }
+        sdk::write(&dir.join(names.put_into(path)), text.as_bytes())
+    });
+    written
+        .and_then(|()| copy.map_or(Ok(()), |copy| copy.write_into(dir)))
+        .map_err(|error| Failed::local(format!("{shown} cannot be created: {error:#}")))?;
     out.json(&json!({ "dir": dir.to_string_lossy() }));
     let folder = dir.to_string_lossy();
     let folder = stead_common::text::shell_word(&folder);
@@ -45,22 +54,18 @@ pub fn run(args: &NewArgs, out: &Printer) -> Result<(), Failed> {
     Ok(())
 }
 
-fn write(path: &Path, text: &str) -> std::io::Result<()> {
-    if let Some(parent) = path.parent() {
-        fs::create_dir_all(parent)?;
-    }
-    fs::write(path, text)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
     use crate::output::Format;
     use crate::project::Language;
 
     fn create(dir: &Path, lang: Language) -> Result<(), Failed> {
         let args = NewArgs { name: dir.into(), lang: Some(lang), packages: None };
-        run(&args, &Printer::new(Format::Text))
+        let sdks = Sdks { are_published: true, typescript_package: None, source: &[] };
+        crate::on_runtime(run(&args, &sdks, &Printer::new(Format::Text)))
     }
 
     #[test]
@@ -82,6 +87,7 @@ mod tests {
                     assert!(!text.contains("sample") && !text.contains("0.0.0"), "{path:?}");
                 }
             }
+            assert!(!dir.join(sdk::VENDOR).exists(), "a published SDK is not copied");
             assert!(dir.join(".gitignore").is_file() && dir.join("README.md").is_file());
         }
     }

@@ -46,6 +46,9 @@ fn the_packaged_crates_have_every_file_that_the_host_is_built_from() {
     let generated = binary.parent().expect("target/debug");
     let mut sources = files_of_the_binary();
     sources.retain(|file| !file.starts_with(generated) && *file != files::source(CONTRACT));
+    // The SDKs that the binary carries, which the packaged crate does without.
+    let carried = [files::source("host/.."), generated.with_file_name("sdk")];
+    sources.retain(|file| !carried.iter().any(|folder| file.starts_with(folder)));
     assert!(sources.iter().any(|file| file.ends_with("console/index.html")), "{sources:#?}");
     sources.retain(|file| !is_packaged(file));
     assert!(sources.is_empty(), "link these files into the crate that reads them: {sources:#?}");

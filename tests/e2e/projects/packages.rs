@@ -2,11 +2,14 @@
 //! without the repository.
 
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
 
 use serde_json::json;
 use stead_tests::cli::run;
 use stead_tests::dev::Dev;
 use stead_tests::files;
+use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 
 use super::replace;
@@ -26,13 +29,14 @@ fn command(program: impl AsRef<std::ffi::OsStr>, bin: &Path, dir: &Path) -> Comm
     let mut command = Command::new(program);
     let path = std::env::var("PATH").unwrap_or_default();
     command.env("PATH", format!("{}:{path}", bin.display())).current_dir(dir);
+    command.env_remove("STEAD_PACKAGES").env_remove("PYTHONPATH");
     command
 }
 
 /// Begins a project, calls it, and changes it.
-async fn first_minutes(bin: &Path, dir: &Path, language: &str, source: &str) {
+pub async fn first_minutes(bin: &Path, dir: &Path, language: &str, source: &str) {
     let mut new = command(bin.join("stead"), bin, dir);
-    new.args(["new", "cart", "--lang", language]).env("STEAD_PACKAGES", files::packages());
+    new.args(["new", "cart", "--lang", language]);
     run(&mut new).await.ok();
     let project = dir.join("cart");
     let mut dev = Dev::start(command(bin.join("stead"), bin, dir), &project, &[]);
@@ -48,6 +52,33 @@ async fn first_minutes(bin: &Path, dir: &Path, language: &str, source: &str) {
     dev.interrupt().await;
 }
 
+/// Commits the project, and deletes it. Returns a clone.
+async fn handed_to_a_colleague(bin: &Path, dir: &Path) -> PathBuf {
+    let (project, clone) = (dir.join("cart"), dir.join("colleague"));
+    let git = async |arguments: &[&str]| run(command("git", bin, &project).args(arguments)).await;
+    git(&["init"]).await.ok();
+    git(&["add", "."]).await.ok();
+    let local =
+        git(&["grep", "-F", "-e", &dir.to_string_lossy(), "-e", r#""resolved": "http"#]).await;
+    assert_eq!(local.stdout, "", "the project names this machine");
+    git(&["checkout-index", "--all", &format!("--prefix={}/", clone.display())]).await.ok();
+    std::fs::remove_dir_all(project).expect("the project is deleted");
+    clone
+}
+
+async fn kill_9_leaves_no_host(bin: &Path, dir: &Path) {
+    let mut serve = command(bin.join("stead"), bin, dir);
+    serve.args(["serve", "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"]).kill_on_drop(true);
+    let mut host = serve.stderr(Stdio::piped()).spawn().expect("a host");
+    let mut log = host.stderr.take().expect("its log");
+    log.read_u8().await.expect("it has begun");
+    host.kill().await.expect("it is killed");
+    // A host that still ran would keep the pipe open.
+    let rest =
+        tokio::time::timeout(Duration::from_secs(30), log.read_to_end(&mut Vec::new())).await;
+    assert!(rest.is_ok(), "the host still runs");
+}
+
 #[tokio::test]
 async fn a_typescript_project_begins_with_the_packages_of_npm() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -58,7 +89,9 @@ async fn a_typescript_project_begins_with_the_packages_of_npm() {
     run(npm.current_dir(dir.path())).await.ok();
     let bin = prefix.join("bin");
     first_minutes(&bin, dir.path(), "ts", "src/index.ts").await;
-    let project = dir.path().join("cart");
+    kill_9_leaves_no_host(&bin, dir.path()).await;
+    let project = handed_to_a_colleague(&bin, dir.path()).await;
+    run(command("npm", &bin, &project).arg("ci")).await.ok();
     run(command("npm", &bin, &project).arg("test")).await.ok();
     a_global_state_and_a_type_error_are_found(&bin, &project).await;
 }
@@ -85,5 +118,7 @@ async fn a_python_project_begins_with_the_package_of_pypi() {
     let wheel = package("stead-0", ".whl");
     run(Command::new(bin.join("pip")).arg("install").arg(wheel)).await.ok();
     first_minutes(&bin, dir.path(), "python", "src/cart/__init__.py").await;
-    run(&mut command(".venv/bin/pytest", &bin, &dir.path().join("cart"))).await.ok();
+    let project = handed_to_a_colleague(&bin, dir.path()).await;
+    run(command(bin.join("stead"), &bin, &project).arg("generate")).await.ok();
+    run(&mut command(project.join(".venv/bin/pytest"), &bin, &project)).await.ok();
 }

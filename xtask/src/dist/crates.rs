@@ -14,6 +14,11 @@ pub fn names() -> anyhow::Result<Vec<String>> {
     Ok(public.filter_map(|package| package["name"].as_str()).map(str::to_owned).collect())
 }
 
+/// The setting in the manifest of `stead` that has new projects use the registries.
+pub fn are_published() -> anyhow::Result<bool> {
+    Ok(cargo::packages()?.iter().any(|package| package["metadata"]["stead"]["published"] == true))
+}
+
 /// Writes each crate as a file and as a folder, because cargo cannot depend on the file. Returns the file of `stead`.
 pub fn package(contents: &Contents) -> anyhow::Result<PathBuf> {
     let names = names()?;

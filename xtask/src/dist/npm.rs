@@ -7,9 +7,9 @@ use std::process::Command;
 use anyhow::Context;
 use serde_json::{Value, json};
 
-use crate::dist::{Contents, VERSION, dir};
+use crate::dist::{Contents, VERSION, crates, dir};
 use crate::languages::typescript;
-use crate::tools;
+use crate::{cargo, tools};
 
 /// The platforms for which there are packages with a binary. Each is made on a machine of its own.
 const PLATFORMS: [&str; 2] = ["linux-x64", "linux-arm64"];
@@ -32,40 +32,59 @@ pub fn host(contents: &Contents) -> anyhow::Result<PathBuf> {
 
     let package = contents.work.join("npm/stead");
     fs::create_dir_all(&package)?;
-    for file in ["stead.js", "README.md"] {
+    for file in ["stead", "README.md"] {
         fs::copy(source.join(file), package.join(file))?;
     }
     let binaries = PLATFORMS.map(|platform| (format!("@stead/{platform}"), json!(VERSION)));
+    // npm would ask its registry for them.
+    let are_published = crates::are_published()?;
+    let binaries = binaries.into_iter().filter(|_| are_published);
     let more = json!({
-        "type": "module",
-        "bin": { "stead": "stead.js" },
+        "bin": { "stead": "stead" },
         "engines": { "node": ">=20" },
-        "optionalDependencies": binaries.into_iter().collect::<serde_json::Map<_, _>>(),
+        "optionalDependencies": binaries.collect::<serde_json::Map<_, _>>(),
     });
-    pack(&package, Some(&about("stead", more)))?;
+    pack(&package, Some(&about("stead", more)), &dir())?;
 
     let name = format!("@stead/{}", contents.platform.npm);
     let package = contents.work.join("npm").join(&contents.platform.npm);
     fs::create_dir_all(package.join("bin"))?;
     fs::copy(&contents.binary, package.join("bin/stead"))?;
     let (os, cpu) = contents.platform.npm.split_once('-').context("a platform has two parts")?;
-    pack(&package, Some(&about(&name, json!({ "os": [os], "cpu": [cpu], "libc": ["glibc"] }))))
+    pack(
+        &package,
+        Some(&about(&name, json!({ "os": [os], "cpu": [cpu], "libc": ["glibc"] }))),
+        &dir(),
+    )
+}
+
+/// Returns a file that is only written if the SDK has changed, because cargo then compiles the host again.
+pub fn build_sdk() -> anyhow::Result<PathBuf> {
+    typescript::install()?;
+    let folder = tools::target_dir().join("sdk");
+    fs::create_dir_all(&folder)?;
+    let (packed, kept) = (pack(&typescript::sdk(), None, &folder)?, folder.join("typescript.tgz"));
+    if fs::read(&kept).ok() != Some(fs::read(&packed)?) {
+        fs::rename(packed, &kept)?;
+    }
+    Ok(kept)
 }
 
 pub fn sdk() -> anyhow::Result<PathBuf> {
-    typescript::install()?;
-    pack(&typescript::sdk(), None)
+    let path = dir().join(format!("stead-sdk-{VERSION}.tgz"));
+    fs::copy(cargo::TYPESCRIPT_PACKAGE.get().context("the SDK was not built")?, &path)?;
+    Ok(path)
 }
 
 /// Writes the package.json, if there is one to write, and packs the folder.
-fn pack(package: &Path, about: Option<&Value>) -> anyhow::Result<PathBuf> {
+fn pack(package: &Path, about: Option<&Value>, to: &Path) -> anyhow::Result<PathBuf> {
     if let Some(about) = about {
         fs::write(package.join("package.json"), format!("{about:#}\n"))?;
     }
     let mut npm = Command::new("npm");
-    npm.args(["pack", "--json", "--ignore-scripts", "--pack-destination"]).arg(dir());
+    npm.args(["pack", "--json", "--ignore-scripts", "--pack-destination"]).arg(to);
     let packed: Value = serde_json::from_str(&tools::output(npm.current_dir(package))?)?;
     let file = packed[0]["filename"].as_str().context("npm names no file")?;
     // Some versions of npm write the name of the package instead of that of the file.
-    Ok(dir().join(file.trim_start_matches('@').replace('/', "-")))
+    Ok(to.join(file.trim_start_matches('@').replace('/', "-")))
 }

@@ -8,7 +8,7 @@ use crate::project::Language;
 
 const NEW_HELP: &str = "\
 The project holds a .proto with its API, one entity, a test and a README. The last part of NAME becomes the name \
-of the package, the service and the journal.
+of the package, the service and the journal. The SDK is copied to vendor/; commit it with the project.
 
 JSON: {dir}
 
@@ -26,8 +26,8 @@ pub struct NewArgs {
     #[arg(long, value_enum, value_name = "LANGUAGE", hide_possible_values = true)]
     pub lang: Option<Language>,
 
-    /// Take the SDK from this folder instead of the public registry: `target/dist` after `cargo xtask dist`, or
-    /// `guest-sdk` of a clone.
+    /// Use the SDK in this folder, by its absolute path: `target/dist` after `cargo xtask dist`, or `guest-sdk` of a
+    /// clone.
     #[arg(long, value_name = "DIR", env = "STEAD_PACKAGES")]
     pub packages: Option<PathBuf>,
 }
@@ -100,6 +100,10 @@ pub struct BuildArgs {
     /// Do not check whether a host would take the component.
     #[arg(long)]
     pub no_check: bool,
+
+    /// First replace the SDK in the project's folder `vendor` with that of this Stead.
+    #[arg(long)]
+    pub update_sdk: bool,
 }
 
 const GENERATE_HELP: &str = "\

@@ -119,7 +119,7 @@ fn text(value: &Value, field: &str) -> anyhow::Result<String> {
 }
 
 /// Without the target, cargo would only report that it cannot find `core`.
-async fn require_target(dir: &Path, target: &str) -> anyhow::Result<()> {
+pub async fn require_target(dir: &Path, target: &str) -> anyhow::Result<()> {
     let mut rustc = tool(dir, "rustc");
     let libraries = output(rustc.args(["--print", "target-libdir", "--target", target])).await?;
     if !Path::new(libraries.trim()).is_dir() {

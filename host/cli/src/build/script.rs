@@ -16,10 +16,10 @@ use anyhow::{Context, bail, ensure};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
 
+use crate::build::packages::node_manager;
 use crate::build::tools::{self, ToolMessages, tool};
 use crate::project::{Language, Project};
 
-const NODE_MAJOR_MIN: u32 = 20;
 /// In the private folder of the project.
 const DESCRIPTORS: &str = "descriptors.binpb";
 
@@ -127,26 +127,11 @@ async fn run(
         ToolMessages::Kept => format!("{} was not built", project.name()),
     });
     let Err(error) = done.await else { return Ok(()) };
-    match old_node(project).await {
-        Some(version) => Err(error.context(format!(
-            "node {version} is too old: the SDK needs {NODE_MAJOR_MIN} or newer, from https://nodejs.org"
-        ))),
-        None => Err(error),
+    // Only asked after a failure, because it takes time.
+    if project.language == Language::TypeScript {
+        tools::require_node(&project.dir).await?;
     }
-}
-
-/// Only asked after a failure, because it takes time.
-async fn old_node(project: &Project) -> Option<String> {
-    if project.language == Language::Python {
-        return None;
-    }
-    let version = tools::output(tool(&project.dir, "node").arg("--version")).await.ok()?;
-    is_old_node(&version).then(|| version.trim().trim_start_matches('v').to_owned())
-}
-
-fn is_old_node(version: &str) -> bool {
-    let major = version.trim().trim_start_matches('v').split('.').next().unwrap_or_default();
-    major.parse::<u32>().is_ok_and(|major| major < NODE_MAJOR_MIN)
+    Err(error)
 }
 
 /// Looks in the folders above too, as node does.
@@ -155,18 +140,26 @@ fn node_builder(project: &Project) -> anyhow::Result<PathBuf> {
     if let Some(found) = project.dir.ancestors().map(place).find(|path| path.is_file()) {
         return Ok(found);
     }
-    let install = match project.manifest_text().contains("@stead/sdk") {
-        true => "npm install",
-        false => "npm install @stead/sdk",
-    };
-    bail!("@stead/sdk is not installed; run `{install}` in {}", project.dir.display())
+    ensure!(project.manifest_text().contains("@stead/sdk"), names_no_sdk(project));
+    let manager = node_manager(&project.dir);
+    bail!("@stead/sdk is not installed; run `{manager} install` in {}", project.dir.display())
+}
+
+fn names_no_sdk(project: &Project) -> String {
+    format!(
+        "{} does not name the SDK; begin a project with `stead new`, and take its folder vendor and its dependencies",
+        project.manifest().display()
+    )
 }
 
 /// The project's own Python, that of the active environment, or that of the machine.
 async fn python(project: &Project) -> anyhow::Result<PathBuf> {
     let own = project.dir.join(".venv/bin/python");
+    // The members of a workspace of uv share its environment.
+    let workspace = project.dir.ancestors().find(|dir| dir.join("uv.lock").is_file());
+    let shared = workspace.map(|dir| dir.join(".venv/bin/python"));
     let active = env::var_os("VIRTUAL_ENV").map(|dir| Path::new(&dir).join("bin/python"));
-    let found = [Some(own), active].into_iter().flatten().find(|path| path.is_file());
+    let found = [Some(own), shared, active].into_iter().flatten().find(|path| path.is_file());
     let python = found.unwrap_or_else(|| "python3".into());
     let script = "import importlib.util as u; print(u.find_spec('stead') is not None)";
     let has_sdk = tools::output(tool(&project.dir, &python).args(["-c", script])).await?;
@@ -201,7 +194,7 @@ mod tests {
         assert!(error.contains("run `npm install` in /"), "{error}");
         let (_dir, foreign) = project("package.json", "{}");
         let error = node_builder(&foreign).unwrap_err().to_string();
-        assert!(error.contains("run `npm install @stead/sdk`"), "{error}");
+        assert!(error.contains("does not name the SDK"), "{error}");
     }
 
     #[tokio::test]
@@ -233,11 +226,5 @@ mod tests {
             .unwrap();
         build(&typescript, &out, ToolMessages::Kept).await.unwrap();
         assert!(fs::read(&out).unwrap().windows(10).any(|part| part == b"cart.proto"));
-    }
-
-    #[test]
-    fn old_versions_of_node_are_known() {
-        assert!(is_old_node("v18.20.4\n"));
-        assert!(!is_old_node("v20.0.0\n") && !is_old_node("v100.1.0") && !is_old_node(""));
     }
 }

@@ -8,6 +8,8 @@ use std::process::Stdio;
 use anyhow::{Context, bail};
 use tokio::process::Command;
 
+const NODE_MAJOR_MIN: u32 = 20;
+
 /// Build tools run the scripts of other people's packages, which must not get these.
 const SECRET_VARIABLES: [&str; 8] = [
     "STEAD_ADMIN_TOKEN",
@@ -88,6 +90,33 @@ pub fn stdout_to_stderr() -> Stdio {
     copy.map_or_else(|_| Stdio::null(), Stdio::from)
 }
 
+pub async fn require_node(dir: &Path) -> anyhow::Result<()> {
+    let version = output(tool(dir, "node").arg("--version")).await?;
+    if is_old_node(&version) {
+        bail!(
+            "node {} is too old: the SDK needs {NODE_MAJOR_MIN} or newer, from https://nodejs.org",
+            version.trim().trim_start_matches('v')
+        );
+    }
+    Ok(())
+}
+
+fn is_old_node(version: &str) -> bool {
+    let major = version.trim().trim_start_matches('v').split('.').next().unwrap_or_default();
+    major.parse::<u32>().is_ok_and(|major| major < NODE_MAJOR_MIN)
+}
+
+/// A Python that can make an environment for the SDK.
+pub async fn require_python(dir: &Path) -> anyhow::Result<()> {
+    let script = "import sys, importlib.util as u; \
+                  print(sys.version_info >= (3, 11), u.find_spec('ensurepip') is not None)";
+    match output(tool(dir, "python3").args(["-c", script])).await?.trim() {
+        "True True" => Ok(()),
+        "True False" => bail!("Python has no module venv; run `sudo apt-get install python3-venv`"),
+        _ => bail!("python3 is too old: the SDK needs 3.11 or newer, from https://python.org"),
+    }
+}
+
 fn name_of(command: &Command) -> String {
     let program = Path::new(command.as_std().get_program());
     program.file_name().unwrap_or_default().to_string_lossy().into_owned()
@@ -101,7 +130,7 @@ fn absent(name: &str, error: &io::Error) -> anyhow::Error {
     anyhow::anyhow!("{name} {reason}; {}", remedy(name, has("apt-get")))
 }
 
-fn has(program: &str) -> bool {
+pub fn has(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }
@@ -115,11 +144,19 @@ fn remedy(name: &str, has_apt: bool) -> &'static str {
         ("node" | "npm", true) => {
             "install Node.js 20 or newer with `sudo apt-get install nodejs npm`, or from https://nodejs.org"
         }
-        ("node" | "npm", false) => "install Node.js 20 or newer from https://nodejs.org",
+        ("node" | "npm", false) => {
+            "install Node.js 20 or newer with `brew install node`, or from https://nodejs.org"
+        }
+        ("clang", true) => "install it with `sudo apt-get install clang`",
+        ("clang", false) => "install it with `brew install llvm` or `sudo dnf install clang`",
+        ("pnpm", _) => "this project uses it, so run `npm install --global pnpm`",
+        ("yarn", _) => "this project uses it, so run `npm install --global yarn`",
+        ("bun", _) => "this project uses it, so run `npm install --global bun`",
+        ("uv", _) => "this project uses it, so run `pipx install uv`",
         (_, true) => {
             "install Python with `sudo apt-get install python3 python3-venv`, or from https://python.org"
         }
-        (_, false) => "install Python from https://python.org",
+        (_, false) => "install Python with `brew install python`, or from https://python.org",
     }
 }
 
@@ -135,6 +172,12 @@ mod tests {
         assert!(error.starts_with("node was not found; install Node.js 20 or newer"), "{error}");
         assert!(remedy("cargo", true).contains("sh.rustup.rs"));
         assert!(remedy("python3", true).contains("apt-get install python3"));
+    }
+
+    #[test]
+    fn old_versions_of_node_are_known() {
+        assert!(is_old_node("v18.20.4\n"));
+        assert!(!is_old_node("v20.0.0\n") && !is_old_node("v100.1.0") && !is_old_node(""));
     }
 
     #[test]

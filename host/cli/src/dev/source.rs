@@ -1,21 +1,25 @@
-//! Notices when a file of a project changes.
+//! Notices when a file changes that the build of a project reads.
 //!
-//! It looks at the files again and again, which works on every disk and costs little: installed packages, generated code
-//! and caches are left out.
+//! These are its code, its .proto files and its settings, and what those name in quotes: data files, and code outside the
+//! project. Logs, notes and installed packages are not among them. It looks at the files again and again, which works on
+//! every disk and costs little.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use stead_common::limits;
 
+use crate::project::{Language, Project};
+
 /// What tools write, beside folders and files whose names begin with a dot.
-const NEVER_SOURCE: [&str; 7] =
-    ["node_modules", "target", "__pycache__", "dist", "venv", "Cargo.lock", "package-lock.json"];
+const NEVER_SOURCE: [&str; 5] = ["node_modules", "target", "__pycache__", "dist", "venv"];
 
 pub struct SourceFiles {
-    dir: PathBuf,
+    project: Project,
+    /// The files that the source names, and the folders of the packages beside the project that it uses.
+    named: BTreeSet<PathBuf>,
     seen: Versions,
 }
 
@@ -23,20 +27,25 @@ pub struct SourceFiles {
 type Versions = BTreeMap<PathBuf, (Option<SystemTime>, u64)>;
 
 impl SourceFiles {
-    pub fn of(dir: &Path) -> Self {
-        Self { dir: dir.to_owned(), seen: look(dir) }
+    pub fn of(project: &Project) -> Self {
+        let mut source =
+            Self { project: project.clone(), named: BTreeSet::new(), seen: Versions::new() };
+        source.seen = source.look();
+        source.follow_names();
+        source
     }
 
     /// Returns a file that was written, created or deleted since the last call, once nothing else changes.
     pub async fn changed(&mut self) -> PathBuf {
         let mut found = None;
         loop {
-            let now = look(&self.dir);
+            let now = self.look();
             match difference(&self.seen, &now) {
                 Some(path) => found = Some(path),
                 None => {
                     if let Some(path) = found {
-                        return path;
+                        self.follow_names();
+                        return path.strip_prefix(&self.project.dir).unwrap_or(&path).to_owned();
                     }
                 }
             }
@@ -48,35 +57,106 @@ impl SourceFiles {
             tokio::time::sleep(pause).await;
         }
     }
-}
 
-fn look(dir: &Path) -> Versions {
-    let mut versions = Versions::new();
-    let mut folders = vec![dir.to_owned()];
-    let mut visited = HashSet::new();
-    while let Some(folder) = folders.pop() {
-        // Links may lead in a circle.
-        if !fs::canonicalize(&folder).is_ok_and(|real| visited.insert(real)) {
-            continue;
-        }
-        // Folders and files may be deleted meanwhile.
-        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            let (name, path) = (entry.file_name(), entry.path());
+    fn look(&self) -> Versions {
+        let mut versions = Versions::new();
+        let mut paths: Vec<_> = self.named.iter().chain([&self.project.dir]).cloned().collect();
+        let mut visited = HashSet::new();
+        while let Some(path) = paths.pop() {
+            // Folders and files may be deleted meanwhile.
             let Ok(metadata) = fs::metadata(&path) else { continue };
-            if name.to_string_lossy().starts_with('.')
-                || NEVER_SOURCE.iter().any(|never| name == *never)
-            {
-                continue;
-            }
             if metadata.is_file() {
-                let path = path.strip_prefix(dir).unwrap_or(&path).to_owned();
-                versions.insert(path, (metadata.modified().ok(), metadata.len()));
-            } else if !is_generated(&path) {
-                folders.push(path);
+                if self.is_code(&path) || self.named.contains(&path) {
+                    versions.insert(path, (metadata.modified().ok(), metadata.len()));
+                }
+            // Links may lead in a circle.
+            } else if !is_generated(&path)
+                && fs::canonicalize(&path).is_ok_and(|real| visited.insert(real))
+            {
+                let entries = fs::read_dir(path).into_iter().flatten().flatten();
+                let kept =
+                    entries.filter(|entry| !is_of_a_tool(&entry.file_name().to_string_lossy()));
+                paths.extend(kept.map(|entry| entry.path()));
             }
+        }
+        versions
+    }
+
+    fn is_code(&self, file: &Path) -> bool {
+        let language = self.project.language;
+        let endings: &[&str] = match language {
+            Language::Rust => &[".proto", ".rs"],
+            Language::Python => &[".proto", ".py"],
+            Language::TypeScript => &[
+                ".proto",
+                ".ts",
+                ".tsx",
+                ".mts",
+                ".cts",
+                ".js",
+                ".jsx",
+                ".mjs",
+                ".cjs",
+                "tsconfig.json",
+            ],
+        };
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        name == language.manifest() || endings.iter().any(|ending| name.ends_with(ending))
+    }
+
+    /// Adds what the source names, and what that names. The build that follows reads these files as they are now.
+    fn follow_names(&mut self) {
+        self.named.clear();
+        let mut read = HashSet::new();
+        loop {
+            let now = self.look();
+            let unread: Vec<_> = now
+                .keys()
+                .filter(|file| self.is_code(file) && read.insert((*file).clone()))
+                .collect();
+            if unread.is_empty() {
+                self.seen = now;
+                return;
+            }
+            let named: Vec<_> = unread.into_iter().flat_map(|file| self.named_in(file)).collect();
+            self.named.extend(named);
         }
     }
-    versions
+
+    fn named_in(&self, file: &Path) -> Vec<PathBuf> {
+        let (text, manifest) =
+            (fs::read_to_string(file).unwrap_or_default(), self.project.language.manifest());
+        let folder = file.parent().unwrap_or(file);
+        let mut places = Vec::new();
+        for name in
+            text.split(['"', '\'']).filter(|name| !name.contains('\n') && !name.starts_with('/'))
+        {
+            if file.ends_with(manifest) {
+                // A workspace links its members into node_modules.
+                let linked = folder.ancestors().map(|dir| dir.join("node_modules").join(name));
+                let packages = linked.chain([folder.join(name.trim_start_matches("file:"))]);
+                places.extend(packages.filter(|dir| dir.join(manifest).is_file()));
+            } else if name.contains(['.', '/']) {
+                // An import of TypeScript names the file that it would be compiled to, or has no ending.
+                let path = folder.join(name);
+                let imported = name.starts_with('.').then(|| path.with_extension("ts"));
+                let files = [path, self.project.dir.join(name)].into_iter().chain(imported);
+                places.extend(files.filter(|file| file.is_file()));
+            }
+        }
+        let is_written_by_tools = |path: &PathBuf| {
+            let mut own = path.ancestors().take_while(|dir| !self.project.dir.starts_with(dir));
+            own.any(|dir| {
+                is_generated(dir) || dir.ends_with("node_modules") || dir.ends_with("target")
+            })
+        };
+        let found = places.into_iter().filter_map(|path| fs::canonicalize(path).ok());
+        found.filter(|path| !is_written_by_tools(path)).collect()
+    }
+}
+
+fn is_of_a_tool(name: &str) -> bool {
+    name.starts_with('.') || NEVER_SOURCE.contains(&name)
 }
 
 /// Tools mark what they write with a .gitignore for the whole folder.
@@ -92,37 +172,59 @@ fn difference(before: &Versions, now: &Versions) -> Option<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
+    use crate::sdk::write;
+
+    fn watched(dir: &Path) -> SourceFiles {
+        SourceFiles::of(&Project {
+            dir: dir.canonicalize().unwrap(),
+            language: Language::TypeScript,
+        })
+    }
 
     #[test]
     fn a_link_to_a_parent_folder_is_not_followed_in_circles() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("index.ts"), "1").unwrap();
         std::os::unix::fs::symlink(dir.path(), dir.path().join("again")).unwrap();
-        assert_eq!(look(dir.path()).len(), 1);
+        assert_eq!(watched(dir.path()).seen.len(), 1);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_changes_of_the_source_are_noticed() {
+    async fn only_changes_of_what_the_build_reads_are_noticed() {
         let dir = tempfile::tempdir().unwrap();
-        let write = |path: &str, text: &str| {
-            let path = dir.path().join(path);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, text).unwrap();
-        };
+        let app = dir.path().join("app");
+        let write = |path: &str, text: &str| write(&app.join(path), text.as_bytes()).unwrap();
         write("generated/.gitignore", "*\n");
-        write("src/index.ts", "1");
-        let mut source = SourceFiles::of(dir.path());
-        write("generated/cart.ts", "1");
-        write("node_modules/x/index.js", "1");
-        write(".stead/cart.wasm", "1");
-        let quiet = tokio::time::timeout(limits::SOURCE_LOOKED_AT_EVERY * 5, source.changed());
-        assert!(quiet.await.is_err());
-        write("src/index.ts", "22");
-        assert_eq!(source.changed().await, Path::new("src/index.ts"));
-        fs::remove_file(dir.path().join("src/index.ts")).unwrap();
+        write("generated/cart.ts", "");
+        write("package.json", r#"{"dependencies": {"member": "workspace:*"}}"#);
+        write(
+            "src/index.ts",
+            r#"import "../../shared/a.js"; import "./prices.json"; import "../generated/cart.js""#,
+        );
+        write("node_modules/x/index.js", "");
+        std::os::unix::fs::symlink("../../member", app.join("node_modules/member")).unwrap();
+        let read =
+            ["src/prices.json", "../shared/a.ts", "../member/package.json", "../member/b.ts"];
+        read.iter().for_each(|path| write(path, ""));
+        let mut source = watched(&app);
+        for path in [
+            "generated/cart.ts",
+            "node_modules/x/index.js",
+            ".stead/a.wasm",
+            "dev.log",
+            "src/out.json",
+        ] {
+            write(path, "1");
+        }
+        let quiet = limits::SOURCE_LOOKED_AT_EVERY * 5;
+        assert!(tokio::time::timeout(quiet, source.changed()).await.is_err());
+        for path in read {
+            write(path, "22");
+            let changed = tokio::time::timeout(quiet, source.changed()).await.expect(path);
+            assert!(changed.ends_with(path.trim_start_matches("../")), "{changed:?}");
+        }
+        fs::remove_file(app.join("src/index.ts")).unwrap();
         assert_eq!(source.changed().await, Path::new("src/index.ts"));
     }
 }

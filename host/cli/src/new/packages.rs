@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::failed::Failed;
 use crate::project::Language;
-
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+use crate::sdk::{VENDOR, VERSION};
 
 /// Texts of the manifest, and what replaces them.
 pub struct SdkPackages(Vec<(&'static str, String)>);
@@ -15,6 +14,31 @@ impl SdkPackages {
     /// The public registry of the language, in the version of this binary.
     pub fn of_registry() -> Self {
         Self(vec![("0.0.0", VERSION.into())])
+    }
+
+    /// The copy in the project's folder `vendor`.
+    pub fn of_copy(name: &str, language: Language) -> Self {
+        let path = format!("{VENDOR}/{name}");
+        Self(match language {
+            Language::Rust => vec![
+                ("stead-sdk = \"0.0.0\"", format!("stead-sdk = {{ path = {path:?} }}")),
+                (
+                    "stead-build = \"0.0.0\"",
+                    format!("stead-build = {{ path = \"{VENDOR}/stead-build\" }}"),
+                ),
+            ],
+            Language::TypeScript => {
+                vec![("\"@stead/sdk\": \"0.0.0\"", format!("\"@stead/sdk\": \"file:{path}\""))]
+            }
+            // pip has no relative paths, so hatchling fills in the folder. uv would lock the filled-in path.
+            Language::Python => vec![
+                ("stead==0.0.0", format!("stead @ {{root:uri}}/{path}")),
+                (
+                    "[build-system]",
+                    format!("[tool.uv.sources]\nstead = {{ path = {path:?} }}\n\n[build-system]"),
+                ),
+            ],
+        })
     }
 
     /// Finds the SDK of a language in a folder.

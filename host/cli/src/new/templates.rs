@@ -24,6 +24,7 @@ const RUST: Files = template!("rust":
 
 const TYPESCRIPT: Files = template!("typescript":
     ".gitignore" from "_gitignore",
+    ".npmrc" from "_npmrc",
     "README.md" from "README.md",
     "package.json" from "_package.json",
     "proto/my_sample.proto" from "../proto/my_sample.proto",

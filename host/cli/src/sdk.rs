@@ -1,0 +1,182 @@
+//! The SDKs that the binary carries, and the copy of one that a project holds in its folder `vendor`.
+//!
+//! The manifest names the copy by a relative path, so the project builds on any machine without a registry's package of
+//! Stead. The name of a package's file has a digest of its source, because installers skip a file whose name they know.
+
+mod crates;
+mod npm;
+mod wheel;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use stead_common::Digest;
+
+use crate::build::ToolMessages;
+use crate::project::{Language, Project};
+
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub const VENDOR: &str = "vendor";
+
+/// What `host/build.rs` has put into the binary.
+#[derive(Clone, Copy)]
+pub struct Sdks {
+    /// Whether the registries have this release. New projects then take their SDK from there.
+    pub are_published: bool,
+    /// The npm package, if it was built before the binary. Otherwise it is built when it is first needed.
+    pub typescript_package: Option<&'static [u8]>,
+    /// Files by their paths in the repository.
+    pub source: &'static [(&'static str, &'static [u8])],
+}
+
+impl Sdks {
+    /// The files in a folder, by their paths in it.
+    fn below<'a>(&'a self, folder: &'a str) -> impl Iterator<Item = (&'a str, &'a [u8])> {
+        self.source.iter().filter_map(move |(path, bytes)| {
+            Some((path.strip_prefix(folder)?.strip_prefix('/')?, *bytes))
+        })
+    }
+
+    fn text(&self, path: &str) -> anyhow::Result<&'static str> {
+        let found = self.source.iter().find(|file| file.0 == path);
+        Ok(str::from_utf8(found.with_context(|| format!("this binary has no {path}"))?.1)?)
+    }
+
+    /// Eight digits that change with the files in a folder, and with the contract.
+    fn mark(&self, folder: &str) -> String {
+        let files = self.below(folder).chain(self.below("wit"));
+        let all: Vec<_> = files.flat_map(|(path, bytes)| [path.as_bytes(), bytes]).collect();
+        hex_of(&Digest::of(&all.join(&0)))[..8].to_owned()
+    }
+}
+
+fn hex_of(digest: &Digest) -> String {
+    digest.to_string().rsplit(':').next().unwrap_or_default().to_owned()
+}
+
+/// The SDK of one language as a project holds it.
+pub struct SdkCopy {
+    /// The file or folder in `vendor` that the manifest names.
+    pub name: String,
+    /// By their paths in `vendor`.
+    files: Vec<(String, Vec<u8>)>,
+}
+
+impl SdkCopy {
+    pub async fn of(
+        sdks: &Sdks,
+        language: Language,
+        messages: ToolMessages,
+        progress: &dyn Fn(&str),
+    ) -> anyhow::Result<Self> {
+        ensure!(
+            !sdks.source.is_empty(),
+            "this binary was built from packaged crates, so it has no SDKs; pass `stead new` the folder of the \
+             packages with --packages, or run `cargo xtask install` in a clone"
+        );
+        let (name, bytes) = match language {
+            Language::Rust => {
+                return Ok(Self { name: crates::SDK.into(), files: crates::files(sdks)? });
+            }
+            Language::TypeScript => npm::package(sdks, messages, progress).await?,
+            Language::Python => wheel::package(sdks)?,
+        };
+        Ok(Self { name: name.clone(), files: vec![(name, bytes)] })
+    }
+
+    pub fn write_into(&self, project: &Path) -> anyhow::Result<()> {
+        let vendor = project.join(VENDOR);
+        self.files.iter().try_for_each(|(path, bytes)| write(&vendor.join(path), bytes))
+    }
+}
+
+/// The name of the copy that a project holds and its manifest names.
+pub fn held_by(project: &Project) -> Option<String> {
+    let manifest = project.manifest_text();
+    let entries = fs::read_dir(project.dir.join(VENDOR)).ok()?.flatten();
+    entries.filter_map(|entry| entry.file_name().into_string().ok()).find(|name| {
+        let is_sdk = match project.language {
+            Language::Rust => name == crates::SDK,
+            Language::TypeScript => name.starts_with("stead-sdk-") && name.ends_with(".tgz"),
+            Language::Python => name.starts_with("stead-") && name.ends_with(".whl"),
+        };
+        is_sdk && manifest.contains(&format!("{VENDOR}/{name}"))
+    })
+}
+
+/// Replaces the copy that a project holds with this binary's.
+pub async fn update(
+    sdks: &Sdks,
+    project: &Project,
+    messages: ToolMessages,
+    progress: &dyn Fn(&str),
+) -> anyhow::Result<()> {
+    let Some(old) = held_by(project) else {
+        bail!(
+            "{} names no SDK in {VENDOR}/, so there is none to replace; change its version in that file",
+            project.manifest().display()
+        );
+    };
+    let copy = SdkCopy::of(sdks, project.language, messages, progress).await?;
+    let vendor = project.dir.join(VENDOR);
+    let cannot = |path: &Path| format!("{} cannot be replaced", path.display());
+    if project.language == Language::Rust {
+        let folders = crates::CRATES.iter().map(|(name, _)| vendor.join(name));
+        for folder in folders.filter(|folder| folder.exists()) {
+            fs::remove_dir_all(&folder).with_context(|| cannot(&folder))?;
+        }
+    }
+    copy.write_into(&project.dir)?;
+    if old != copy.name {
+        write(&project.manifest(), project.manifest_text().replace(&old, &copy.name).as_bytes())?;
+        fs::remove_file(vendor.join(&old)).with_context(|| cannot(&vendor.join(&old)))?;
+    }
+    progress(&format!("{VENDOR}/{} is the SDK of this Stead, {VERSION}", copy.name));
+    Ok(())
+}
+
+/// For what all projects of this user have in common.
+pub fn cache_dir() -> Option<PathBuf> {
+    let dir = |name: &str| std::env::var_os(name).filter(|dir| !dir.is_empty()).map(PathBuf::from);
+    let caches = dir("XDG_CACHE_HOME").or_else(|| Some(dir("HOME")?.join(".cache")))?;
+    Some(caches.join("stead"))
+}
+
+/// Creates the folders too.
+pub fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    let folder = path.parent().unwrap_or(path);
+    let written = fs::create_dir_all(folder).and_then(|()| fs::write(path, bytes));
+    written.with_context(|| format!("{} cannot be written", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn release(source: &'static [(&'static str, &'static [u8])]) -> Sdks {
+        Sdks { are_published: false, typescript_package: Some(b"package"), source }
+    }
+
+    #[tokio::test]
+    async fn a_project_moves_to_the_sdk_of_a_later_release() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = release(&[("guest-sdk/typescript/src/index.ts", b"1")]);
+        let later = release(&[("guest-sdk/typescript/src/index.ts", b"2")]);
+        let old =
+            SdkCopy::of(&first, Language::TypeScript, ToolMessages::Kept, &|_| ()).await.unwrap();
+        old.write_into(dir.path()).unwrap();
+        write(&dir.path().join("vendor/mine.tgz"), b"mine").unwrap();
+        write(&dir.path().join("package.json"), b"{}").unwrap();
+        let project = Project::find(dir.path()).unwrap();
+        let refused = update(&later, &project, ToolMessages::Kept, &|_| ()).await.unwrap_err();
+        assert!(refused.to_string().contains("names no SDK in vendor/"), "{refused}");
+
+        let manifest = format!(r#"{{"dependencies":{{"@stead/sdk":"file:vendor/{}"}}}}"#, old.name);
+        write(&project.manifest(), manifest.as_bytes()).unwrap();
+        update(&later, &project, ToolMessages::Kept, &|_| ()).await.unwrap();
+        assert_ne!(held_by(&project).unwrap(), old.name);
+        assert!(!dir.path().join(VENDOR).join(old.name).exists());
+        assert!(dir.path().join("vendor/mine.tgz").exists());
+    }
+}
