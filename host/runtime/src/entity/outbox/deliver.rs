@@ -9,6 +9,7 @@ use crate::entity::keys::{effect_key, own_key, result_key};
 use crate::entity::outbox::effect::PendingEffect;
 use crate::entity::outbox::memory::Outbox;
 use crate::kind::workflow;
+use crate::output::OutputEntry;
 use crate::request::{CallError, Request, SentBy};
 use stead_common::trace::SpanKind;
 use stead_common::{CallChain, Status, backoff, clock, jittered, limits, text};
@@ -151,6 +152,18 @@ fn ended(outbox: &Outbox, effect: &PendingEffect, rejection: Option<&Status>) {
             method = effect.call.method, %status, request_id = effect.call.request_id,
             "an effect was rejected"
         );
+        // Has `stead logs` show it. No caller learns of it.
+        if let Some(source) = outbox.commands.runner.registry.live().by_journal(&effect.source.journal) {
+            let StoredCall { service, method, request_id, .. } = &effect.call;
+            source.output.add(OutputEntry {
+                service: source.name.to_arc(),
+                entity_id: effect.source.id.to_arc(),
+                during: "effect".into(),
+                request_id: request_id.as_str().into(),
+                text: format!("{service}/{method} rejected the effect: {}", error_text(status)),
+                ..OutputEntry::default()
+            });
+        }
     }
     outbox.count(if rejection.is_some() { "rejected" } else { "delivered" });
     outbox.delivered.lock().push(effect.to_ref());
