@@ -124,7 +124,9 @@ async fn an_effect_that_is_rejected_has_been_delivered() {
     assert_eq!(node.metric("stead_effects_total{result=\"rejected\"}"), 1.0);
     let output = node.registry.live().by_journal(&model("m").journal).unwrap().output.clone();
     let entries = output.newest(&Default::default(), 10, usize::MAX).entries;
-    assert!(entries.iter().any(|it| &*it.entity_id == "m" && it.text.contains("rejected the effect")));
+    assert!(
+        entries.iter().any(|it| &*it.entity_id == "m" && it.text.contains("rejected the effect"))
+    );
 }
 
 /// Puts an effect into the store as a process that died right after its commit leaves it.

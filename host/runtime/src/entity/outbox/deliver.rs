@@ -153,7 +153,9 @@ fn ended(outbox: &Outbox, effect: &PendingEffect, rejection: Option<&Status>) {
             "an effect was rejected"
         );
         // Has `stead logs` show it. No caller learns of it.
-        if let Some(source) = outbox.commands.runner.registry.live().by_journal(&effect.source.journal) {
+        if let Some(source) =
+            outbox.commands.runner.registry.live().by_journal(&effect.source.journal)
+        {
             let StoredCall { service, method, request_id, .. } = &effect.call;
             source.output.add(OutputEntry {
                 service: source.name.to_arc(),
