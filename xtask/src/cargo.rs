@@ -21,8 +21,15 @@ pub static TYPESCRIPT_PACKAGE: OnceLock<PathBuf> = OnceLock::new();
 /// A cargo command that runs in the root of the repository.
 pub fn cargo(arguments: &[&str]) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    let mut command = plugin(program);
+    command.args(arguments);
+    command
+}
+
+/// The same for a program that runs cargo.
+pub fn plugin(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
-    command.args(arguments).current_dir(tools::root());
+    command.current_dir(tools::root());
     command.envs(TYPESCRIPT_PACKAGE.get().map(|file| ("STEAD_TYPESCRIPT_PACKAGE", file)));
     // `cargo run` sets these for xtask. Build scripts that read them (ring's does) would run again,
     // and rebuild everything above them, whenever a plain `cargo build` follows.

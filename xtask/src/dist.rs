@@ -1,11 +1,10 @@
-//! Makes the packages that users install, for this machine's platform, in `target/dist`.
+//! Makes the packages that users install, in `target/dist`.
 //!
 //! All have the version of the workspace. The npm package `stead` and the Python wheel carry the host's binary.
 
 mod archive;
 mod crates;
 mod npm;
-mod platform;
 mod publish;
 mod python;
 
@@ -15,8 +14,8 @@ use std::process::Command;
 
 use anyhow::Context;
 
-use crate::dist::platform::Platform;
-use crate::{cargo, pgo, steps, tools};
+use crate::platform::Platform;
+use crate::{cargo, cross, pgo, steps, tools};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -29,11 +28,13 @@ struct Contents {
     /// The host, without symbols.
     binary: PathBuf,
     platform: Platform,
+    /// The host of this machine, which can be run.
+    native: PathBuf,
     /// For files that are in no package.
     work: PathBuf,
 }
 
-pub fn run(debug: bool, publish: bool) -> anyhow::Result<()> {
+pub fn run(debug: bool, publish: bool, platforms: &[Platform]) -> anyhow::Result<()> {
     steps::title("Packages of Stead");
     tools::ensure_toolchain()?;
     tools::ensure_python()?;
@@ -43,11 +44,17 @@ pub fn run(debug: bool, publish: bool) -> anyhow::Result<()> {
         "set `published = true` in host/Cargo.toml first, so that new projects use the registries"
     );
     prepare()?;
-    let host = match debug {
+    let this = Platform::of_this_machine()?;
+    let platforms = match platforms {
+        [] if debug => &[this][..],
+        [] => &Platform::ALL,
+        named => named,
+    };
+    let host = match debug || !platforms.contains(&this) {
         true => steps::long("host", "building the host", "the host is built", cargo::build_host)?,
         false => pgo::build_host()?,
     };
-    build(&host)?;
+    pack(&host, platforms, !debug)?;
     if publish { publish::run(&dir()) } else { Ok(()) }
 }
 
@@ -58,24 +65,38 @@ pub fn prepare() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes the packages with a binary that was built after [`prepare`].
+/// Makes the packages of this machine with a binary that was built after [`prepare`].
 pub fn build(stead: &Path) -> anyhow::Result<()> {
+    pack(stead, &[Platform::of_this_machine()?], false)
+}
+
+/// Builds the binaries of other platforms.
+fn pack(stead: &Path, platforms: &[Platform], release: bool) -> anyhow::Result<()> {
     let work = dir().join("work");
     let _ = fs::remove_dir_all(dir());
     fs::create_dir_all(&work)?;
-    let binary = work.join("stead");
-    tools::output(Command::new("strip").arg("-o").arg(&binary).arg(stead))?;
-    let platform = Platform::of_this_machine(&binary)?;
-    let contents = Contents { binary, platform, work };
-    step("npm", || npm::host(&contents))?;
     step("npm", npm::sdk)?;
-    step("python", || python::wheel(&contents))?;
-    step("crates", || crates::package(&contents))?;
-    step("archive", || archive::tar(&contents))?;
-    if tools::runs("dpkg-deb", "--version") {
-        step("debian", || archive::deb(&contents))?;
+    step("crates", || crates::package(&work))?;
+    for &platform in platforms {
+        let work = work.join(platform.npm());
+        fs::create_dir_all(&work)?;
+        let mut binary = work.join("stead");
+        if platform.is_this_machine() {
+            tools::output(Command::new("strip").arg("-o").arg(&binary).arg(stead))?;
+        } else {
+            binary = cross::build_host(platform, release)?;
+        }
+        let contents = Contents { binary, platform, native: stead.into(), work };
+        step("npm", || npm::host(&contents))?;
+        step("python", || python::wheel(&contents))?;
+        step("archive", || archive::tar(&contents))?;
+        if let Some(architecture) =
+            platform.debian().filter(|_| tools::runs("dpkg-deb", "--version"))
+        {
+            step("debian", || archive::deb(&contents, architecture))?;
+        }
     }
-    fs::remove_dir_all(&contents.work).context("the working files cannot be removed")
+    fs::remove_dir_all(work).context("the working files cannot be removed")
 }
 
 /// Makes a package, and shows its size.

@@ -1,10 +1,11 @@
 //! The commands of this repository: `cargo xtask demo | test | faults | bench | guests | install | dist |
-//! record-release | ci-checks`.
+//! cross | record-release | ci-checks`.
 
 mod bench;
 mod cargo;
 mod checks;
 mod clients;
+mod cross;
 mod demo;
 mod dist;
 mod faults;
@@ -14,6 +15,7 @@ mod http;
 mod install;
 mod languages;
 mod pgo;
+mod platform;
 mod releases;
 mod steps;
 mod test;
@@ -23,6 +25,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+
+use crate::platform::Platform;
 
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask", about = "Build, test, measure and show Stead", version)]
@@ -65,7 +69,7 @@ enum Task {
         #[arg(long, value_name = "DIR")]
         root: Option<PathBuf>,
     },
-    /// Make the packages for npm, PyPI, crates.io and Debian in target/dist, for this machine's platform
+    /// Make the packages for npm, PyPI, crates.io and Debian in target/dist
     Dist {
         /// Pack the development build of the host, as tests do: it is made faster, and runs slower
         #[arg(long, conflicts_with = "publish")]
@@ -73,6 +77,17 @@ enum Task {
         /// Upload them to crates.io, npm and PyPI afterwards; needs the accounts
         #[arg(long)]
         publish: bool,
+        /// Pack only for these [default: all; with --debug, this machine's]
+        #[arg(long, value_delimiter = ',', conflicts_with = "publish")]
+        platform: Vec<Platform>,
+    },
+    /// Compile and link the host for macOS and for Linux on ARM
+    Cross {
+        /// [default: all but this machine's]
+        platform: Vec<Platform>,
+        /// Optimise it
+        #[arg(long)]
+        release: bool,
     },
     /// Build a release from git, and record its stores and names in tests/releases; needs faketime
     RecordRelease {
@@ -92,7 +107,8 @@ fn main() -> ExitCode {
         Task::Bench(args) => bench::run(&args),
         Task::Guests => guests::run(),
         Task::Install { debug, root } => install::run(debug, root),
-        Task::Dist { debug, publish } => dist::run(debug, publish),
+        Task::Dist { debug, publish, platform } => dist::run(debug, publish, &platform),
+        Task::Cross { platform, release } => cross::run(&platform, release),
         Task::RecordRelease { commit } => releases::record(&commit),
         Task::CiChecks => timed(checks::run()),
     };

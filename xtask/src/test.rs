@@ -68,6 +68,9 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
         "Tests that are marked as ignored are no part of this run: long faults, which \
          `cargo xtask faults` runs, and measurements.",
     );
+    if filter.is_none() {
+        test_the_portable_way(&stead)?;
+    }
     if filter.is_none_or(|filter| filter == "budgets") {
         check_budgets(&stead)?;
     }
@@ -90,6 +93,36 @@ fn test_installation_from_git(end_to_end: &Path, stead: &Path) -> anyhow::Result
     steps::long("install", "cargo install --git", "the installed host works", || {
         let mut test = Command::new(end_to_end);
         test.current_dir(tools::root().join("tests")).args(["--ignored", "projects::git::"]);
+        tools::run(with_parts(&mut test, stead))
+    })
+}
+
+/// Runs the tests of memory, clocks, files and `kill -9` again, without what only Linux has.
+fn test_the_portable_way(stead: &Path) -> anyhow::Result<()> {
+    const TESTS: [&str; 15] = [
+        "os::tests::",
+        "arena::",
+        "resident::",
+        "cluster::identity::",
+        "doctor::machine::",
+        "sqlite::tests::",
+        "crash::",
+        "bad_disks::a_deleted_log",
+        "bad_disks::a_second_node",
+        "bad_guests::queued_commands_survive",
+        "idempotency::a_key_is_remembered_over",
+        "lifecycle::a_terminal_that_is_gone",
+        "sandbox::entities_with_many_globals",
+        "postgresql::the_primary_is_found",
+        "cluster::functions::a_node_that_is_killed",
+    ];
+    steps::long("portable", "testing the portable way", "the portable way passed", || {
+        let mut test = cargo::cargo(&["test", "--workspace", "--tests", "--no-fail-fast"]);
+        with_threads(&mut test)
+            .env("STEAD_TEST_PORTABLE", "1")
+            .args(EXCLUDED)
+            .arg("--")
+            .args(TESTS);
         tools::run(with_parts(&mut test, stead))
     })
 }

@@ -58,7 +58,7 @@ pub fn lock_installations() -> anyhow::Result<File> {
     Ok(file)
 }
 
-fn ensure_target(target: &str) -> anyhow::Result<()> {
+pub fn ensure_target(target: &str) -> anyhow::Result<()> {
     let _lock = lock_installations()?;
     let sysroot = output(Command::new("rustc").args(["--print", "sysroot"]))?;
     if Path::new(sysroot.trim()).join("lib/rustlib").join(target).join("lib").exists() {

@@ -8,7 +8,7 @@ use crate::dist::{Contents, VERSION, dir};
 use crate::tools;
 
 pub fn tar(contents: &Contents) -> anyhow::Result<PathBuf> {
-    let name = format!("stead-{VERSION}-{}", contents.platform.archive);
+    let name = format!("stead-{VERSION}-{}", contents.platform.archive());
     let folder = contents.work.join(&name);
     install(&contents.binary, &folder.join("stead"))?;
     for file in ["LICENSE", "README.md"] {
@@ -22,8 +22,7 @@ pub fn tar(contents: &Contents) -> anyhow::Result<PathBuf> {
 }
 
 /// With the unit for systemd, which is not enabled, and completions.
-pub fn deb(contents: &Contents) -> anyhow::Result<PathBuf> {
-    let architecture = contents.platform.debian;
+pub fn deb(contents: &Contents, architecture: &str) -> anyhow::Result<PathBuf> {
     let folder = contents.work.join("deb");
     install(&contents.binary, &folder.join("usr/bin/stead"))?;
     install(&tools::root().join("LICENSE"), &folder.join("usr/share/doc/stead/copyright"))?;
@@ -32,14 +31,14 @@ pub fn deb(contents: &Contents) -> anyhow::Result<PathBuf> {
     let unit = unit.split_once("\n\n").map_or(&*unit, |(_, unit)| unit);
     let unit = unit.replace("/usr/local/bin/stead", "/usr/bin/stead");
     write(&folder.join("usr/lib/systemd/system/stead.service"), &unit)?;
-    let completions = Command::new(&contents.binary).args(["completions", "bash"]).output()?;
+    let completions = Command::new(&contents.native).args(["completions", "bash"]).output()?;
     let completions = String::from_utf8_lossy(&completions.stdout).into_owned();
     write(&folder.join("usr/share/bash-completion/completions/stead"), &completions)?;
     let control = format!(
         "Package: stead\nVersion: {VERSION}\nArchitecture: {architecture}\nMaintainer: Stead\n\
          Depends: libc6 (>= 2.{}), libgcc-s1, ca-certificates\nSection: net\nPriority: optional\n\
          Description: host for stateful functions in WebAssembly\n",
-        contents.platform.glibc_minor
+        crate::platform::glibc_minor(&fs::read(&contents.binary)?)?
     );
     write(&folder.join("DEBIAN/control"), &control)?;
     let path = dir().join(format!("stead_{VERSION}_{architecture}.deb"));

@@ -1,10 +1,10 @@
 //! The crates for crates.io: those of the host and of the Rust SDK.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::dist::{Contents, VERSION, dir};
+use crate::dist::{VERSION, dir};
 use crate::{cargo, tools};
 
 /// The packages of the workspace that have `publish = true`.
@@ -20,16 +20,16 @@ pub fn are_published() -> anyhow::Result<bool> {
 }
 
 /// Writes each crate as a file and as a folder, because cargo cannot depend on the file. Returns the file of `stead`.
-pub fn package(contents: &Contents) -> anyhow::Result<PathBuf> {
+pub fn package(work: &Path) -> anyhow::Result<PathBuf> {
     let names = names()?;
     let mut package = cargo::cargo(&["package", "--offline", "--no-verify", "--allow-dirty"]);
     package.args(names.iter().flat_map(|name| ["--package", name]));
-    tools::output(package.arg("--target-dir").arg(&contents.work))?;
+    tools::output(package.arg("--target-dir").arg(work))?;
     let crates = dir().join("crates");
     fs::create_dir_all(&crates)?;
     for name in names {
         let file = format!("{name}-{VERSION}.crate");
-        fs::copy(contents.work.join("package").join(&file), crates.join(&file))?;
+        fs::copy(work.join("package").join(&file), crates.join(&file))?;
         // All files of a crate have one fixed time. Without -m, cargo would not notice that they have changed.
         tools::output(Command::new("tar").arg("-xzmf").arg(file).current_dir(&crates))?;
     }

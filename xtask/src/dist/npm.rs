@@ -9,10 +9,8 @@ use serde_json::{Value, json};
 
 use crate::dist::{Contents, VERSION, crates, dir};
 use crate::languages::typescript;
+use crate::platform::Platform;
 use crate::{cargo, tools};
-
-/// The platforms for which there are packages with a binary. Each is made on a machine of its own.
-const PLATFORMS: [&str; 2] = ["linux-x64", "linux-arm64"];
 
 /// Returns the package with the binary.
 pub fn host(contents: &Contents) -> anyhow::Result<PathBuf> {
@@ -35,7 +33,8 @@ pub fn host(contents: &Contents) -> anyhow::Result<PathBuf> {
     for file in ["stead", "README.md"] {
         fs::copy(source.join(file), package.join(file))?;
     }
-    let binaries = PLATFORMS.map(|platform| (format!("@stead/{platform}"), json!(VERSION)));
+    let binaries =
+        Platform::ALL.map(|platform| (format!("@stead/{}", platform.npm()), json!(VERSION)));
     // npm would ask its registry for them.
     let are_published = crates::are_published()?;
     let binaries = binaries.into_iter().filter(|_| are_published);
@@ -46,16 +45,17 @@ pub fn host(contents: &Contents) -> anyhow::Result<PathBuf> {
     });
     pack(&package, Some(&about("stead", more)), &dir())?;
 
-    let name = format!("@stead/{}", contents.platform.npm);
-    let package = contents.work.join("npm").join(&contents.platform.npm);
+    let platform = contents.platform.npm();
+    let name = format!("@stead/{platform}");
+    let package = contents.work.join("npm").join(&platform);
     fs::create_dir_all(package.join("bin"))?;
     fs::copy(&contents.binary, package.join("bin/stead"))?;
-    let (os, cpu) = contents.platform.npm.split_once('-').context("a platform has two parts")?;
-    pack(
-        &package,
-        Some(&about(&name, json!({ "os": [os], "cpu": [cpu], "libc": ["glibc"] }))),
-        &dir(),
-    )
+    let (os, cpu) = platform.split_once('-').context("a platform has two parts")?;
+    let mut needs = json!({ "os": [os], "cpu": [cpu] });
+    if !contents.platform.is_macos() {
+        needs["libc"] = json!(["glibc"]);
+    }
+    pack(&package, Some(&about(&name, needs)), &dir())
 }
 
 /// Returns a file that is only written if the SDK has changed, because cargo then compiles the host again.

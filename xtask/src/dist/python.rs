@@ -16,10 +16,11 @@ pub fn wheel(contents: &Contents) -> anyhow::Result<PathBuf> {
     pip.args(["-m", "pip", "wheel", "--quiet", "--disable-pip-version-check", "--no-deps"]);
     tools::output(pip.arg("--wheel-dir").arg(&pure).arg(sdk))?;
     let wheel = only_file(&pure)?;
+    let tag = contents.platform.python(&std::fs::read(&contents.binary)?)?;
     let mut add = python::interpreter();
     add.arg(tools::root().join("deploy/packages/wheel.py")).arg(wheel).arg(&contents.binary);
-    tools::output(add.arg(&contents.platform.python).arg(dir()))?;
-    let name = format!("stead-{}-py3-none-{}.whl", super::VERSION, contents.platform.python);
+    tools::output(add.arg(&tag).arg(dir()))?;
+    let name = format!("stead-{}-py3-none-{tag}.whl", super::VERSION);
     Ok(dir().join(name))
 }
 
