@@ -91,7 +91,7 @@ pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
 /// Alone and last, because cargo replaces the binary that the other tests run.
 fn test_installation_from_git(end_to_end: &Path, stead: &Path) -> anyhow::Result<()> {
     steps::long("install", "cargo install --git", "the installed host works", || {
-        let mut test = Command::new(end_to_end);
+        let mut test = cargo::plugin(end_to_end);
         test.current_dir(tools::root().join("tests")).args(["--ignored", "projects::git::"]);
         tools::run(with_parts(&mut test, stead))
     })
