@@ -87,7 +87,7 @@ mod tests {
                     assert!(!text.contains("sample") && !text.contains("0.0.0"), "{path:?}");
                 }
             }
-            assert!(!dir.join(sdk::VENDOR).exists(), "a published SDK is not copied");
+            assert!(!dir.join(sdk::SDK_FOLDER).exists(), "a published SDK is not copied");
             assert!(dir.join(".gitignore").is_file() && dir.join("README.md").is_file());
         }
     }

@@ -1,7 +1,7 @@
-//! The SDKs that the binary carries, and the copy of one that a project holds in its folder `vendor`.
+//! The SDKs that the binary carries, and the copy of one that a project holds in its folder `sdk`.
 //!
 //! The manifest names the copy by a relative path, so the project builds on any machine without a registry's package of
-//! Stead. The name of a package's file has a digest of its source, because installers skip a file whose name they know.
+//! Stead. The name of a package's file has a digest of its contents, because installers skip a file whose name they know.
 
 mod crates;
 mod npm;
@@ -17,7 +17,8 @@ use crate::build::ToolMessages;
 use crate::project::{Language, Project};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
-pub const VENDOR: &str = "vendor";
+/// Not `vendor`, which `cargo vendor` empties.
+pub const SDK_FOLDER: &str = "sdk";
 
 /// What `host/build.rs` has put into the binary.
 #[derive(Clone, Copy)]
@@ -57,9 +58,9 @@ fn hex_of(digest: &Digest) -> String {
 
 /// The SDK of one language as a project holds it.
 pub struct SdkCopy {
-    /// The file or folder in `vendor` that the manifest names.
+    /// The file or folder in `sdk` that the manifest names.
     pub name: String,
-    /// By their paths in `vendor`.
+    /// By their paths in `sdk`.
     files: Vec<(String, Vec<u8>)>,
 }
 
@@ -86,22 +87,22 @@ impl SdkCopy {
     }
 
     pub fn write_into(&self, project: &Path) -> anyhow::Result<()> {
-        let vendor = project.join(VENDOR);
-        self.files.iter().try_for_each(|(path, bytes)| write(&vendor.join(path), bytes))
+        let held = project.join(SDK_FOLDER);
+        self.files.iter().try_for_each(|(path, bytes)| write(&held.join(path), bytes))
     }
 }
 
 /// The name of the copy that a project holds and its manifest names.
 pub fn held_by(project: &Project) -> Option<String> {
     let manifest = project.manifest_text();
-    let entries = fs::read_dir(project.dir.join(VENDOR)).ok()?.flatten();
+    let entries = fs::read_dir(project.dir.join(SDK_FOLDER)).ok()?.flatten();
     entries.filter_map(|entry| entry.file_name().into_string().ok()).find(|name| {
         let is_sdk = match project.language {
             Language::Rust => name == crates::SDK,
             Language::TypeScript => name.starts_with("stead-sdk-") && name.ends_with(".tgz"),
             Language::Python => name.starts_with("stead-") && name.ends_with(".whl"),
         };
-        is_sdk && manifest.contains(&format!("{VENDOR}/{name}"))
+        is_sdk && manifest.contains(&format!("{SDK_FOLDER}/{name}"))
     })
 }
 
@@ -114,15 +115,15 @@ pub async fn update(
 ) -> anyhow::Result<()> {
     let Some(old) = held_by(project) else {
         bail!(
-            "{} names no SDK in {VENDOR}/, so there is none to replace; change its version in that file",
+            "{} names no SDK in {SDK_FOLDER}/, so there is none to replace; change its version in that file",
             project.manifest().display()
         );
     };
     let copy = SdkCopy::of(sdks, project.language, messages, progress).await?;
-    let vendor = project.dir.join(VENDOR);
+    let held = project.dir.join(SDK_FOLDER);
     let cannot = |path: &Path| format!("{} cannot be replaced", path.display());
     if project.language == Language::Rust {
-        let folders = crates::CRATES.iter().map(|(name, _)| vendor.join(name));
+        let folders = crates::CRATES.iter().map(|(name, _)| held.join(name));
         for folder in folders.filter(|folder| folder.exists()) {
             fs::remove_dir_all(&folder).with_context(|| cannot(&folder))?;
         }
@@ -130,9 +131,9 @@ pub async fn update(
     copy.write_into(&project.dir)?;
     if old != copy.name {
         write(&project.manifest(), project.manifest_text().replace(&old, &copy.name).as_bytes())?;
-        fs::remove_file(vendor.join(&old)).with_context(|| cannot(&vendor.join(&old)))?;
+        fs::remove_file(held.join(&old)).with_context(|| cannot(&held.join(&old)))?;
     }
-    progress(&format!("{VENDOR}/{} is the SDK of this Stead, {VERSION}", copy.name));
+    progress(&format!("{SDK_FOLDER}/{} is the SDK of this Stead, {VERSION}", copy.name));
     Ok(())
 }
 
@@ -166,17 +167,17 @@ mod tests {
         let old =
             SdkCopy::of(&first, Language::TypeScript, ToolMessages::Kept, &|_| ()).await.unwrap();
         old.write_into(dir.path()).unwrap();
-        write(&dir.path().join("vendor/mine.tgz"), b"mine").unwrap();
+        write(&dir.path().join("sdk/mine.tgz"), b"mine").unwrap();
         write(&dir.path().join("package.json"), b"{}").unwrap();
         let project = Project::find(dir.path()).unwrap();
         let refused = update(&later, &project, ToolMessages::Kept, &|_| ()).await.unwrap_err();
-        assert!(refused.to_string().contains("names no SDK in vendor/"), "{refused}");
+        assert!(refused.to_string().contains("names no SDK in sdk/"), "{refused}");
 
-        let manifest = format!(r#"{{"dependencies":{{"@stead/sdk":"file:vendor/{}"}}}}"#, old.name);
+        let manifest = format!(r#"{{"dependencies":{{"@stead/sdk":"file:sdk/{}"}}}}"#, old.name);
         write(&project.manifest(), manifest.as_bytes()).unwrap();
         update(&later, &project, ToolMessages::Kept, &|_| ()).await.unwrap();
         assert_ne!(held_by(&project).unwrap(), old.name);
-        assert!(!dir.path().join(VENDOR).join(old.name).exists());
-        assert!(dir.path().join("vendor/mine.tgz").exists());
+        assert!(!dir.path().join(SDK_FOLDER).join(old.name).exists());
+        assert!(dir.path().join("sdk/mine.tgz").exists());
     }
 }

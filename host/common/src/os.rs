@@ -205,6 +205,16 @@ pub trait OperatingSystem: Sync {
         None
     }
 
+    /// How many files the kernel lets a process open, whatever its limit says.
+    fn open_files_max(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether, with `SO_REUSEADDR`, one socket may have a port on all addresses while another has it on one.
+    fn ports_can_overlap(&self) -> bool {
+        true
+    }
+
     /// The device and the inode.
     fn file_id(&self, path: &Path) -> io::Result<(u64, u64)> {
         std::fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()))

@@ -93,6 +93,23 @@ impl ReservedPort {
 }
 
 fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    if address.port() != 0 && stead_common::os::system().ports_can_overlap() {
+        // Local calls would reach only one of two programs, without an error.
+        let other: IpAddr = match (address.is_ipv4(), address.ip().is_unspecified()) {
+            (true, true) => Ipv4Addr::LOCALHOST.into(),
+            (true, false) => Ipv4Addr::UNSPECIFIED.into(),
+            (false, true) => Ipv6Addr::LOCALHOST.into(),
+            (false, false) => Ipv6Addr::UNSPECIFIED.into(),
+        };
+        let is_taken = |error: &io::Error| error.kind() == io::ErrorKind::AddrInUse;
+        if let Some(error) = bind_only((other, address.port()).into()).err().filter(is_taken) {
+            return Err(error);
+        }
+    }
+    bind_only(address)
+}
+
+fn bind_only(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     // Lingering connections must not keep a restarted node from its port.
     socket.set_reuseaddr(true)?;

@@ -34,6 +34,7 @@ pub fn raise_open_files() {
 /// Connections of the services port. They leave file descriptors to the journal and the admin port.
 pub fn connections_max() -> usize {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let files = files.min(os::system().open_files_max().unwrap_or(u64::MAX));
     let left = files.saturating_sub(limits::FILES_RESERVED).max(files / 4);
     usize::try_from(left).unwrap_or(usize::MAX).min(limits::CONNECTIONS_MAX)
 }

@@ -8,7 +8,7 @@ use crate::project::Language;
 
 const NEW_HELP: &str = "\
 The project holds a .proto with its API, one entity, a test and a README. The last part of NAME becomes the name \
-of the package, the service and the journal. The SDK is copied to vendor/; commit it with the project.
+of the package, the service and the journal. The SDK is copied to sdk/; commit it with the project.
 
 JSON: {dir}
 
@@ -101,7 +101,7 @@ pub struct BuildArgs {
     #[arg(long)]
     pub no_check: bool,
 
-    /// First replace the SDK in the project's folder `vendor` with that of this Stead.
+    /// First replace the SDK in the project's folder `sdk` with that of this Stead.
     #[arg(long)]
     pub update_sdk: bool,
 }

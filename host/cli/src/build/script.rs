@@ -147,7 +147,7 @@ fn node_builder(project: &Project) -> anyhow::Result<PathBuf> {
 
 fn names_no_sdk(project: &Project) -> String {
     format!(
-        "{} does not name the SDK; begin a project with `stead new`, and take its folder vendor and its dependencies",
+        "{} does not name the SDK; begin a project with `stead new`, and take its folder sdk and its dependencies",
         project.manifest().display()
     )
 }

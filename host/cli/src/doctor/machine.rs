@@ -107,7 +107,9 @@ fn file_system(FileSystem { name, risk }: FileSystem) -> Check {
 }
 
 pub fn limits() -> Vec<Check> {
-    let mut checks = vec![open_files(rustix::process::getrlimit(Resource::Nofile).maximum)];
+    let files =
+        [rustix::process::getrlimit(Resource::Nofile).maximum, os::system().open_files_max()];
+    let mut checks = vec![open_files(files.into_iter().flatten().min())];
     let limit = MemoryLimit::read();
     let within_limit = |available: u64| available.min(limit.bytes().unwrap_or(u64::MAX));
     checks.extend(os::system().available_bytes().map(within_limit).map(memory));

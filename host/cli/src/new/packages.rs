@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::failed::Failed;
 use crate::project::Language;
-use crate::sdk::{VENDOR, VERSION};
+use crate::sdk::{SDK_FOLDER, VERSION};
 
 /// Texts of the manifest, and what replaces them.
 pub struct SdkPackages(Vec<(&'static str, String)>);
@@ -16,15 +16,15 @@ impl SdkPackages {
         Self(vec![("0.0.0", VERSION.into())])
     }
 
-    /// The copy in the project's folder `vendor`.
+    /// The copy in the project's folder `sdk`.
     pub fn of_copy(name: &str, language: Language) -> Self {
-        let path = format!("{VENDOR}/{name}");
+        let path = format!("{SDK_FOLDER}/{name}");
         Self(match language {
             Language::Rust => vec![
                 ("stead-sdk = \"0.0.0\"", format!("stead-sdk = {{ path = {path:?} }}")),
                 (
                     "stead-build = \"0.0.0\"",
-                    format!("stead-build = {{ path = \"{VENDOR}/stead-build\" }}"),
+                    format!("stead-build = {{ path = \"{SDK_FOLDER}/stead-build\" }}"),
                 ),
             ],
             Language::TypeScript => {
@@ -87,6 +87,7 @@ impl SdkPackages {
                 let mut names = names.map(|entry| entry.file_name().to_string_lossy().into_owned());
                 let wheel = names.find(|name| is_wheel(name));
                 let wheel = found(dir.join(wheel.unwrap_or(format!("{start}*.whl"))))?;
+                let wheel = wheel.replace('%', "%25").replace(' ', "%20").replace('#', "%23");
                 vec![("stead==0.0.0", format!("stead @ file://{wheel}"))]
             }
         }))

@@ -6,7 +6,8 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 
 use crate::build::{self, ToolMessages, tool};
-use crate::sdk::{Sdks, VERSION, cache_dir, write};
+use crate::sdk::{Sdks, VERSION, cache_dir, hex_of, write};
+use stead_common::Digest;
 
 const FOLDER: &str = "guest-sdk/typescript";
 
@@ -18,7 +19,7 @@ pub async fn package(
 ) -> anyhow::Result<(String, Vec<u8>)> {
     let name = format!("stead-sdk-{VERSION}-{}.tgz", sdks.mark(FOLDER));
     if let Some(built) = sdks.typescript_package {
-        return Ok((name, built.to_vec()));
+        return Ok(named(built.to_vec()));
     }
     let cache = cache_dir().context("the SDK is built in ~/.cache; set HOME or XDG_CACHE_HOME")?;
     let cache = std::path::absolute(cache)?.join("typescript");
@@ -37,7 +38,12 @@ pub async fn package(
         let _ = fs::remove_dir_all(&work);
         made?;
     }
-    Ok((name, fs::read(&file).with_context(|| format!("{} cannot be read", file.display()))?))
+    Ok(named(fs::read(&file).with_context(|| format!("{} cannot be read", file.display()))?))
+}
+
+/// Other compilers make other bytes of the same source, and npm's lock file has their checksum.
+fn named(bytes: Vec<u8>) -> (String, Vec<u8>) {
+    (format!("stead-sdk-{VERSION}-{}.tgz", &hex_of(&Digest::of(&bytes))[..8]), bytes)
 }
 
 async fn require_tools(dir: &Path) -> anyhow::Result<()> {

@@ -20,14 +20,11 @@ impl OperatingSystem for MacOs {
     }
 
     fn boot_id(&self) -> Option<Vec<u8>> {
-        let mut id = vec![0_u8; 64];
-        let (name, mut length) = (c"kern.bootsessionuuid".as_ptr(), id.len());
-        // SAFETY: the kernel writes at most `length` bytes.
-        let result = unsafe {
-            libc::sysctlbyname(name, id.as_mut_ptr().cast(), &mut length, std::ptr::null_mut(), 0)
-        };
-        id.truncate(length);
-        (result == 0 && length > 1).then_some(id)
+        sysctl(c"kern.bootsessionuuid").filter(|id| id.len() > 1)
+    }
+
+    fn open_files_max(&self) -> Option<u64> {
+        Some(u32::from_ne_bytes(sysctl(c"kern.maxfilesperproc")?.try_into().ok()?).into())
     }
 
     fn file_system(&self, path: &Path) -> Option<FileSystem> {
@@ -37,4 +34,14 @@ impl OperatingSystem for MacOs {
         let is_local = found.f_flags & libc::MNT_LOCAL.cast_unsigned() != 0;
         Some(FileSystem { name, risk: (!is_local).then_some(FileSystemRisk::Network) })
     }
+}
+
+fn sysctl(name: &CStr) -> Option<Vec<u8>> {
+    let mut value = vec![0_u8; 64];
+    let (into, mut length) = (value.as_mut_ptr().cast(), value.len());
+    // SAFETY: the kernel writes at most `length` bytes.
+    let result =
+        unsafe { libc::sysctlbyname(name.as_ptr(), into, &mut length, std::ptr::null_mut(), 0) };
+    value.truncate(length);
+    (result == 0).then_some(value)
 }
