@@ -1,5 +1,7 @@
 //! The imports of the guests in this repository.
 
+mod state;
+
 use stead_tests::files;
 
 /// A component contains the names of its imports as plain text.

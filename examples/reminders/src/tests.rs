@@ -74,3 +74,15 @@ fn a_forgotten_reminder_does_not_ring() {
         .when(Person::forget, forget())
         .then_rejected(Code::NotFound);
 }
+
+#[test]
+fn a_repeated_reminder_rings_as_time_passes() {
+    let pass = |person: Scenario<Person>, seconds| {
+        person.advance(api::ReminderService::<Person>(), Duration::from_secs(seconds))
+    };
+    let person = pass(Scenario::new("ada").when(Person::remind, remind(10, 60)).and(), 9);
+    assert!(person.fired().is_empty());
+    let person = pass(person, 61);
+    assert_eq!(person.fired(), ["tea", "tea"]);
+    assert_eq!(person.state().reminders["tea"].rung_at_ms, 70_000);
+}
