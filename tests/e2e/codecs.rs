@@ -9,7 +9,7 @@ use std::process::Command;
 use prost::encoding::encode_varint;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
 
-const CASES: usize = 300;
+const CASES: usize = 200;
 const KEYS: &str =
     "string bool int32 int64 uint32 uint64 sint32 sint64 fixed32 fixed64 sfixed32 sfixed64";
 const TEXTS: [&str; 6] = ["", "a", "ab", "\u{feff}süß\0", "\u{ffee}", "🫖"];

@@ -130,3 +130,25 @@ async fn a_state_that_is_replaced_over_and_over_is_not_looked_for_for_ever() {
     assert_eq!(state(&node, None).await, Err(Code::Unavailable));
     assert_eq!(state(&node, None).await.unwrap().as_deref(), Some("a"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fields_that_the_module_does_not_know_stay_until_the_entity_is_deleted() {
+    let node = TestNode::with(&[EVERY_KIND]).await;
+    let [a, _] = first_versions(&node).await;
+    assert!(node.entities.passivate(&address()).await);
+    let unknown = b"\x78\x07";
+    let newer = Message::new(a.type_name.clone(), [&a.data[..], unknown].concat());
+    node.store.store_after_load(replacing(2, &newer));
+    stale(&node).await.unwrap();
+    let newest = async |version| {
+        let page = node.journal.events(&address(), Seq(version), 1, 1 << 20).await.unwrap();
+        page.events[0].event.data.clone()
+    };
+    for (version, value) in [(4, "c"), (5, "d")] {
+        assert_eq!(tell(&node, json!([update(value)])).await.unwrap(), value);
+        assert_eq!(newest(version).await, [&unknown[..], b"\x0a\x01", value.as_bytes()].concat());
+    }
+    tell(&node, json!([{"delete": {}}])).await.unwrap();
+    tell(&node, json!([update("a")])).await.unwrap();
+    assert_eq!(newest(7).await, a.data);
+}

@@ -131,6 +131,12 @@ fn counterparts(
             *found = at.and_then(|at| left[at].take()).map(<[u8]>::to_vec);
         }
     }
+    // Without a name, an element in the place of one that is gone has been changed.
+    if !field.is_map() && first(true).is_none() && left.len() == found.len() {
+        for (found, was) in found.iter_mut().zip(left).filter(|(found, _)| found.is_none()) {
+            *found = was.map(<[u8]>::to_vec);
+        }
+    }
     found.into()
 }
 
@@ -174,16 +180,17 @@ mod tests {
 
     const TYPES: &str = r#"syntax = "proto3";
         message OldItem { int32 count = 1; string name = 2; }
+        message OldSum { int32 count = 1; }
         message Old {
           int32 visits = 1; OldItem best = 2; repeated OldItem items = 3; map<string, OldItem> shelves = 4;
           oneof way { string mail = 5; }
-          reserved 8;
+          reserved 8; repeated OldSum sums = 9;
         }
         message Item { int32 count = 1; string name = 2; string note = 3; }
         message New {
           int32 visits = 1; Item best = 2; repeated Item items = 3; map<string, Item> shelves = 4;
           oneof way { string mail = 5; string post = 6; }
-          string phone = 7; string secret = 8;
+          string phone = 7; string secret = 8; repeated Item sums = 9;
         }"#;
 
     /// What the new code reads after the old one has replaced its state by each of `written`.
@@ -222,14 +229,17 @@ mod tests {
         let stored = json!({
             "items": [noted("a", 1), noted("b", 2), noted("c", 3)],
             "shelves": {"x": noted("x", 1), "y": noted("y", 1)},
+            "sums": [{"count": 1, "note": "s"}],
         });
         let written = json!({
             "items": [item("d", 4), item("c", 3), item("b", 5)],
             "shelves": {"y": item("y", 2), "z": item("x", 1)},
+            "sums": [{"count": 2}],
         });
         let kept = json!({
             "items": [item("d", 4), noted("c", 3), noted("b", 5)],
             "shelves": {"y": noted("y", 2), "z": item("x", 1)},
+            "sums": [{"count": 2, "note": "s"}],
         });
         assert_eq!(after(&stored, &[written]), kept);
     }
