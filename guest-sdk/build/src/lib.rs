@@ -168,10 +168,23 @@ impl Config {
                     streamed_commands: service::streamed_commands(&pool),
                 }));
         }
+        let packages: Vec<_> =
+            descriptors.file.iter().map(|file| file.package().to_owned()).collect();
         self.prost
             .out_dir(&out_dir)
             .compile_fds(descriptors)
-            .map_err(|error| Error(format!("no code could be generated: {error}")))
+            .map_err(|error| Error(format!("no code could be generated: {error}")))?;
+        // prost calls the file of `google.type` google.r#type.rs, and `include_proto!` takes the package's name.
+        for package in packages {
+            let module = prost_build::Module::from_protobuf_package_name(&package);
+            let name = module.to_file_name_or("_");
+            if name.contains("r#")
+                && let Ok(code) = fs::read(out_dir.join(&name))
+            {
+                write(&out_dir.join(name.replace("r#", "")), &code)?;
+            }
+        }
+        Ok(())
     }
 }
 

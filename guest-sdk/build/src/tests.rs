@@ -313,3 +313,10 @@ fn a_topic_that_nothing_is_published_to_is_named() {
     let warnings = descriptors::warnings(compiler.open_file("cart.proto").unwrap());
     assert!(warnings[0].starts_with("S.Sell: (cloudstate.eventing).out publishes nothing"));
 }
+
+#[test]
+fn a_package_with_a_keyword_is_included_by_its_name() {
+    let (folder, _) = compiled("syntax = 'proto3'; import 'google/type/money.proto';", false);
+    let code = fs::read_to_string(folder.path().join("google.type.rs")).unwrap();
+    assert!(code.contains("pub struct Money"), "{code}");
+}
