@@ -316,6 +316,7 @@ conformance! {
         replaces_the_values_of_a_row
         lists_rows_with_all_of_their_values
         deletes_a_view_and_no_other
+        swaps_a_row_only_if_it_is_as_expected
     }
 }
 

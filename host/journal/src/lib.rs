@@ -35,5 +35,5 @@ pub use store::{
     Laggard, LoadedEntity, ModuleRecord, NewEffect, NewRow, OutboxRow, OutboxStore, Receipt,
     RevisionRecord, RowChange, SecretRecord, SecretStore, ShardChange, ShardStore, ShardWrite,
     Snapshot, Store, StoreTables, StoredCall, StoredEvent, StoredTimer, TimerOrigin, TimerRow,
-    TimerStore, TimerUpdate, ViewQuery, ViewRange, ViewRow, ViewStore, WritersPage,
+    TimerStore, TimerUpdate, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore, WritersPage,
 };

@@ -29,7 +29,7 @@ pub use shard_write::{ShardChange, ShardWrite};
 pub use shards::ShardStore;
 pub use stead_common::Fence;
 pub use timers::{DueTimer, StoredTimer, TimerOrigin, TimerRow, TimerStore, TimerUpdate};
-pub use views::{NewRow, RowChange, ViewQuery, ViewRange, ViewRow, ViewStore};
+pub use views::{NewRow, RowChange, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore};
 pub use write::{EntityWrite, Receipt};
 
 /// A database that keeps journals.

@@ -16,15 +16,19 @@ mod operator;
 mod shard_reader;
 mod target;
 
+mod adoption;
+mod comparison;
+mod definition;
 mod live_rows;
 mod query;
 mod rebuild;
+mod record;
 
 mod delete;
 mod feed;
 mod status;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -33,14 +37,13 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::consumer::group::ConsumerGroup;
 use crate::consumer::operator::OperatorRequest;
-use crate::consumer::rebuild::Rebuild;
-use crate::consumer::shard_reader::FEED_START;
+use crate::consumer::rebuild::{Rebuild, ViewGroups};
 use crate::consumer::subscription::Subscription;
 use crate::registry::{Registry, Start};
 use crate::request::Caller;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, JournalName, Revision, Seq, Shard, Status, limits};
-use stead_journal::{GroupPosition, Journal};
+use stead_journal::Journal;
 
 pub use feed::{FedEvent, Feed, FeedFilter, FeedStart};
 pub use query::Views;
@@ -59,7 +62,10 @@ struct Inner {
     metrics: Metrics,
     caller: Arc<dyn Caller>,
     views: Views,
-    groups: Mutex<HashMap<Arc<str>, RunningGroup>>,
+    view_groups: watch::Receiver<ViewGroups>,
+    _rebuild: AbortOnDropHandle<()>,
+    /// None after the stop.
+    groups: Mutex<Option<HashMap<Arc<str>, RunningGroup>>>,
 }
 
 struct RunningGroup {
@@ -77,16 +83,24 @@ impl Consumers {
         views: Views,
         metrics: Metrics,
     ) -> Self {
+        let (groups, view_groups) = watch::channel(ViewGroups::new());
+        let rebuild = Rebuild {
+            registry: registry.clone(),
+            journal: journal.clone(),
+            views: views.clone(),
+            groups,
+        };
         let inner = Arc::new(Inner {
             registry: registry.clone(),
             journal: journal.clone(),
             metrics,
             caller,
             views,
-            groups: Mutex::default(),
+            view_groups: view_groups.clone(),
+            _rebuild: AbortOnDropHandle::new(stead_common::spawn(rebuild.run())),
+            groups: Mutex::new(Some(HashMap::new())),
         });
-        stead_common::spawn(follow(Arc::downgrade(&inner), inner.registry.watch()));
-        stead_common::spawn(Rebuild::new(&inner).run());
+        stead_common::spawn(follow(Arc::downgrade(&inner), inner.registry.watch(), view_groups));
         Self { inner }
     }
 
@@ -126,8 +140,12 @@ impl Consumers {
         group: &str,
         request: impl FnOnce(oneshot::Sender<Result<T, Status>>) -> OperatorRequest,
     ) -> Result<T, Status> {
-        let requests =
-            self.inner.groups.lock().get(group).map(|running| running.operator_requests.clone());
+        let requests = self
+            .inner
+            .groups
+            .lock()
+            .as_ref()
+            .and_then(|groups| Some(groups.get(group)?.operator_requests.clone()));
         let Some(requests) = requests else {
             return Err(Status::not_found(format!(
                 "no live service has the consumer group {group:?}; `stead consumers list` shows all groups"
@@ -144,19 +162,24 @@ impl Consumers {
     /// The journal that a live group consumes.
     pub fn journal_of(&self, group: &str) -> Option<JournalName> {
         let groups = self.inner.groups.lock();
-        groups.get(group).map(|running| running.subscription.borrow().journal.clone())
+        groups.as_ref()?.get(group).map(|running| running.subscription.borrow().journal.clone())
     }
 
     /// Ends all groups. Events whose consumption was not stored yet are consumed again later.
     pub fn stop(&self) {
-        self.inner.groups.lock().clear();
+        *self.inner.groups.lock() = None;
     }
 }
 
 impl Inner {
+    fn subscriptions(&self) -> BTreeMap<Arc<str>, Subscription> {
+        Subscription::all(&self.registry.live(), &self.view_groups.borrow())
+    }
+
     fn start_groups(&self) {
-        let wanted = Subscription::all(&self.registry.live());
+        let wanted = self.subscriptions();
         let mut groups = self.groups.lock();
+        let Some(groups) = groups.as_mut() else { return };
         groups.retain(|group, _| wanted.contains_key(group));
         for (group, subscription) in wanted {
             if let Some(running) = groups.get(&group) {
@@ -186,21 +209,23 @@ impl Inner {
     }
 }
 
-async fn follow(inner: Weak<Inner>, mut revisions: watch::Receiver<Revision>) {
+async fn follow(
+    inner: Weak<Inner>,
+    mut revisions: watch::Receiver<Revision>,
+    mut views: watch::Receiver<ViewGroups>,
+) {
     loop {
         let Some(inner) = inner.upgrade() else { return };
         inner.start_groups();
         drop(inner);
-        if revisions.changed().await.is_err() {
+        let changed = tokio::select! {
+            changed = revisions.changed() => changed,
+            changed = views.changed() => changed,
+        };
+        if changed.is_err() {
             return;
         }
     }
-}
-
-/// How many events of the feeds a group has not read.
-fn behind(ends: &[GroupPosition], positions: &HashMap<Shard, u64>) -> u64 {
-    let position = |end: &GroupPosition| positions.get(&end.shard).copied().unwrap_or(FEED_START);
-    ends.iter().map(|end| end.offset.saturating_sub(position(end))).sum()
 }
 
 #[cfg(test)]

@@ -90,8 +90,8 @@ impl LiveQueries {
         }))
     }
 
-    /// Begins to answer a call of a live method, once there is a first answer. An answer that the caller
-    /// has `seen` is not sent again. Callers with the same number of a `connection` are woken together.
+    /// Begins to answer a call of a live method, once there is a first answer or a row is known to be missing.
+    /// An answer that the caller has `seen` is not sent again. Callers with the same number of a `connection` are woken together.
     pub async fn call(
         &self,
         request: &Request,
@@ -156,12 +156,12 @@ impl Inner {
     }
 
     /// Publishes answers, which may repeat the one that was `seen`. Returns when it has to be called again, as
-    /// after a deployment.
+    /// after a deployment. None stands for a row of a view that does not exist.
     async fn next_answers(
         &self,
         key: &QueryKey,
         seen: Option<AnswerId>,
-        publish: impl FnMut(&Method, Bytes) -> Result<(), Status>,
+        publish: impl FnMut(&Method, Option<Bytes>) -> Result<(), Status>,
     ) -> Result<(), Status> {
         let mut revisions = self.registry.watch();
         revisions.mark_unchanged();
@@ -175,7 +175,7 @@ impl Inner {
         &self,
         key: &QueryKey,
         seen: Option<AnswerId>,
-        mut publish: impl FnMut(&Method, Bytes) -> Result<(), Status>,
+        mut publish: impl FnMut(&Method, Option<Bytes>) -> Result<(), Status>,
     ) -> Result<(), Status> {
         let live = self.registry.live();
         let Some((service, method)) = live.method(&key.service, &key.method) else {
@@ -208,7 +208,7 @@ impl Inner {
         };
         // The wait may be long, and the old revision may be large.
         drop(live);
-        let mut publish = |reply| publish(&answering, reply);
+        let mut publish = |reply| publish(&answering, Some(reply));
         match request.service.kind {
             Kind::Replicated => {
                 Box::pin(self.router.replicated()?.follow(&request, self.every, publish)).await

@@ -1,10 +1,12 @@
 //! Verifies, before new code is live, that it can read what is stored.
 //!
-//! A verification folds journals with the new code, as an activation would, but from the first event on. The work
+//! A verification folds journals with the new code, as an activation would, but from the first event on, and
+//! compares the result with the state from the stored snapshot. New code of views has to take the same events. The work
 //! runs beside the traffic, on threads of the lowest priority. Journals that are written meanwhile are folded again,
 //! the last ones after the switch; if one of them fails, the switch is undone.
 
 mod candidates;
+mod event_types;
 mod folding;
 mod instances;
 pub mod nodes;
@@ -13,7 +15,10 @@ mod pinpoint;
 mod progress;
 mod proof;
 mod rest;
+pub mod rows;
+mod same;
 pub mod shadow;
+mod snapshots;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,13 +28,13 @@ use stead_proto::peer::v1::{FoldJournals, FoldedJournals};
 
 use crate::registry::plan::DeployPlan;
 use crate::registry::verify_report::VerifyReport;
-use crate::registry::{Allowed, DeployError, DeployRequest, Registry, Service};
+use crate::registry::{Allowed, Break, DeployError, DeployRequest, Registry, Service};
 use candidates::NewReaders;
 use nodes::FoldingNodes;
 use ongoing::{
     OngoingVerification, Verification, Verifications, VerifyEnd, VerifyOrder, VerifyPurpose,
 };
-use proof::{Proof, Selection};
+use proof::{NewView, Proof, Proved, Selection};
 use rest::FoldPace;
 use shadow::ShadowSlot;
 use stead_common::clock::{self, Instant};
@@ -65,7 +70,15 @@ struct Verified {
     modules: Vec<Digest>,
     scope: VerifyScope,
     ends: Vec<GroupPosition>,
+    /// A deployment has to allow these.
+    breaks: Vec<Break>,
     at: Instant,
+}
+
+/// What a verification runs.
+struct NewCode {
+    entities: NewReaders,
+    views: Vec<NewView>,
 }
 
 impl Verifier {
@@ -94,20 +107,26 @@ impl Verifier {
         order: VerifyOrder,
         progress: impl Fn(VerifyProgress),
     ) -> Result<VerifyReport, DeployError> {
+        let is_for_deploy = matches!(order.purpose, VerifyPurpose::Deploy);
         let ongoing = self.0.ongoing.begin(order, modules)?;
         let told = |now| {
             ongoing.tell(now);
             progress(now);
         };
         let verified = async {
-            let readers = self.readers(modules).await?;
+            let readers = self.new_code(modules, !is_for_deploy).await?;
             let ends = self.0.journal.feed_ends().await?;
             let proof = self.proof(&readers, self.beside_commands());
-            let report = proof.run(Selection::Scope(scope, &ends), told).await?;
-            if report.unreadable_count == 0 {
-                self.remember(modules, scope, ends);
+            let proved = proof.run(Selection::Scope(scope, &ends), told).await?;
+            let live = self.0.registry.live();
+            // A deployment does not answer for the code that is live already.
+            let has_live = live.modules.iter().any(|it| modules.contains(&it.digest));
+            let is_reusable = is_for_deploy || !has_live || proved.broken.is_empty();
+            if proved.report.unreadable_count == 0 && is_reusable {
+                self.remember(modules, scope, ends, proved.breaks());
             }
-            Ok(report)
+            // The deployment itself knows which rules are allowed.
+            Ok(if is_for_deploy { proved.report } else { proved.into_report() })
         };
         let verified = verified.await;
         ongoing.end(match &verified {
@@ -117,11 +136,17 @@ impl Verifier {
         verified
     }
 
-    fn remember(&self, modules: &[Digest], scope: VerifyScope, ends: Vec<GroupPosition>) {
+    fn remember(
+        &self,
+        modules: &[Digest],
+        scope: VerifyScope,
+        ends: Vec<GroupPosition>,
+        breaks: Vec<Break>,
+    ) {
         let mut modules = modules.to_vec();
         modules.sort();
         let mut verified = self.0.verified.lock();
-        verified.push_back(Verified { modules, scope, ends, at: clock::now() });
+        verified.push_back(Verified { modules, scope, ends, breaks, at: clock::now() });
         if verified.len() > VERIFY_KEPT_MAX {
             verified.pop_front();
         }
@@ -135,15 +160,21 @@ impl Verifier {
         scope: VerifyScope,
         asked_by: String,
     ) -> Result<DeployPlan, DeployError> {
-        if request.plan || scope == VerifyScope::None {
-            return self.0.registry.deploy(request).await;
-        }
-        // Faults that are found at once.
-        self.0.registry.deploy(DeployRequest { plan: true, ..request.clone() }).await?;
+        let (registry, allowed) = (self.0.registry.clone(), request.allowed());
         let modules = request.modules.clone();
-        let registry = self.0.registry.clone();
-        let order = VerifyOrder { purpose: VerifyPurpose::Deploy, asked_by };
-        self.switch(&modules, scope, order, async move { registry.deploy(request).await }).await
+        // Faults that are found at once.
+        let mut plan = registry.deploy(DeployRequest { plan: true, ..request.clone() }).await?;
+        let notes = self.check_event_types(&modules, &allowed).await?;
+        if !request.plan {
+            let order = VerifyOrder { purpose: VerifyPurpose::Deploy, asked_by };
+            let deploy = async move { registry.deploy(request).await };
+            plan = match scope {
+                VerifyScope::None => deploy.await?,
+                _ => self.switch(&modules, scope, order, allowed, deploy).await?,
+            };
+        }
+        plan.notes.extend(notes);
+        Ok(plan)
     }
 
     /// As [`Registry::roll_back`], if the earlier modules can read what is stored now.
@@ -162,7 +193,7 @@ impl Verifier {
                 let (registry, rules) = (registry.clone(), allowed.clone());
                 let roll_back = async move { registry.roll_back(to, rules).await };
                 let order = VerifyOrder { purpose: VerifyPurpose::RollBack, asked_by };
-                self.switch(&record.modules, VerifyScope::Newest, order, roll_back).await
+                self.switch(&record.modules, VerifyScope::Newest, order, allowed, roll_back).await
             }
             _ => registry.roll_back(to, allowed).await,
         }
@@ -177,7 +208,8 @@ impl Verifier {
         };
         let next = async move { registry.next_step(of).await };
         let order = VerifyOrder { purpose: VerifyPurpose::Canary, asked_by: String::new() };
-        self.switch(&canary.rollout.modules, VerifyScope::Newest, order, next).await
+        // The rules were checked when the canary began.
+        self.switch(&canary.rollout.modules, VerifyScope::Newest, order, Allowed::ALL, next).await
     }
 
     /// Gives all entities the code that they had before a canary, if it can read what the canary has stored.
@@ -186,7 +218,7 @@ impl Verifier {
         let old: Vec<Digest> = registry.live().modules.iter().map(|it| it.digest).collect();
         let undo = async move { registry.undo_canary(reason).await };
         let order = VerifyOrder { purpose: VerifyPurpose::RollBack, asked_by: String::new() };
-        self.switch(&old, VerifyScope::Newest, order, undo).await
+        self.switch(&old, VerifyScope::Newest, order, Allowed::ALL, undo).await
     }
 
     async fn switch(
@@ -194,6 +226,7 @@ impl Verifier {
         modules: &[Digest],
         scope: VerifyScope,
         order: VerifyOrder,
+        allowed: Allowed,
         switch: impl Future<Output = Result<DeployPlan, DeployError>> + Send + 'static,
     ) -> Result<DeployPlan, DeployError> {
         // A rollback may end something bad.
@@ -202,7 +235,7 @@ impl Verifier {
             _ => self.beside_commands(),
         };
         let ongoing = self.0.ongoing.begin(order, modules)?;
-        let (readers, ends) = match self.prove(modules, scope, pace, &ongoing).await {
+        let (readers, ends) = match self.prove(modules, scope, pace, &allowed, &ongoing).await {
             Ok(proved) => proved,
             Err(error) => {
                 let failed = Err(error);
@@ -215,7 +248,7 @@ impl Verifier {
         let switched = stead_common::spawn(async move {
             let before = verifier.0.registry.live().revision;
             let switched = match switch.await {
-                Ok(plan) => verifier.check_end(&readers, &ends, before, plan).await,
+                Ok(plan) => verifier.check_end(&readers, &ends, &allowed, before, plan).await,
                 Err(error) => Err(error),
             };
             ongoing.end(VerifyEnd::of(&switched));
@@ -230,63 +263,76 @@ impl Verifier {
         modules: &[Digest],
         scope: VerifyScope,
         pace: FoldPace,
+        allowed: &Allowed,
         ongoing: &OngoingVerification,
-    ) -> Result<(NewReaders, Vec<GroupPosition>), DeployError> {
-        let readers = self.readers(modules).await?;
+    ) -> Result<(NewCode, Vec<GroupPosition>), DeployError> {
+        let readers = self.new_code(modules, false).await?;
         let proof = self.proof(&readers, pace);
-        let mut ends = match self.verified(modules, scope) {
-            Some(verified) => verified.ends,
+        let (mut ends, breaks) = match self.verified(modules, scope) {
+            Some(verified) => (verified.ends, verified.breaks),
             None => {
                 let ends = self.0.journal.feed_ends().await?;
                 let selection = Selection::Scope(scope, &ends);
-                readable(proof.run(selection, |now| ongoing.tell(now)).await?)?;
-                ends
+                let proved = proof.run(selection, |now| ongoing.tell(now)).await?;
+                accepted(&proved, allowed)?;
+                (ends, proved.breaks())
             }
         };
+        allowed.check(breaks.clone())?;
         // Throttled, it would never catch up with a busy node's writes.
         let proof = self.proof(&readers, FoldPace::Urgent);
         let mut written = u64::MAX;
         for _ in 0..VERIFY_ROUNDS_MAX {
             let next = self.0.journal.feed_ends().await?;
-            let report = proof.run(Selection::Written(&ends, &next), |_| ()).await?;
+            let proved = proof.run(Selection::Written(&ends, &next), |_| ()).await?;
+            accepted(&proved, allowed)?;
+            let report = proved.report;
             // Under load the same journals are written all the time, so further rounds gain nothing.
             let is_last =
                 report.journals <= VERIFY_WRITTEN_FEW as u64 || report.journals > written / 2;
             written = report.journals;
-            readable(report)?;
             ends = next;
             if is_last {
                 break;
             }
         }
-        self.remember(modules, scope, ends.clone());
+        self.remember(modules, scope, ends.clone(), breaks);
         Ok((readers, ends))
     }
 
     /// Folds what the old code wrote until the very end, and undoes the switch if that cannot be read.
     async fn check_end(
         &self,
-        readers: &NewReaders,
+        readers: &NewCode,
         ends: &[GroupPosition],
+        allowed: &Allowed,
         before: Revision,
         plan: DeployPlan,
     ) -> Result<DeployPlan, DeployError> {
         let registry = &self.0.registry;
-        let report = match self.prove_end(readers, ends).await {
-            Ok(report) if report.unreadable_count > 0 && plan.revision != before => report,
-            Ok(_) => return Ok(plan),
-            Err(error) => {
-                tracing::warn!(%error, "the last events before a deployment were not verified");
-                return Ok(plan);
-            }
-        };
+        if plan.revision == before {
+            return Ok(plan);
+        }
+        let mut proved = self.prove_end(readers, ends).await;
+        if proved.is_err() {
+            proved = self.prove_end(readers, ends).await;
+        }
+        let proved = proved.map_err(|error| {
+            tracing::error!(%error, "the last events before a deployment were not verified");
+            DeployError::Journal(format!(
+                "revision {} took effect, but the last events before it could not be verified: {error}; check \
+                 them with `stead verify`, or go back with `stead rollback`",
+                plan.revision
+            ))
+        })?;
+        let Err(report) = accepted(&proved, allowed) else { return Ok(plan) };
         if registry.live().revision != plan.revision {
             tracing::error!(%report, "a deployment cannot be undone, because another one followed");
-            return Err(DeployError::Unreadable(report));
+            return Err(report);
         }
         tracing::error!(revision = %plan.revision, %report, "the deployment is undone");
         registry.roll_back(Some(before), Allowed::ALL).await?;
-        Err(DeployError::Unreadable(report))
+        Err(report)
     }
 
     /// A verification that was asked for by itself, a moment ago.
@@ -300,6 +346,49 @@ impl Verifier {
                 && found.at.elapsed() < VERIFY_VALID_FOR
         };
         verified.iter().rev().find(is_enough).cloned()
+    }
+
+    /// The entities and views of modules that are not live yet, or `also_live`.
+    async fn new_code(&self, modules: &[Digest], also_live: bool) -> Result<NewCode, DeployError> {
+        let live = self.0.registry.live();
+        let mut code = NewCode { entities: self.readers(modules).await?, views: Vec::new() };
+        for digest in modules {
+            let is_live = live.modules.iter().any(|module| module.digest == *digest);
+            for service in &self.0.registry.module(*digest).await?.services {
+                if also_live && service.kind.folds_journals() {
+                    code.entities.insert(service.journal.clone(), service.clone());
+                }
+                if let Some(view) = service.view.as_ref().filter(|_| !is_live) {
+                    let is_like = |old: &&Arc<Service>| {
+                        old.view.as_ref().is_some_and(|old| old.journal == view.journal)
+                    };
+                    let old = live.services.get(&service.name).filter(is_like).cloned();
+                    code.views.push(NewView { new: service.clone(), old });
+                }
+            }
+        }
+        Ok(code)
+    }
+
+    /// Fails if live consumers or views would miss events from now on. Returns warnings about other ones that do.
+    async fn check_event_types(
+        &self,
+        modules: &[Digest],
+        allowed: &Allowed,
+    ) -> Result<Vec<String>, DeployError> {
+        let before: Vec<_> = self.0.registry.live().services.values().cloned().collect();
+        let mut after = Vec::new();
+        for digest in modules {
+            after.extend(self.0.registry.module(*digest).await?.services.iter().cloned());
+        }
+        let is_replaced = |old: &&Arc<Service>| {
+            after.iter().any(|new| new.name == old.name || new.journal == old.journal)
+        };
+        let gone: Vec<Digest> =
+            before.iter().filter(is_replaced).map(|it| it.module.digest).collect();
+        after.extend(before.iter().filter(|it| !gone.contains(&it.module.digest)).cloned());
+        let (breaks, notes) = event_types::check(&before, &after);
+        allowed.check(breaks).map(|()| notes)
     }
 
     /// The services of modules that are not live yet, by the journals that they will read.
@@ -327,9 +416,9 @@ impl Verifier {
     /// Folds the journals that were written since the feeds ended there.
     async fn prove_end(
         &self,
-        readers: &NewReaders,
+        readers: &NewCode,
         since: &[GroupPosition],
-    ) -> Result<VerifyReport, DeployError> {
+    ) -> Result<Proved, DeployError> {
         let ends = self.0.journal.feed_ends().await?;
         let proof = self.proof(readers, FoldPace::Urgent);
         proof.run(Selection::Written(since, &ends), |_| ()).await
@@ -345,8 +434,14 @@ impl Verifier {
         FoldPace::BesideCommands(Box::new(self.0.metrics.clone()))
     }
 
-    fn proof<'a>(&'a self, readers: &'a NewReaders, pace: FoldPace) -> Proof<'a> {
-        Proof { journal: &self.0.journal, readers, pace, nodes: self.0.nodes.as_deref() }
+    fn proof<'a>(&'a self, code: &'a NewCode, pace: FoldPace) -> Proof<'a> {
+        Proof {
+            journal: &self.0.journal,
+            readers: &code.entities,
+            views: &code.views,
+            pace,
+            nodes: self.0.nodes.as_deref(),
+        }
     }
 }
 
@@ -357,15 +452,22 @@ pub async fn verify_store(
     scope: VerifyScope,
     progress: impl Fn(VerifyProgress),
 ) -> Result<VerifyReport, DeployError> {
+    let (views, services): (Vec<_>, Vec<_>) =
+        services.into_iter().partition(|it| it.view.is_some());
+    let views: Vec<_> = views.into_iter().map(|new| NewView { new, old: None }).collect();
     let services = services.into_iter().filter(|service| service.kind.folds_journals());
     let readers = services.map(|service| (service.journal.clone(), service)).collect();
     let ends = journal.feed_ends().await?;
-    let proof = Proof { journal, readers: &readers, pace: FoldPace::Urgent, nodes: None };
-    proof.run(Selection::Scope(scope, &ends), progress).await
+    let proof =
+        Proof { journal, readers: &readers, views: &views, pace: FoldPace::Urgent, nodes: None };
+    proof.run(Selection::Scope(scope, &ends), progress).await.map(Proved::into_report)
 }
 
-fn readable(report: VerifyReport) -> Result<(), DeployError> {
-    if report.unreadable_count == 0 { Ok(()) } else { Err(DeployError::Unreadable(report)) }
+fn accepted(proved: &Proved, allowed: &Allowed) -> Result<(), DeployError> {
+    if proved.report.unreadable_count > 0 {
+        return Err(DeployError::Unreadable(proved.report.clone()));
+    }
+    allowed.check(proved.breaks())
 }
 
 #[cfg(test)]

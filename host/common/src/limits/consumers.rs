@@ -44,7 +44,11 @@ pub const VIEW_ORDERS_MAX: usize = 4;
 /// is being rebuilt.
 pub const VIEW_BUILDING_LOOK_EVERY: Duration = Duration::from_secs(1);
 pub const VIEW_LOOK_EVERY: Duration = Duration::from_secs(30);
-/// How long a query waits until the node knows which rows to serve.
+/// After a deploy the checks begin with this pause, which doubles.
+pub const VIEW_FIRST_LOOK_AFTER: Duration = Duration::from_millis(20);
+/// Modules that may write the same rows before they are compared. One more starts a rebuild.
+pub const VIEW_MODULES_MAX: usize = 4;
+/// How long a query waits for rows that can answer it.
 pub const VIEW_SERVED_WITHIN: Duration = Duration::from_secs(5);
 /// How long superseded rows stay, for nodes that still serve them.
 pub const VIEW_SUPERSEDED_KEPT: Duration = Duration::from_secs(60);

@@ -197,3 +197,17 @@ pub async fn lists_rows_with_all_of_their_values(mut fixture: impl Fixture) {
     assert_eq!(store.list_view("w", None, 10).await.unwrap(), []);
     assert_eq!(store.groups(None, 10).await.unwrap(), [""; 0]);
 }
+
+pub async fn swaps_a_row_only_if_it_is_as_expected(fixture: impl Fixture) {
+    let (store, a, b) = (fixture.store(), message("a"), message("b"));
+    for (expected, new, is_swapped) in [
+        (Some(&a), &b, false),
+        (None, &a, true),
+        (None, &b, false),
+        (Some(&b), &b, false),
+        (Some(&a), &b, true),
+    ] {
+        assert_eq!(store.swap_view_row("v", "k", expected, new).await.unwrap(), is_swapped);
+    }
+    assert_eq!(store.view_row("v", "k").await.unwrap().unwrap().message, b);
+}

@@ -107,7 +107,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
             self.for_items(page, async |copy, row| {
                 // Any shard may write the row. The key spreads the rows over the shards.
                 let fence = copy.fence_of(&Address::new(&*row.view, &*row.key));
-                copy.counts.view_rows += 1;
+                copy.counts.view_rows += u64::from(row.view != crate::VIEW_RECORDS);
                 copy.shard_write(fence, ShardChange::ViewRows(vec![row])).await
             })
             .await?;

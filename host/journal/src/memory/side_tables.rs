@@ -15,7 +15,7 @@ use crate::store::{
     TimerRow, TimerStore, ViewQuery, ViewRange, ViewRow, ViewStore, WritersPage,
 };
 use stead_common::limits::ROWS_READ_BYTES_MAX;
-use stead_common::{Address, Shard};
+use stead_common::{Address, Message, Shard};
 
 #[derive(Default)]
 pub struct SideTables {
@@ -432,6 +432,23 @@ impl ViewStore for MemoryStore {
 
     async fn views(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>, StoreError> {
         Ok(names(self.state()?.side_tables.views.keys().map(|(name, _)| name), after, limit))
+    }
+
+    async fn swap_view_row(
+        &self,
+        view: &str,
+        key: &str,
+        expected: Option<&Message>,
+        new: &Message,
+    ) -> Result<bool, StoreError> {
+        let rows = &mut self.state()?.side_tables.views;
+        let place = (view.to_owned(), key.to_owned());
+        let is_expected =
+            rows.get(&place).map(|row| &row.message.data) == expected.map(|it| &it.data);
+        if is_expected {
+            rows.insert(place, NewRow { message: new.clone(), index: Vec::new() });
+        }
+        Ok(is_expected)
     }
 
     async fn delete_view(&self, view: &str) -> Result<(), StoreError> {

@@ -14,6 +14,7 @@ use crate::postgres::query::{changed, get, message, rows, text};
 use crate::store::views::{behind, indexed, order_by};
 use crate::store::{NewRow, RowChange, ViewQuery, ViewRow, ViewStore};
 use crate::stored_row::number;
+use stead_common::Message;
 use stead_common::limits::{ROWS_READ_BYTES_MAX, VIEW_DELETE_ROWS};
 
 #[async_trait]
@@ -77,6 +78,29 @@ impl ViewStore for PgStore {
             names.push(text(row, 0)?.into());
         }
         Ok(names)
+    }
+
+    async fn swap_view_row(
+        &self,
+        view: &str,
+        key: &str,
+        expected: Option<&Message>,
+        new: &Message,
+    ) -> Result<bool, StoreError> {
+        let text = match expected {
+            Some(_) => {
+                "UPDATE view_row SET type = $3, data = $4 WHERE view = $1 AND key = $2 AND data = $5"
+            }
+            None => {
+                "INSERT INTO view_row (view, key, type, data) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING"
+            }
+        };
+        let query = sqlx::query(text).bind(view.as_bytes()).bind(key.as_bytes());
+        let mut query = query.bind(new.type_name.as_bytes()).bind(&new.data[..]);
+        if let Some(expected) = expected {
+            query = query.bind(&expected.data[..]);
+        }
+        Ok(changed(&self.0.listers, query).await? > 0)
     }
 
     async fn delete_view(&self, view: &str) -> Result<(), StoreError> {

@@ -10,7 +10,7 @@ use crate::error::{StoreError, damaged};
 use crate::sqlite::fault;
 use crate::sqlite::inner::SqliteStore;
 use crate::sqlite::readers::get;
-use crate::sqlite::segment::unseal;
+use crate::sqlite::segment::{seal, unseal};
 use crate::store::views::{behind, indexed, order_by};
 use crate::store::{NewRow, RowChange, ViewQuery, ViewRow, ViewStore};
 use stead_common::Message;
@@ -70,6 +70,29 @@ impl ViewStore for SqliteStore {
             names.push(name);
         }
         Ok(names)
+    }
+
+    async fn swap_view_row(
+        &self,
+        view: &str,
+        key: &str,
+        expected: Option<&Message>,
+        new: &Message,
+    ) -> Result<bool, StoreError> {
+        let text = match expected {
+            Some(_) => {
+                "UPDATE view_row SET type = ?3, data = ?4 WHERE view = ?1 AND key = ?2 AND data = ?5"
+            }
+            None => {
+                "INSERT OR IGNORE INTO view_row (view, key, type, data) VALUES (?1, ?2, ?3, ?4)"
+            }
+        };
+        let mut query =
+            sqlx::query(text).bind(view).bind(key).bind(&*new.type_name).bind(seal(&[], &new.data));
+        if let Some(expected) = expected {
+            query = query.bind(seal(&[], &expected.data));
+        }
+        Ok(self.0.write_one(query).await? > 0)
     }
 
     async fn delete_view(&self, view: &str) -> Result<(), StoreError> {

@@ -9,6 +9,9 @@ use crate::error::StoreError;
 use stead_common::Message;
 use stead_common::limits::VIEW_VALUE_BYTES_MAX;
 
+/// The name under which the host keeps a row about each view. No view has it.
+pub const VIEW_RECORDS: &str = "stead.views";
+
 /// Replaces a row of a view, or deletes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowChange {
@@ -138,6 +141,16 @@ pub trait ViewStore {
 
     /// Names of views that have rows, ordered (bytewise): at most `limit`, beginning after `after`.
     async fn views(&self, after: Option<&str>, limit: usize) -> Result<Vec<String>, StoreError>;
+
+    /// Stores a row without indexed fields and without a fence, if it has the expected data, or is missing as
+    /// expected. Returns whether it did.
+    async fn swap_view_row(
+        &self,
+        view: &str,
+        key: &str,
+        expected: Option<&Message>,
+        new: &Message,
+    ) -> Result<bool, StoreError>;
 
     /// Deletes the rows of a view in several steps. Nothing may write to the view meanwhile.
     async fn delete_view(&self, view: &str) -> Result<(), StoreError>;

@@ -1,8 +1,7 @@
 //! Deletes the rows of a group that no live service uses.
 
 use crate::consumer::Consumers;
-use crate::consumer::subscription::Subscription;
-use crate::registry::Live;
+use crate::consumer::record::{self, StoredRecord};
 use stead_common::Status;
 use stead_common::log::OPERATOR;
 use stead_journal::StoreError;
@@ -17,7 +16,7 @@ impl Consumers {
     /// group, UNAVAILABLE.
     pub async fn delete(&self, group: &str) -> Result<(), Status> {
         let inner = &self.inner;
-        if let Some(user) = user(&inner.registry.live(), group) {
+        if let Some(user) = self.user(group) {
             return Err(Status::failed_precondition(format!(
                 "{group} is used by {user}, which is deployed; deploy a module without it first"
             )));
@@ -29,24 +28,39 @@ impl Consumers {
             )));
         }
         // The positions go last, so that an interrupted deletion can be repeated.
-        if group.starts_with("view:") {
+        if let Some(service) = record::service_of(group) {
+            self.forget_rows(service, group).await?;
             inner.journal.delete_view(group).await.map_err(failed)?;
         }
         inner.journal.delete_group(group).await.map_err(failed)?;
         tracing::warn!(target: OPERATOR, group, "an operator deleted a group");
         Ok(())
     }
-}
 
-/// The live service that uses the rows of a group. Rows of an older version of a view are served
-/// until the new ones are built, and are deleted then.
-fn user(live: &Live, group: &str) -> Option<String> {
-    if let Some(subscription) = Subscription::all(live).get(group) {
-        return Some(subscription.service.name.to_string());
+    /// Retires the rows in the record of their view, so that nothing serves or continues what is left of them.
+    async fn forget_rows(&self, service: &str, group: &str) -> Result<(), Status> {
+        let journal = &self.inner.journal;
+        let mut stored = StoredRecord::read(journal, service).await.map_err(failed)?;
+        let record = &mut stored.record;
+        record.retired.extend(record.served.take_if(|rows| rows.group == group));
+        record.retired.extend(record.building.take_if(|rows| rows.group == group));
+        let deleted = record.retired.iter_mut().filter(|rows| rows.group == group);
+        deleted.for_each(|rows| rows.modules.clear());
+        if stored.is_new() || stored.store(journal, service).await.map_err(failed)? {
+            return Ok(());
+        }
+        Err(Status::unavailable("the view has just changed; a retry is safe"))
     }
-    let (service, _version) = group.strip_prefix("view:")?.rsplit_once('@')?;
-    let service = live.services.get(service).filter(|service| service.view.is_some())?;
-    Some(service.name.to_string())
+
+    /// The live service that uses the rows of a group. A live view deletes its old rows by itself.
+    fn user(&self, group: &str) -> Option<String> {
+        if let Some(subscription) = self.inner.subscriptions().get(group) {
+            return Some(subscription.service.name.to_string());
+        }
+        let live = self.inner.registry.live();
+        let service = live.services.get(record::service_of(group)?)?;
+        service.view.as_ref().map(|_| service.name.to_string())
+    }
 }
 
 fn failed(error: StoreError) -> Status {

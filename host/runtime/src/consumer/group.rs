@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinError, JoinSet};
 
 use crate::consumer::operator::OperatorRequest;
+use crate::consumer::record;
 use crate::consumer::shard_reader::{FEED_START, ShardPosition, ShardReader, StepError};
 use crate::consumer::subscription::Subscription;
 use crate::registry::Start;
@@ -70,6 +71,12 @@ impl ConsumerGroup {
                     if changed.is_err() {
                         return;
                     }
+                    // Steps that still run have the old code, and their laggards must be forgiven too.
+                    if self.subscription.borrow().service.view.is_some() {
+                        while let Some(ended) = positions.work.join_next().await {
+                            positions.end_work(ended);
+                        }
+                    }
                     positions.at_rest.values_mut().for_each(ShardPosition::forgive);
                 }
                 request = self.operator_requests.recv() => {
@@ -126,6 +133,7 @@ impl ConsumerGroup {
                 fence,
                 offset,
                 is_stored: stored.contains_key(&shard),
+                is_announced: record::is_numbered(group),
                 laggards: laggards.remove(&shard).unwrap_or_default(),
                 at_end: None,
                 retry_at: None,

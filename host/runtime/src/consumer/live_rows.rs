@@ -6,26 +6,29 @@ use bytes::Bytes;
 
 use crate::consumer::query::Views;
 use crate::registry::{Method, Service, ViewMethod};
-use stead_common::{Address, Status, clock, limits};
+use stead_common::{Address, Code, Status, clock, limits};
 
 impl Views {
     /// Calls a method now and after each change of its rows, and publishes each reply. Returns when other rows are
-    /// served.
+    /// served. Publishes none while the row of a get method does not exist.
     pub async fn follow(
         &self,
         service: &Service,
         method: &Method,
         payload: &[u8],
         every: Duration,
-        mut publish: impl FnMut(Bytes) -> Result<(), Status>,
+        mut publish: impl FnMut(Option<Bytes>) -> Result<(), Status>,
     ) -> Result<(), Status> {
         let mut serving = self.watch_serving();
-        let rows = self.rows_of(service).await?;
+        let rows = self.rows_of(service, &[]).await?;
         let changes =
             self.journal.change_watchers().watch(changing(&rows, service, method, payload));
         loop {
             let (began, count) = (clock::now(), changes.count());
-            publish(self.call(service, method, payload).await?)?;
+            match self.call(service, method, payload).await {
+                Err(status) if status.code == Code::NotFound => publish(None)?,
+                reply => publish(Some(reply?))?,
+            }
             // Other nodes store rows, too.
             let is_alone = self.journal.owned_shards().is_alone();
             tokio::select! {

@@ -10,6 +10,8 @@ use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tokio::sync::watch;
 
+use crate::consumer::definition::ViewDefinition;
+use crate::consumer::record::{RowSet, ViewRecord};
 use crate::registry::{ListMethod, ListRequest, Method, Service, ViewMethod, ViewSchema};
 use stead_common::{Status, limits};
 use stead_journal::{Journal, StoreError, ViewQuery, ViewRange};
@@ -18,8 +20,30 @@ use stead_journal::{Journal, StoreError, ViewQuery, ViewRange};
 #[derive(Clone)]
 pub struct Views {
     pub(super) journal: Journal,
-    /// For each service: the name under which the rows are stored that are served now.
-    serving: Arc<watch::Sender<HashMap<String, Arc<str>>>>,
+    /// By service.
+    serving: Arc<watch::Sender<HashMap<String, ServedView>>>,
+}
+
+/// The rows that answer the queries of a view.
+#[derive(Clone, PartialEq)]
+pub(super) struct ServedView {
+    /// None until the first rows are complete.
+    rows: Option<RowSet>,
+}
+
+impl ServedView {
+    pub(super) fn of(record: &ViewRecord) -> Self {
+        Self { rows: record.served.clone() }
+    }
+
+    /// The name of the rows, unless they would answer wrongly for this code, or lack one of its indexes.
+    fn name_for(&self, service: &Service, indexes: &[&str]) -> Option<Arc<str>> {
+        let (rows, view) = self.rows.as_ref().zip(service.view.as_ref())?;
+        let is_readable = rows.digests().next_back() == Some(service.module.digest)
+            || rows.definition.can_be_read_as(&ViewDefinition::of(view));
+        let has = |index: &&str| rows.definition.indexes.iter().any(|it| it == index);
+        (is_readable && indexes.iter().all(has)).then(|| rows.group.as_str().into())
+    }
 }
 
 /// Where the page before ended, as callers see it.
@@ -40,15 +64,20 @@ impl Views {
         Self { journal, serving: Arc::default() }
     }
 
-    pub(super) fn serve(&self, serving: HashMap<String, Arc<str>>) {
-        self.serving.send_replace(serving);
+    pub(super) fn serve(&self, service: &str, served: ServedView) {
+        self.serving
+            .send_if_modified(|all| all.insert(service.into(), served.clone()) != Some(served));
     }
 
-    pub(super) fn is_serving(&self, rows: &str) -> bool {
-        self.serving.borrow().values().any(|served| **served == *rows)
+    pub(super) fn retain(&self, is_live: impl Fn(&str) -> bool) {
+        self.serving.send_if_modified(|all| all.extract_if(|name, _| !is_live(name)).count() > 0);
     }
 
-    pub(super) fn watch_serving(&self) -> watch::Receiver<HashMap<String, Arc<str>>> {
+    pub(super) fn is_serving(&self, group: &str) -> bool {
+        self.serving.borrow().values().flat_map(|view| &view.rows).any(|rows| rows.group == group)
+    }
+
+    pub(super) fn watch_serving(&self) -> watch::Receiver<HashMap<String, ServedView>> {
         self.serving.subscribe()
     }
 
@@ -63,23 +92,34 @@ impl Views {
         let Some(view) = &service.view else {
             return Err(Status::internal(format!("{} is no view", service.name)));
         };
-        let rows = self.rows_of(service).await?;
         match view.methods.get(&method.name) {
-            Some(ViewMethod::Get) => self.get(&rows, method, payload).await,
-            Some(ViewMethod::List(list)) => self.list(&rows, view, list, payload).await,
+            Some(ViewMethod::Get) => {
+                self.get(&self.rows_of(service, &[]).await?, method, payload).await
+            }
+            Some(ViewMethod::List(list)) => self.list(service, view, list, payload).await,
             None => Err(Status::unimplemented(format!("{} is no method of the view", method.path))),
         }
     }
 
-    /// The name of the rows that are served. Waits for it right after a deploy.
-    pub(super) async fn rows_of(&self, service: &Service) -> Result<Arc<str>, Status> {
+    /// The name of the rows that are served. Waits for rows with these indexes, which a deploy may have just begun.
+    pub(super) async fn rows_of(
+        &self,
+        service: &Service,
+        indexes: &[&str],
+    ) -> Result<Arc<str>, Status> {
         let name = service.name.as_str();
         let mut serving = self.serving.subscribe();
-        let known = serving.wait_for(|serving| serving.contains_key(name));
-        let known = tokio::time::timeout(limits::VIEW_SERVED_WITHIN, known).await;
-        let rows = known.ok().and_then(|known| known.ok()?.get(name).cloned());
+        let mut rows = None;
+        let known = serving.wait_for(|serving| {
+            rows = serving.get(name).and_then(|view| view.name_for(service, indexes));
+            rows.is_some()
+        });
+        _ = tokio::time::timeout(limits::VIEW_SERVED_WITHIN, known).await.is_ok();
         rows.ok_or_else(|| {
-            Status::unavailable(format!("the view {name} is not served yet; a retry is safe"))
+            Status::unavailable(format!(
+                "the view {name} is not served yet, because the rows for this query are being built; a retry \
+                 is safe, and `stead consumers list` shows the progress"
+            ))
         })
     }
 
@@ -95,13 +135,17 @@ impl Views {
 
     async fn list(
         &self,
-        rows: &str,
+        service: &Service,
         view: &ViewSchema,
         list: &ListMethod,
         payload: &[u8],
     ) -> Result<Bytes, Status> {
         let request = list.read(view, payload).map_err(Status::invalid_argument)?;
         let size = page_size(request.page_size)?;
+        let (order, filters) = (request.order.iter(), request.filters.iter());
+        let used = order.map(|order| order.0).chain(filters.map(|filter| filter.0));
+        let used: Vec<&str> = used.map(|index| &*view.indexes[index].name).collect();
+        let rows = &*self.rows_of(service, &used).await?;
         let hash = hash(rows, &request);
         let mut plan = ListPlan::of(view, &request);
         if !request.page_token.is_empty() {

@@ -1,170 +1,282 @@
-//! Rebuilds views. The rows of a new version are built beside the old ones, which are served,
-//! without further changes, until the new rows have caught up with the journals. Then the old rows
-//! are deleted.
+//! Keeps the rows of each view in step with its definition.
+//!
+//! New rows are built beside the old ones, which their own module keeps current and which are served until every entity is
+//! in the new ones. Then the old rows are deleted. Each step is a change of the view's record.
 
-use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Weak};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
+use futures_util::FutureExt;
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::consumer::definition::ViewDefinition;
 use crate::consumer::group::by_shard;
-use crate::consumer::subscription::view_group;
-use crate::consumer::{Inner, behind};
+use crate::consumer::query::{ServedView, Views};
+use crate::consumer::record::{self, RowSet, StoredRecord, ViewRecord};
+use crate::consumer::shard_reader::{behind, is_recovered};
+use crate::consumer::subscription::{Subscription, view_of};
+use crate::consumer::{adoption, comparison};
+use crate::registry::{DeployError, Registry, Service};
 use stead_common::clock::{self, Instant};
-use stead_common::limits;
+use stead_common::{Revision, Shard, limits};
 use stead_journal::{GroupPosition, Journal, StoreError};
 
+/// The groups of each live view, by its service.
+pub type ViewGroups = HashMap<String, Vec<Subscription>>;
+
 pub struct Rebuild {
-    inner: Weak<Inner>,
-    /// Groups that have caught up once. They are served even if they fall behind later.
-    caught_up: HashSet<String>,
-    /// For each group that is being built: the ends of the feeds at the check before.
-    ends: HashMap<String, Vec<GroupPosition>>,
-    /// When newer rows replaced those of a group.
-    superseded: HashMap<String, Instant>,
+    pub registry: Registry,
+    pub journal: Journal,
+    pub views: Views,
+    pub groups: watch::Sender<ViewGroups>,
+}
+
+/// What this node remembers of a view.
+#[derive(Default)]
+struct ViewProgress {
+    /// The group that is being built, and the ends of the feeds at the check before.
+    ends: Option<(String, Vec<GroupPosition>)>,
+    /// When the node saw that a group was retired.
+    retired: HashMap<String, Instant>,
+    comparison: Option<(RowSet, AbortOnDropHandle<bool>)>,
+    deletion: Option<AbortOnDropHandle<Result<String, StoreError>>>,
 }
 
 impl Rebuild {
-    pub fn new(inner: &Arc<Inner>) -> Self {
-        let inner = Arc::downgrade(inner);
-        Self { inner, caught_up: HashSet::new(), ends: HashMap::new(), superseded: HashMap::new() }
-    }
-
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        let mut progress: HashMap<String, ViewProgress> = HashMap::new();
+        let mut has_adopted = false;
+        let mut revisions = self.registry.watch();
+        let mut pause = limits::VIEW_FIRST_LOOK_AFTER;
         loop {
-            let Some(inner) = self.inner.upgrade() else { return };
-            let mut revisions = inner.registry.watch();
-            let wait = match self.step(&inner).await {
-                Ok(true) => limits::VIEW_BUILDING_LOOK_EVERY,
-                Ok(false) => limits::VIEW_LOOK_EVERY,
-                Err(error) => {
-                    tracing::warn!(%error, "cannot read yet which rows of views to serve");
-                    limits::VIEW_BUILDING_LOOK_EVERY
-                }
-            };
-            drop(inner);
-            // An error means that the registry has ended, which the next round notices.
-            let _ = tokio::time::timeout(wait, revisions.changed()).await;
-        }
-    }
-
-    /// Returns whether rows are being built or have to be deleted.
-    async fn step(&mut self, inner: &Inner) -> Result<bool, StoreError> {
-        let live = inner.registry.live();
-        let views = live.services.values().filter_map(|service| {
-            let name = service.name.as_str();
-            Some((name, view_group(name, service.view.as_ref()?.version)))
-        });
-        let views: Vec<_> = views.collect();
-        if views.is_empty() {
-            inner.views.serve(HashMap::new());
-            return Ok(false);
-        }
-        let groups = inner.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await?;
-        let mut serving = HashMap::new();
-        let mut is_busy = false;
-        self.forget_all_but(&views);
-        for (service, current) in views {
-            let prefix = format!("view:{service}@");
-            let others: Vec<&String> = groups
-                .iter()
-                .filter(|group| group.starts_with(&prefix) && **group != current)
-                .collect();
-            let rows = match newest(&others) {
-                Some(old) if !self.has_caught_up(&inner.journal, &current).await? => {
-                    is_busy = true;
-                    old.as_str()
-                }
-                _ => &current,
-            };
-            serving.insert(service.to_owned(), rows.into());
-            if rows == current && !others.is_empty() {
-                is_busy = true;
-                self.delete(inner, &others).await?;
+            let live = self.registry.live();
+            let is_live = |name: &str| live.services.get(name).is_some_and(|it| it.view.is_some());
+            progress.retain(|name, _| is_live(name));
+            self.groups.send_modify(|groups| groups.retain(|name, _| is_live(name)));
+            self.views.retain(is_live);
+            let mut is_busy = false;
+            for service in live.services.values().filter(|service| service.view.is_some()) {
+                let progress = progress.entry(service.name.to_string()).or_default();
+                is_busy |=
+                    self.step(service, live.revision, progress).await.unwrap_or_else(|error| {
+                        tracing::warn!(%error, "cannot read yet which rows of views to serve");
+                        true
+                    });
+            }
+            drop(live);
+            has_adopted = has_adopted || self.adopt_undeployed().await.is_ok();
+            // A small view is built in a moment.
+            pause = (pause * 2).min(limits::VIEW_BUILDING_LOOK_EVERY);
+            let wait = if is_busy { pause } else { limits::VIEW_LOOK_EVERY };
+            match tokio::time::timeout(wait, revisions.changed()).await {
+                Ok(Ok(())) => pause = limits::VIEW_FIRST_LOOK_AFTER,
+                Ok(Err(_)) => return,
+                Err(_) => {}
             }
         }
-        inner.views.serve(serving);
-        Ok(is_busy)
     }
 
-    /// A version that is deployed again after its rows were deleted begins like a new one.
-    fn forget_all_but(&mut self, views: &[(&str, String)]) {
-        let is_current = |group: &String| views.iter().any(|(_, current)| current == group);
-        self.caught_up.retain(is_current);
-        self.ends.retain(|group, _| is_current(group));
-        self.superseded.retain(|group, _| !is_current(group));
+    /// Nobody knows the code of rows whose view is not deployed, so a view that comes back must not take them for its own.
+    async fn adopt_undeployed(&self) -> Result<(), DeployError> {
+        let groups = self.stored_groups().await?;
+        let services: BTreeSet<&str> =
+            groups.iter().filter_map(|it| record::service_of(it)).collect();
+        for service in services {
+            let mut stored = StoredRecord::read(&self.journal, service).await?;
+            if !stored.is_new() {
+                continue;
+            }
+            self.registry.follow().await?;
+            if self.registry.live().module_of(service).is_none() {
+                stored.record = adoption::adopt(&self.journal, &groups, service, None).await?;
+                stored.store(&self.journal, service).await?;
+            }
+        }
+        Ok(())
     }
 
-    async fn has_caught_up(&mut self, journal: &Journal, group: &str) -> Result<bool, StoreError> {
-        if self.caught_up.contains(group) {
+    async fn stored_groups(&self) -> Result<Vec<String>, StoreError> {
+        self.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await
+    }
+
+    /// Returns whether rows are being compared or built, or have to be deleted.
+    async fn step(
+        &self,
+        service: &Arc<Service>,
+        revision: Revision,
+        progress: &mut ViewProgress,
+    ) -> Result<bool, StoreError> {
+        let Some(view) = &service.view else { return Ok(false) };
+        let (name, module) = (service.name.as_str(), service.module.digest);
+        let definition = ViewDefinition::of(view);
+        let mut stored = StoredRecord::read(&self.journal, name).await?;
+        if stored.is_new() {
+            let (groups, live) = (self.stored_groups().await?, Some((&definition, module)));
+            stored.record = adoption::adopt(&self.journal, &groups, name, live).await?;
+        }
+        let before = stored.record.clone();
+        let record = &mut stored.record;
+        // A node that is behind leaves the record to the others.
+        if record.revision <= revision.0 {
+            record.revision = revision.0;
+            record.follow(name, &definition, module);
+            match self.has_same_rows(name, record, progress) {
+                Some(true) => record.confirm(),
+                Some(false) => record.rebuild(name, &definition, module),
+                None => {}
+            }
+            if self.is_complete(record, progress).await? {
+                record.serve_new_rows();
+            }
+            self.note_deletions(record, progress);
+        }
+        if !stored.store(&self.journal, name).await? {
+            return Ok(true);
+        }
+        let record = stored.record;
+        log_changes(&before, &record);
+        self.delete(&record, progress);
+        self.views.serve(name, ServedView::of(&record));
+        self.run_groups(service, &record).await;
+        let is_compared = record.newest().is_some_and(|rows| rows.modules.len() > 1);
+        Ok(is_compared || record.building.is_some() || !record.retired.is_empty())
+    }
+
+    /// Some work is done by only one node of a cluster.
+    fn is_leader(&self) -> bool {
+        self.journal.owned_shards().epoch(Shard(0)).is_some()
+    }
+
+    /// Whether the newest module agrees with the others that wrote the rows, once that is known.
+    fn has_same_rows(
+        &self,
+        service: &str,
+        record: &ViewRecord,
+        progress: &mut ViewProgress,
+    ) -> Option<bool> {
+        let running = progress.comparison.take();
+        let rows = record.newest().filter(|rows| rows.modules.len() > 1)?;
+        let task = match running.filter(|(compared, _)| compared == rows) {
+            Some((_, task)) if task.is_finished() => return task.now_or_never()?.ok(),
+            Some((_, task)) => task,
+            None if self.is_leader() => {
+                let (registry, journal) = (self.registry.clone(), self.journal.clone());
+                let agrees = comparison::agrees(registry, journal, service.into(), rows.clone());
+                AbortOnDropHandle::new(stead_common::spawn(agrees))
+            }
+            None => return None,
+        };
+        progress.comparison = Some((rows.clone(), task));
+        None
+    }
+
+    /// Whether every entity is in the rows that are being built.
+    async fn is_complete(
+        &self,
+        record: &ViewRecord,
+        progress: &mut ViewProgress,
+    ) -> Result<bool, StoreError> {
+        let before = progress.ends.take();
+        let Some(rows) = record.building.as_ref().filter(|rows| rows.modules.len() == 1) else {
+            return Ok(false);
+        };
+        let (journal, group) = (&self.journal, &rows.group);
+        let source = rows.definition.journal.as_str().into();
+        if record.served.is_none() && journal.count_entities(&source, 1).await? == 0 {
             return Ok(true);
         }
         let positions = by_shard(journal.group_positions(group).await?);
         let ends = journal.feed_ends().await?;
         // While events keep coming, a group never stands at the very end.
-        let before = self.ends.get(group).unwrap_or(&ends);
-        let behind = behind(before, &positions);
-        self.ends.insert(group.to_owned(), ends);
-        if behind == 0 {
-            tracing::info!(group, "a view was rebuilt and is served now");
-            self.caught_up.insert(group.to_owned());
-            self.ends.remove(group);
-        } else {
-            tracing::info!(group, behind, "a view is being rebuilt");
+        let before = before.filter(|(of, _)| of == group).map(|(_, ends)| ends);
+        let behind = behind(before.as_ref().unwrap_or(&ends), &positions);
+        let shards: Vec<Shard> = ends.iter().map(|end| end.shard).collect();
+        progress.ends = Some((group.clone(), ends));
+        // The owner of a shard without a position may not know the group.
+        let is_everywhere = shards.iter().all(|shard| positions.contains_key(shard));
+        if behind > 0 || record::is_numbered(group) && !is_everywhere {
+            return Ok(false);
         }
-        Ok(behind == 0)
+        // Recovered laggards come first, so a full page of them proves nothing.
+        let laggards = journal.laggards(group, &shards, limits::LAGGARDS_MAX).await?;
+        Ok(laggards.len() < limits::LAGGARDS_MAX && laggards.iter().all(is_recovered))
     }
 
-    /// Other nodes may serve the old rows for a moment longer.
-    async fn delete(&mut self, inner: &Inner, groups: &[&String]) -> Result<(), StoreError> {
-        let owned_shards = inner.journal.owned_shards();
-        for group in groups {
-            let now = clock::now();
-            let since = *self.superseded.entry((*group).clone()).or_insert(now);
-            // Only one node of a cluster deletes them.
-            let is_mine = owned_shards.epoch(stead_common::Shard(0)).is_some();
-            if is_mine && now - since >= limits::VIEW_SUPERSEDED_KEPT {
-                inner.journal.delete_view(group).await?;
-                inner.journal.delete_group(group).await?;
-                tracing::info!(group = group.as_str(), "deleted the old rows of a view");
-                self.superseded.remove(*group);
+    /// Marks rows that have been retired for long enough, so that no rollback takes them, and forgets deleted ones.
+    fn note_deletions(&self, record: &mut ViewRecord, progress: &mut ViewProgress) {
+        if let Some(task) = progress.deletion.take_if(|task| task.is_finished()) {
+            match task.now_or_never() {
+                Some(Ok(Ok(group))) => record.retired.retain(|rows| rows.group != group),
+                error => tracing::warn!(?error, "cannot delete the old rows of a view yet"),
             }
         }
-        Ok(())
-    }
-}
-
-/// The one with the highest version.
-fn newest<'g>(groups: &[&'g String]) -> Option<&'g String> {
-    let version = |group: &&&String| {
-        group.rsplit_once('@').and_then(|(_, version)| version.parse::<u32>().ok())
-    };
-    groups.iter().max_by_key(version).copied()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_newest_rows_are_those_with_the_highest_number() {
-        let groups = ["view:a.V@9".to_owned(), "view:a.V@10".to_owned(), "view:a.V@2".to_owned()];
-        assert_eq!(newest(&groups.iter().collect::<Vec<_>>()), Some(&groups[1]));
-        assert_eq!(newest(&[]), None);
+        progress.retired.retain(|group, _| record.retired.iter().any(|it| it.group == *group));
+        for rows in &mut record.retired {
+            progress.retired.entry(rows.group.clone()).or_insert_with(clock::now);
+            if is_due(rows, progress) && self.is_leader() {
+                rows.modules.clear();
+            }
+        }
     }
 
-    #[test]
-    fn a_version_that_comes_back_has_to_catch_up_anew() {
-        let (first, second) = ("view:V@1".to_owned(), "view:V@2".to_owned());
-        let mut rebuild = Rebuild {
-            inner: Weak::new(),
-            caught_up: [second.clone()].into(),
-            ends: HashMap::from([(second.clone(), Vec::new())]),
-            superseded: HashMap::from([(first.clone(), clock::now())]),
+    fn delete(&self, record: &ViewRecord, progress: &mut ViewProgress) {
+        let due = record.retired.iter().find(|it| it.modules.is_empty() && is_due(it, progress));
+        let Some(rows) = due.filter(|_| progress.deletion.is_none() && self.is_leader()) else {
+            return;
         };
-        rebuild.forget_all_but(&[("V", second.clone())]);
-        assert!(rebuild.caught_up.contains(&second) && rebuild.ends.contains_key(&second));
-        assert!(rebuild.superseded.contains_key(&first));
-        rebuild.forget_all_but(&[("V", first)]);
-        assert!(rebuild.caught_up.is_empty() && rebuild.ends.is_empty());
-        assert!(rebuild.superseded.is_empty());
+        let (journal, group) = (self.journal.clone(), rows.group.clone());
+        progress.deletion = Some(AbortOnDropHandle::new(stead_common::spawn(async move {
+            journal.delete_view(&group).await?;
+            journal.delete_group(&group).await?;
+            tracing::info!(group, "deleted the old rows of a view");
+            Ok(group)
+        })));
+    }
+
+    /// The live module writes the newest rows. While those are built, the served ones have their first module.
+    async fn run_groups(&self, service: &Arc<Service>, record: &ViewRecord) {
+        let name = service.name.as_str();
+        let is_live = |rows: &&RowSet| rows.digests().next_back() == Some(service.module.digest);
+        let newest = record.newest().filter(is_live);
+        let mut groups =
+            Vec::from_iter(newest.and_then(|it| Subscription::view(service, &it.group)));
+        if let Some(rows) = record.served.as_ref().filter(|_| record.building.is_some())
+            && let Some(module) = rows.digests().next()
+        {
+            let running = self.groups.borrow().get(name).and_then(|groups| {
+                let mut services = groups.iter().map(|group| &group.service);
+                services.find(|old| old.module.digest == module).cloned()
+            });
+            let old = match running {
+                Some(old) => Ok(old),
+                None => view_of(&self.registry, module, name).await,
+            };
+            match old {
+                Ok(old) => groups.extend(Subscription::view(&old, &rows.group)),
+                Err(error) => {
+                    tracing::warn!(group = rows.group, %error, "the old rows of a view get no new events");
+                }
+            }
+        }
+        self.groups.send_modify(|all| _ = all.insert(name.to_owned(), groups));
+    }
+}
+
+/// Other nodes may serve retired rows for a moment longer.
+fn is_due(rows: &RowSet, progress: &ViewProgress) -> bool {
+    let since = progress.retired.get(&rows.group);
+    since.is_some_and(|since| since.elapsed() >= limits::VIEW_SUPERSEDED_KEPT)
+}
+
+fn log_changes(before: &ViewRecord, after: &ViewRecord) {
+    let group = |rows: &Option<RowSet>| rows.as_ref().map(|rows| rows.group.clone());
+    if let Some(new) =
+        group(&after.building).filter(|_| group(&before.building) != group(&after.building))
+    {
+        tracing::info!(group = new, "a view is being rebuilt");
+    }
+    if before.served.is_some() && group(&before.served) != group(&after.served) {
+        tracing::info!(group = group(&after.served), "a view was rebuilt and is served now");
     }
 }

@@ -1,7 +1,7 @@
 //! Reads the feed of one shard for one group, step by step. A step consumes a page of events, or
 //! tries laggards again, and stores the result as one checkpoint.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use crate::consumer::entity_events::{self, EntityEvents};
@@ -10,7 +10,9 @@ use crate::consumer::target::{self, ConsumeResult};
 use crate::request::Caller;
 use stead_common::telemetry::{GroupLabels, Metrics};
 use stead_common::{Address, Seq, Shard, backoff, clock, limits};
-use stead_journal::{Checkpoint, Fence, Journal, Laggard, ShardChange, ShardWrite, StoreError};
+use stead_journal::{
+    Checkpoint, Fence, GroupPosition, Journal, Laggard, ShardChange, ShardWrite, StoreError,
+};
 
 /// The first offset of every feed.
 pub const FEED_START: u64 = 1;
@@ -22,6 +24,8 @@ pub struct ShardPosition {
     pub offset: u64,
     /// Whether the store has a position of the group in this shard.
     pub is_stored: bool,
+    /// Whether the position is stored even before the first event, to show that the shard is read.
+    pub is_announced: bool,
     pub laggards: BTreeMap<Address, Laggard>,
     /// The shard's count of news when the feed was read to its end; none: not yet.
     pub at_end: Option<u64>,
@@ -215,7 +219,7 @@ impl ShardPosition {
 
     /// A group that begins in the middle would begin elsewhere after a restart.
     pub fn must_store_beginning(&self) -> bool {
-        !self.is_stored && self.offset != FEED_START
+        !self.is_stored && (self.is_announced || self.offset != FEED_START)
     }
 
     /// Whether to consume events of the feed now. Removes those that were consumed already.
@@ -270,4 +274,10 @@ impl ShardPosition {
 /// has consumed.
 pub fn is_recovered(laggard: &Laggard) -> bool {
     laggard.tries == 0
+}
+
+/// How many events of the feeds a group has not read.
+pub fn behind(ends: &[GroupPosition], positions: &HashMap<Shard, u64>) -> u64 {
+    let position = |end: &GroupPosition| positions.get(&end.shard).copied().unwrap_or(FEED_START);
+    ends.iter().map(|end| end.offset.saturating_sub(position(end))).sum()
 }

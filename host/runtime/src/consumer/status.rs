@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::consumer::Consumers;
 use crate::consumer::group::by_shard;
+use crate::consumer::shard_reader::behind;
 use crate::consumer::subscription::Subscription;
-use crate::consumer::{Consumers, behind};
 use stead_common::{Shard, limits};
 use stead_journal::{Laggard, StoreError};
 
@@ -29,7 +30,17 @@ impl Consumers {
     /// All groups that are live or have a position, by name.
     pub async fn status(&self) -> Result<Vec<GroupStatus>, StoreError> {
         let inner = &self.inner;
-        let live = Subscription::all(&inner.registry.live());
+        // Right after a deploy, the groups of a view are not known yet.
+        let services = inner.registry.live().services.clone();
+        let mut views = inner.view_groups.clone();
+        let known = views.wait_for(|groups| {
+            services.values().filter(|service| service.view.is_some()).all(|service| {
+                let mut groups = groups.get(service.name.as_str()).into_iter().flatten();
+                groups.any(|group| group.service.module.digest == service.module.digest)
+            })
+        });
+        _ = tokio::time::timeout(limits::VIEW_SERVED_WITHIN, known).await.is_ok();
+        let live = inner.subscriptions();
         let mut groups: BTreeMap<Arc<str>, Option<Subscription>> = BTreeMap::new();
         for group in inner.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await? {
             groups.insert(group.into(), None);

@@ -1,16 +1,15 @@
 //! The consumer groups of the live modules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::registry::{Kind, Live, Method, Service, Start};
-use stead_common::{JournalName, limits};
-use stead_wasm::{Pool, ViewInstance};
+use crate::registry::{DeployError, Kind, Live, Method, Registry, Service, Start};
+use stead_common::{Digest, JournalName, limits};
 
 /// A consumer group, and where its events go.
 #[derive(Clone)]
 pub struct Subscription {
-    /// `JOURNAL/GROUP` for an action, `view:SERVICE@VERSION` for a view.
+    /// `JOURNAL/GROUP` for an action, the name of the rows for a view.
     pub group: Arc<str>,
     pub journal: JournalName,
     pub start: Start,
@@ -22,7 +21,7 @@ pub struct Subscription {
 #[derive(Clone)]
 pub enum EventTarget {
     Action(ConsumerMethods),
-    View(Pool<ViewInstance>),
+    View,
 }
 
 /// The methods of an action that consume with one group.
@@ -43,12 +42,13 @@ impl ConsumerMethods {
 impl Subscription {
     /// The subscriptions of a revision, by group. A revision in which two services have the same
     /// group cannot be deployed; should there be one, the first service by name has the group.
-    pub fn all(live: &Live) -> BTreeMap<Arc<str>, Self> {
+    /// `views` has the groups of each view.
+    pub fn all(live: &Live, views: &HashMap<String, Vec<Self>>) -> BTreeMap<Arc<str>, Self> {
         let mut all = BTreeMap::new();
         for service in live.services.values() {
             let subscriptions = match service.kind {
                 Kind::Action => consumers(service),
-                Kind::View => view(service).into_iter().collect(),
+                Kind::View => views.get(service.name.as_str()).cloned().unwrap_or_default(),
                 Kind::EventSourced | Kind::Value | Kind::Workflow | Kind::Replicated => Vec::new(),
             };
             for subscription in subscriptions {
@@ -66,27 +66,32 @@ impl Subscription {
         all
     }
 
+    /// A group that has a view write the rows of this name.
+    pub fn view(service: &Arc<Service>, group: &str) -> Option<Self> {
+        Some(Self {
+            group: group.into(),
+            journal: service.view.as_ref()?.journal.clone(),
+            start: Start::Beginning,
+            service: service.clone(),
+            target: EventTarget::View,
+        })
+    }
+
     /// Whether two subscriptions of a group run the same code.
     pub fn is_same(&self, other: &Self) -> bool {
         self.journal == other.journal && self.service.module.digest == other.service.module.digest
     }
 }
 
-/// The name of a view's group.
-pub fn view_group(service: &str, version: u32) -> String {
-    format!("view:{service}@{version}")
-}
-
-fn view(service: &Arc<Service>) -> Option<Subscription> {
-    let view = service.view.as_ref()?;
-    let pool = service.view_pool.clone()?;
-    Some(Subscription {
-        group: view_group(service.name.as_str(), view.version).into(),
-        journal: view.journal.clone(),
-        start: Start::Beginning,
-        service: service.clone(),
-        target: EventTarget::View(pool),
-    })
+/// A view of a module that need not be live.
+pub async fn view_of(
+    registry: &Registry,
+    module: Digest,
+    service: &str,
+) -> Result<Arc<Service>, DeployError> {
+    let loaded = registry.module(module).await?;
+    let found = loaded.services.iter().find(|it| it.name.as_str() == service && it.view.is_some());
+    found.cloned().ok_or_else(|| DeployError::invalid(format!("{module} has no view {service}")))
 }
 
 fn consumers(service: &Arc<Service>) -> Vec<Subscription> {

@@ -11,10 +11,11 @@ use crate::history::{self, History, HistoryStep};
 use crate::output::OutputEntry;
 use crate::registry::{Method, Service};
 use crate::request::{Caller, Request};
+use crate::verification::rows;
 use stead_common::trace::{self, Span, SpanKind};
 use stead_common::{Address, Message, Seq, clock, limits};
 use stead_journal::{Journal, NewRow, RowChange, StoredEvent};
-use stead_wasm::{Pool, PoolError, StateChange, ViewInstance};
+use stead_wasm::{PoolError, StateChange};
 
 /// How far the events of one entity were consumed.
 pub struct ConsumeResult {
@@ -39,12 +40,12 @@ pub async fn consume(
     let results = futures_util::stream::iter(entities).map(|entity| async move {
         match &subscription.target {
             EventTarget::Action(methods) => call(service, methods, caller, group, entity).await,
-            EventTarget::View(pool) => {
+            EventTarget::View => {
                 let seqs = entity.events.first().zip(entity.events.last());
                 let mut span = seqs.map_or_else(Span::default, |(first, last)| {
                     consumer_span(group, &entity.address, first.seq, last.seq)
                 });
-                let result = fold(&Projection { service, pool }, group, journal, entity).await;
+                let result = fold(&Projection { service }, group, journal, entity).await;
                 if let Some(fault) = &result.fault {
                     span.fail("update", fault);
                 }
@@ -250,7 +251,6 @@ impl RowUpdate {
 /// The code of a view.
 struct Projection<'a> {
     service: &'a Service,
-    pool: &'a Pool<ViewInstance>,
 }
 
 impl Projection<'_> {
@@ -281,7 +281,6 @@ impl Projection<'_> {
         events: &[Message],
     ) -> Result<RowUpdate, String> {
         let Some(view) = &self.service.view else { return Err("the service is no view".into()) };
-        let deadline = clock::now() + limits::CONSUME_CALL_MAX;
         let entry = |text, crash| OutputEntry {
             service: self.service.name.to_arc(),
             entity_id: key.into(),
@@ -292,7 +291,7 @@ impl Projection<'_> {
         };
         let output = &self.service.output;
         let printed = |text| output.add(entry(text, None));
-        let change = self.pool.update(deadline, key, row, events, printed).await;
+        let change = rows::update(self.service, key, row, events, printed).await;
         if let Err(PoolError::Failed(failure)) = &change {
             output.add(entry(failure.to_string(), Some(failure.label())));
         }
@@ -300,11 +299,7 @@ impl Projection<'_> {
             StateChange::None => Ok(RowUpdate::None),
             StateChange::Delete => Ok(RowUpdate::Delete),
             StateChange::Update(message) => {
-                let row_type = view.row.full_name();
-                if *message.type_name != *row_type {
-                    return Err(format!("the row is a {}, not a {row_type}", message.type_name));
-                }
-                let index = view.index_values(&message.data)?;
+                let index = view.index_of(&message)?;
                 let index = index.into_iter().map(|(name, value)| (name.to_string(), value));
                 Ok(RowUpdate::Put(NewRow { index: index.collect(), message }))
             }

@@ -18,6 +18,8 @@ pub(super) struct Broadcast(Mutex<State>);
 #[derive(Default)]
 struct State {
     newest: Option<NewestAnswer>,
+    /// The row that the query asks for did not exist when it began.
+    is_missing: bool,
     /// Counts the answers.
     version: u64,
     listeners: Slab<Option<WaitingCaller>>,
@@ -46,6 +48,17 @@ impl Broadcast {
         self.0.lock().newest.is_some()
     }
 
+    /// Lets the callers begin without an answer.
+    pub(super) fn note_missing(&self) {
+        let mut state = self.0.lock();
+        if std::mem::replace(&mut state.is_missing, true) {
+            return;
+        }
+        let waiting: Vec<_> = state.listeners.iter_mut().filter_map(|(_, it)| it.take()).collect();
+        drop(state);
+        waiting.into_iter().for_each(|caller| caller.waker.wake());
+    }
+
     /// Replaces the newest answer, and returns the callers to be woken. Does nothing after an error.
     #[must_use]
     pub(super) fn replace(&self, answer: NewestAnswer) -> Vec<WaitingCaller> {
@@ -67,6 +80,12 @@ impl Broadcast {
 }
 
 impl BroadcastListener {
+    /// Whether there is no answer yet because the row does not exist.
+    pub(super) fn is_missing(&self) -> bool {
+        let state = self.broadcast.0.lock();
+        state.is_missing && state.newest.is_none()
+    }
+
     /// The newest answer, once it is another than the last time. An error comes again and again.
     pub(super) fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<NewestAnswer> {
         let mut state = self.broadcast.0.lock();

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use crate::live_query::answer::LiveAnswer;
 use crate::live_query::broadcast::BroadcastListener;
-use crate::live_query::query::LiveQuery;
+use crate::live_query::query::{LiveQuery, row_is_gone};
 use crate::live_query::{Inner, QueryKey, stopping};
 use crate::request::AnswerId;
 use stead_common::telemetry::Gauged;
@@ -47,11 +47,15 @@ impl LiveCaller {
         Ok(Self { answers, first: None, seen, _query: query, _counted, _reservation })
     }
 
-    /// Returns when there is an answer, even if the caller has seen it.
+    /// Returns when there is an answer, even if the caller has seen it, or when the row is known to be missing.
     pub(super) async fn ready(&mut self) -> Result<(), Status> {
-        let first = poll_fn(|cx| self.answers.poll_next(cx)).await?;
-        self.first = Some(first);
-        Ok(())
+        let first = poll_fn(|cx| match self.answers.poll_next(cx) {
+            Poll::Pending if self.answers.is_missing() => Poll::Ready(Ok(None)),
+            answer => answer.map_ok(Some),
+        });
+        self.first = first.await?;
+        // A caller who comes back must learn that the row which it has was deleted.
+        if self.first.is_none() && self.seen.is_some() { Err(row_is_gone()) } else { Ok(()) }
     }
 
     /// The next answer that differs from the last. An error ends the stream.

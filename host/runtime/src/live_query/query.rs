@@ -45,6 +45,11 @@ async fn follow(inner: Arc<Inner>, key: QueryKey, answers: Arc<Broadcast>, query
         // Only an answer shows that a fault has passed, so after one the owner must not wait for a change.
         let known = seen.filter(|_| failing_since.is_none());
         let ended = inner.next_answers(&key, known, |method, reply| {
+            let Some(reply) = reply else {
+                (tries, failing_since) = (0, None);
+                answers.note_missing();
+                return if seen.is_some() { Err(row_is_gone()) } else { Ok(()) };
+            };
             let id = AnswerId::of(method, &reply);
             if seen != Some(id) {
                 let answer = LiveAnswer::new(id, reply, &room)?;
@@ -71,6 +76,10 @@ async fn follow(inner: Arc<Inner>, key: QueryKey, answers: Arc<Broadcast>, query
             }
         }
     }
+}
+
+pub(super) fn row_is_gone() -> Status {
+    Status::not_found("the view has no such row any more")
 }
 
 /// Whether the same read may succeed in a moment.

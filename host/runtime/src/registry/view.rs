@@ -15,8 +15,8 @@ use prost_reflect::{
 };
 
 use crate::registry::descriptor::{is_entity_key, is_marked};
-use stead_common::JournalName;
 use stead_common::limits::{VIEW_INDEXES_MAX, VIEW_ORDERS_MAX, VIEW_VALUE_BYTES_MAX};
+use stead_common::{JournalName, Message};
 
 /// `(stead.indexed)`
 const INDEXED_OPTION: u32 = 50803;
@@ -106,6 +106,15 @@ impl ViewSchema {
             true => Ok(Self { journal, version, row, indexes, methods }),
             false => Err(faults),
         }
+    }
+
+    /// As [`index_values`](Self::index_values), for a row that a guest has returned.
+    pub fn index_of(&self, row: &Message) -> Result<IndexValues, String> {
+        let row_type = self.row.full_name();
+        if *row.type_name != *row_type {
+            return Err(format!("the row is a {}, not a {row_type}", row.type_name));
+        }
+        self.index_values(&row.data)
     }
 
     /// The values of the row's indexed fields, as bytes that sort like them. A missing field has

@@ -13,10 +13,11 @@ use stead_proto::peer::v1::fold_journals::{Journal, Reader};
 use stead_proto::peer::v1::{FoldJournals, FoldedJournals};
 use tokio::sync::mpsc;
 
+use crate::registry::verify_report::UnreadableJournal;
 use crate::verification::folding::{Candidate, FoldTally};
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{VERIFY_ASKED_MAX, VERIFY_SILENT_FOR, VERIFY_WAITING_MAX};
-use stead_common::{Address, NodeId, Status};
+use stead_common::{Address, NodeId, Seq, Status};
 
 /// The other nodes of a cluster.
 pub trait FoldingNodes: Send + Sync {
@@ -108,6 +109,13 @@ impl Spread<'_> {
         self.tally.events.fetch_add(folded.events, Relaxed);
         let failed = folded.failed.iter().filter_map(|place| part.get(*place as usize));
         self.tally.failed.lock().extend(failed.cloned());
+        for it in &folded.differing {
+            let Some(Candidate { address, .. }) = part.get(it.place as usize).cloned() else {
+                continue;
+            };
+            let (seq, type_name, reason) = (Seq(it.seq), it.type_name.clone(), it.reason.clone());
+            self.tally.differs(UnreadableJournal { address, seq, type_name, reason });
+        }
         rest
     }
 }

@@ -4,20 +4,23 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use futures_util::future::try_join_all;
+use stead_proto::peer::v1::folded_journals::Differing;
 use stead_proto::peer::v1::{FoldJournals, FoldedJournals};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::history::{History, HistoryStep};
 use crate::kind::value;
-use crate::registry::verify_report::VerifyReport;
-use crate::registry::{DeployError, Kind, Registry, Service};
+use crate::registry::verify_report::{UnreadableJournal, VerifyReport};
+use crate::registry::{Break, DeployError, Kind, Registry, Rule, Service};
 use crate::verification::candidates::{Candidates, NewReaders, VerifyScope};
 use crate::verification::folding::{self, Candidate, FoldTally, Step};
 use crate::verification::nodes::{FoldingNodes, Spread};
 use crate::verification::pinpoint;
 use crate::verification::progress::VerifyProgress;
 use crate::verification::rest::FoldPace;
+use crate::verification::rows::{self, RowVerdict};
 use stead_common::limits::{
     REPLAY_BATCH_BYTES, VERIFY_ASKED_MAX, VERIFY_BATCHES_QUEUED_MAX, VERIFY_NAMED_MAX,
     VERIFY_PART_MAX, VERIFY_PROGRESS_EVERY, VERIFY_QUEUED_MAX,
@@ -29,8 +32,43 @@ use stead_journal::{GroupPosition, Journal, StoreError};
 pub struct Proof<'a> {
     pub journal: &'a Journal,
     pub readers: &'a NewReaders,
+    pub views: &'a [NewView],
     pub pace: FoldPace,
     pub nodes: Option<&'a dyn FoldingNodes>,
+}
+
+/// A view that is not live yet, and the code that it replaces.
+pub struct NewView {
+    pub new: Arc<Service>,
+    pub old: Option<Arc<Service>>,
+}
+
+/// The result of a proof.
+#[derive(Default)]
+pub struct Proved {
+    pub report: VerifyReport,
+    /// Some of the journals that break a rule, which an operator may allow.
+    pub broken: Vec<(Rule, UnreadableJournal)>,
+}
+
+impl Proved {
+    pub fn breaks(&self) -> Vec<Break> {
+        self.broken.iter().map(|(rule, journal)| Break::new(*rule, journal.to_string())).collect()
+    }
+
+    /// A report in which journals that break a rule count as unreadable.
+    pub fn into_report(self) -> VerifyReport {
+        let Self { mut report, broken } = self;
+        for (rule, mut journal) in broken {
+            if report.unreadable.iter().all(|known| known.address != journal.address) {
+                journal.reason += &format!(" ({})", rule.name());
+                report.unreadable.push(journal);
+                report.unreadable_count += 1;
+            }
+        }
+        report.journals = report.journals.max(report.unreadable_count);
+        report
+    }
 }
 
 /// Which journals are folded.
@@ -48,22 +86,64 @@ impl Proof<'_> {
         &self,
         selection: Selection<'_>,
         progress: impl Fn(VerifyProgress),
+    ) -> Result<Proved, DeployError> {
+        let tally = Arc::new(FoldTally::default());
+        let views = try_join_all(self.views.iter().map(|view| self.view(view, selection)));
+        let (mut report, views) =
+            tokio::try_join!(self.entities(selection, tally.clone(), progress), views)?;
+        let differing = std::mem::take(&mut *tally.differing.lock());
+        let mut broken: Vec<_> =
+            differing.into_iter().map(|it| (Rule::SnapshotDiffers, it)).collect();
+        for (failed, is_complete) in views {
+            broken.extend(failed.into_iter().map(|journal| (Rule::ViewFails, journal)));
+            report.is_complete &= is_complete;
+        }
+        Ok(Proved { report, broken })
+    }
+
+    /// Some journals on which a view fails, unless its old code does too, and whether all were read.
+    async fn view(
+        &self,
+        view: &NewView,
+        selection: Selection<'_>,
+    ) -> Result<(Vec<UnreadableJournal>, bool), DeployError> {
+        let Some(schema) = &view.new.view else { return Ok((Vec::new(), true)) };
+        let readers = NewReaders::from([(schema.journal.clone(), view.new.clone())]);
+        let (to, mut found) = mpsc::channel::<Candidate>(VERIFY_QUEUED_MAX);
+        let folding = async move {
+            let mut failed = Vec::new();
+            while failed.len() < VERIFY_NAMED_MAX
+                && let Some(Candidate { address, .. }) = found.recv().await
+            {
+                let mut verdict = rows::compare(self.journal, None, &view.new, &address).await?;
+                if verdict != RowVerdict::Same && view.old.is_some() {
+                    verdict = rows::compare(self.journal, view.old.as_deref(), &view.new, &address)
+                        .await?;
+                }
+                if let RowVerdict::Fails(mut journal) = verdict {
+                    journal.reason =
+                        format!("the view {} fails: {}", view.new.name, journal.reason);
+                    failed.push(journal);
+                }
+            }
+            Ok(failed)
+        };
+        let candidates = Candidates { journal: self.journal, readers: &readers, to };
+        Ok(tokio::try_join!(folding, find(candidates, selection))?)
+    }
+
+    async fn entities(
+        &self,
+        selection: Selection<'_>,
+        tally: Arc<FoldTally>,
+        progress: impl Fn(VerifyProgress),
     ) -> Result<VerifyReport, DeployError> {
         if self.readers.is_empty() {
             return Ok(VerifyReport { is_complete: true, ..VerifyReport::default() });
         }
-        let tally = Arc::new(FoldTally::default());
         let (to, found) = mpsc::channel(VERIFY_QUEUED_MAX);
         let candidates = Candidates { journal: self.journal, readers: self.readers, to };
-        let finding = async move {
-            match selection {
-                Selection::Scope(VerifyScope::All, _) => candidates.all().await.map(|()| true),
-                Selection::Scope(_, ends) => candidates.newest(ends).await,
-                Selection::Written(since, ends) => {
-                    candidates.written(since, ends).await.map(|()| false)
-                }
-            }
-        };
+        let finding = find(candidates, selection);
         let (started, expected) = (clock::now(), AtomicU64::new(0));
         let now = |expected| VerifyProgress {
             journals: tally.journals.load(Relaxed),
@@ -144,6 +224,15 @@ impl Proof<'_> {
     }
 }
 
+/// Returns whether these were all journals.
+async fn find(candidates: Candidates<'_>, selection: Selection<'_>) -> Result<bool, StoreError> {
+    match selection {
+        Selection::Scope(VerifyScope::All, _) => candidates.all().await.map(|()| true),
+        Selection::Scope(_, ends) => candidates.newest(ends).await,
+        Selection::Written(since, ends) => candidates.written(since, ends).await.map(|()| false),
+    }
+}
+
 /// Folds journals for another node, until there was enough time for a part.
 pub async fn fold_part(
     registry: &Registry,
@@ -188,7 +277,12 @@ pub async fn fold_part(
     let failed: HashSet<&Address> = failed.iter().map(|candidate| &candidate.address).collect();
     let places = (0..).zip(&listed).filter(|(_, candidate)| failed.contains(&candidate.address));
     let failed = places.map(|(place, _)| place).collect();
-    Ok(FoldedJournals { count, events: tally.events.load(Relaxed), failed })
+    let differing = std::mem::take(&mut *tally.differing.lock()).into_iter().filter_map(|it| {
+        let place = listed.iter().position(|candidate| candidate.address == it.address)? as u32;
+        Some(Differing { place, seq: it.seq.0, type_name: it.type_name, reason: it.reason })
+    });
+    let differing = differing.collect();
+    Ok(FoldedJournals { count, events: tally.events.load(Relaxed), failed, differing })
 }
 
 /// Folds journals on threads of this node.
@@ -238,10 +332,10 @@ async fn read(
     loop {
         let Some(candidate) = candidates.lock().await.recv().await else { return Ok(()) };
         let Candidate { service, address } = &candidate;
-        let (is_value, address) = (service.kind == Kind::Value, address.clone());
+        let (kind, address) = (service.kind, address.clone());
         // Only a thread that has ended takes no steps.
         let _ = steps.send(Step::Begin(candidate)).await;
-        if is_value {
+        if kind == Kind::Value {
             let newest = journal.load(&address, None).await?.seq;
             let page = journal.events(&address, newest, 1, REPLAY_BATCH_BYTES).await?;
             let state = page.events.last().and_then(|stored| value::state(&stored.event));
@@ -249,17 +343,30 @@ async fn read(
                 let _ = steps.send(Step::Restore(state)).await;
             }
         } else {
-            let mut history = History::new(journal, &address, Seq::ZERO, Seq(u64::MAX));
-            while let Some(step) = history.next().await? {
-                let step = match step {
-                    HistoryStep::Events(events) => {
-                        Step::Apply(events.into_iter().map(|stored| stored.event).collect())
-                    }
-                    HistoryStep::StartAgain => Step::StartAgain,
-                };
-                let _ = steps.send(step).await;
+            let stored = journal.load(&address, None).await?;
+            send(History::new(journal, &address, Seq::ZERO, stored.seq), &steps).await?;
+            if let Some(snapshot) = stored.snapshot.filter(|_| kind == Kind::EventSourced) {
+                let mut later = History::new(journal, &address, snapshot.seq, stored.seq);
+                // After a restore, the host does not use the snapshot.
+                if !later.start_again().await? {
+                    let _ = steps.send(Step::Resume(snapshot)).await;
+                    send(later, &steps).await?;
+                }
             }
         }
         let _ = steps.send(Step::End).await;
     }
+}
+
+async fn send(mut history: History<'_>, steps: &mpsc::Sender<Step>) -> Result<(), StoreError> {
+    while let Some(step) = history.next().await? {
+        let step = match step {
+            HistoryStep::Events(events) => {
+                Step::Apply(events.into_iter().map(|stored| stored.event).collect())
+            }
+            HistoryStep::StartAgain => Step::StartAgain,
+        };
+        let _ = steps.send(step).await;
+    }
+    Ok(())
 }

@@ -183,8 +183,10 @@ async fn a_switch_is_undone_if_the_last_event_before_it_cannot_be_read() {
         write(&journal, "e7", 3, &["x"]).await;
         registry.deploy(request(module)).await
     };
-    let undone =
-        host.verifier.switch(&[module], VerifyScope::Newest, VerifyOrder::default(), switch).await;
+    let undone = host
+        .verifier
+        .switch(&[module], VerifyScope::Newest, VerifyOrder::default(), Allowed::default(), switch)
+        .await;
     assert!(matches!(undone, Err(DeployError::Unreadable(_))), "{undone:?}");
     assert_eq!(host.revision(), Revision(3));
     assert!(host.registry.live().modules.iter().all(|live| live.digest != module));
@@ -295,4 +297,35 @@ async fn of_two_deployments_the_one_that_cannot_read_what_the_other_has_stored_i
     let (refused, ()) = tokio::join!(first, second);
     assert!(refused.unwrap_err().to_string().contains("a/e7, event 4"));
     assert!(host.registry.live().modules.iter().all(|live| live.digest != old));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stored_snapshot_must_give_the_state_that_all_events_give() {
+    let host = Host::start(0).await;
+    // The guest's state is the number of its events.
+    for (id, count) in [("right", 3_u32), ("wrong", 2)] {
+        let write = EntityWrite {
+            events: vec![Message::new("t.M", "ab"); 3],
+            snapshot: Some(Message::new("test.v1.Counter", count.to_le_bytes().to_vec())),
+            ..EntityWrite::new(Address::new("a", id), Fence::default(), Seq::ZERO, 1)
+        };
+        host.journal.append(write).wait().await.unwrap();
+        host.write(id, 3, &["ab"]).await;
+    }
+    let ignoring =
+        host.upload(Guest::new().with("restore", "unreachable").with("snapshot", QUICK)).await;
+    assert_eq!(host.verify(ignoring).await.unreadable_count, 0);
+    let module = host.upload(Guest::new().with("handle", "unreachable")).await;
+    let report = host.verify(module).await;
+    assert_eq!((report.journals, report.events, report.unreadable_count), (2, 8, 1), "{report}");
+    let refused = host.deploy(module).await.unwrap_err().to_string();
+    assert!(
+        refused.contains("a/wrong, event 3") && refused.contains("--allow snapshot-differs"),
+        "{refused}"
+    );
+    let allowing = DeployRequest {
+        allow_breaks: vec![crate::registry::Rule::SnapshotDiffers],
+        ..request(module)
+    };
+    host.verifier.deploy(allowing, VerifyScope::All, String::new()).await.unwrap();
 }

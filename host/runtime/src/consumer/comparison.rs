@@ -1,0 +1,60 @@
+//! Whether a new module computes the rows of a view as the modules did that wrote them. Most deployments change other
+//! code, and the comparison spares them a rebuild: it only reads.
+
+use crate::consumer::record::RowSet;
+use crate::consumer::subscription::view_of;
+use crate::registry::{DeployError, Registry};
+use crate::verification::rows::{self, RowVerdict};
+use stead_common::limits;
+use stead_journal::{EntityFilter, Journal};
+
+/// Tries until it knows.
+pub async fn agrees(registry: Registry, journal: Journal, service: String, set: RowSet) -> bool {
+    let journal_name = Some(set.definition.journal.as_str().into());
+    let limit = limits::LIST_PAGE_MAX;
+    let mut rest = EntityFilter { journal: journal_name, limit, ..EntityFilter::default() };
+    loop {
+        // At first, steps with the old code may still be running.
+        tokio::time::sleep(limits::VIEW_BUILDING_LOOK_EVERY).await;
+        match compare(&registry, &journal, &service, &set, &mut rest).await {
+            Ok(agrees) => return agrees,
+            Err(DeployError::Journal(error)) => {
+                tracing::warn!(service, error, "cannot compare the rows of a view yet");
+            }
+            Err(error) => {
+                tracing::warn!(service, %error, "cannot compare the rows of a view");
+                return false;
+            }
+        }
+    }
+}
+
+async fn compare(
+    registry: &Registry,
+    journal: &Journal,
+    service: &str,
+    set: &RowSet,
+    rest: &mut EntityFilter,
+) -> Result<bool, DeployError> {
+    let mut views = Vec::new();
+    for module in set.digests() {
+        views.push(view_of(registry, module, service).await?);
+    }
+    let Some((new, older)) = views.split_last() else { return Ok(false) };
+    loop {
+        let page = journal.entities(rest).await?;
+        for entity in page.entities {
+            let address = entity.address;
+            for old in older {
+                if rows::compare(journal, Some(old), new, &address).await? != RowVerdict::Same {
+                    tracing::info!(service, %address, "new code gives a view another row");
+                    return Ok(false);
+                }
+            }
+            rest.after = Some(address);
+        }
+        if !page.more {
+            return Ok(true);
+        }
+    }
+}

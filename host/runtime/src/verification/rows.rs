@@ -1,0 +1,175 @@
+//! Computes the rows of views outside their groups: to see whether code can, and whether two modules agree.
+
+use prost_reflect::DynamicMessage;
+
+use crate::history::{self, History, HistoryStep};
+use crate::kind::value;
+use crate::registry::Service;
+use crate::registry::verify_report::UnreadableJournal;
+use crate::verification::same;
+use stead_common::limits::{CONSUME_CALL_MAX, LAGGARD_PAGE_EVENTS, REPLAY_BATCH_BYTES};
+use stead_common::{Address, Message, Seq, clock};
+use stead_journal::{Journal, StoreError, StoredEvent};
+use stead_wasm::{Failure, PoolError, StateChange};
+
+/// How the row that new code computes for an entity relates to that of the old code.
+#[derive(Debug, PartialEq, Eq)]
+pub enum RowVerdict {
+    Same,
+    Differs,
+    Fails(UnreadableJournal),
+}
+
+/// What events make of a row. The inner error is the guest's: it does not know one of them. `printed` gets what the
+/// guest prints.
+///
+/// A view that does not know the deletion of a value entity loses the entity's row.
+pub async fn update(
+    view: &Service,
+    key: &str,
+    row: Option<&Message>,
+    events: &[Message],
+    printed: impl Fn(String),
+) -> Result<Result<StateChange, String>, PoolError> {
+    let Some(pool) = &view.view_pool else { return Ok(Err("the service is no view".into())) };
+    let is_deletion = |event: &Message| &*event.type_name == value::DELETED;
+    let mut change = StateChange::None;
+    let mut rest = events;
+    while let Some(first) = rest.first() {
+        let count = rest.iter().position(is_deletion).unwrap_or(rest.len()).max(1);
+        let (part, later) = rest.split_at(count);
+        rest = later;
+        let now = match &change {
+            StateChange::None => row,
+            StateChange::Update(row) => Some(row),
+            StateChange::Delete => None,
+        };
+        match pool.update(clock::now() + CONSUME_CALL_MAX, key, now, part, &printed).await? {
+            Ok(StateChange::None) => {}
+            Ok(next) => change = next,
+            Err(reason) if is_deletion(first) && reason.contains(value::DELETED) => {
+                change = StateChange::Delete;
+            }
+            Err(reason) => return Ok(Err(reason)),
+        }
+    }
+    Ok(Ok(change))
+}
+
+/// Folds an entity's events with a view, and with its older code. Events on which the older code fails are left out for
+/// both: no stored row has them from that code.
+pub async fn compare(
+    journal: &Journal,
+    old: Option<&Service>,
+    new: &Service,
+    address: &Address,
+) -> Result<RowVerdict, StoreError> {
+    let start = || RowPair { old, new, address, rows: (None, None), verdict: RowVerdict::Same };
+    let mut pair = start();
+    // Unlike `History`, this begins with the oldest state that a value entity has kept.
+    let mut from = Seq(1);
+    loop {
+        let page = journal.events(address, from, LAGGARD_PAGE_EVENTS, REPLAY_BATCH_BYTES).await?;
+        if page.events.iter().any(|stored| history::is_of_host(&stored.event)) {
+            break;
+        }
+        pair.fold(&page.events).await?;
+        match page.events.last() {
+            Some(last) if page.more => from = last.seq.plus(1),
+            _ => return Ok(pair.verdict),
+        }
+    }
+    let mut history = History::new(journal, address, Seq::ZERO, Seq(u64::MAX));
+    history.start_again().await?;
+    pair = start();
+    while let Some(step) = history.next().await? {
+        match step {
+            HistoryStep::Events(events) => pair.fold(&events).await?,
+            HistoryStep::StartAgain => pair = start(),
+        }
+    }
+    Ok(pair.verdict)
+}
+
+/// An entity's row by the old and by the new code.
+struct RowPair<'a> {
+    old: Option<&'a Service>,
+    new: &'a Service,
+    address: &'a Address,
+    rows: (Option<Message>, Option<Message>),
+    verdict: RowVerdict,
+}
+
+impl RowPair<'_> {
+    async fn fold(&mut self, events: &[StoredEvent]) -> Result<(), StoreError> {
+        if matches!(self.verdict, RowVerdict::Fails(_)) || self.step(events).await? == Ok(true) {
+            return Ok(());
+        }
+        for stored in events {
+            if let Err(reason) = self.step(std::slice::from_ref(stored)).await? {
+                self.verdict = RowVerdict::Fails(UnreadableJournal {
+                    address: self.address.clone(),
+                    seq: stored.seq,
+                    type_name: stored.event.type_name.to_string(),
+                    reason,
+                });
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// False if the old code fails, and the reason if the new code does. Then nothing has changed.
+    async fn step(&mut self, events: &[StoredEvent]) -> Result<Result<bool, String>, StoreError> {
+        let events: Vec<Message> = events.iter().map(|stored| stored.event.clone()).collect();
+        let key = self.address.id.as_str();
+        let old = match self.old {
+            Some(old) => after(old, key, self.rows.0.as_ref(), &events).await?,
+            None => Ok(None),
+        };
+        let Ok(old) = old else { return Ok(Ok(false)) };
+        let new = match after(self.new, key, self.rows.1.as_ref(), &events).await? {
+            Ok(new) => new,
+            Err(reason) => return Ok(Err(reason)),
+        };
+        if self.old.is_some() && !self.are_same(old.as_ref(), new.as_ref()) {
+            self.verdict = RowVerdict::Differs;
+        }
+        self.rows = (old, new);
+        Ok(Ok(true))
+    }
+
+    fn are_same(&self, old: Option<&Message>, new: Option<&Message>) -> bool {
+        let decoded = |row: Option<&Message>| {
+            DynamicMessage::decode(self.new.view.as_ref()?.row.clone(), row?.data.clone()).ok()
+        };
+        old == new
+            || decoded(old).zip(decoded(new)).is_some_and(|(old, new)| {
+                old.unknown_fields().next().is_none() && same::difference(&old, &new).is_none()
+            })
+    }
+}
+
+/// The row after some events, or why the code fails on them.
+async fn after(
+    view: &Service,
+    key: &str,
+    row: Option<&Message>,
+    events: &[Message],
+) -> Result<Result<Option<Message>, String>, StoreError> {
+    tokio::task::yield_now().await;
+    Ok(match update(view, key, row, events, drop).await {
+        Ok(Ok(StateChange::None)) => Ok(row.cloned()),
+        Ok(Ok(StateChange::Delete)) => Ok(None),
+        Ok(Ok(StateChange::Update(row))) => match &view.view {
+            Some(schema) => schema.index_of(&row).map(|_| Some(row)),
+            None => Ok(Some(row)),
+        },
+        Ok(Err(reason)) => Err(reason),
+        // The fault of this machine, not of the code.
+        Err(error @ (PoolError::Full { .. } | PoolError::Failed(Failure::NoRoom { .. }))) => {
+            return Err(StoreError::Read { reason: error.to_string().into() });
+        }
+        Err(error) => Err(error.to_string()),
+    })
+}
