@@ -41,6 +41,12 @@ pub trait Events: Sized {
     /// a message.
     fn decode(type_name: &str, data: &[u8], each: impl FnMut(Self)) -> Result<(), String>;
 
+    /// For the host: the name of each type, and `OLDER -> SUCCESSOR..` for each older one.
+    #[doc(hidden)]
+    fn types() -> Vec<String> {
+        Vec::new()
+    }
+
     /// Decodes a `google.protobuf.Any`, which a consumer of all types receives. That is one event,
     /// unless an older one has become several, or none.
     ///
@@ -104,12 +110,22 @@ pub trait IntoEvents<E>: Sized {
     #[doc(hidden)]
     const FUNCTIONS: usize = 0;
 
+    /// The types of the events that it becomes; none if they are not known.
+    #[doc(hidden)]
+    fn successors() -> Vec<String> {
+        Vec::new()
+    }
+
     #[doc(hidden)]
     fn for_each(self, each: &mut impl FnMut(E));
 }
 
 impl<E, M: IntoEvents<E>> IntoEvents<E> for Option<M> {
     const FUNCTIONS: usize = M::FUNCTIONS;
+
+    fn successors() -> Vec<String> {
+        M::successors()
+    }
 
     fn for_each(self, each: &mut impl FnMut(E)) {
         self.into_iter().for_each(|message| message.for_each(each));
@@ -119,6 +135,10 @@ impl<E, M: IntoEvents<E>> IntoEvents<E> for Option<M> {
 impl<E, M: IntoEvents<E>> IntoEvents<E> for Vec<M> {
     const FUNCTIONS: usize = M::FUNCTIONS;
 
+    fn successors() -> Vec<String> {
+        M::successors()
+    }
+
     fn for_each(self, each: &mut impl FnMut(E)) {
         self.into_iter().for_each(|message| message.for_each(each));
     }
@@ -126,6 +146,10 @@ impl<E, M: IntoEvents<E>> IntoEvents<E> for Vec<M> {
 
 impl<E, M: IntoEvents<E>, const N: usize> IntoEvents<E> for [M; N] {
     const FUNCTIONS: usize = M::FUNCTIONS;
+
+    fn successors() -> Vec<String> {
+        M::successors()
+    }
 
     fn for_each(self, each: &mut impl FnMut(E)) {
         self.into_iter().for_each(|message| message.for_each(each));

@@ -46,13 +46,24 @@ fn entity_types<M: Module>() -> Vec<EntityType> {
 impl<M: Module> discovery::Guest for M {
     fn describe() -> types::Description {
         let entity_types = entity_types::<M>();
+        let mut file_descriptor_set =
+            descriptors::merge(entity_types.iter().map(|t| t.descriptors));
+        for entity_type in &entity_types {
+            for line in (entity_type.event_types)() {
+                let line = [entity_type.service, &line].join(" ");
+                prost::encoding::string::encode(EVENT_TYPES, &line, &mut file_descriptor_set);
+            }
+        }
         types::Description {
-            file_descriptor_set: descriptors::merge(entity_types.iter().map(|t| t.descriptors)),
+            file_descriptor_set,
             entity_types: entity_types.into_iter().map(described).collect(),
             sdk: SDK.into(),
         }
     }
 }
+
+/// A field after the files of the descriptor set, by which a deploy finds consumers and views that would miss events.
+const EVENT_TYPES: u32 = 50800;
 
 fn described(entity_type: EntityType) -> types::EntityType {
     types::EntityType {

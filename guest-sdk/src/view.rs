@@ -33,6 +33,15 @@ pub enum Change<R> {
     Delete,
 }
 
+/// The event of a value entity that was deleted. If a view's events do not have it, the host deletes the row.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Deleted {}
+
+impl Name for Deleted {
+    const NAME: &'static str = "Deleted";
+    const PACKAGE: &'static str = "stead";
+}
+
 /// Folds events into a row.
 pub(crate) fn update<V: View>(
     entity_id: &str,

@@ -79,6 +79,17 @@ fn events(input: &DeriveInput) -> Result<TokenStream2> {
                     )*}
                 }
 
+                fn types() -> ::std::vec::Vec<::std::string::String> {
+                    ::std::vec![
+                        #(<#types as ::stead_sdk::prost::Name>::full_name(),)*
+                        #(::std::format!(
+                            "{} -> {}",
+                            <#old_types as ::stead_sdk::prost::Name>::full_name(),
+                            <#old_types as ::stead_sdk::IntoEvents<#name>>::successors().join(" "),
+                        ),)*
+                    ]
+                }
+
                 fn decode(
                     type_name: &str,
                     data: &[u8],
@@ -105,6 +116,10 @@ fn events(input: &DeriveInput) -> Result<TokenStream2> {
             }
 
             #(impl ::stead_sdk::IntoEvents<#name> for #types {
+                fn successors() -> ::std::vec::Vec<::std::string::String> {
+                    ::std::vec![<#types as ::stead_sdk::prost::Name>::full_name()]
+                }
+
                 fn for_each(self, each: &mut impl ::core::ops::FnMut(#name)) {
                     each(#name::#idents(self));
                 }
@@ -112,6 +127,15 @@ fn events(input: &DeriveInput) -> Result<TokenStream2> {
 
             #(impl ::stead_sdk::IntoEvents<#name> for #old_types {
                 const FUNCTIONS: usize = #count_functions;
+
+                fn successors() -> ::std::vec::Vec<::std::string::String> {
+                    fn of<M, N: ::stead_sdk::IntoEvents<#name>>(
+                        _: fn(M) -> N,
+                    ) -> ::std::vec::Vec<::std::string::String> {
+                        N::successors()
+                    }
+                    of::<#old_types, _>(#functions)
+                }
 
                 fn for_each(self, each: &mut impl ::core::ops::FnMut(#name)) {
                     let function: fn(#old_types) -> _ = #functions;

@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from stead import Context, EventSourced, Message, View, encode
+from stead import Context, Deleted, EventSourced, Message, View, decode, encode
 from stead._contract import Encoded
+from stead.event_types import event_types
 from stead.function import encoded
 from stead.message import field
 from stead.service import Service, rpc
@@ -242,3 +243,26 @@ def test_what_is_no_fixture_is_told(tmp_path: Path) -> None:
         (tmp_path / "ada.json").write_text(text)
         with pytest.raises(AssertionError, match=fault):
             fixtures(Account, tmp_path)
+
+
+def test_the_host_learns_what_each_older_event_becomes() -> None:
+    class Listed(Message, name="test.Listed"):
+        lines: str = field(50800, "string")
+
+    older = [f"{name} -> test.PaidIn" for name in ("Paid", "PaidCents", "PaidTwice")]
+    lines = decode(Listed, event_types({"test.Accounts": Account})).lines.splitlines()
+    assert lines == [f"test.Accounts test.{line}" for line in ["PaidIn", *older, "Viewed ->"]]
+
+
+def test_the_deletion_of_a_value_entity_deletes_its_row_unless_the_view_takes_it() -> None:
+    class Present(View):
+        def update(self, entity_id: str, row: Balance | None, event: Balance) -> Balance:
+            return event
+
+    class Ever(View):
+        def update(self, entity_id: str, row: Balance | None, event: Balance | Deleted) -> Balance:
+            return Balance(cents=-1) if isinstance(event, Deleted) else event
+
+    assert fold_view(Present, "ada", Balance(cents=1), Deleted()) is None
+    assert fold_view(Present, "ada", Deleted(), Balance(cents=2)) == Balance(cents=2)
+    assert fold_view(Ever, "ada", Balance(cents=1), Deleted()) == Balance(cents=-1)

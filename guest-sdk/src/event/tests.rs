@@ -124,3 +124,11 @@ fn a_view_reads_older_events() {
     let row = EncodedMessage::of(&Balance { cents: 205 });
     assert_eq!(update::<Balances>("ada", None, &stored), Ok(StateChange::Update(row)));
 }
+
+#[test]
+fn the_host_learns_what_each_older_event_becomes() {
+    let older =
+        ["Paid", "PaidCents", "PaidTwice"].map(|name| format!("test.{name} -> test.PaidIn"));
+    let expected = [&["test.PaidIn".to_owned()][..], &older, &["test.Viewed -> ".to_owned()]];
+    assert_eq!(Event::types(), expected.concat());
+}

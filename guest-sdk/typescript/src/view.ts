@@ -1,7 +1,12 @@
+import { message as messageType } from "#codec";
 import { type Message, NONE, type StateChange } from "./contract.js";
 import { stored } from "./instance/entity.js";
 import { type EventTypes, newer } from "./older.js";
 import type { MessageType } from "./protobuf/types.js";
+
+/** The event of a value entity that was deleted. In a view that does not list it among its `events`, it deletes the row. */
+export type Deleted = object;
+export const Deleted = /* @__PURE__ */ messageType<Deleted, "stead.Deleted">("stead.Deleted", () => []);
 
 export interface ViewType extends EventTypes {
   row: MessageType;
@@ -14,6 +19,11 @@ export function updateRow(type: ViewType, entityId: string, before: Message | nu
   let row: Uint8Array | null = before && before.data;
   let isChanged = false;
   for (const message of events) {
+    if (message.typeName === Deleted.$type && !type.events.has(Deleted.$type) && !type.older.has(Deleted.$type)) {
+      row = null;
+      isChanged = true;
+      continue;
+    }
     for (const event of read(type, message)) {
       // Each event gets a row of its own, so that code that changes the old one changes nothing.
       const next = type.update(entityId, row ? stored(type.row, row) : undefined, event);

@@ -4,7 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { type Context, eventSourced, type Events, type Method, older, view } from "../src/index.js";
+import { withEventTypes } from "../src/event-types.js";
+import { type Context, Deleted, eventSourced, type Events, type Method, older, view } from "../src/index.js";
 import { message } from "../src/protobuf/codec.js";
 import { service } from "../src/protobuf/service.js";
 import type { MessageType } from "../src/protobuf/types.js";
@@ -168,4 +169,18 @@ test("a folder without fixtures says how to get them", () => {
   for (const dir of [empty, join(empty, "gone")]) {
     expect(() => fixtures(Account, dir)).toThrow(`\`stead fixtures SERVICE --out ${dir}\` writes them`);
   }
+});
+
+test("the host learns what each older event becomes", () => {
+  const List = message<{ lines: string }, "test.List">("test.List", () => [[50800, "lines", "string"]]);
+  const types = ["PaidIn", "Paid -> test.PaidIn", "PaidCents -> test.PaidIn", "PaidTwice -> test.PaidIn", "Viewed ->"];
+  expect(List.decode(withEventTypes(new Uint8Array(), [balances])).lines).toBe(types.map((type) => `test.Balances test.${type}\n`).join(""));
+});
+
+test("the deletion of a value entity deletes its row, unless the view takes it", () => {
+  const paid = PaidIn({ cents: 5, currency: "EUR" });
+  expect(foldView(balances, "ada", paid, Deleted())).toBeUndefined();
+  expect(foldView(balances, "ada", paid, Deleted(), paid)).toEqual({ cents: 5 });
+  const keeping = view({ service: { $type: "test.Gone" }, journal: "account", events: [Deleted], row: Balance, update: () => ({ cents: -1 }) });
+  expect(foldView(keeping, "ada", Deleted())).toEqual({ cents: -1 });
 });

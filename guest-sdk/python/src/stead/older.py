@@ -54,6 +54,12 @@ class EventTypes:
         else:
             raise ValueError(f"no event of {self.name}: one is of type {event.type_name}")
 
+    def successors(self, name: str) -> list[str]:
+        """The present types that events of this type may become."""
+        if name not in self.older:
+            return [name]
+        return sorted({each for result in _results(self.older[name][1]) for each in self.successors(result)})
+
     def _become(self, event: Message) -> Iterator[Message]:
         found = self.older.get(event.__type_name__)
         if found is None:

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar
 
-from stead._contract import UNCHANGED, Deleted, Encoded, StateChange, Updated
+from stead import _contract
+from stead._contract import UNCHANGED, Encoded, StateChange, Updated
 from stead.function import Function, declare, encoded, once, parameter_types, read
 from stead.message import Message
 from stead.older import EventTypes, Older
+
+
+class Deleted(Message, name="stead.Deleted"):
+    """The event of a value entity that was deleted. In a view whose `update` does not take it, it deletes the row."""
 
 
 class View(Function):
@@ -17,8 +22,8 @@ class View(Function):
         class Popular(View, api.HotItems, journal="hot-item", version=2): ..
 
     `journal` is that of the entity type. The host stores the rows and answers the service's methods, which have no code. It
-    rebuilds the view when `version` has changed. `older` has the functions for event types that were replaced, as in an
-    entity.
+    rebuilds the view when its rows would change, or `version` has. `older` has the functions for event types that were
+    replaced, as in an entity.
     """
 
     _kind = "view"
@@ -66,12 +71,18 @@ def update(function: type[View], entity_id: str, row: Encoded | None, events: li
     view = function()
     message = None if row is None else read(rows_of(function), row, "the row")
     types = events_of(function)
-    for event in (each for stored in events for each in types.read(stored)):
-        message = view.update(entity_id, message, event)
+    deleted = Deleted.__type_name__
+    takes_deletions = deleted in types.known or deleted in types.older
+
+    def read_event(stored: Encoded) -> Iterable[Message | None]:
+        return [None] if stored.type_name == deleted and not takes_deletions else types.read(stored)
+
+    for event in (each for stored in events for each in read_event(stored)):
+        message = None if event is None else view.update(entity_id, message, event)
         if message is not None and message.__type_name__ not in rows_of(function):
             name = function.__qualname__
             raise TypeError(f"{name}.update returned {message!r}, which is not a row of its type")
     if message is None:
-        return UNCHANGED if row is None else Deleted()
+        return UNCHANGED if row is None else _contract.Deleted()
     new = encoded(message)
     return UNCHANGED if new == row else Updated(new)
