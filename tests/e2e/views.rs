@@ -1,16 +1,18 @@
-//! A new version of a view is built beside the old one, and replaces it when it has caught up.
+//! New rows of a view are built beside the old ones, and replace them when every entity is in them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use stead_tests::Host;
+use stead_tests::{Host, files};
 
 const MODEL: &str = "/stead.tck.v1.EventSourcedModel/Process";
 const VIEW: &str = "stead.tck.v1.ModelView";
 const OLD: &str = "tck-every-kind";
 /// The new view builds its rows in reverse order, and slowly.
 const NEW: &str = "tck-next-view";
+/// The old version, but with capital letters. It fails at the value "picky".
+const CHANGED: &str = "tck-changed-view";
 const ENTITIES: usize = 20;
 const EVENTS: usize = 40;
 const SOON: Duration = Duration::from_secs(120);
@@ -66,6 +68,33 @@ async fn version(host: &Host, version: u32) -> Value {
     consumers.iter().find(|consumer| consumer["group"] == name).cloned().unwrap_or_default()
 }
 
+/// A verification would run the slow view too.
+async fn deploy_unverified(host: &Host, guest: &str) {
+    let file = files::guest(guest).display().to_string();
+    host.stead(&["deploy", &file, "--verify", "none"]).await.ok();
+}
+
+/// Deploys the same code as another module.
+async fn deploy_copy(host: &Host, guest: &str) {
+    let mut module = std::fs::read(files::guest(guest)).expect("a module");
+    // An empty custom section.
+    module.extend(b"\0\x05\x04copy");
+    let file = host.dir().join("copy.wasm");
+    std::fs::write(&file, module).expect("written");
+    host.deploy_file(&file).await;
+}
+
+async fn row_becomes(host: &Host, id: &str, text: &str) {
+    until(&format!("{id}: {text}"), async || row(host, id).await.as_deref() == Some(text)).await;
+}
+
+/// The groups of the view that have a service.
+async fn groups(host: &Host) -> Vec<Value> {
+    let list = host.admin.get("/v1/consumers").await.ok();
+    let groups = list["consumers"].as_array().expect("consumers").iter();
+    groups.filter(|group| group["service"] == VIEW).cloned().collect()
+}
+
 async fn all_old(host: &Host, emitted: &Emitted) {
     for id in emitted.0.keys() {
         let expected = Some(emitted.old_row(id));
@@ -91,20 +120,20 @@ async fn old_rows_are_served_until_the_new_ones_have_caught_up() {
     let host = Host::with_guest(OLD).await;
     let mut emitted = Emitted::many(&host).await;
     all_old(&host, &emitted).await;
-    host.deploy(NEW).await;
+    deploy_unverified(&host, NEW).await;
 
     let text = host.stead(&["consumers", "list"]).await.ok().stdout;
     let line = text.lines().find(|line| line.contains(&format!("{VIEW}@2"))).expect("it is listed");
     assert!(line.contains("building"), "{text}");
-    // The old rows are served unchanged while new events arrive.
-    let frozen: BTreeMap<_, _> =
+    // The old rows are served while new events arrive.
+    let before: BTreeMap<_, _> =
         emitted.0.keys().map(|id| (id.clone(), emitted.old_row(id))).collect();
     let mut looks = 0;
     let start = Instant::now();
     for number in 0.. {
-        let (id, old) = frozen.iter().nth(number % ENTITIES).expect("an entity");
+        let (id, old) = before.iter().nth(number % ENTITIES).expect("an entity");
         let found = row(&host, id).await.expect("a row at any time");
-        if found != *old {
+        if !found.starts_with(old) {
             assert!(found.ends_with(";1;0;"), "{found}");
             break;
         }
@@ -124,7 +153,7 @@ async fn a_kill_while_a_view_is_made_anew_loses_nothing() {
     let host = Host::with_guest(OLD).await;
     let mut emitted = Emitted::many(&host).await;
     all_old(&host, &emitted).await;
-    host.deploy(NEW).await;
+    deploy_unverified(&host, NEW).await;
     assert_ne!(version(&host, 2).await["serving"], true);
     emitted.emit(&host, "e0", vec!["before the kill;".into()]).await;
 
@@ -146,5 +175,46 @@ async fn a_view_that_goes_back_to_its_old_version_is_made_anew_too() {
     all_new(&host, &emitted).await;
     host.stead(&["rollback", "1"]).await.ok();
     emitted.emit(&host, "e", vec!["c".into()]).await;
+    all_old(&host, &emitted).await;
+
+    // Another module does not get the rows that the undone one has left.
+    deploy_copy(&host, NEW).await;
+    row_becomes(&host, "e", "cba").await;
+    assert_eq!(version(&host, 2).await["serving"], false);
+}
+
+#[tokio::test]
+async fn rows_follow_the_code_although_the_version_stays() {
+    let host = Host::with_guest(OLD).await;
+    let mut emitted = Emitted::default();
+    let mut live = host.services.lines("/model-rows/a/live", &[]).await;
+    assert_eq!(live.status, 200, "a live method waits for its row");
+    emitted.emit(&host, "a", vec!["x".into()]).await;
+    assert!(live.next().await.expect("the row").contains(r#""x""#));
+    emitted.emit(&host, "b", vec!["picky".into()]).await;
+    all_old(&host, &emitted).await;
+
+    deploy_copy(&host, OLD).await;
+    host.logs("a view keeps its rows").await;
+    assert_eq!(groups(&host).await.len(), 1);
+
+    let file = files::guest(CHANGED).display().to_string();
+    let refused = host.stead(&["deploy", &file]).await;
+    assert_eq!(refused.code, 3, "{}", refused.stderr);
+    assert!(refused.stderr.contains("tck-model/b, event 1"), "{}", refused.stderr);
+    host.stead(&["deploy", &file, "--allow", "view-fails"]).await.ok();
+    let is_stuck = |group: &Value| group["serving"] == false && group["laggards"] != json!([]);
+    until("a stuck rebuild", async || groups(&host).await.iter().any(is_stuck)).await;
+
+    // The old code keeps the old rows current, also after a restart.
+    let host = host.kill_and_restart().await;
+    emitted.emit(&host, "a", vec!["y".into()]).await;
+    all_old(&host, &emitted).await;
+
+    let stuck = groups(&host).await.into_iter().find(is_stuck).expect("still stuck");
+    let group = stuck["group"].as_str().expect("a name");
+    host.stead(&["consumers", "skip", group, "b", "1", "--yes"]).await.ok();
+    row_becomes(&host, "a", "XY").await;
+    host.stead(&["rollback"]).await.ok();
     all_old(&host, &emitted).await;
 }

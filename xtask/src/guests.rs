@@ -49,7 +49,7 @@ pub fn build_in_rust(stead: &Path) -> anyhow::Result<()> {
     for (name, example) in examples(EXAMPLES, "Cargo.toml")? {
         build(stead, &example, &name, None)?;
     }
-    for name in ["every-kind", "next-view"] {
+    for name in ["every-kind", "next-view", "changed-view"] {
         build(stead, &tools::root().join(TCK), &format!("tck-{name}"), Some(name))?;
     }
     build(stead, &tools::root().join(WASI_HTTP), "wasi-http", None)?;

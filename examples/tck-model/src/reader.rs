@@ -45,6 +45,8 @@ impl View for Rows {
         if value == "no row" {
             panic!("as told");
         }
+        #[cfg(feature = "changed-view")]
+        let value = if value == "picky" { panic!("as told") } else { value.to_uppercase() };
         let row = row.unwrap_or_default();
         let text = match VERSION {
             1 => format!("{}{value}", row.text),

@@ -122,7 +122,13 @@ impl Rebuild {
             record.revision = revision.0;
             record.follow(name, &definition, module);
             match self.has_same_rows(name, record, progress) {
-                Some(true) => record.confirm(),
+                Some(true) => {
+                    tracing::info!(
+                        service = name,
+                        "a view keeps its rows, because the new code agrees"
+                    );
+                    record.confirm();
+                }
                 Some(false) => record.rebuild(name, &definition, module),
                 None => {}
             }
