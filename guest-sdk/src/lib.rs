@@ -63,7 +63,7 @@ pub use replicated::Replicated;
 pub use stead_sdk_macros::{Events, Replicated};
 pub use timer::TimerSetting;
 pub use value::Value;
-pub use view::{Change, View};
+pub use view::{Change, Deleted, View};
 pub use workflow::{Ctx, Workflow};
 
 pub use prost;

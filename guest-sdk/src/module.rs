@@ -37,6 +37,8 @@ pub struct EntityType {
     pub(crate) passivate_after_ms: u32,
     pub(crate) settings: Vec<(&'static str, String)>,
     pub(crate) code: FunctionCode,
+    /// As [`Events::types`](crate::Events::types).
+    pub(crate) event_types: fn() -> Vec<String>,
 }
 
 pub(crate) enum FunctionCode {
@@ -75,6 +77,7 @@ impl EntityType {
             snapshot_every: 0,
             passivate_after_ms: 0,
             settings: Vec::new(),
+            event_types: Vec::new,
             code,
         }
     }
@@ -84,14 +87,16 @@ impl EntityType {
         let Service { name, descriptors, dispatch } = service;
         let create: CreateEntity =
             Box::new(move |_| Box::new(EventSourcedInstance::new(name, dispatch)));
-        Self::of(name, "event-sourced", descriptors, journal, FunctionCode::Entity(create))
+        let new = Self::of(name, "event-sourced", descriptors, journal, FunctionCode::Entity(create));
+        Self { event_types: <E::Event as crate::Events>::types, ..new }
     }
 
     /// `journal` is 1 to 128 characters of `A-Za-z0-9._-`.
     pub fn value<V: Value>(service: Service<V>, journal: &'static str) -> Self {
         let Service { name, descriptors, dispatch } = service;
         let create: CreateEntity = Box::new(move |_| Box::new(ValueInstance::new(name, dispatch)));
-        Self::of(name, "value", descriptors, journal, FunctionCode::Entity(create))
+        let new = Self::of(name, "value", descriptors, journal, FunctionCode::Entity(create));
+        Self { event_types: || vec![<V::State as prost::Name>::full_name()], ..new }
     }
 
     /// `journal` is 1 to 128 characters of `A-Za-z0-9._-`.
@@ -124,8 +129,8 @@ impl EntityType {
     /// `journal` names the entity type whose events the view reads.
     pub fn view<V: View>(service: Rows, journal: &'static str) -> Self {
         let Rows { name, descriptors } = service;
-        Self::of(name, "view", descriptors, name, FunctionCode::View(view::update::<V>))
-            .setting("journal", journal)
+        let new = Self::of(name, "view", descriptors, name, FunctionCode::View(view::update::<V>));
+        Self { event_types: <V::Event as crate::Events>::types, ..new }.setting("journal", journal)
     }
 
     fn setting(mut self, name: &'static str, value: impl ToString) -> Self {

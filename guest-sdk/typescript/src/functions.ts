@@ -82,6 +82,8 @@ export interface Registered {
   readonly action?: ActionType;
   readonly replicated?: ReplicatedType;
   readonly view?: ViewType;
+  /** What an event-sourced entity emits and reads. */
+  readonly eventTypes?: ReturnType<typeof eventTypes>;
 }
 
 /** By class, for tests. */
@@ -133,7 +135,7 @@ export function eventSourced<
     snapshot: snapshot as MessageType | undefined,
   };
   const create = (id: string) => new EventSourcedEntity(type, id);
-  return register({ description: described("event-sourced", service, options), service, code: entity, types: [...messagesOf(type), ...(type.snapshot ? [type.snapshot] : [])], create });
+  return register({ description: described("event-sourced", service, options), eventTypes: types, service, code: entity, types: [...messagesOf(type), ...(type.snapshot ? [type.snapshot] : [])], create });
 }
 
 /**
@@ -227,7 +229,7 @@ export function view<
     /** How to read events whose type was replaced, as in `eventSourced`. */
     older?: O & NoInfer<readonly Older<string, Known<E, O>>[]>;
     row: R;
-    /** The host rebuilds a view whose version has changed. 1 to 1000000000; the default is 1. */
+    /** Another version forces a rebuild; the host notices other changes by itself. 1 to 1000000000; the default is 1. */
     version?: number;
     /**
      * Computes an entity's row from the previous one, if there is one, and an event; it must depend on nothing else. Returns

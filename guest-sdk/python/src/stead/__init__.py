@@ -14,7 +14,7 @@ from stead.message import DecodeError, Enum, Message, decode, encode
 from stead.rejection import Code, Gone, Rejected
 from stead.replicated import Replicated
 from stead.value import Value
-from stead.view import View
+from stead.view import Deleted, View
 from stead.workflow import Progress, Workflow, WorkflowContext
 
 __all__ = [
@@ -25,6 +25,7 @@ __all__ = [
     "Code",
     "Context",
     "DecodeError",
+    "Deleted",
     "EntityContext",
     "Enum",
     "EventSourced",

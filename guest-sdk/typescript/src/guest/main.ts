@@ -3,6 +3,7 @@
 
 import { handleCall } from "../action.js";
 import type { HttpRequest } from "../contract.js";
+import { withEventTypes } from "../event-types.js";
 import { prepareMessages, type Registered } from "../functions.js";
 import { useHost } from "../host.js";
 import type { Entity } from "../instance/entity.js";
@@ -40,7 +41,7 @@ export function serve(functions: Registered | readonly Registered[]): void {
   // An instance serves one function. A workflow may await a failed step many commands later.
   let isWorkflow = false;
   engine.exports = {
-    describe: () => ({ fileDescriptorSet: built.descriptors, entityTypes: list.map((entry) => entry.description), sdk: built.sdk }),
+    describe: () => ({ fileDescriptorSet: withEventTypes(built.descriptors, list), entityTypes: list.map((entry) => entry.description), sdk: built.sdk }),
     create(service, id) {
       const { create, description } = byService.get(service)!;
       isWorkflow = description.kind === "workflow";

@@ -10,6 +10,7 @@ from componentize_py_types import Err, Ok
 from stead import __version__, _ambient, _host, action, view
 from stead._contract import Command, Encoded, Outcome, StateChange
 from stead.call import whole_ms
+from stead.event_types import event_types
 from stead.function import FUNCTIONS
 from stead.rejection import Rejected
 from stead.replicated import entity as replicated
@@ -25,7 +26,7 @@ class Discovery:
         if importer.descriptors is None:
             importer.load()
         declared = [function._declared for function in FUNCTIONS.values()]
-        return Description(importer.descriptors, declared, f"stead-sdk-python/{__version__}")
+        return Description(importer.descriptors + event_types(FUNCTIONS), declared, f"stead-sdk-python/{__version__}")
 
 
 class Action:
