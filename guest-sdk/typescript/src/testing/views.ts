@@ -5,7 +5,7 @@ import type { Message } from "../contract.js";
 import type { Registered } from "../functions.js";
 import { picture } from "../picture.js";
 import type { Typed } from "../protobuf/types.js";
-import { updateRow } from "../view.js";
+import { Deleted, updateRow } from "../view.js";
 import { elsewhere, mustAgree } from "./determinism.js";
 import { encode } from "./entities.js";
 
@@ -16,7 +16,7 @@ import { encode } from "./entities.js";
 export function foldView(view: Registered, entityId: string, ...events: Typed<object>[]): any {
   const type = view.view;
   if (!type) throw new Error(`${view.description.service} is not a view`);
-  const encoded = events.map((event) => encode(view.types, event));
+  const encoded = events.map((event) => encode([...view.types, Deleted], event));
   const folded = (size: number) => {
     let row: Message | null = null;
     for (let at = 0; at < encoded.length; at += size) {
