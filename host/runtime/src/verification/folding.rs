@@ -146,6 +146,12 @@ impl Fold {
     /// The new code must be able to read its own snapshots too, if there would be any. Returns its snapshot then.
     fn end_fold(&mut self, has_snapshot: bool) -> Option<(Candidate, Message)> {
         let (candidate, mut instance, events) = self.current.take()?;
+        if candidate.service.kind == Kind::Workflow
+            && crate::kind::workflow::replayed_markers(&mut instance).is_err()
+        {
+            self.fail(candidate);
+            return None;
+        }
         let is_due = events >= u64::from(candidate.service.snapshot_every);
         let state = if is_due || has_snapshot { instance.snapshot() } else { Ok(None) };
         drop(instance);

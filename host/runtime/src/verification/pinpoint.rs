@@ -71,6 +71,11 @@ pub async fn pinpoint(
         };
         (beginning, folded) = (history.clone(), 0);
     }
+    if service.kind == Kind::Workflow
+        && let Err(failure) = workflow::replayed_markers(&mut instance)
+    {
+        return unreadable(&last, failure);
+    }
     if newest.0 < u64::from(service.snapshot_every) {
         return Ok(None);
     }
