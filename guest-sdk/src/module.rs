@@ -87,7 +87,8 @@ impl EntityType {
         let Service { name, descriptors, dispatch } = service;
         let create: CreateEntity =
             Box::new(move |_| Box::new(EventSourcedInstance::new(name, dispatch)));
-        let new = Self::of(name, "event-sourced", descriptors, journal, FunctionCode::Entity(create));
+        let new =
+            Self::of(name, "event-sourced", descriptors, journal, FunctionCode::Entity(create));
         Self { event_types: <E::Event as crate::Events>::types, ..new }
     }
 

@@ -66,8 +66,7 @@ struct Fold {
 
 /// Runs until the sender is gone.
 pub fn fold(mut steps: mpsc::Receiver<Step>, tally: Arc<FoldTally>, pace: FoldPace) {
-    // Without it, the other threads would only be slower.
-    let _ = rustix::process::nice(pace.nice());
+    stead_common::os::system().lower_thread_priority(pace.nice());
     let mut rests = Rests::new(pace, VERIFY_SHARE_MIN);
     let mut fold = Fold { tally, instances: Instances::default(), current: None, folded: None };
     while let Some(step) = steps.blocking_recv() {
