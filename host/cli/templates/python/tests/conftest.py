@@ -1,8 +1,11 @@
 """Writes the types of the .proto files, which the tests import."""
 
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 
-stead = Path(sys.executable).with_name("stead")
+stead = shutil.which("stead", path=str(Path(sys.executable).parent)) or shutil.which("stead")
+if stead is None:
+    raise RuntimeError("the command `stead` was not found; install Stead, or add its folder to PATH")
 subprocess.run([stead, "generate"], cwd=Path(__file__).parent.parent, check=True)
