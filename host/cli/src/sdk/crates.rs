@@ -15,8 +15,9 @@ pub const CRATES: [(&str, &str); 4] = [
     ("stead-sdk-macros", "guest-sdk/macros"),
 ];
 
-/// What a crate consists of, beside its manifest.
-const PARTS: [&str; 5] = ["LICENSE", "build.rs", "proto", "src", "wit"];
+/// The manifest is written anew. The folders are other crates and SDKs.
+const LEFT_OUT: [&str; 7] =
+    ["Cargo.toml", "README.md", "build", "document", "macros", "python", "typescript"];
 
 /// Each crate is in a folder with its name.
 pub fn files(sdks: &Sdks) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
@@ -28,7 +29,7 @@ pub fn files(sdks: &Sdks) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
         stand_alone(&mut manifest, workspace);
         files.push((format!("{name}/Cargo.toml"), toml::to_string(&manifest)?.into_bytes()));
         for (path, bytes) in sdks.below(folder) {
-            if PARTS.contains(&path.split('/').next().unwrap_or_default()) {
+            if !LEFT_OUT.contains(&path.split('/').next().unwrap_or_default()) {
                 files.push((format!("{name}/{path}"), bytes.to_vec()));
             }
         }
