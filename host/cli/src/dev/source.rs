@@ -159,9 +159,10 @@ fn is_of_a_tool(name: &str) -> bool {
     name.starts_with('.') || NEVER_SOURCE.contains(&name)
 }
 
-/// Tools mark what they write with a .gitignore for the whole folder.
+/// Tools mark what they write with a .gitignore for the whole folder. The SDKs list their files in one.
 fn is_generated(folder: &Path) -> bool {
-    fs::read_to_string(folder.join(".gitignore")).is_ok_and(|text| text.trim() == "*")
+    fs::read_to_string(folder.join(".gitignore"))
+        .is_ok_and(|text| text.trim() == "*" || text.starts_with("# Written by `stead build`"))
 }
 
 fn difference(before: &Versions, now: &Versions) -> Option<PathBuf> {
@@ -195,7 +196,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let app = dir.path().join("app");
         let write = |path: &str, text: &str| write(&app.join(path), text.as_bytes()).unwrap();
-        write("generated/.gitignore", "*\n");
+        write("generated/.gitignore", "# Written by `stead build`.\n/cart.ts\n");
         write("generated/cart.ts", "");
         write("package.json", r#"{"dependencies": {"member": "workspace:*"}}"#);
         write(
