@@ -2,8 +2,14 @@
 
 import { spawnSync } from "node:child_process";
 import { copyFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
 
-const { status, stdout } = spawnSync("cargo", ["build", "--release", "--locked", "--message-format=json-render-diagnostics"], {
+// Projects commit the engine, so it names no folder of this machine.
+const remap = `--remap-path-prefix=${join(process.env.CARGO_HOME ?? join(homedir(), ".cargo"), "registry")}=registry`;
+const flags = `--config=target.wasm32-unknown-unknown.rustflags=${JSON.stringify([remap])}`;
+
+const { status, stdout } = spawnSync("cargo", ["build", "--release", "--locked", flags, "--message-format=json-render-diagnostics"], {
   cwd: new URL("../engine", import.meta.url),
   // These would replace the flags in engine/.cargo/config.toml.
   env: { ...process.env, RUSTFLAGS: undefined, CARGO_ENCODED_RUSTFLAGS: undefined },
