@@ -20,10 +20,9 @@ use crate::sdk::{self, Sdks};
 use crate::units;
 use stead_common::Digest;
 
-pub use cargo::require_target;
 pub use packages::Packages;
 pub use script::StandbyBuilder;
-pub use tools::{ToolMessages, output, require_node, run as run_for_output, tool};
+pub use tools::{ToolMessages, output, require_node, require_target, run as run_for_output, tool};
 
 #[derive(Clone, Debug, Default)]
 pub struct BuildOptions {

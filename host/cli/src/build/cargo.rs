@@ -12,7 +12,7 @@ use anyhow::{Context, bail};
 use serde_json::Value;
 use wit_component::{ComponentEncoder, DecodedWasm};
 
-use crate::build::tools::{self, ToolMessages, output, tool};
+use crate::build::tools::{self, ToolMessages, output, require_target, tool};
 use crate::build::{BuildOptions, create_parent};
 use crate::project::Project;
 
@@ -116,16 +116,6 @@ fn is_library(target: &Value) -> bool {
 fn text(value: &Value, field: &str) -> anyhow::Result<String> {
     let found = value[field].as_str();
     Ok(found.with_context(|| format!("cargo metadata names no {field}"))?.to_owned())
-}
-
-/// Without the target, cargo would only report that it cannot find `core`.
-pub async fn require_target(dir: &Path, target: &str) -> anyhow::Result<()> {
-    let mut rustc = tool(dir, "rustc");
-    let libraries = output(rustc.args(["--print", "target-libdir", "--target", target])).await?;
-    if !Path::new(libraries.trim()).is_dir() {
-        bail!("Rust cannot compile for {target} yet; run `rustup target add {target}`");
-    }
-    Ok(())
 }
 
 /// Returns the file of the core module, or for WASI of the component.

@@ -160,6 +160,16 @@ fn remedy(name: &str, has_apt: bool) -> &'static str {
     }
 }
 
+/// Without the target, cargo would only report that it cannot find `core`.
+pub async fn require_target(dir: &Path, target: &str) -> anyhow::Result<()> {
+    let mut rustc = tool(dir, "rustc");
+    let libraries = output(rustc.args(["--print", "target-libdir", "--target", target])).await?;
+    if !Path::new(libraries.trim()).is_dir() {
+        bail!("Rust cannot compile for {target} yet; run `rustup target add {target}`");
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 
 use crate::build::{self, ToolMessages, tool};
-use crate::sdk::{Sdks, VERSION, cache_dir, hex_of, write};
+use crate::sdk::carried::{Sdks, VERSION, cache_dir, hex_of, write};
 use stead_common::Digest;
 
 const FOLDER: &str = "guest-sdk/typescript";

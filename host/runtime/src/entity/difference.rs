@@ -10,7 +10,7 @@ use stead_common::{Message, limits, text};
 pub(super) type Fields = BTreeMap<String, String>;
 
 #[derive(Debug, PartialEq)]
-pub(super) struct Difference {
+pub(super) struct StateDifference {
     pub(super) field: String,
     pub(super) one: String,
     pub(super) other: String,
@@ -23,11 +23,11 @@ pub(super) fn of_picture(picture: &[u8]) -> Fields {
     entries.map(|(path, value)| (path.to_owned(), value.to_owned())).collect()
 }
 
-pub(super) fn between(one: &Fields, other: &Fields) -> Option<Difference> {
+pub(super) fn between(one: &Fields, other: &Fields) -> Option<StateDifference> {
     let field = one.keys().chain(other.keys()).find(|path| one.get(*path) != other.get(*path))?;
     let shown = |text: &str| text::printable(text, limits::TWIN_VALUE_BYTES_MAX);
     let value = |fields: &Fields| fields.get(field).map_or("absent".into(), |value| shown(value));
-    Some(Difference { field: shown(field), one: value(one), other: value(other) })
+    Some(StateDifference { field: shown(field), one: value(one), other: value(other) })
 }
 
 /// The order of lists and maps does not count: it may be that of a hash table.
@@ -35,7 +35,7 @@ pub(super) fn between_snapshots(
     pool: &DescriptorPool,
     one: &Message,
     other: &Message,
-) -> Option<Difference> {
+) -> Option<StateDifference> {
     if one == other {
         return None;
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::entity::ids::Ids;
-use crate::entity::twin::{Checked, Handled, Twin};
+use crate::entity::twin::{Checked, GuestResponse, Twin};
 use crate::entity::{receipts, traced_timer};
 use crate::kind::{self, Before, Decision, PlannedEffect, Violation};
 use crate::registry::Service;
@@ -107,7 +107,7 @@ impl Turn<'_> {
     }
 
     /// Has the function answer.
-    pub(super) fn handle(&mut self) -> Result<Handled, Failure> {
+    pub(super) fn handle(&mut self) -> Result<GuestResponse, Failure> {
         self.handle_command(&self.command())
     }
 
@@ -124,7 +124,7 @@ impl Turn<'_> {
         }
     }
 
-    fn handle_command(&mut self, command: &Command) -> Result<Handled, Failure> {
+    fn handle_command(&mut self, command: &Command) -> Result<GuestResponse, Failure> {
         let request = self.request;
         let handled = self.instance.handle(command);
         if let Some(shadow) = self.shadow {

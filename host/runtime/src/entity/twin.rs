@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 
-use crate::entity::difference::{self, Difference, Fields};
+use crate::entity::difference::{self, Fields, StateDifference};
 use crate::registry::{Kind, Service};
 use stead_common::trace::Trace;
 use stead_common::{Address, Message, clock, limits};
@@ -23,7 +23,7 @@ const RULE: &str = "only apply may change the state, and it must depend on neith
                     random numbers nor a global";
 const RULE_OF_VALUES: &str = "only what is passed to ctx.update is stored";
 
-pub(super) type Handled = Result<Outcome, Rejection>;
+pub(super) type GuestResponse = Result<Outcome, Rejection>;
 
 pub(super) struct Twin<'a> {
     pub(super) service: &'a Service,
@@ -191,7 +191,7 @@ impl Twin<'_> {
         &mut self,
         before: &Trail,
         command: &Command,
-        handled: &Handled,
+        handled: &GuestResponse,
     ) -> Result<(), Failure> {
         match handled.as_ref().map(|outcome| &outcome.state_change) {
             Ok(StateChange::Update(state)) => {
@@ -237,7 +237,7 @@ impl Twin<'_> {
         drop(self.fold(shared, trail)?);
         let second = picture(&mut self.add(shared)?)?;
         match first.zip(second).and_then(|(first, second)| difference::between(&first, &second)) {
-            Some(Difference { field, .. }) => Err(Failure::Diverged {
+            Some(StateDifference { field, .. }) => Err(Failure::Diverged {
                 reason: format!(
                     "{field} is shared with other entities, through an attribute of the class or a \
                      global, and has changed; give each entity its own in the constructor"
@@ -252,7 +252,7 @@ impl Twin<'_> {
         &self,
         before: &Trail,
         command: &Command,
-        handled: &Handled,
+        handled: &GuestResponse,
         later_ms: u64,
     ) -> Result<(), Failure> {
         let shared = self.fresh(later_ms)?;
@@ -260,7 +260,7 @@ impl Twin<'_> {
         let again = twin.handle(command)?;
         // A generator in Rust is seeded at its first use, and goes on from there.
         let is_by_chance = !self.is_interpreted() && twin.has_drawn_random();
-        let text = |handled: &Handled| difference::sorted(format!("{handled:?}").as_bytes());
+        let text = |handled: &GuestResponse| difference::sorted(format!("{handled:?}").as_bytes());
         if is_by_chance || text(handled) == text(&again) {
             return Ok(());
         }
@@ -272,7 +272,7 @@ impl Twin<'_> {
         Err(Failure::Diverged { reason })
     }
 
-    fn diverged(&self, Difference { field, one, other }: &Difference) -> Failure {
+    fn diverged(&self, StateDifference { field, one, other }: &StateDifference) -> Failure {
         let rule = self.rule();
         let reason = format!("{field} is {one}, but {other} after loading it again; {rule}");
         Failure::Diverged { reason }

@@ -11,9 +11,9 @@ use crate::registry::key::key_paths;
 use crate::registry::modules::LoadedModule;
 pub use crate::registry::rule::{Break, Rule};
 
-pub use messages::{Comparison, reused_numbers};
+pub use messages::{SchemaComparison, reused_numbers};
 
-impl Comparison {
+impl SchemaComparison {
     /// What `new` breaks that `old` promised to its callers. Both have a service or a journal in common.
     pub fn services(&mut self, old: &LoadedModule, new: &LoadedModule) {
         for was in &old.services {

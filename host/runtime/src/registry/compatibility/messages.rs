@@ -11,7 +11,7 @@ use crate::registry::rule::{Break, Rule};
 
 /// The differences between types that wrote bytes and types that read them.
 #[derive(Default)]
-pub struct Comparison {
+pub struct SchemaComparison {
     pub breaks: Vec<Break>,
     /// New names for old numbers. Only the author knows whether they mean the same.
     pub renames: Vec<String>,
@@ -21,7 +21,7 @@ pub struct Comparison {
     waiting: Vec<(MessageDescriptor, MessageDescriptor)>,
 }
 
-impl Comparison {
+impl SchemaComparison {
     /// Compares the types that have the same name.
     pub fn pools(&mut self, written: &DescriptorPool, read: &DescriptorPool) {
         for (was, is) in same_messages(written, read) {
@@ -196,7 +196,7 @@ pub fn reused_numbers(
     new: &DescriptorPool,
 ) -> Vec<Break> {
     let mut found = Vec::new();
-    let mut returned = Comparison::default();
+    let mut returned = SchemaComparison::default();
     let mut reused = |is: String, number: i64, was: String| {
         let what = format!("{is} has the number {number}, under which {was} may be stored");
         found.push(Break::new(Rule::NumberReused, what));

@@ -25,8 +25,8 @@ fn edited(old: &str, new: &str) -> DescriptorPool {
     pool(BASE.replace(old, new))
 }
 
-fn compared(written: &DescriptorPool, read: &DescriptorPool) -> Comparison {
-    let mut comparison = Comparison::default();
+fn compared(written: &DescriptorPool, read: &DescriptorPool) -> SchemaComparison {
+    let mut comparison = SchemaComparison::default();
     comparison.pools(written, read);
     comparison
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::deployer::DeployRequest;
 use super::loaded_revision::LoadedRevision;
-use crate::registry::compatibility::{self, Comparison};
+use crate::registry::compatibility::{self, SchemaComparison};
 use crate::registry::error::DeployError;
 use crate::registry::modules::LoadedModule;
 use crate::registry::rule::{Allowed, Rule};
@@ -24,9 +24,9 @@ pub async fn check_deploy(
     let outlines: Vec<_> = new.iter().map(|loaded| loaded.outline.clone()).collect();
     let (staying, leaving): (Vec<_>, Vec<_>) =
         current.loaded().partition(|old| plan::stays(&old.outline, &outlines));
-    let (mut found, mut notes) = (Comparison::default(), Vec::new());
+    let (mut found, mut notes) = (SchemaComparison::default(), Vec::new());
     // Of a module in another project, only what is misread matters.
-    let mut beside = Comparison::default();
+    let mut beside = SchemaComparison::default();
     for new in new {
         let replaced = leaving.iter().filter(|old| new.outline.clash(&old.outline).is_some());
         let digests = replaced.clone().map(|old| old.module.digest);
@@ -69,7 +69,7 @@ pub fn check_rollback(
     next: &LoadedRevision,
     allowed: &Allowed,
 ) -> Result<(), DeployError> {
-    let mut found = Comparison::default();
+    let mut found = SchemaComparison::default();
     for old in current.in_use() {
         let is_successor = |new: &&Arc<LoadedModule>| {
             new.module.digest != old.module.digest && new.outline.clash(&old.outline).is_some()
