@@ -36,8 +36,10 @@ def test_types_are_written_beside_the_source_and_ignored_by_git(project: Project
     assert project.run("generate").returncode == 0
     written = {file.name: file.read_text() for file in (project.folder / "src/shop/proto").rglob("*") if file.is_file()}
     assert '"""What was said."""' in written["note.py"]
-    assert written[".gitignore"] == "*\n"
-    assert "old.py" not in written
+    assert "/shop/note.py\n" in written[".gitignore"]
+    # The user's own file stays, and git sees it.
+    assert "old.py" in written
+    assert "old.py" not in written[".gitignore"]
 
 
 def test_settings_and_source_may_be_saved_by_any_editor(project: Project) -> None:
