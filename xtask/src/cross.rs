@@ -9,8 +9,6 @@ use crate::{cargo, clients, steps, tools};
 
 /// That of Debian 10 and RHEL 8.
 const GLIBC: &str = "2.28";
-/// The first with ARM processors.
-const MACOS: &str = "11.0";
 
 /// Without `platforms`, for all but that of this machine.
 pub fn run(platforms: &[Platform], release: bool) -> anyhow::Result<()> {
@@ -38,7 +36,7 @@ pub fn build_host(platform: Platform, release: bool) -> anyhow::Result<PathBuf> 
     build.args(["rustc", "--locked", "--package", "stead", "--bin", "stead"]);
     build.args(release.then_some("--release")).env("PATH", path);
     if platform.is_macos() {
-        build.args(["--target", platform.target(), "--"]).env("MACOSX_DEPLOYMENT_TARGET", MACOS);
+        build.args(["--target", platform.target(), "--"]);
         // Apple's SDK may be used only on a Mac. These files name the few functions of its frameworks that the host calls.
         build.arg(format!("-Lframework={}", tools::root().join("xtask/cross").display()));
     } else {

@@ -113,6 +113,10 @@ async fn install_held_sdk(
     progress: &dyn Fn(&str),
 ) -> anyhow::Result<()> {
     match sdk::held_by(project) {
+        Some(name) if !project.dir.join(sdk::SDK_FOLDER).join(&name).exists() => anyhow::bail!(
+            "{}/{name} is missing; restore it from git, or run `stead build --update-sdk`",
+            sdk::SDK_FOLDER
+        ),
         Some(_) => Packages { project, messages, progress }.install().await,
         None => Ok(()),
     }

@@ -57,17 +57,22 @@ impl SdkCopy {
     }
 }
 
-/// The name of the copy that a project holds and its manifest names.
+/// The name of the copy that a project's manifest names. The copy itself may be missing.
 pub fn held_by(project: &Project) -> Option<String> {
     let manifest = project.manifest_text();
-    let entries = fs::read_dir(project.dir.join(SDK_FOLDER)).ok()?.flatten();
-    entries.filter_map(|entry| entry.file_name().into_string().ok()).find(|name| {
-        let is_sdk = match project.language {
-            Language::Rust => name == crates::SDK,
-            Language::TypeScript => name.starts_with("stead-sdk-") && name.ends_with(".tgz"),
-            Language::Python => name.starts_with("stead-") && name.ends_with(".whl"),
-        };
-        is_sdk && manifest.contains(&format!("{SDK_FOLDER}/{name}"))
+    let folder = format!("{SDK_FOLDER}/");
+    let names = manifest
+        .match_indices(&folder)
+        .filter_map(|(at, _)| manifest[at + folder.len()..].split(['"', '\'']).next());
+    names.map(str::to_owned).find(|name| {
+        !name.contains(['/', '\n'])
+            && match project.language {
+                Language::Rust => {
+                    name == crates::SDK && manifest.contains(&format!("\"{folder}{name}"))
+                }
+                Language::TypeScript => name.starts_with("stead-sdk-") && name.ends_with(".tgz"),
+                Language::Python => name.starts_with("stead-") && name.ends_with(".whl"),
+            }
     })
 }
 
@@ -96,7 +101,10 @@ pub async fn update(
     copy.write_into(&project.dir)?;
     if old != copy.name {
         write(&project.manifest(), project.manifest_text().replace(&old, &copy.name).as_bytes())?;
-        fs::remove_file(held.join(&old)).with_context(|| cannot(&held.join(&old)))?;
+        let old = held.join(&old);
+        if old.exists() {
+            fs::remove_file(&old).with_context(|| cannot(&old))?;
+        }
     }
     progress(&format!("{SDK_FOLDER}/{} is the SDK of this Stead, {VERSION}", copy.name));
     Ok(())
@@ -130,5 +138,9 @@ mod tests {
         assert_ne!(held_by(&project).unwrap(), old.name);
         assert!(!dir.path().join(SDK_FOLDER).join(old.name).exists());
         assert!(dir.path().join("sdk/mine.tgz").exists());
+
+        fs::remove_dir_all(dir.path().join(SDK_FOLDER)).unwrap();
+        update(&first, &project, ToolMessages::Kept, &|_| ()).await.unwrap();
+        assert!(dir.path().join(SDK_FOLDER).join(held_by(&project).unwrap()).exists());
     }
 }

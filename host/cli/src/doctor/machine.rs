@@ -33,12 +33,12 @@ pub async fn toolchain() -> Check {
     else {
         return Check::warn(
             NAME,
-            "no Rust toolchain; `stead build` needs one from https://rustup.rs",
+            "no Rust toolchain; projects in Rust need one from https://rustup.rs",
         );
     };
     let directory = String::from_utf8_lossy(&output.stdout);
     if Path::new(directory.trim()).exists() {
-        return Check::ok(NAME, format!("rustc with {TARGET}, which `stead build` needs"));
+        return Check::ok(NAME, format!("rustc with {TARGET}, which projects in Rust need"));
     }
     Check::warn(NAME, format!("{TARGET} is missing; add it with `rustup target add {TARGET}`"))
 }
