@@ -13,6 +13,7 @@ import { encode } from "./entities.js";
  * The row of an entity after these events; undefined if there is none. The host may pass on any number of events at a time, and at
  * any time. So the events are also applied later, one by one, and in two halves, which must give the same.
  */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- released tests read the fields of the row
 export function foldView(view: Registered, entityId: string, ...events: Typed<object>[]): any {
   const type = view.view;
   if (!type) throw new Error(`${view.description.service} is not a view`);

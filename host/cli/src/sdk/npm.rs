@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 
-use crate::build::{self, ToolMessages, tool};
+use crate::build::{ToolMessages, output, require_node, require_target, run_for_output, tool};
 use crate::sdk::carried::{Sdks, VERSION, cache_dir, hex_of, write};
 use stead_common::Digest;
 
@@ -47,12 +47,12 @@ fn named(bytes: Vec<u8>) -> (String, Vec<u8>) {
 }
 
 async fn require_tools(dir: &Path) -> anyhow::Result<()> {
-    build::require_node(dir).await?;
+    require_node(dir).await?;
     for program in ["npm", "cargo"] {
-        build::output(tool(dir, program).arg("--version")).await?;
+        output(tool(dir, program).arg("--version")).await?;
     }
-    build::require_target(dir, "wasm32-unknown-unknown").await?;
-    let targets = build::output(tool(dir, "clang").arg("--print-targets")).await?;
+    require_target(dir, "wasm32-unknown-unknown").await?;
+    let targets = output(tool(dir, "clang").arg("--print-targets")).await?;
     ensure!(
         targets.contains("wasm32"),
         "this clang cannot compile to WebAssembly; run `brew install llvm`, and put its folder bin first in PATH"
@@ -73,7 +73,7 @@ async fn make(sdks: &Sdks, work: &Path, file: &Path, messages: ToolMessages) -> 
         let mut npm = tool(&dir, "npm");
         npm.args(arguments).arg("--loglevel=error");
         let failed = || format!("the TypeScript SDK was not built: `npm {}` failed", arguments[0]);
-        build::run_for_output(&mut npm, messages, failed).await?;
+        run_for_output(&mut npm, messages, failed).await?;
     }
     fs::rename(dir.join(format!("stead-sdk-{VERSION}.tgz")), file).context("npm made no package")
 }

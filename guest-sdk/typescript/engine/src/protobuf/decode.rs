@@ -55,7 +55,9 @@ impl<'a> Reader<'a> {
                     let value = self.value(field.kind, depth)?;
                     match field.label {
                         _ if field.is_list() => slot.items.push(value),
-                        Label::Oneof => (slot.value, slot.message) = (Some(field.case(value)?), None),
+                        Label::Oneof => {
+                            (slot.value, slot.message) = (Some(field.case(value)?), None)
+                        }
                         _ => slot.value = Some(value),
                     }
                 }
