@@ -184,10 +184,7 @@ async fn fold(
             let row = projection.begin_again(journal, &address, &stored.event).await;
             row.map(|row| (None, row))
         }
-        None => match journal.view_row(group, key).await {
-            Ok(row) => Ok((row.map(|row| row.message), RowUpdate::None)),
-            Err(error) => Err(error.to_string()),
-        },
+        None => stored_row(journal, group, key).await.map(|row| (row, RowUpdate::None)),
     };
     let (before, mut row) = match beginning {
         Ok(beginning) => beginning,
@@ -216,6 +213,18 @@ async fn fold(
     }
     let row = row.into_change(group, key);
     ConsumeResult { address, next: after, left, fault: None, row }
+}
+
+/// Reads in a task of its own. This one would hold a connection of the store while it computes the rows of other entities.
+async fn stored_row(
+    journal: &Journal,
+    group: &Arc<str>,
+    key: &str,
+) -> Result<Option<Message>, String> {
+    let (journal, group, key) = (journal.clone(), group.clone(), key.to_owned());
+    let read = stead_common::spawn(async move { journal.view_row(&group, &key).await });
+    let row = read.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+    Ok(row.map(|row| row.message))
 }
 
 enum RowUpdate {
