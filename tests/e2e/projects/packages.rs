@@ -97,6 +97,9 @@ async fn a_typescript_project_begins_with_the_packages_of_npm() {
 }
 
 async fn a_global_state_and_a_type_error_are_found(bin: &Path, project: &Path) {
+    let mut dev = Dev::start(command(bin.join("stead"), bin, project), project, &[]);
+    dev.client().await.post("/cart/ada/items", &json!({"item": "tea", "quantity": 2})).await.ok();
+    dev.interrupt().await;
     let source = project.join("src/index.ts");
     replace(&source, "new Map<string, number>()", "everybodys");
     replace(&source, "export class", "const everybodys = new Map<string, number>();\nexport class");
