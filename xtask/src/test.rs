@@ -103,7 +103,7 @@ fn test_the_portable_way(stead: &Path) -> anyhow::Result<()> {
         "os::tests::",
         "arena::",
         "resident::",
-        "cluster::identity::",
+        "cluster::identity::tests::",
         "doctor::machine::",
         "sqlite::tests::",
         "crash::",

@@ -212,7 +212,7 @@ pub trait OperatingSystem: Sync {
 
     /// Whether, with `SO_REUSEADDR`, one socket may have a port on all addresses while another has it on one.
     fn ports_can_overlap(&self) -> bool {
-        true
+        !cfg!(target_os = "linux")
     }
 
     /// The device and the inode.

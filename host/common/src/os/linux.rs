@@ -136,10 +136,6 @@ impl OperatingSystem for Linux {
         std::fs::read("/proc/sys/kernel/random/boot_id").ok()
     }
 
-    fn ports_can_overlap(&self) -> bool {
-        false
-    }
-
     fn file_id(&self, path: &Path) -> io::Result<(u64, u64)> {
         // Once the times of a file were asked for, Linux records the time of its next write, at a cost.
         match statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
