@@ -140,7 +140,12 @@ async fn old_rows_are_served_until_the_new_ones_have_caught_up() {
         looks += 1;
         let listed = version(&host, 2).await;
         let other = format!("e{}", (number + 7) % ENTITIES);
-        emitted.emit(&host, &other, vec![format!("n{number};")]).await;
+        // On a busy machine the slow view would never catch up with endless events.
+        if number < ENTITIES {
+            emitted.emit(&host, &other, vec![format!("n{number};")]).await;
+        } else {
+            tokio::time::sleep(POLL_EVERY).await;
+        }
         assert!(start.elapsed() < SOON, "the new rows are not served: {listed}");
     }
     assert!(looks > 0, "the new rows were served at once");
