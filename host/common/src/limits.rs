@@ -211,7 +211,9 @@ pub const STORE_PRUNE_QUEUE_MAX: usize = 8_192;
 pub const STORE_PRUNE_AT_ONCE_MAX: usize = 256;
 
 // WebAssembly: modules and their compilation.
-pub const MODULE_BYTES_MAX: usize = 32 * MIB;
+pub const MODULE_BYTES_MAX: usize = 256 * MIB;
+/// A module without its image, which is what the validator and the compiler get.
+pub const MODULE_CODE_BYTES_MAX: usize = 32 * MIB;
 /// The interpreter of a scripting language takes a minute of processor time. On a busy machine, that
 /// may take much longer.
 pub const COMPILE_CPU_SECONDS_MAX: u64 = 300;
@@ -644,8 +646,9 @@ pub const SSE_COMMENT_EVERY: Duration = Duration::from_secs(15);
 // Gateway: admin API.
 pub const LIST_PAGE_DEFAULT: usize = 100;
 pub const LIST_PAGE_MAX: usize = 1_000;
-/// Each of them holds up to [`MODULE_BYTES_MAX`] in memory.
+/// Each of them holds up to [`MODULE_CODE_BYTES_MAX`] in memory, and a large one up to [`MODULE_BYTES_MAX`].
 pub const UPLOADS_AT_ONCE_MAX: usize = 8;
+pub const LARGE_UPLOADS_AT_ONCE_MAX: usize = 1;
 pub const UPLOAD_WALL_MAX: Duration = Duration::from_secs(600);
 /// After this long, an upload must have had [`UPLOAD_BYTES_PER_SECOND_MIN`] on average. Otherwise
 /// it ends, to make room for others.

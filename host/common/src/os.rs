@@ -141,6 +141,11 @@ pub trait OperatingSystem: Sync {
         (result == 0).then(|| states.iter().filter(|state| **state & 0x21 != 0).count())
     }
 
+    /// How many of these pages of a private mapping of a file were written, and so are copies.
+    fn copied_pages(&self, _first: usize, _pages: usize) -> Option<usize> {
+        None
+    }
+
     fn machine_bytes(&self) -> Option<u64> {
         // SAFETY: it only returns a number.
         let pages = u64::try_from(unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) }).ok()?;

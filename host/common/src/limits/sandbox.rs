@@ -12,6 +12,12 @@ pub const GUEST_FOOTPRINT_INCLUDED_BYTES: usize = 4 * KIB;
 /// An instance that holds more handles than this, beside one for each entity, counts as if it held
 /// as many as it may.
 pub const GUEST_HANDLES_FEW: usize = 64;
+/// Initial data of a memory from this size on is an image, whose pages all instances share.
+pub const IMAGE_BYTES_MIN: usize = 4 * MIB;
+/// The pages of an image that an instance has written are counted again when it has run for so many times as long as
+/// the last count took, or for the second limit.
+pub const IMAGE_COUNT_REST: u32 = 50;
+pub const IMAGE_COUNT_REST_MAX: Duration = Duration::from_millis(100);
 /// Idle instances of all pools take at most this part of the memory budget, beside one for each pool.
 pub const IDLE_INSTANCES_MEMORY_PART: usize = 4;
 /// Entities keep this part of the memory budget, however much the pools take.

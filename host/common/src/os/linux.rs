@@ -26,6 +26,27 @@ const MADV_GUARD_REMOVE: libc::c_int = 103;
 
 pub struct Linux;
 
+/// `/proc/self/pagemap` has a number for each page: bit 63 says that it is in memory, bit 62 that it is swapped out, and
+/// bit 61 that it is a file's.
+fn count_pages(first: usize, pages: usize, counts: impl Fn(u64) -> bool) -> Option<usize> {
+    static PAGE_MAP: OnceLock<Option<File>> = OnceLock::new();
+    const ENTRY_BYTES: usize = 8;
+    let map = PAGE_MAP.get_or_init(|| File::open("/proc/self/pagemap").ok()).as_ref()?;
+    let mut buffer = [0; 512 * ENTRY_BYTES];
+    let (mut at, end, mut counted) = (first, first + pages, 0);
+    while at < end {
+        let wanted = (end - at).min(buffer.len() / ENTRY_BYTES) * ENTRY_BYTES;
+        let read = map.read_at(&mut buffer[..wanted], (at * ENTRY_BYTES) as u64).ok()?;
+        let entries = buffer[..read].as_chunks::<ENTRY_BYTES>().0;
+        if entries.is_empty() {
+            return None;
+        }
+        counted += entries.iter().filter(|entry| counts(u64::from_ne_bytes(**entry))).count();
+        at += entries.len();
+    }
+    Some(counted)
+}
+
 impl OperatingSystem for Linux {
     fn name(&self) -> &'static str {
         "Linux"
@@ -57,25 +78,12 @@ impl OperatingSystem for Linux {
         }
     }
 
-    /// `/proc/self/pagemap` has a number for each page: bit 63 says that it is in memory, bit 62 that it is swapped out.
     fn touched_pages(&self, first: usize, pages: usize) -> Option<usize> {
-        static PAGE_MAP: OnceLock<Option<File>> = OnceLock::new();
-        const ENTRY_BYTES: usize = 8;
-        let map = PAGE_MAP.get_or_init(|| File::open("/proc/self/pagemap").ok()).as_ref()?;
-        let mut buffer = [0; 512 * ENTRY_BYTES];
-        let (mut at, end, mut resident) = (first, first + pages, 0);
-        while at < end {
-            let wanted = (end - at).min(buffer.len() / ENTRY_BYTES) * ENTRY_BYTES;
-            let read = map.read_at(&mut buffer[..wanted], (at * ENTRY_BYTES) as u64).ok()?;
-            let entries = buffer[..read].as_chunks::<ENTRY_BYTES>().0;
-            if entries.is_empty() {
-                return None;
-            }
-            resident +=
-                entries.iter().filter(|entry| u64::from_ne_bytes(**entry) >> 62 != 0).count();
-            at += entries.len();
-        }
-        Some(resident)
+        count_pages(first, pages, |entry| entry >> 62 != 0)
+    }
+
+    fn copied_pages(&self, first: usize, pages: usize) -> Option<usize> {
+        count_pages(first, pages, |entry| entry >> 62 != 0 && entry >> 61 & 1 == 0)
     }
 
     fn machine_bytes(&self) -> Option<u64> {
