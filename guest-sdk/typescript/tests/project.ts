@@ -35,6 +35,22 @@ export interface Built {
 export function build(files: Record<string, string>): Built {
   const dir = mkdtempSync(join(tmpdir(), "stead-project-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
+  return buildIn(dir, files);
+}
+
+/** The same for several tests. Throws if the build fails. */
+export function buildOnce(files: Record<string, string>): { stderr: string; component: Uint8Array } {
+  const dir = mkdtempSync(join(tmpdir(), "stead-project-"));
+  try {
+    const { status, stderr, component } = buildIn(dir, files);
+    if (status !== 0) throw new Error(stderr);
+    return { stderr, component: component() };
+  } finally {
+    rmSync(dir, { recursive: true });
+  }
+}
+
+function buildIn(dir: string, files: Record<string, string>): Built {
   const all = { "package.json": '{ "type": "module" }', ...files };
   for (const [name, text] of Object.entries(all)) {
     mkdirSync(dirname(join(dir, name)), { recursive: true });

@@ -3,7 +3,7 @@
 use crate::bindings::stead::function::{calls, data, http, output, response, secrets};
 use crate::convert::{FromJs, ToJs};
 use crate::js::{self, Atom, Js, Value};
-use crate::{ambient, protobuf};
+use crate::{ambient, library, protobuf};
 
 type Bytes = Vec<u8>;
 type Place = Vec<Bytes>;
@@ -40,6 +40,7 @@ pub fn engine() -> Js<Value> {
         .with(Atom::new("takeUnhandled"), Value::function(|[]| take_unhandled())?)?
         .with(Atom::new("useAmbient"), Value::function(ambient::follow)?)?
         .with(Atom::new("privateFields"), Value::function(|[object]| object.private_fields())?)?
+        .with(Atom::new("library"), Value::function(library::call)?)?
         .with(Atom::new("message"), Value::function(protobuf::declare)?)?
         .with(Atom::new("prepare"), Value::function(protobuf::prepare)?)?
         .with(Atom::new("host"), host()?.with(Atom::new("data"), replicated_data()?)?)

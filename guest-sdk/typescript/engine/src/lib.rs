@@ -12,6 +12,7 @@ mod event_sourced;
 mod exports;
 mod imports;
 mod js;
+mod library;
 mod protobuf;
 
 #[allow(clippy::all, dead_code, unused_imports)]

@@ -1,23 +1,42 @@
 // Joins the user's code, its packages and the SDK to one script that QuickJS evaluates.
 
-import { join, relative, sep } from "node:path";
-import { fileURLToPath } from "node:url";
-import { decode } from "@jridgewell/sourcemap-codec";
-import { build, type BuildFailure, type Message } from "esbuild";
+import type { AnyNode } from "acorn";
+import { build, type BuildFailure, type Message, type Plugin } from "esbuild";
 import type { Positions } from "../guest/stack.js";
+import type { Provided } from "../platform/provided.js";
 import { Failure } from "./failure.js";
+import { isNeeded, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
 import type { Project } from "./project.js";
+import { references } from "./references.js";
 import { scripts } from "./script.js";
-
-const SDK = fileURLToPath(new URL("../..", import.meta.url));
+import { Sources } from "./sources.js";
+import { treeOf } from "./syntax.js";
 
 export interface Bundle {
   code: string;
+  tree: AnyNode;
   positions: Positions;
+  warnings: string[];
 }
 
 export async function bundle(project: Project): Promise<Bundle> {
+  const parts = await readParts();
+  const chosen = new Set<Provided>();
+  // A part of the platform may refer to further ones.
+  for (;;) {
+    const { code, sources, said } = await join(project, platform(parts, chosen));
+    const tree = treeOf(code);
+    const found = references(tree, (node) => sources.ownerOf(node));
+    const further = parts.filter((part) => !chosen.has(part) && isNeeded(part, found));
+    if (further.length === 0) return { code, tree, positions: sources.positions(), warnings: [...said, ...warnings(parts, found)] };
+    for (const part of further) chosen.add(part);
+  }
+}
+
+/** `said` are the warnings of our plugins. */
+async function join(project: Project, platform: Plugin): Promise<{ code: string; sources: Sources; said: string[] }> {
   const contents = `import "@stead/sdk/guest/prelude";
+import "${PLATFORM_MODULE}";
 import { serve } from "@stead/sdk/guest";
 import * as entry from ${JSON.stringify(`./${project.entry}`)};
 serve(entry.default);`;
@@ -39,13 +58,13 @@ serve(entry.default);`;
     sourcemap: "external",
     sourcesContent: false,
     logLevel: "silent",
-    plugins: [scripts(project)],
+    plugins: [platform, scripts(project)],
   }).catch((error: unknown) => {
     throw error instanceof Error && "errors" in error ? new Failure((error as BuildFailure).errors.map(sentence).join("\n")) : error;
   });
   const file = (ending: string) => result.outputFiles.find(({ path }) => path.endsWith(ending))!.text;
-  const code = file(".js");
-  return { code, positions: positions(project, JSON.parse(file(".js.map"))) };
+  const said = result.warnings.filter(({ pluginName }) => pluginName).map(sentence);
+  return { code: file(".js"), sources: new Sources(project, JSON.parse(file(".js.map"))), said };
 }
 
 function sentence({ text, location }: Message): string {
@@ -64,33 +83,3 @@ function sentence({ text, location }: Message): string {
 const BUILT_IN = new Set(
   "assert async_hooks buffer child_process cluster crypto dgram dns events fs http http2 https inspector module net os path perf_hooks process readline stream tls tty url util v8 vm worker_threads zlib".split(" "),
 );
-
-interface SourceMap {
-  sources: string[];
-  mappings: string;
-}
-
-/** The lines of the user's own files. Lines count from 1, and the bundle begins in the second one. */
-function positions(project: Project, { sources, mappings }: SourceMap): Positions {
-  const files = sources.map((source) => relative(project.dir, join(project.dir, "out", source)).split(sep).join("/"));
-  const isOwn = sources.map((source, index) => {
-    const path = join(project.dir, "out", source);
-    const name = files[index]!;
-    return !path.startsWith(SDK) && !/(^|\/)node_modules\//.test(name) && !name.startsWith(`${project.generated}/`) && !name.includes("stead:");
-  });
-  const entries: [number, number, number, number][] = [];
-  decode(mappings).forEach((segments, line) => {
-    for (const [column, source = 0, sourceLine = 0] of segments) {
-      const place: [number, number] = isOwn[source] ? [source, sourceLine + 1] : [0, 0];
-      const last = entries.at(-1);
-      if (last && last[0] === line + 2 && last[2] === place[0] && last[3] === place[1]) continue;
-      entries.push([line + 2, column, ...place]);
-    }
-  });
-  // Only the names that are used.
-  const used = [...new Set(entries.filter((entry) => entry[3] > 0).map((entry) => entry[2]))];
-  return {
-    files: used.map((source) => files[source]!),
-    entries: entries.map(([line, column, source, sourceLine]) => [line, column, Math.max(0, used.indexOf(source)), sourceLine]),
-  };
-}

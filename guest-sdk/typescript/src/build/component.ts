@@ -84,8 +84,13 @@ export function withMemory(component: Uint8Array, module: Module, memory: Uint8A
     else if (id === DATA_COUNT) add(id, Uint8Array.from(toLeb(data.length)));
     else add(id, content);
   }
+  return withModule(component, module, Buffer.concat(parts));
+}
+
+/** The component with another module in the place of one. */
+export function withModule(component: Uint8Array, module: Module, other: Uint8Array): Uint8Array {
   // `changed` takes the place of the bytes from `begin` to `end`.
-  let changed: Uint8Array = Buffer.concat(parts);
+  let changed = other;
   let { begin, end } = module;
   for (const length of module.lengths.toReversed()) {
     const sectionEnd = length.end + length.value;

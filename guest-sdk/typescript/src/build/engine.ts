@@ -1,21 +1,23 @@
 // Makes a component of a script, without compiling anything.
 //
 // dist/engine.wasm is a component in which QuickJS waits for a script. Here its module runs in Node and evaluates the script.
-// The component that is written differs from engine.wasm only in the contents of its memory. So all components of one version of
-// the SDK have the same code, which a host has to compile only once.
+// The component that is written differs from engine.wasm only in the contents of its memory, and in the libraries that it uses. So
+// all components of one version of the SDK have the same code, which a host has to compile only once.
 
 import { readFileSync, writeSync } from "node:fs";
 import type { Positions } from "../guest/stack.js";
 import { framesOf } from "../guest/stack.js";
-import { modules, withMemory, withSection } from "./component.js";
+import { type Module, modules, withMemory, withModule, withSection } from "./component.js";
 import { Failure } from "./failure.js";
 
 const CONTRACT = "0.1.0";
 /** The stack is at the beginning of the memory. */
 const STACK_BYTES = 512 * 1024;
+/** Their modules follow that of the engine, in the order of engine/build.rs. */
+const LIBRARIES = ["stead:library/text", "stead:library/crypto", "stead:library/intl"];
 
 export function evaluate(script: string, positions: Positions, unused: readonly string[], sdk: string): Uint8Array {
-  const component = readFileSync(new URL("../engine.wasm", import.meta.url));
+  const component = withLibraries(readFileSync(new URL("../engine.wasm", import.meta.url)), script);
   const { exports, memory, heapBase, printed, put } = link(component);
   let isLoaded: unknown;
   try {
@@ -35,6 +37,19 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
   return withSection(withSection(built, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk);
 }
 
+/** Puts the libraries that a script names in their places. */
+function withLibraries(component: Uint8Array, script: string): Uint8Array {
+  for (const library of LIBRARIES.filter((library) => script.includes(library))) {
+    const file = new URL(`../libraries/${library.split("/")[1]}.wasm`, import.meta.url);
+    component = withModule(component, placeOf(component, library), readFileSync(file));
+  }
+  return component;
+}
+
+function placeOf(component: Uint8Array, library: string): Module {
+  return modules(component)[LIBRARIES.indexOf(library) + 1]!;
+}
+
 /** A component whose module runs in this process. Of the host's functions it has only those that print, and those that it is given. */
 export interface Linked {
   /** The functions of the contract, with values as the component model lowers them. */
@@ -47,11 +62,15 @@ export interface Linked {
 }
 
 export function link(component: Uint8Array, given: Record<string, (at: number) => unknown> = {}): Linked {
-  const { begin, end } = modules(component)[0]!;
-  const module = new WebAssembly.Module(component.slice(begin, end));
+  const compile = ({ begin, end }: Module) => new WebAssembly.Module(component.slice(begin, end));
+  const module = compile(modules(component)[0]!);
   const printed: string[] = [];
   const imports: WebAssembly.Imports = {};
   for (const { module: from, name } of WebAssembly.Module.imports(module)) {
+    if (LIBRARIES.includes(from)) {
+      imports[from] ??= new WebAssembly.Instance(compile(placeOf(component, from))).exports;
+      continue;
+    }
     (imports[from] ??= {})[name] = (at: number, length: number) => {
       if (name === "[resource-new]instance") return at;
       if (given[name]) return given[name](at);

@@ -14,7 +14,6 @@ import { refuseFloatingWaits } from "./floating.js";
 import { generate, readDescriptors, write } from "./generate.js";
 import { load, startLoader, type Task } from "./loading.js";
 import { readProject } from "./project.js";
-import { treeOf } from "./syntax.js";
 import { startTypecheck } from "./typecheck.js";
 import { refuseUnsentCalls } from "./unsent.js";
 import { uses } from "./uses.js";
@@ -42,7 +41,8 @@ async function main(): Promise<void> {
   const { project, set } = writeTypes(descriptors);
   const bundled = bundle(project);
   const component = bundled.then(async (parts) => {
-    const tree = treeOf(parts.code);
+    const { tree } = parts;
+    for (const warning of parts.warnings) console.error(`warning: ${warning}`);
     refuseFloatingWaits(parts, tree);
     refuseUnsentCalls(parts, tree);
     const methods = set.file.flatMap((file) => file.service.flatMap((service) => service.method.map(({ name }) => name)));

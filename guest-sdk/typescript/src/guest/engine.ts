@@ -13,6 +13,8 @@ export interface Engine extends Codec {
   readonly host: Host;
   print(text: string): void;
   printError(text: string): void;
+  /** The build puts a library into the component if its name is in the bundle. */
+  library(name: `stead:library/${string}`, values: readonly (string | Uint8Array)[]): Uint8Array<ArrayBuffer>;
   /** Follows from the seed of the running command, or else from one of the host. */
   random(): number;
   useAmbient(sources: Sources | undefined): void;

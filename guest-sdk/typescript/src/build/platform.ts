@@ -1,0 +1,59 @@
+// Chooses the parts of `../platform` that a bundle needs, so that a module contains no others.
+
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { runInNewContext } from "node:vm";
+import type { Plugin } from "esbuild";
+import type { Provided } from "../platform/provided.js";
+import type { References } from "./references.js";
+
+const PLATFORM = fileURLToPath(new URL("../platform", import.meta.url));
+
+/** The entry of a bundle imports this before the user's code. */
+export const PLATFORM_MODULE = "stead:platform";
+
+export async function readParts(): Promise<Provided[]> {
+  const lists = readdirSync(PLATFORM).sort().map((folder) => join(PLATFORM, folder, "provided.js")).filter(existsSync);
+  const read = await Promise.all(lists.map((list) => import(pathToFileURL(list).href)));
+  return read.flatMap(({ PROVIDED }) => PROVIDED as Provided[]);
+}
+
+export function isNeeded({ globals = [], members = [] }: Provided, found: References): boolean {
+  const isGlobal = (name: string): boolean => found.globals.has(name) || found.possibleGlobals.has(name);
+  return globals.some(isGlobal) || members.some((name) => found.members.has(name));
+}
+
+/** Makes `PLATFORM_MODULE`. */
+export function platform(all: readonly Provided[], chosen: ReadonlySet<Provided>): Plugin {
+  const parts = all.filter((part) => chosen.has(part));
+  const loaders = parts.map(({ module, globals = [] }) => `[${JSON.stringify(globals)}, () => require(${JSON.stringify(`./${module}`)})]`);
+  const others = all.flatMap((part) => (chosen.has(part) ? [] : (part.globals ?? [])));
+  const contents = `import { provide, withhold } from "../guest/globals.js";
+withhold("${others.join(" ")}");
+${parts.length > 0 ? `provide([${loaders.join()}]);` : ""}`;
+  return {
+    name: "platform",
+    setup(build) {
+      build.onResolve({ filter: /^stead:platform$/ }, () => ({ path: "platform", namespace: "stead" }));
+      build.onLoad({ filter: /^platform$/, namespace: "stead" }, () => ({ contents, resolveDir: PLATFORM }));
+    },
+  };
+}
+
+/** What servers have beyond the language. The build's own Node.js may be older than some of them. */
+const OF_SERVERS = ["WebAssembly", "SharedArrayBuffer", "Atomics", "WebSocket", "EventSource", "BroadcastChannel", "Temporal", "require", "__dirname", "__filename"];
+
+/** The engine has these without a part. */
+const OF_THE_ENGINE = ["console", "performance", "queueMicrotask", "atob", "btoa"];
+
+/** One for each global of Node.js to which the code refers, and which a function does not have. */
+export function warnings(all: readonly Provided[], found: References): string[] {
+  const ofTheLanguage = new Set<string>(runInNewContext("Object.getOwnPropertyNames(globalThis)"));
+  const wanted = new Set([...Object.getOwnPropertyNames(globalThis).filter((name) => !ofTheLanguage.has(name)), ...OF_SERVERS]);
+  const present = new Set([...OF_THE_ENGINE, ...all.flatMap(({ globals = [] }) => globals)]);
+  return [...found.globals]
+    .filter(([name]) => wanted.has(name) && !present.has(name))
+    .map(([name, owner]) => `${owner} refers to ${name}, which a function does not have: using it throws a ReferenceError`)
+    .sort();
+}

@@ -1,0 +1,140 @@
+// Finds the globals and the properties to which the code of a bundle refers.
+
+import type { AnyNode } from "acorn";
+import { within } from "./syntax.js";
+
+const GLOBAL_OBJECTS = new Set(["globalThis", "self", "window", "global"]);
+
+export interface References {
+  /** Each with the first owner whose code refers to it. */
+  globals: Map<string, string>;
+  /** Properties and strings of owners that pass the global object around, so any of them may be a global. */
+  possibleGlobals: Set<string>;
+  members: Set<string>;
+}
+
+interface Owner {
+  words: Set<string>;
+  passesGlobalObject: boolean;
+}
+
+/** `ownerOf` names the package or the file of a node, or nothing if it does not count. */
+export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | undefined): References {
+  const found: References = { globals: new Map(), possibleGlobals: new Set(), members: new Set() };
+  const owners = new Map<string, Owner>();
+  const declared = new Set<string>();
+  const variables: [name: string, owner: string][] = [];
+  /** Identifiers that a parent, which is visited before them, has dealt with. */
+  const taken = new Set<AnyNode | null | undefined>();
+  const add = (name: string, owner: string): void => void (found.globals.has(name) || found.globals.set(name, owner));
+
+  for (const node of within(tree)) {
+    if (taken.delete(node)) continue;
+    for (const pattern of declaredBy(node)) for (const name of namesIn(pattern)) declared.add(name);
+    for (const label of labelsOf(node)) taken.add(label);
+    const [object, keys] = readBy(node);
+    const isWord = node.type === "Identifier" || (node.type === "Literal" && typeof node.value === "string");
+    const name = isWord || keys.length > 0 || object ? ownerOf(node) : undefined;
+    if (name === undefined) continue;
+    let owner = owners.get(name);
+    if (!owner) owners.set(name, (owner = { words: new Set(), passesGlobalObject: false }));
+
+    for (const key of keys) {
+      found.members.add(key);
+      owner.words.add(key);
+    }
+    if (object?.type === "Identifier" && GLOBAL_OBJECTS.has(object.name)) {
+      taken.add(object);
+      variables.push([object.name, name]);
+      for (const key of keys) add(key, name);
+    }
+    if (node.type === "Literal") owner.words.add(String(node.value));
+    if (node.type !== "Identifier") continue;
+    variables.push([node.name, name]);
+    owner.passesGlobalObject ||= GLOBAL_OBJECTS.has(node.name);
+  }
+
+  // esbuild renames every variable that has the name of a global in use, so no scopes need to be followed.
+  for (const [name, owner] of variables) if (!declared.has(name)) add(name, owner);
+  for (const { words, passesGlobalObject } of owners.values()) {
+    if (passesGlobalObject) for (const word of words) found.possibleGlobals.add(word);
+  }
+  return found;
+}
+
+/** The properties that a node reads by name, and the object if nothing else is done with it. */
+function readBy(node: AnyNode): [object: AnyNode | undefined, keys: string[]] {
+  switch (node.type) {
+    case "MemberExpression": {
+      const key = keyOf(node.property, node.computed);
+      return key === undefined ? [undefined, []] : [node.object, [key]];
+    }
+    case "BinaryExpression": {
+      const key = node.operator === "in" ? keyOf(node.left, true) : undefined;
+      return key === undefined ? [undefined, []] : [node.right, [key]];
+    }
+    case "UnaryExpression":
+      return [node.operator === "typeof" ? node.argument : undefined, []];
+    case "ObjectPattern":
+      return [undefined, node.properties.flatMap((part) => (part.type === "Property" ? (keyOf(part.key, part.computed) ?? []) : []))];
+    default:
+      return [undefined, []];
+  }
+}
+
+function keyOf(key: AnyNode, isComputed: boolean): string | undefined {
+  if (key.type === "Literal") return String(key.value);
+  return key.type === "Identifier" && !isComputed ? key.name : undefined;
+}
+
+/** The children of a node that look like variables, and are none. */
+function labelsOf(node: AnyNode): (AnyNode | null | undefined)[] {
+  switch (node.type) {
+    case "MemberExpression":
+      return node.computed ? [] : [node.property];
+    case "Property":
+    case "MethodDefinition":
+    case "PropertyDefinition":
+      return node.computed ? [] : [node.key];
+    case "LabeledStatement":
+    case "BreakStatement":
+    case "ContinueStatement":
+      return [node.label];
+    default:
+      return [];
+  }
+}
+
+function declaredBy(node: AnyNode): (AnyNode | null | undefined)[] {
+  switch (node.type) {
+    case "FunctionDeclaration":
+    case "FunctionExpression":
+    case "ArrowFunctionExpression":
+      return [node.id, ...node.params];
+    case "VariableDeclarator":
+    case "ClassDeclaration":
+    case "ClassExpression":
+      return [node.id];
+    case "CatchClause":
+      return [node.param];
+    default:
+      return [];
+  }
+}
+
+function namesIn(pattern: AnyNode | null | undefined): string[] {
+  switch (pattern?.type) {
+    case "Identifier":
+      return [pattern.name];
+    case "ObjectPattern":
+      return pattern.properties.flatMap((part) => namesIn(part.type === "Property" ? part.value : part));
+    case "ArrayPattern":
+      return pattern.elements.flatMap(namesIn);
+    case "AssignmentPattern":
+      return namesIn(pattern.left);
+    case "RestElement":
+      return namesIn(pattern.argument);
+    default:
+      return [];
+  }
+}
