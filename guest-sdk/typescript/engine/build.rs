@@ -5,7 +5,7 @@ fn main() {
     println!("cargo::rerun-if-changed=wasi.wit");
     println!("cargo::rustc-link-arg=--component-type={dir}/wasi.wit");
     println!("cargo::rerun-if-changed=library.wat");
-    for library in ["text", "crypto", "intl"] {
+    for library in ["text", "crypto", "intl", "zones", "collator"] {
         println!("cargo::rustc-link-arg=--adapt=stead:library/{library}={dir}/library.wat");
     }
 }

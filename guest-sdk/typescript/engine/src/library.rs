@@ -29,6 +29,8 @@ pub fn call([name, values]: &[Value; 2]) -> Js<Value> {
         "stead:library/text" => library!(text, "stead:library/text"),
         "stead:library/crypto" => library!(crypto, "stead:library/crypto"),
         "stead:library/intl" => library!(intl, "stead:library/intl"),
+        "stead:library/zones" => library!(zones, "stead:library/zones"),
+        "stead:library/collator" => library!(collator, "stead:library/collator"),
         name => return Err(js::type_error(&format!("there is no {name}"))),
     };
     // All are read first, so that an error leaves nothing in the library.

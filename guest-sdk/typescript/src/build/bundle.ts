@@ -27,9 +27,9 @@ export async function bundle(project: Project): Promise<Bundle> {
     const { code, sources, said } = await join(project, platform(parts, chosen));
     const tree = treeOf(code);
     const found = references(tree, (node) => sources.ownerOf(node));
-    const further = parts.filter((part) => !chosen.has(part) && isNeeded(part, found));
-    if (further.length === 0) return { code, tree, positions: sources.positions(), warnings: [...said, ...warnings(parts, found)] };
-    for (const part of further) chosen.add(part);
+    const before = chosen.size;
+    for (const part of parts) if (isNeeded(part, found, chosen)) chosen.add(part);
+    if (chosen.size === before) return { code, tree, positions: sources.positions(), warnings: [...said, ...warnings(parts, found)] };
   }
 }
 

@@ -9,12 +9,13 @@ import type { Positions } from "../guest/stack.js";
 import { framesOf } from "../guest/stack.js";
 import { type Module, modules, withMemory, withModule, withSection } from "./component.js";
 import { Failure } from "./failure.js";
+import { readLibrary } from "./library.js";
 
 const CONTRACT = "0.1.0";
 /** The stack is at the beginning of the memory. */
 const STACK_BYTES = 512 * 1024;
 /** Their modules follow that of the engine, in the order of engine/build.rs. */
-const LIBRARIES = ["stead:library/text", "stead:library/crypto", "stead:library/intl"];
+const LIBRARIES = ["text", "crypto", "intl", "zones", "collator"].map((name) => `stead:library/${name}`);
 
 export function evaluate(script: string, positions: Positions, unused: readonly string[], sdk: string): Uint8Array {
   const component = withLibraries(readFileSync(new URL("../engine.wasm", import.meta.url)), script);
@@ -40,8 +41,7 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
 /** Puts the libraries that a script names in their places. */
 function withLibraries(component: Uint8Array, script: string): Uint8Array {
   for (const library of LIBRARIES.filter((library) => script.includes(library))) {
-    const file = new URL(`../libraries/${library.split("/")[1]}.wasm`, import.meta.url);
-    component = withModule(component, placeOf(component, library), readFileSync(file));
+    component = withModule(component, placeOf(component, library), readLibrary(library.split("/")[1]!));
   }
   return component;
 }

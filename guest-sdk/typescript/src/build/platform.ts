@@ -19,9 +19,11 @@ export async function readParts(): Promise<Provided[]> {
   return read.flatMap(({ PROVIDED }) => PROVIDED as Provided[]);
 }
 
-export function isNeeded({ globals = [], members = [] }: Provided, found: References): boolean {
+export function isNeeded(part: Provided, found: References, chosen: ReadonlySet<Provided>): boolean {
+  const { globals = [], members = [], words = [] } = part;
+  if (part.with && ![...chosen].some(({ module }) => module === part.with)) return false;
   const isGlobal = (name: string): boolean => found.globals.has(name) || found.possibleGlobals.has(name);
-  return globals.some(isGlobal) || members.some((name) => found.members.has(name));
+  return globals.some(isGlobal) || members.some((name) => found.members.has(name)) || words.some((word) => found.words.has(word));
 }
 
 /** Makes `PLATFORM_MODULE`. */

@@ -1,6 +1,7 @@
 // Finds the globals and the properties to which the code of a bundle refers.
 
 import type { AnyNode } from "acorn";
+import { PLATFORM_OWNER } from "./sources.js";
 import { within } from "./syntax.js";
 
 const GLOBAL_OBJECTS = new Set(["globalThis", "self", "window", "global"]);
@@ -11,6 +12,8 @@ export interface References {
   /** Properties and strings of owners that pass the global object around, so any of them may be a global. */
   possibleGlobals: Set<string>;
   members: Set<string>;
+  /** Names and strings outside the platform. */
+  words: Set<string>;
 }
 
 interface Owner {
@@ -20,7 +23,7 @@ interface Owner {
 
 /** `ownerOf` names the package or the file of a node, or nothing if it does not count. */
 export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | undefined): References {
-  const found: References = { globals: new Map(), possibleGlobals: new Set(), members: new Set() };
+  const found: References = { globals: new Map(), possibleGlobals: new Set(), members: new Set(), words: new Set() };
   const owners = new Map<string, Owner>();
   const declared = new Set<string>();
   const variables: [name: string, owner: string][] = [];
@@ -29,6 +32,10 @@ export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | u
   const add = (name: string, owner: string): void => void (found.globals.has(name) || found.globals.set(name, owner));
 
   for (const node of within(tree)) {
+    if (node.type === "Identifier" || node.type === "Literal") {
+      const owner = ownerOf(node);
+      if (owner !== undefined && owner !== PLATFORM_OWNER) found.words.add(keyOf(node, false)!);
+    }
     if (taken.delete(node)) continue;
     for (const pattern of declaredBy(node)) for (const name of namesIn(pattern)) declared.add(name);
     for (const label of labelsOf(node)) taken.add(label);

@@ -10,6 +10,8 @@ import type { Project } from "./project.js";
 const SDK = fileURLToPath(new URL("..", import.meta.url));
 const PLATFORM = join(SDK, "platform", sep);
 
+export const PLATFORM_OWNER = "@stead/sdk";
+
 interface Source {
   /** Relative to the project. */
   name: string;
@@ -61,7 +63,7 @@ export class Sources {
 
 function sourceAt(project: Project, path: string): Source {
   const name = relative(project.dir, path).split(sep).join("/");
-  if (path.startsWith(PLATFORM)) return { name, isOwn: false, owner: "@stead/sdk" };
+  if (path.startsWith(PLATFORM)) return { name, isOwn: false, owner: PLATFORM_OWNER };
   if (path.startsWith(SDK) || name.startsWith(`${project.generated}/`) || name.includes("stead:")) return { name, isOwn: false, owner: undefined };
   const inPackage = /^(?:.*\/)?node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(name)?.[1];
   return { name, isOwn: !inPackage, owner: inPackage ? `the package ${inPackage}` : name };
