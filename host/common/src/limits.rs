@@ -267,7 +267,7 @@ pub const INSTANCES_AT_ONCE_MAX: usize = 1_000;
 pub const IDLE_INSTANCE_BYTES_MAX: usize = 8 * MIB;
 pub const GUEST_TABLES_MAX: usize = 8;
 pub const GUEST_TABLE_ELEMENTS_MAX: usize = 20_000;
-pub const GUEST_MEMORIES_MAX: usize = 4;
+pub const GUEST_MEMORIES_MAX: usize = 8;
 pub const GUEST_CORE_INSTANCES_MAX: usize = 64;
 pub const GUEST_RESOURCES_MAX: usize = 1_000;
 /// Entities in one WebAssembly instance.
