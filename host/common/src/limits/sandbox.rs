@@ -14,6 +14,9 @@ pub const GUEST_FOOTPRINT_INCLUDED_BYTES: usize = 4 * KIB;
 pub const GUEST_HANDLES_FEW: usize = 64;
 /// Initial data of a memory from this size on is an image, whose pages all instances share.
 pub const IMAGE_BYTES_MIN: usize = 4 * MIB;
+/// An image with the gaps in its data, by itself and as a multiple of that data.
+pub const IMAGE_SPAN_BYTES_MAX: usize = 512 * MIB;
+pub const IMAGE_SPAN_FACTOR_MAX: usize = 16;
 /// The pages of an image that an instance has written are counted again when it has run for so many times as long as
 /// the last count took, or for the second limit.
 pub const IMAGE_COUNT_REST: u32 = 50;
