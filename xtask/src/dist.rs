@@ -105,7 +105,7 @@ fn pack(stead: &Path, platforms: &[Platform], release: bool) -> anyhow::Result<(
         if let Some(architecture) =
             platform.debian().filter(|_| tools::runs("dpkg-deb", "--version"))
         {
-            step("debian", || archive::deb(&contents, architecture))?;
+            step("debian", || archive::deb(&contents, architecture, release))?;
         }
     }
     fs::remove_dir_all(work).context("the working files cannot be removed")

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::languages::typescript;
 use crate::test::skips;
 use crate::{steps, tools};
 
@@ -13,9 +14,16 @@ pub fn check() -> anyhow::Result<()> {
     let Some(program) = find_or_install()? else {
         return skips::skipped("licences", "they need `cargo install cargo-deny`, or micromamba");
     };
-    let mut deny = Command::new(program);
-    deny.args(["--workspace", "check", "licenses", "bans", "sources"]).current_dir(tools::root());
-    steps::run("licences", "cargo deny", "licences and sources are in order", &mut deny)?;
+    steps::long("licences", "cargo deny", "licences and sources are in order", || {
+        let root = tools::root().to_path_buf();
+        [root.clone()].into_iter().chain(typescript::workspaces()).try_for_each(|workspace| {
+            let mut deny = Command::new(&program);
+            deny.args(["--workspace", "check", "--allow", "license-exception-not-encountered"]);
+            deny.args(["--allow", "license-not-encountered", "--config"])
+                .arg(root.join("deny.toml"));
+            tools::run(deny.args(["licenses", "bans", "sources"]).current_dir(workspace))
+        })
+    })?;
     steps::detail(
         "Security advisories are no part of these checks, because their database is on GitHub: run \
          `cargo deny --workspace check advisories` before a release.",

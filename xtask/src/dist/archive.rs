@@ -22,7 +22,7 @@ pub fn tar(contents: &Contents) -> anyhow::Result<PathBuf> {
 }
 
 /// With the unit for systemd, which is not enabled, and completions.
-pub fn deb(contents: &Contents, architecture: &str) -> anyhow::Result<PathBuf> {
+pub fn deb(contents: &Contents, architecture: &str, release: bool) -> anyhow::Result<PathBuf> {
     let folder = contents.work.join("deb");
     install(&contents.binary, &folder.join("usr/bin/stead"))?;
     install(&tools::root().join("LICENSE"), &folder.join("usr/share/doc/stead/copyright"))?;
@@ -43,7 +43,8 @@ pub fn deb(contents: &Contents, architecture: &str) -> anyhow::Result<PathBuf> {
     write(&folder.join("DEBIAN/control"), &control)?;
     let path = dir().join(format!("stead_{VERSION}_{architecture}.deb"));
     let mut build = Command::new("dpkg-deb");
-    tools::output(build.args(["--root-owner-group", "-Zgzip", "--build"]).arg(folder).arg(&path))?;
+    build.args(["--root-owner-group", "-Zgzip", if release { "-z9" } else { "-z1" }]);
+    tools::output(build.arg("--build").arg(folder).arg(&path))?;
     Ok(path)
 }
 

@@ -57,14 +57,19 @@ pub fn install() -> anyhow::Result<()> {
     steps::short("typescript", "compiled the TypeScript SDK", |_| npm(&["run", "build"]))
 }
 
-/// Checks the engine, which is no member of the workspace. With `--release` it shares the compiled QuickJS with the
-/// build of the SDK.
+/// The SDK's own workspaces in Rust.
+pub fn workspaces() -> [PathBuf; 2] {
+    ["engine", "libraries"].map(|folder| sdk().join(folder))
+}
+
+/// Checks the [`workspaces`]. With `--release` it shares the compiled QuickJS with the build of the SDK.
 pub fn check() -> anyhow::Result<()> {
     tools::ensure_clang()?;
     steps::long("typescript", "cargo fmt and clippy", "the engine's source is in order", || {
         let clippy = ["clippy", "--release", "--locked", "--", "--deny", "warnings"];
-        [&["fmt", "--check"][..], &clippy].into_iter().try_for_each(|arguments| {
-            tools::run(cargo::cargo(arguments).current_dir(sdk().join("engine")))
+        workspaces().iter().try_for_each(|workspace| {
+            tools::run(cargo::cargo(&["fmt", "--all", "--check"]).current_dir(workspace))?;
+            tools::run(cargo::cargo(&clippy).current_dir(workspace))
         })
     })
 }
