@@ -15,6 +15,7 @@ import { treeOf } from "./syntax.js";
 export interface Bundle {
   code: string;
   tree: AnyNode;
+  sources: Sources;
   positions: Positions;
   warnings: string[];
 }
@@ -29,7 +30,7 @@ export async function bundle(project: Project): Promise<Bundle> {
     const found = references(tree, (node) => sources.ownerOf(node));
     const before = chosen.size;
     for (const part of parts) if (isNeeded(part, found, chosen)) chosen.add(part);
-    if (chosen.size === before) return { code, tree, positions: sources.positions(), warnings: [...said, ...warnings(parts, found)] };
+    if (chosen.size === before) return { code, tree, sources, positions: sources.positions(), warnings: [...said, ...warnings(parts, found)] };
   }
 }
 
