@@ -1,6 +1,6 @@
 // Finds the globals and the properties to which the code of a bundle refers.
 
-import type { AnyNode } from "acorn";
+import type { AnyNode, NewExpression } from "acorn";
 import { PLATFORM_OWNER } from "./sources.js";
 import { within } from "./syntax.js";
 
@@ -14,6 +14,8 @@ export interface References {
   members: Set<string>;
   /** Names and strings outside the platform. */
   words: Set<string>;
+  /** Each `new` with its first argument: `Map()`, `TextDecoder("utf-8")`, or `TextDecoder(?)` if that is no literal. */
+  constructions: Set<string>;
 }
 
 interface Owner {
@@ -23,7 +25,7 @@ interface Owner {
 
 /** `ownerOf` names the package or the file of a node, or nothing if it does not count. */
 export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | undefined): References {
-  const found: References = { globals: new Map(), possibleGlobals: new Set(), members: new Set(), words: new Set() };
+  const found: References = { globals: new Map(), possibleGlobals: new Set(), members: new Set(), words: new Set(), constructions: new Set() };
   const owners = new Map<string, Owner>();
   const declared = new Set<string>();
   const variables: [name: string, owner: string][] = [];
@@ -36,6 +38,7 @@ export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | u
       const owner = ownerOf(node);
       if (owner !== undefined && owner !== PLATFORM_OWNER) found.words.add(keyOf(node, false)!);
     }
+    if (node.type === "NewExpression") found.constructions.add(constructionOf(node));
     if (taken.delete(node)) continue;
     for (const pattern of declaredBy(node)) for (const name of namesIn(pattern)) declared.add(name);
     for (const label of labelsOf(node)) taken.add(label);
@@ -58,7 +61,8 @@ export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | u
     if (node.type === "Literal") owner.words.add(String(node.value));
     if (node.type !== "Identifier") continue;
     variables.push([node.name, name]);
-    owner.passesGlobalObject ||= GLOBAL_OBJECTS.has(node.name);
+    // The platform names each global that it uses.
+    owner.passesGlobalObject ||= name !== PLATFORM_OWNER && GLOBAL_OBJECTS.has(node.name);
   }
 
   // esbuild renames every variable that has the name of a global in use, so no scopes need to be followed.
@@ -87,6 +91,13 @@ function readBy(node: AnyNode): [object: AnyNode | undefined, keys: string[]] {
     default:
       return [undefined, []];
   }
+}
+
+function constructionOf({ callee, arguments: [first] }: NewExpression): string {
+  const name = callee.type === "MemberExpression" ? keyOf(callee.property, callee.computed) : keyOf(callee, false);
+  const argument = !first ? "" : first.type === "Literal" ? `"${first.value}"` : "?";
+  // esbuild numbers the variables that have the same name.
+  return `${name?.replace(/\d+$/, "")}(${argument})`;
 }
 
 function keyOf(key: AnyNode, isComputed: boolean): string | undefined {

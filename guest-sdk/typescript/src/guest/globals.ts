@@ -27,7 +27,9 @@ function define(name: string, value: unknown): void {
   Object.defineProperty(globalThis, name, { value, writable: true, configurable: true });
 }
 
+/** A global of the engine stays: a part that extends it reads it while it is loaded. */
 function defineGetter(name: string, get: () => unknown): void {
+  if (name in globalThis) return;
   Object.defineProperty(globalThis, name, { get, set: (value) => define(name, value), configurable: true });
 }
 

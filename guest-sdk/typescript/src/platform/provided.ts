@@ -10,6 +10,8 @@ export interface Provided {
   readonly members?: readonly string[];
   /** Keys, properties or strings in code outside the platform, such as the name of an option. */
   readonly words?: readonly string[];
+  /** It is loaded if one of `References.constructions` matches. */
+  readonly constructions?: RegExp;
   /** It is never loaded without this other module. */
   readonly with?: string;
 }
