@@ -40,6 +40,8 @@ export function picture(state: object, fieldSizeMax = Infinity): Picture {
       if (value instanceof ArrayBuffer) return visit(path, new Uint8Array(value));
       if (value instanceof DataView) return visit(path, value.buffer);
       if (ArrayBuffer.isView(value)) return value.byteLength <= left && add(path, `[${String(value)}]`);
+      const contents = contentsOf(value);
+      if (contents !== undefined) return add(path, contents);
       within.push(value);
       for (const [inner, part] of partsOf(path, value)) if (!visit(inner, part)) return false;
       within.pop();
@@ -54,6 +56,13 @@ export function picture(state: object, fieldSizeMax = Infinity): Picture {
     }
   }
   return all;
+}
+
+/** What these objects of the web platform mean. Their private fields have caches, which reading them changes. */
+function contentsOf(value: object): string | undefined {
+  const kind = (value as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag];
+  if (kind === "URL" || kind === "URLSearchParams") return `${kind}(${shown(String(value))})`;
+  return kind === "Headers" ? `${kind}(${JSON.stringify([...(value as Iterable<unknown>)])})` : undefined;
 }
 
 function* partsOf(path: string, value: object): Generator<[string, unknown], void> {
