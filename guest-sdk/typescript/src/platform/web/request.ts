@@ -1,0 +1,129 @@
+import { AbortSignal } from "./abort.js";
+import { Body, extract, type Message } from "./body.js";
+import { copyOf, Headers } from "./headers.js";
+import { dictionary, expose, INSPECT, isObject, oneOf, required } from "./idl.js";
+import { TOKEN } from "./mime.js";
+
+/** The options with a fixed choice of values. The first is the default. Only `redirect` matters outside a browser. */
+const CHOICES = {
+  mode: ["cors", "same-origin", "no-cors"],
+  credentials: ["same-origin", "omit", "include"],
+  cache: ["default", "no-store", "reload", "no-cache", "force-cache", "only-if-cached"],
+  redirect: ["follow", "error", "manual"],
+  priority: ["auto", "high", "low"],
+  duplex: ["half"],
+  referrerPolicy: [
+    "",
+    "no-referrer",
+    "no-referrer-when-downgrade",
+    "same-origin",
+    "origin",
+    "strict-origin",
+    "origin-when-cross-origin",
+    "strict-origin-when-cross-origin",
+    "unsafe-url",
+  ],
+};
+type Choice = keyof typeof CHOICES;
+
+const DEFAULTS = {
+  ...(Object.fromEntries(Object.entries(CHOICES).map(([name, [first]]) => [name, first])) as Record<Choice, string>),
+  method: "GET",
+  referrer: "about:client",
+  integrity: "",
+  keepalive: false,
+  destination: "",
+  isReloadNavigation: false,
+  isHistoryNavigation: false,
+};
+
+type State = Message & typeof DEFAULTS & { url: string; followed: globalThis.AbortSignal | null };
+
+export let stateOf: (request: Request) => State;
+
+function urlOf(input: unknown): URL {
+  const text = `${input}`;
+  try {
+    return new URL(text);
+  } catch (cause) {
+    throw new TypeError(`Failed to parse URL from ${text}`, { cause });
+  }
+}
+
+function methodOf(value: unknown): string {
+  const method = `${value}`;
+  if (!TOKEN.test(method)) throw new TypeError(`${JSON.stringify(method)} is no HTTP method`);
+  if (/^(CONNECT|TRACE|TRACK)$/i.test(method)) throw new TypeError(`fetch does not support the method ${method}`);
+  return /^(DELETE|GET|HEAD|OPTIONS|POST|PUT)$/i.test(method) ? method.toUpperCase() : method;
+}
+
+function stateFrom(input: unknown, init: Partial<RequestInit & Record<Choice, unknown>>): State {
+  const source = input instanceof Request ? stateOf(input) : undefined;
+  const url = source ? undefined : urlOf(input);
+  if (url?.username || url?.password) throw new TypeError("a Request cannot have a URL with credentials: send the header authorization");
+  const { body = null, headers, method, signal, referrer, integrity, keepalive } = init;
+  const state: State = { ...DEFAULTS, url: url?.href ?? "", followed: null, content: null, ...source, headers: new Headers(headers === undefined ? source?.headers : headers) };
+  if (source && Object.values(init).some((value) => value !== undefined)) Object.assign(state, { referrer: DEFAULTS.referrer, referrerPolicy: "" });
+  for (const name of Object.keys(CHOICES) as Choice[]) {
+    if (init[name] !== undefined) state[name] = oneOf(init[name], CHOICES[name], `the option ${name}`);
+  }
+  if (init.window !== undefined && init.window !== null) throw new TypeError("the option window must be null");
+  if (method !== undefined) state.method = methodOf(method);
+  if (referrer !== undefined) state.referrer = `${referrer}` && urlOf(referrer).href;
+  if (integrity !== undefined) state.integrity = `${integrity}`;
+  if (keepalive !== undefined) state.keepalive = Boolean(keepalive);
+  if (signal !== undefined) state.followed = signal;
+  if (signal !== undefined && signal !== null && !(isObject(signal) && "aborted" in signal)) throw new TypeError("the option signal must be an AbortSignal");
+  if (state.cache === "only-if-cached" && state.mode !== "same-origin") throw new TypeError('the cache "only-if-cached" needs the mode "same-origin"');
+  if (state.mode === "no-cors" && !/^(GET|HEAD|POST)$/.test(state.method)) throw new TypeError(`the mode "no-cors" does not allow ${state.method}`);
+  if ((body !== null || state.content) && /^(GET|HEAD)$/.test(state.method)) throw new TypeError("Request with GET/HEAD method cannot have body.");
+  state.content = body === null ? (state.content?.move() ?? null) : extract(body, state.headers);
+  if (body !== null && !state.content!.bytes) {
+    if (init.duplex === undefined) throw new TypeError('a Request whose body is a stream needs the option duplex: "half"');
+    if (state.keepalive) throw new TypeError("a Request whose body is a stream cannot have the option keepalive");
+  }
+  return state;
+}
+
+export class Request extends Body {
+  readonly #state: State;
+  #signal: AbortSignal | undefined;
+
+  static {
+    stateOf = (request) => request.#state;
+    for (const name of [...Object.keys(DEFAULTS).filter((key) => key !== "priority"), "url"] as (keyof State)[]) {
+      Object.defineProperty(this.prototype, name, {
+        configurable: true,
+        get(this: Request) {
+          return this.#state[name];
+        },
+      });
+    }
+  }
+
+  constructor(input: unknown, init: RequestInit | undefined = undefined) {
+    required(arguments.length, 1, "Request");
+    const state = stateFrom(input, dictionary(init, "the options of a Request"));
+    super(state);
+    this.#state = state;
+  }
+
+  get signal(): AbortSignal {
+    const { followed } = this.#state;
+    // A package may bring signals of its own.
+    if (followed && !(followed instanceof AbortSignal)) return followed as never;
+    return (this.#signal ??= AbortSignal.any(followed ? [followed] : []));
+  }
+
+  clone(): Request {
+    const { url, headers, content } = this.#state;
+    const copy = new Request(url);
+    Object.assign(copy.#state, this.#state, { headers: copyOf(headers), content: content?.copy() ?? null });
+    return copy;
+  }
+
+  [INSPECT](): string {
+    return `Request { method: "${this.#state.method}", url: ${JSON.stringify(this.#state.url)} }`;
+  }
+}
+expose(Request, "Request");

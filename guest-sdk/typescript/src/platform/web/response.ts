@@ -1,0 +1,95 @@
+import { utf8 } from "#codec";
+import { Body, Content, extract, type Message } from "./body.js";
+import { copyOf, freeze, Headers } from "./headers.js";
+import { dictionary, expose, INSPECT, required } from "./idl.js";
+import { NULL_BODY, REDIRECTS } from "./statuses.js";
+
+interface State extends Message {
+  type: ResponseType;
+  url: string;
+  redirected: boolean;
+  status: number;
+  statusText: string;
+}
+
+/** A response that its constructor would not make. */
+export let responseWith: (state: Partial<State>) => Response;
+
+export class Response extends Body {
+  readonly #state: State;
+
+  static {
+    responseWith = (state) => {
+      const response = new Response();
+      Object.assign(response.#state, state);
+      return response;
+    };
+  }
+
+  constructor(body: unknown = null, init: ResponseInit | undefined = undefined) {
+    const { headers, status = 200, statusText = "" } = dictionary(init, "the options of a Response");
+    const state: State = { type: "default", url: "", redirected: false, status: status & 0xffff, statusText: `${statusText}`, headers: new Headers(headers), content: null };
+    if (state.status < 200 || state.status > 599) throw new RangeError(`the status of a Response must be 200 to 599, not ${status}`);
+    if (!/^[\t -~\x80-\xff]*$/.test(state.statusText)) throw new TypeError("the statusText of a Response has a character that HTTP forbids");
+    if (body !== null) {
+      if (NULL_BODY.includes(state.status)) throw new TypeError(`a Response with the status ${state.status} cannot have a body`);
+      state.content = extract(body, state.headers);
+    }
+    super(state);
+    this.#state = state;
+  }
+
+  static error(): Response {
+    return responseWith({ type: "error", status: 0, headers: freeze(new Headers()) });
+  }
+
+  static redirect(url: string | URL, status = 302): Response {
+    required(arguments.length, 1, "Response.redirect");
+    const location = new URL(url).href;
+    if (!REDIRECTS.includes(status & 0xffff)) throw new RangeError(`${status} is no status of a redirect`);
+    return responseWith({ status: status & 0xffff, headers: freeze(new Headers({ location })) });
+  }
+
+  static json(data: unknown, init: ResponseInit | undefined = undefined): Response {
+    const text = JSON.stringify(data) as string | undefined;
+    if (text === undefined) throw new TypeError("Value is not JSON serializable");
+    const response = new Response(new Uint8Array(), init);
+    response.#state.content = new Content(utf8(text));
+    if (!response.headers.has("content-type")) response.headers.set("content-type", "application/json");
+    return response;
+  }
+
+  get type(): ResponseType {
+    return this.#state.type;
+  }
+
+  get url(): string {
+    return this.#state.url;
+  }
+
+  get redirected(): boolean {
+    return this.#state.redirected;
+  }
+
+  get status(): number {
+    return this.#state.status;
+  }
+
+  get ok(): boolean {
+    return this.#state.status >= 200 && this.#state.status < 300;
+  }
+
+  get statusText(): string {
+    return this.#state.statusText;
+  }
+
+  clone(): Response {
+    const { headers, content } = this.#state;
+    return responseWith({ ...this.#state, headers: copyOf(headers), content: content?.copy() ?? null });
+  }
+
+  [INSPECT](): string {
+    return `Response { status: ${this.status}, url: ${JSON.stringify(this.url)} }`;
+  }
+}
+expose(Response, "Response");

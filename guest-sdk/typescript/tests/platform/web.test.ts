@@ -1,0 +1,3 @@
+import { sameAsNode } from "./harness.js";
+
+await sameAsNode(new URL("./web/cases.js", import.meta.url));
