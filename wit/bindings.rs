@@ -1717,8 +1717,8 @@ pub mod stead {
                 ///
                 /// - `memory-max-mib` (1 to 1024, default 64) limits the linear memory of one instance.
                 /// - `deadline-ms` (1 to 60000, default 1000) limits the time of one call into the instance. For an
-                ///   action the time starts again with each call of a function in `calls`, and waiting does not
-                ///   count.
+                ///   action the time starts again with each call of a function in `calls` or `http` and of
+                ///   `tasks.wait`, and waiting does not count.
                 ///
                 /// For entities, `share` (1 to 1000, default 1) is the number of entities that may live in one
                 /// component instance: the host calls the constructor once for each. They share the memory limit
@@ -3084,6 +3084,1998 @@ pub mod stead {
                         unreachable!()
                     }
                     wit_import1(ptr0.cast_mut(), len0);
+                }
+            }
+        }
+        /// What `calls` does, for an action that does several things at once. Each `start` function returns at once,
+        /// and the host works on the task while the action runs on. `wait` returns the results. In an entity or a
+        /// view, a call of these functions is a trap.
+        ///
+        /// An action has at most 16,384 tasks whose results it has not taken, and the host holds at most 64 MiB for
+        /// them. Beyond that, `start` returns RESOURCE_EXHAUSTED (8). When `handle` returns, the host cancels all
+        /// tasks and closes all bodies.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod tasks {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type Target = super::super::super::stead::function::types::Call;
+            pub type MetadataEntry = super::super::super::stead::function::types::MetadataEntry;
+            pub type Rejection = super::super::super::stead::function::types::Rejection;
+            pub type Gone = super::super::super::stead::function::calls::Gone;
+            pub type Response = super::super::super::stead::function::calls::Response;
+            /// Never 0. A later call in the same instance gets other numbers.
+            pub type Task = u32;
+            /// As `response` of `http`.
+            #[derive(Clone)]
+            pub struct HttpResponse {
+                pub status: u16,
+                pub headers: _rt::Vec<MetadataEntry>,
+                /// Empty after `requests.start-open`.
+                pub body: _rt::Vec<u8>,
+            }
+            impl ::core::fmt::Debug for HttpResponse {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("HttpResponse")
+                        .field("status", &self.status)
+                        .field("headers", &self.headers)
+                        .field("body", &self.body)
+                        .finish()
+                }
+            }
+            /// The result of a task. It is what the function of `calls` or `http` would have returned.
+            #[derive(Clone)]
+            pub enum Finished {
+                Called(Result<_rt::Vec<u8>, Rejection>),
+                Slept(Result<(), Gone>),
+                Received(Result<Option<_rt::Vec<u8>>, Gone>),
+                Sent(Result<(), Gone>),
+                /// Of `requests.start-fetch` and `requests.start-open`.
+                Responded(Result<HttpResponse, Rejection>),
+                /// Of `requests.start-read`: 1 byte to 64 KiB, or none at the end of the body.
+                Read(Result<Option<_rt::Vec<u8>>, Rejection>),
+            }
+            impl ::core::fmt::Debug for Finished {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    match self {
+                        Finished::Called(e) => {
+                            f.debug_tuple("Finished::Called").field(e).finish()
+                        }
+                        Finished::Slept(e) => {
+                            f.debug_tuple("Finished::Slept").field(e).finish()
+                        }
+                        Finished::Received(e) => {
+                            f.debug_tuple("Finished::Received").field(e).finish()
+                        }
+                        Finished::Sent(e) => {
+                            f.debug_tuple("Finished::Sent").field(e).finish()
+                        }
+                        Finished::Responded(e) => {
+                            f.debug_tuple("Finished::Responded").field(e).finish()
+                        }
+                        Finished::Read(e) => {
+                            f.debug_tuple("Finished::Read").field(e).finish()
+                        }
+                    }
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// 128 calls of an action run at once, and the others wait for their turn. Calls to the same entity run one
+            /// after the other, in the order in which they were started.
+            #[allow(async_fn_in_trait)]
+            pub fn start_call(target: &Target) -> Result<Task, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let super::super::super::stead::function::types::Call {
+                        service: service0,
+                        method: method0,
+                        payload: payload0,
+                        metadata: metadata0,
+                    } = target;
+                    let vec1 = service0;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec2 = method0;
+                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                    let len2 = vec2.len();
+                    let vec3 = payload0;
+                    let ptr3 = vec3.as_ptr().cast::<u8>();
+                    let len3 = vec3.len();
+                    let vec7 = metadata0;
+                    let len7 = vec7.len();
+                    let layout7 = _rt::alloc::Layout::from_size_align(
+                            vec7.len() * (4 * ::core::mem::size_of::<*const u8>()),
+                            ::core::mem::size_of::<*const u8>(),
+                        )
+                        .unwrap();
+                    let (result7, _cleanup7) = wit_bindgen::rt::Cleanup::new(layout7);
+                    for (i, e) in vec7.into_iter().enumerate() {
+                        let base = result7
+                            .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            let super::super::super::stead::function::types::MetadataEntry {
+                                name: name4,
+                                value: value4,
+                            } = e;
+                            let vec5 = name4;
+                            let ptr5 = vec5.as_ptr().cast::<u8>();
+                            let len5 = vec5.len();
+                            *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len5;
+                            *base.add(0).cast::<*mut u8>() = ptr5.cast_mut();
+                            let vec6 = value4;
+                            let ptr6 = vec6.as_ptr().cast::<u8>();
+                            let len6 = vec6.len();
+                            *base
+                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len6;
+                            *base
+                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>() = ptr6.cast_mut();
+                        }
+                    }
+                    let ptr8 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/tasks@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-call"]
+                        fn wit_import9(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import9(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import9(
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2.cast_mut(),
+                        len2,
+                        ptr3.cast_mut(),
+                        len3,
+                        result7,
+                        len7,
+                        ptr8,
+                    );
+                    let l10 = i32::from(*ptr8.add(0).cast::<u8>());
+                    let result25 = match l10 {
+                        0 => {
+                            let e = {
+                                let l11 = *ptr8
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l11 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l12 = *ptr8
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l13 = *ptr8
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l14 = *ptr8
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len15 = l14;
+                                let bytes15 = _rt::Vec::from_raw_parts(
+                                    l13.cast(),
+                                    len15,
+                                    len15,
+                                );
+                                let l16 = *ptr8
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l17 = *ptr8
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base24 = l16;
+                                let len24 = l17;
+                                let mut result24 = _rt::Vec::with_capacity(len24);
+                                for i in 0..len24 {
+                                    let base = base24
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e24 = {
+                                        let l18 = *base.add(0).cast::<*mut u8>();
+                                        let l19 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len20 = l19;
+                                        let bytes20 = _rt::Vec::from_raw_parts(
+                                            l18.cast(),
+                                            len20,
+                                            len20,
+                                        );
+                                        let l21 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l22 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len23 = l22;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes20),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l21.cast(), len23, len23)),
+                                        }
+                                    };
+                                    result24.push(e24);
+                                }
+                                _rt::cabi_dealloc(
+                                    base24,
+                                    len24 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l12 as u32,
+                                    message: _rt::string_lift(bytes15),
+                                    details: result24,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result25
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            #[allow(async_fn_in_trait)]
+            pub fn start_sleep(milliseconds: u64) -> Result<Task, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/tasks@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-sleep"]
+                        fn wit_import1(_: i64, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: i64, _: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(_rt::as_i64(&milliseconds), ptr0);
+                    let l2 = i32::from(*ptr0.add(0).cast::<u8>());
+                    let result17 = match l2 {
+                        0 => {
+                            let e = {
+                                let l3 = *ptr0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l3 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l4 = *ptr0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l5 = *ptr0
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l6 = *ptr0
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len7 = l6;
+                                let bytes7 = _rt::Vec::from_raw_parts(
+                                    l5.cast(),
+                                    len7,
+                                    len7,
+                                );
+                                let l8 = *ptr0
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l9 = *ptr0
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base16 = l8;
+                                let len16 = l9;
+                                let mut result16 = _rt::Vec::with_capacity(len16);
+                                for i in 0..len16 {
+                                    let base = base16
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e16 = {
+                                        let l10 = *base.add(0).cast::<*mut u8>();
+                                        let l11 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len12 = l11;
+                                        let bytes12 = _rt::Vec::from_raw_parts(
+                                            l10.cast(),
+                                            len12,
+                                            len12,
+                                        );
+                                        let l13 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l14 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len15 = l14;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes12),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l13.cast(), len15, len15)),
+                                        }
+                                    };
+                                    result16.push(e16);
+                                }
+                                _rt::cabi_dealloc(
+                                    base16,
+                                    len16 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l4 as u32,
+                                    message: _rt::string_lift(bytes7),
+                                    details: result16,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result17
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Several of these get the messages in the order in which they were started.
+            #[allow(async_fn_in_trait)]
+            pub fn start_receive() -> Result<Task, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/tasks@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-receive"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = i32::from(*ptr0.add(0).cast::<u8>());
+                    let result17 = match l2 {
+                        0 => {
+                            let e = {
+                                let l3 = *ptr0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l3 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l4 = *ptr0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l5 = *ptr0
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l6 = *ptr0
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len7 = l6;
+                                let bytes7 = _rt::Vec::from_raw_parts(
+                                    l5.cast(),
+                                    len7,
+                                    len7,
+                                );
+                                let l8 = *ptr0
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l9 = *ptr0
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base16 = l8;
+                                let len16 = l9;
+                                let mut result16 = _rt::Vec::with_capacity(len16);
+                                for i in 0..len16 {
+                                    let base = base16
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e16 = {
+                                        let l10 = *base.add(0).cast::<*mut u8>();
+                                        let l11 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len12 = l11;
+                                        let bytes12 = _rt::Vec::from_raw_parts(
+                                            l10.cast(),
+                                            len12,
+                                            len12,
+                                        );
+                                        let l13 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l14 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len15 = l14;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes12),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l13.cast(), len15, len15)),
+                                        }
+                                    };
+                                    result16.push(e16);
+                                }
+                                _rt::cabi_dealloc(
+                                    base16,
+                                    len16 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l4 as u32,
+                                    message: _rt::string_lift(bytes7),
+                                    details: result16,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result17
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Messages leave in the order in which they were started.
+            #[allow(async_fn_in_trait)]
+            pub fn start_send(response: &Response) -> Result<Task, Rejection> {
+                unsafe {
+                    let mut cleanup_list = _rt::Vec::new();
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let super::super::super::stead::function::calls::Response {
+                        answer: answer0,
+                        effects: effects0,
+                    } = response;
+                    use super::super::super::stead::function::types::Answer as V10;
+                    let (
+                        result11_0,
+                        result11_1,
+                        result11_2,
+                        result11_3,
+                        result11_4,
+                        result11_5,
+                        result11_6,
+                        result11_7,
+                        result11_8,
+                    ) = match answer0 {
+                        V10::Reply(e) => {
+                            let vec1 = e;
+                            let ptr1 = vec1.as_ptr().cast::<u8>();
+                            let len1 = vec1.len();
+                            (
+                                0i32,
+                                ptr1.cast_mut(),
+                                len1,
+                                ::core::ptr::null_mut(),
+                                0usize,
+                                ::core::ptr::null_mut(),
+                                0usize,
+                                ::core::ptr::null_mut(),
+                                0usize,
+                            )
+                        }
+                        V10::Forward(e) => {
+                            let super::super::super::stead::function::types::Call {
+                                service: service2,
+                                method: method2,
+                                payload: payload2,
+                                metadata: metadata2,
+                            } = e;
+                            let vec3 = service2;
+                            let ptr3 = vec3.as_ptr().cast::<u8>();
+                            let len3 = vec3.len();
+                            let vec4 = method2;
+                            let ptr4 = vec4.as_ptr().cast::<u8>();
+                            let len4 = vec4.len();
+                            let vec5 = payload2;
+                            let ptr5 = vec5.as_ptr().cast::<u8>();
+                            let len5 = vec5.len();
+                            let vec9 = metadata2;
+                            let len9 = vec9.len();
+                            let layout9 = _rt::alloc::Layout::from_size_align(
+                                    vec9.len() * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                )
+                                .unwrap();
+                            let (result9, _cleanup9) = wit_bindgen::rt::Cleanup::new(
+                                layout9,
+                            );
+                            cleanup_list.extend(_cleanup9);
+                            for (i, e) in vec9.into_iter().enumerate() {
+                                let base = result9
+                                    .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                {
+                                    let super::super::super::stead::function::types::MetadataEntry {
+                                        name: name6,
+                                        value: value6,
+                                    } = e;
+                                    let vec7 = name6;
+                                    let ptr7 = vec7.as_ptr().cast::<u8>();
+                                    let len7 = vec7.len();
+                                    *base
+                                        .add(::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>() = len7;
+                                    *base.add(0).cast::<*mut u8>() = ptr7.cast_mut();
+                                    let vec8 = value6;
+                                    let ptr8 = vec8.as_ptr().cast::<u8>();
+                                    let len8 = vec8.len();
+                                    *base
+                                        .add(3 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>() = len8;
+                                    *base
+                                        .add(2 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<*mut u8>() = ptr8.cast_mut();
+                                }
+                            }
+                            (
+                                1i32,
+                                ptr3.cast_mut(),
+                                len3,
+                                ptr4.cast_mut(),
+                                len4,
+                                ptr5.cast_mut(),
+                                len5,
+                                result9,
+                                len9,
+                            )
+                        }
+                        V10::None => {
+                            (
+                                2i32,
+                                ::core::ptr::null_mut(),
+                                0usize,
+                                ::core::ptr::null_mut(),
+                                0usize,
+                                ::core::ptr::null_mut(),
+                                0usize,
+                                ::core::ptr::null_mut(),
+                                0usize,
+                            )
+                        }
+                    };
+                    let vec21 = effects0;
+                    let len21 = vec21.len();
+                    let layout21 = _rt::alloc::Layout::from_size_align(
+                            vec21.len() * (9 * ::core::mem::size_of::<*const u8>()),
+                            ::core::mem::size_of::<*const u8>(),
+                        )
+                        .unwrap();
+                    let (result21, _cleanup21) = wit_bindgen::rt::Cleanup::new(layout21);
+                    for (i, e) in vec21.into_iter().enumerate() {
+                        let base = result21
+                            .add(i * (9 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            let super::super::super::stead::function::types::Effect {
+                                call: call12,
+                                synchronous: synchronous12,
+                            } = e;
+                            let super::super::super::stead::function::types::Call {
+                                service: service13,
+                                method: method13,
+                                payload: payload13,
+                                metadata: metadata13,
+                            } = call12;
+                            let vec14 = service13;
+                            let ptr14 = vec14.as_ptr().cast::<u8>();
+                            let len14 = vec14.len();
+                            *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len14;
+                            *base.add(0).cast::<*mut u8>() = ptr14.cast_mut();
+                            let vec15 = method13;
+                            let ptr15 = vec15.as_ptr().cast::<u8>();
+                            let len15 = vec15.len();
+                            *base
+                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len15;
+                            *base
+                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>() = ptr15.cast_mut();
+                            let vec16 = payload13;
+                            let ptr16 = vec16.as_ptr().cast::<u8>();
+                            let len16 = vec16.len();
+                            *base
+                                .add(5 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len16;
+                            *base
+                                .add(4 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>() = ptr16.cast_mut();
+                            let vec20 = metadata13;
+                            let len20 = vec20.len();
+                            let layout20 = _rt::alloc::Layout::from_size_align(
+                                    vec20.len() * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                )
+                                .unwrap();
+                            let (result20, _cleanup20) = wit_bindgen::rt::Cleanup::new(
+                                layout20,
+                            );
+                            cleanup_list.extend(_cleanup20);
+                            for (i, e) in vec20.into_iter().enumerate() {
+                                let base = result20
+                                    .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                {
+                                    let super::super::super::stead::function::types::MetadataEntry {
+                                        name: name17,
+                                        value: value17,
+                                    } = e;
+                                    let vec18 = name17;
+                                    let ptr18 = vec18.as_ptr().cast::<u8>();
+                                    let len18 = vec18.len();
+                                    *base
+                                        .add(::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>() = len18;
+                                    *base.add(0).cast::<*mut u8>() = ptr18.cast_mut();
+                                    let vec19 = value17;
+                                    let ptr19 = vec19.as_ptr().cast::<u8>();
+                                    let len19 = vec19.len();
+                                    *base
+                                        .add(3 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>() = len19;
+                                    *base
+                                        .add(2 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<*mut u8>() = ptr19.cast_mut();
+                                }
+                            }
+                            *base
+                                .add(7 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len20;
+                            *base
+                                .add(6 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>() = result20;
+                            *base
+                                .add(8 * ::core::mem::size_of::<*const u8>())
+                                .cast::<u8>() = (match synchronous12 {
+                                true => 1,
+                                false => 0,
+                            }) as u8;
+                        }
+                    }
+                    let ptr22 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/tasks@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-send"]
+                        fn wit_import23(
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import23(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import23(
+                        result11_0,
+                        result11_1,
+                        result11_2,
+                        result11_3,
+                        result11_4,
+                        result11_5,
+                        result11_6,
+                        result11_7,
+                        result11_8,
+                        result21,
+                        len21,
+                        ptr22,
+                    );
+                    let l24 = i32::from(*ptr22.add(0).cast::<u8>());
+                    let result39 = match l24 {
+                        0 => {
+                            let e = {
+                                let l25 = *ptr22
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l25 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l26 = *ptr22
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l27 = *ptr22
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l28 = *ptr22
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len29 = l28;
+                                let bytes29 = _rt::Vec::from_raw_parts(
+                                    l27.cast(),
+                                    len29,
+                                    len29,
+                                );
+                                let l30 = *ptr22
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l31 = *ptr22
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base38 = l30;
+                                let len38 = l31;
+                                let mut result38 = _rt::Vec::with_capacity(len38);
+                                for i in 0..len38 {
+                                    let base = base38
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e38 = {
+                                        let l32 = *base.add(0).cast::<*mut u8>();
+                                        let l33 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len34 = l33;
+                                        let bytes34 = _rt::Vec::from_raw_parts(
+                                            l32.cast(),
+                                            len34,
+                                            len34,
+                                        );
+                                        let l35 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l36 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len37 = l36;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes34),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l35.cast(), len37, len37)),
+                                        }
+                                    };
+                                    result38.push(e38);
+                                }
+                                _rt::cabi_dealloc(
+                                    base38,
+                                    len38 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l26 as u32,
+                                    message: _rt::string_lift(bytes29),
+                                    details: result38,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result39
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Ends a task; `wait` will not return it. A call, a request or a message may have arrived all the same. A
+            /// cancelled receive or read loses nothing: the next one gets the data. An unknown number is ignored.
+            #[allow(async_fn_in_trait)]
+            pub fn cancel(task: Task) -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/tasks@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "cancel"]
+                        fn wit_import0(_: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32) {
+                        unreachable!()
+                    }
+                    wit_import0(_rt::as_i32(task));
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Waits for the next task that finishes. Returns none when the timeout has passed, or at once if there is
+            /// neither a timeout nor a task. With a timeout of 0 it returns a task that has finished already.
+            ///
+            /// The tasks of this interface fail when the caller's deadline passes. An action that still waits a second
+            /// later, or whose caller has gone away, is ended where it waits.
+            #[allow(async_fn_in_trait)]
+            pub fn wait(timeout_ms: Option<u32>) -> Option<(Task, Finished)> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 9 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 9
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let (result0_0, result0_1) = match timeout_ms {
+                        Some(e) => (1i32, _rt::as_i32(e)),
+                        None => (0i32, 0i32),
+                    };
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/tasks@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "wait"]
+                        fn wit_import2(_: i32, _: i32, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: i32, _: i32, _: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import2(result0_0, result0_1, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result82 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l5 = i32::from(
+                                    *ptr1
+                                        .add(2 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<u8>(),
+                                );
+                                let v81 = match l5 {
+                                    0 => {
+                                        let e81 = {
+                                            let l6 = i32::from(
+                                                *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>(),
+                                            );
+                                            match l6 {
+                                                0 => {
+                                                    let e = {
+                                                        let l7 = *ptr1
+                                                            .add(4 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l8 = *ptr1
+                                                            .add(5 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let len9 = l8;
+                                                        <_ as From<
+                                                            _rt::Vec<_>,
+                                                        >>::from(_rt::Vec::from_raw_parts(l7.cast(), len9, len9))
+                                                    };
+                                                    Ok(e)
+                                                }
+                                                1 => {
+                                                    let e = {
+                                                        let l10 = *ptr1
+                                                            .add(4 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<i32>();
+                                                        let l11 = *ptr1
+                                                            .add(5 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l12 = *ptr1
+                                                            .add(6 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let len13 = l12;
+                                                        let bytes13 = _rt::Vec::from_raw_parts(
+                                                            l11.cast(),
+                                                            len13,
+                                                            len13,
+                                                        );
+                                                        let l14 = *ptr1
+                                                            .add(7 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l15 = *ptr1
+                                                            .add(8 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let base22 = l14;
+                                                        let len22 = l15;
+                                                        let mut result22 = _rt::Vec::with_capacity(len22);
+                                                        for i in 0..len22 {
+                                                            let base = base22
+                                                                .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                                            let e22 = {
+                                                                let l16 = *base.add(0).cast::<*mut u8>();
+                                                                let l17 = *base
+                                                                    .add(::core::mem::size_of::<*const u8>())
+                                                                    .cast::<usize>();
+                                                                let len18 = l17;
+                                                                let bytes18 = _rt::Vec::from_raw_parts(
+                                                                    l16.cast(),
+                                                                    len18,
+                                                                    len18,
+                                                                );
+                                                                let l19 = *base
+                                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                                    .cast::<*mut u8>();
+                                                                let l20 = *base
+                                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                                    .cast::<usize>();
+                                                                let len21 = l20;
+                                                                super::super::super::stead::function::types::Message {
+                                                                    type_name: _rt::string_lift(bytes18),
+                                                                    data: <_ as From<
+                                                                        _rt::Vec<_>,
+                                                                    >>::from(_rt::Vec::from_raw_parts(l19.cast(), len21, len21)),
+                                                                }
+                                                            };
+                                                            result22.push(e22);
+                                                        }
+                                                        _rt::cabi_dealloc(
+                                                            base22,
+                                                            len22 * (4 * ::core::mem::size_of::<*const u8>()),
+                                                            ::core::mem::size_of::<*const u8>(),
+                                                        );
+                                                        super::super::super::stead::function::types::Rejection {
+                                                            code: l10 as u32,
+                                                            message: _rt::string_lift(bytes13),
+                                                            details: result22,
+                                                        }
+                                                    };
+                                                    Err(e)
+                                                }
+                                                _ => _rt::invalid_enum_discriminant(),
+                                            }
+                                        };
+                                        Finished::Called(e81)
+                                    }
+                                    1 => {
+                                        let e81 = {
+                                            let l23 = i32::from(
+                                                *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>(),
+                                            );
+                                            match l23 {
+                                                0 => {
+                                                    let e = ();
+                                                    Ok(e)
+                                                }
+                                                1 => {
+                                                    let e = {
+                                                        let l24 = i32::from(
+                                                            *ptr1
+                                                                .add(1 + 3 * ::core::mem::size_of::<*const u8>())
+                                                                .cast::<u8>(),
+                                                        );
+                                                        use super::super::super::stead::function::calls::Gone as V25;
+                                                        let v25 = match l24 {
+                                                            0 => V25::Cancelled,
+                                                            n => {
+                                                                debug_assert_eq!(n, 1, "invalid enum discriminant");
+                                                                V25::DeadlineExceeded
+                                                            }
+                                                        };
+                                                        v25
+                                                    };
+                                                    Err(e)
+                                                }
+                                                _ => _rt::invalid_enum_discriminant(),
+                                            }
+                                        };
+                                        Finished::Slept(e81)
+                                    }
+                                    2 => {
+                                        let e81 = {
+                                            let l26 = i32::from(
+                                                *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>(),
+                                            );
+                                            match l26 {
+                                                0 => {
+                                                    let e = {
+                                                        let l27 = i32::from(
+                                                            *ptr1
+                                                                .add(4 * ::core::mem::size_of::<*const u8>())
+                                                                .cast::<u8>(),
+                                                        );
+                                                        match l27 {
+                                                            0 => None,
+                                                            1 => {
+                                                                let e = {
+                                                                    let l28 = *ptr1
+                                                                        .add(5 * ::core::mem::size_of::<*const u8>())
+                                                                        .cast::<*mut u8>();
+                                                                    let l29 = *ptr1
+                                                                        .add(6 * ::core::mem::size_of::<*const u8>())
+                                                                        .cast::<usize>();
+                                                                    let len30 = l29;
+                                                                    <_ as From<
+                                                                        _rt::Vec<_>,
+                                                                    >>::from(_rt::Vec::from_raw_parts(l28.cast(), len30, len30))
+                                                                };
+                                                                Some(e)
+                                                            }
+                                                            _ => _rt::invalid_enum_discriminant(),
+                                                        }
+                                                    };
+                                                    Ok(e)
+                                                }
+                                                1 => {
+                                                    let e = {
+                                                        let l31 = i32::from(
+                                                            *ptr1
+                                                                .add(4 * ::core::mem::size_of::<*const u8>())
+                                                                .cast::<u8>(),
+                                                        );
+                                                        use super::super::super::stead::function::calls::Gone as V32;
+                                                        let v32 = match l31 {
+                                                            0 => V32::Cancelled,
+                                                            n => {
+                                                                debug_assert_eq!(n, 1, "invalid enum discriminant");
+                                                                V32::DeadlineExceeded
+                                                            }
+                                                        };
+                                                        v32
+                                                    };
+                                                    Err(e)
+                                                }
+                                                _ => _rt::invalid_enum_discriminant(),
+                                            }
+                                        };
+                                        Finished::Received(e81)
+                                    }
+                                    3 => {
+                                        let e81 = {
+                                            let l33 = i32::from(
+                                                *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>(),
+                                            );
+                                            match l33 {
+                                                0 => {
+                                                    let e = ();
+                                                    Ok(e)
+                                                }
+                                                1 => {
+                                                    let e = {
+                                                        let l34 = i32::from(
+                                                            *ptr1
+                                                                .add(1 + 3 * ::core::mem::size_of::<*const u8>())
+                                                                .cast::<u8>(),
+                                                        );
+                                                        use super::super::super::stead::function::calls::Gone as V35;
+                                                        let v35 = match l34 {
+                                                            0 => V35::Cancelled,
+                                                            n => {
+                                                                debug_assert_eq!(n, 1, "invalid enum discriminant");
+                                                                V35::DeadlineExceeded
+                                                            }
+                                                        };
+                                                        v35
+                                                    };
+                                                    Err(e)
+                                                }
+                                                _ => _rt::invalid_enum_discriminant(),
+                                            }
+                                        };
+                                        Finished::Sent(e81)
+                                    }
+                                    4 => {
+                                        let e81 = {
+                                            let l36 = i32::from(
+                                                *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>(),
+                                            );
+                                            match l36 {
+                                                0 => {
+                                                    let e = {
+                                                        let l37 = i32::from(
+                                                            *ptr1
+                                                                .add(4 * ::core::mem::size_of::<*const u8>())
+                                                                .cast::<u16>(),
+                                                        );
+                                                        let l38 = *ptr1
+                                                            .add(5 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l39 = *ptr1
+                                                            .add(6 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let base46 = l38;
+                                                        let len46 = l39;
+                                                        let mut result46 = _rt::Vec::with_capacity(len46);
+                                                        for i in 0..len46 {
+                                                            let base = base46
+                                                                .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                                            let e46 = {
+                                                                let l40 = *base.add(0).cast::<*mut u8>();
+                                                                let l41 = *base
+                                                                    .add(::core::mem::size_of::<*const u8>())
+                                                                    .cast::<usize>();
+                                                                let len42 = l41;
+                                                                let bytes42 = _rt::Vec::from_raw_parts(
+                                                                    l40.cast(),
+                                                                    len42,
+                                                                    len42,
+                                                                );
+                                                                let l43 = *base
+                                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                                    .cast::<*mut u8>();
+                                                                let l44 = *base
+                                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                                    .cast::<usize>();
+                                                                let len45 = l44;
+                                                                let bytes45 = _rt::Vec::from_raw_parts(
+                                                                    l43.cast(),
+                                                                    len45,
+                                                                    len45,
+                                                                );
+                                                                super::super::super::stead::function::types::MetadataEntry {
+                                                                    name: _rt::string_lift(bytes42),
+                                                                    value: _rt::string_lift(bytes45),
+                                                                }
+                                                            };
+                                                            result46.push(e46);
+                                                        }
+                                                        _rt::cabi_dealloc(
+                                                            base46,
+                                                            len46 * (4 * ::core::mem::size_of::<*const u8>()),
+                                                            ::core::mem::size_of::<*const u8>(),
+                                                        );
+                                                        let l47 = *ptr1
+                                                            .add(7 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l48 = *ptr1
+                                                            .add(8 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let len49 = l48;
+                                                        HttpResponse {
+                                                            status: l37 as u16,
+                                                            headers: result46,
+                                                            body: <_ as From<
+                                                                _rt::Vec<_>,
+                                                            >>::from(_rt::Vec::from_raw_parts(l47.cast(), len49, len49)),
+                                                        }
+                                                    };
+                                                    Ok(e)
+                                                }
+                                                1 => {
+                                                    let e = {
+                                                        let l50 = *ptr1
+                                                            .add(4 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<i32>();
+                                                        let l51 = *ptr1
+                                                            .add(5 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l52 = *ptr1
+                                                            .add(6 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let len53 = l52;
+                                                        let bytes53 = _rt::Vec::from_raw_parts(
+                                                            l51.cast(),
+                                                            len53,
+                                                            len53,
+                                                        );
+                                                        let l54 = *ptr1
+                                                            .add(7 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l55 = *ptr1
+                                                            .add(8 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let base62 = l54;
+                                                        let len62 = l55;
+                                                        let mut result62 = _rt::Vec::with_capacity(len62);
+                                                        for i in 0..len62 {
+                                                            let base = base62
+                                                                .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                                            let e62 = {
+                                                                let l56 = *base.add(0).cast::<*mut u8>();
+                                                                let l57 = *base
+                                                                    .add(::core::mem::size_of::<*const u8>())
+                                                                    .cast::<usize>();
+                                                                let len58 = l57;
+                                                                let bytes58 = _rt::Vec::from_raw_parts(
+                                                                    l56.cast(),
+                                                                    len58,
+                                                                    len58,
+                                                                );
+                                                                let l59 = *base
+                                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                                    .cast::<*mut u8>();
+                                                                let l60 = *base
+                                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                                    .cast::<usize>();
+                                                                let len61 = l60;
+                                                                super::super::super::stead::function::types::Message {
+                                                                    type_name: _rt::string_lift(bytes58),
+                                                                    data: <_ as From<
+                                                                        _rt::Vec<_>,
+                                                                    >>::from(_rt::Vec::from_raw_parts(l59.cast(), len61, len61)),
+                                                                }
+                                                            };
+                                                            result62.push(e62);
+                                                        }
+                                                        _rt::cabi_dealloc(
+                                                            base62,
+                                                            len62 * (4 * ::core::mem::size_of::<*const u8>()),
+                                                            ::core::mem::size_of::<*const u8>(),
+                                                        );
+                                                        super::super::super::stead::function::types::Rejection {
+                                                            code: l50 as u32,
+                                                            message: _rt::string_lift(bytes53),
+                                                            details: result62,
+                                                        }
+                                                    };
+                                                    Err(e)
+                                                }
+                                                _ => _rt::invalid_enum_discriminant(),
+                                            }
+                                        };
+                                        Finished::Responded(e81)
+                                    }
+                                    n => {
+                                        debug_assert_eq!(n, 5, "invalid enum discriminant");
+                                        let e81 = {
+                                            let l63 = i32::from(
+                                                *ptr1
+                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                    .cast::<u8>(),
+                                            );
+                                            match l63 {
+                                                0 => {
+                                                    let e = {
+                                                        let l64 = i32::from(
+                                                            *ptr1
+                                                                .add(4 * ::core::mem::size_of::<*const u8>())
+                                                                .cast::<u8>(),
+                                                        );
+                                                        match l64 {
+                                                            0 => None,
+                                                            1 => {
+                                                                let e = {
+                                                                    let l65 = *ptr1
+                                                                        .add(5 * ::core::mem::size_of::<*const u8>())
+                                                                        .cast::<*mut u8>();
+                                                                    let l66 = *ptr1
+                                                                        .add(6 * ::core::mem::size_of::<*const u8>())
+                                                                        .cast::<usize>();
+                                                                    let len67 = l66;
+                                                                    <_ as From<
+                                                                        _rt::Vec<_>,
+                                                                    >>::from(_rt::Vec::from_raw_parts(l65.cast(), len67, len67))
+                                                                };
+                                                                Some(e)
+                                                            }
+                                                            _ => _rt::invalid_enum_discriminant(),
+                                                        }
+                                                    };
+                                                    Ok(e)
+                                                }
+                                                1 => {
+                                                    let e = {
+                                                        let l68 = *ptr1
+                                                            .add(4 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<i32>();
+                                                        let l69 = *ptr1
+                                                            .add(5 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l70 = *ptr1
+                                                            .add(6 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let len71 = l70;
+                                                        let bytes71 = _rt::Vec::from_raw_parts(
+                                                            l69.cast(),
+                                                            len71,
+                                                            len71,
+                                                        );
+                                                        let l72 = *ptr1
+                                                            .add(7 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<*mut u8>();
+                                                        let l73 = *ptr1
+                                                            .add(8 * ::core::mem::size_of::<*const u8>())
+                                                            .cast::<usize>();
+                                                        let base80 = l72;
+                                                        let len80 = l73;
+                                                        let mut result80 = _rt::Vec::with_capacity(len80);
+                                                        for i in 0..len80 {
+                                                            let base = base80
+                                                                .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                                            let e80 = {
+                                                                let l74 = *base.add(0).cast::<*mut u8>();
+                                                                let l75 = *base
+                                                                    .add(::core::mem::size_of::<*const u8>())
+                                                                    .cast::<usize>();
+                                                                let len76 = l75;
+                                                                let bytes76 = _rt::Vec::from_raw_parts(
+                                                                    l74.cast(),
+                                                                    len76,
+                                                                    len76,
+                                                                );
+                                                                let l77 = *base
+                                                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                                                    .cast::<*mut u8>();
+                                                                let l78 = *base
+                                                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                                                    .cast::<usize>();
+                                                                let len79 = l78;
+                                                                super::super::super::stead::function::types::Message {
+                                                                    type_name: _rt::string_lift(bytes76),
+                                                                    data: <_ as From<
+                                                                        _rt::Vec<_>,
+                                                                    >>::from(_rt::Vec::from_raw_parts(l77.cast(), len79, len79)),
+                                                                }
+                                                            };
+                                                            result80.push(e80);
+                                                        }
+                                                        _rt::cabi_dealloc(
+                                                            base80,
+                                                            len80 * (4 * ::core::mem::size_of::<*const u8>()),
+                                                            ::core::mem::size_of::<*const u8>(),
+                                                        );
+                                                        super::super::super::stead::function::types::Rejection {
+                                                            code: l68 as u32,
+                                                            message: _rt::string_lift(bytes71),
+                                                            details: result80,
+                                                        }
+                                                    };
+                                                    Err(e)
+                                                }
+                                                _ => _rt::invalid_enum_discriminant(),
+                                            }
+                                        };
+                                        Finished::Read(e81)
+                                    }
+                                };
+                                (l4 as u32, v81)
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result82
+                }
+            }
+        }
+        /// HTTP requests as `tasks`, with the grants, the limits and the errors of `http`. 128 requests of an action
+        /// are sent at once, and the others wait for their turn.
+        ///
+        /// If a request has the header `stead-decompress` and no `accept-encoding`, the host undoes a `content-encoding`
+        /// of gzip or deflate, and removes that header from the response. It does not send `stead-decompress` on.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod requests {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type Rejection = super::super::super::stead::function::types::Rejection;
+            pub type Request = super::super::super::stead::function::http::Request;
+            pub type Task = super::super::super::stead::function::tasks::Task;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Finishes with the whole response, as `http.fetch` does.
+            #[allow(async_fn_in_trait)]
+            pub fn start_fetch(request: &Request) -> Result<Task, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let super::super::super::stead::function::http::Request {
+                        method: method0,
+                        url: url0,
+                        headers: headers0,
+                        body: body0,
+                        timeout_ms: timeout_ms0,
+                    } = request;
+                    let vec1 = method0;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec2 = url0;
+                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                    let len2 = vec2.len();
+                    let vec6 = headers0;
+                    let len6 = vec6.len();
+                    let layout6 = _rt::alloc::Layout::from_size_align(
+                            vec6.len() * (4 * ::core::mem::size_of::<*const u8>()),
+                            ::core::mem::size_of::<*const u8>(),
+                        )
+                        .unwrap();
+                    let (result6, _cleanup6) = wit_bindgen::rt::Cleanup::new(layout6);
+                    for (i, e) in vec6.into_iter().enumerate() {
+                        let base = result6
+                            .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            let super::super::super::stead::function::types::MetadataEntry {
+                                name: name3,
+                                value: value3,
+                            } = e;
+                            let vec4 = name3;
+                            let ptr4 = vec4.as_ptr().cast::<u8>();
+                            let len4 = vec4.len();
+                            *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len4;
+                            *base.add(0).cast::<*mut u8>() = ptr4.cast_mut();
+                            let vec5 = value3;
+                            let ptr5 = vec5.as_ptr().cast::<u8>();
+                            let len5 = vec5.len();
+                            *base
+                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len5;
+                            *base
+                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>() = ptr5.cast_mut();
+                        }
+                    }
+                    let vec7 = body0;
+                    let ptr7 = vec7.as_ptr().cast::<u8>();
+                    let len7 = vec7.len();
+                    let (result8_0, result8_1) = match timeout_ms0 {
+                        Some(e) => (1i32, _rt::as_i32(e)),
+                        None => (0i32, 0i32),
+                    };
+                    let ptr9 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/requests@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-fetch"]
+                        fn wit_import10(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: i32,
+                            _: i32,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import10(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                        _: i32,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import10(
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2.cast_mut(),
+                        len2,
+                        result6,
+                        len6,
+                        ptr7.cast_mut(),
+                        len7,
+                        result8_0,
+                        result8_1,
+                        ptr9,
+                    );
+                    let l11 = i32::from(*ptr9.add(0).cast::<u8>());
+                    let result26 = match l11 {
+                        0 => {
+                            let e = {
+                                let l12 = *ptr9
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l12 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l13 = *ptr9
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l14 = *ptr9
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l15 = *ptr9
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len16 = l15;
+                                let bytes16 = _rt::Vec::from_raw_parts(
+                                    l14.cast(),
+                                    len16,
+                                    len16,
+                                );
+                                let l17 = *ptr9
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l18 = *ptr9
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base25 = l17;
+                                let len25 = l18;
+                                let mut result25 = _rt::Vec::with_capacity(len25);
+                                for i in 0..len25 {
+                                    let base = base25
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e25 = {
+                                        let l19 = *base.add(0).cast::<*mut u8>();
+                                        let l20 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len21 = l20;
+                                        let bytes21 = _rt::Vec::from_raw_parts(
+                                            l19.cast(),
+                                            len21,
+                                            len21,
+                                        );
+                                        let l22 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l23 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len24 = l23;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes21),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l22.cast(), len24, len24)),
+                                        }
+                                    };
+                                    result25.push(e25);
+                                }
+                                _rt::cabi_dealloc(
+                                    base25,
+                                    len25 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l13 as u32,
+                                    message: _rt::string_lift(bytes16),
+                                    details: result25,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result26
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Finishes with the head of the response. The number of the task then names the open body, which may have
+            /// any size. The host receives the body only as fast as the action reads it, and waits at most 300 s for
+            /// the head and for each piece. `timeout-ms` includes the body.
+            ///
+            /// A body is closed by its end, by an error, or by `close`. It counts among the 128 requests until the host
+            /// has received all of it; the host reads 128 KiB ahead. If 128 bodies stay unread, further requests fail.
+            #[allow(async_fn_in_trait)]
+            pub fn start_open(request: &Request) -> Result<Task, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let super::super::super::stead::function::http::Request {
+                        method: method0,
+                        url: url0,
+                        headers: headers0,
+                        body: body0,
+                        timeout_ms: timeout_ms0,
+                    } = request;
+                    let vec1 = method0;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec2 = url0;
+                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                    let len2 = vec2.len();
+                    let vec6 = headers0;
+                    let len6 = vec6.len();
+                    let layout6 = _rt::alloc::Layout::from_size_align(
+                            vec6.len() * (4 * ::core::mem::size_of::<*const u8>()),
+                            ::core::mem::size_of::<*const u8>(),
+                        )
+                        .unwrap();
+                    let (result6, _cleanup6) = wit_bindgen::rt::Cleanup::new(layout6);
+                    for (i, e) in vec6.into_iter().enumerate() {
+                        let base = result6
+                            .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            let super::super::super::stead::function::types::MetadataEntry {
+                                name: name3,
+                                value: value3,
+                            } = e;
+                            let vec4 = name3;
+                            let ptr4 = vec4.as_ptr().cast::<u8>();
+                            let len4 = vec4.len();
+                            *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len4;
+                            *base.add(0).cast::<*mut u8>() = ptr4.cast_mut();
+                            let vec5 = value3;
+                            let ptr5 = vec5.as_ptr().cast::<u8>();
+                            let len5 = vec5.len();
+                            *base
+                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len5;
+                            *base
+                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>() = ptr5.cast_mut();
+                        }
+                    }
+                    let vec7 = body0;
+                    let ptr7 = vec7.as_ptr().cast::<u8>();
+                    let len7 = vec7.len();
+                    let (result8_0, result8_1) = match timeout_ms0 {
+                        Some(e) => (1i32, _rt::as_i32(e)),
+                        None => (0i32, 0i32),
+                    };
+                    let ptr9 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/requests@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-open"]
+                        fn wit_import10(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: i32,
+                            _: i32,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import10(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                        _: i32,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import10(
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2.cast_mut(),
+                        len2,
+                        result6,
+                        len6,
+                        ptr7.cast_mut(),
+                        len7,
+                        result8_0,
+                        result8_1,
+                        ptr9,
+                    );
+                    let l11 = i32::from(*ptr9.add(0).cast::<u8>());
+                    let result26 = match l11 {
+                        0 => {
+                            let e = {
+                                let l12 = *ptr9
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l12 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l13 = *ptr9
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l14 = *ptr9
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l15 = *ptr9
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len16 = l15;
+                                let bytes16 = _rt::Vec::from_raw_parts(
+                                    l14.cast(),
+                                    len16,
+                                    len16,
+                                );
+                                let l17 = *ptr9
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l18 = *ptr9
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base25 = l17;
+                                let len25 = l18;
+                                let mut result25 = _rt::Vec::with_capacity(len25);
+                                for i in 0..len25 {
+                                    let base = base25
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e25 = {
+                                        let l19 = *base.add(0).cast::<*mut u8>();
+                                        let l20 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len21 = l20;
+                                        let bytes21 = _rt::Vec::from_raw_parts(
+                                            l19.cast(),
+                                            len21,
+                                            len21,
+                                        );
+                                        let l22 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l23 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len24 = l23;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes21),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l22.cast(), len24, len24)),
+                                        }
+                                    };
+                                    result25.push(e25);
+                                }
+                                _rt::cabi_dealloc(
+                                    base25,
+                                    len25 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l13 as u32,
+                                    message: _rt::string_lift(bytes16),
+                                    details: result25,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result26
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Reads the next piece of an open body. For any other number it returns FAILED_PRECONDITION (9).
+            #[allow(async_fn_in_trait)]
+            pub fn start_read(body: Task) -> Result<Task, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/requests@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "start-read"]
+                        fn wit_import1(_: i32, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: i32, _: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(_rt::as_i32(body), ptr0);
+                    let l2 = i32::from(*ptr0.add(0).cast::<u8>());
+                    let result17 = match l2 {
+                        0 => {
+                            let e = {
+                                let l3 = *ptr0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                l3 as u32
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l4 = *ptr0
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<i32>();
+                                let l5 = *ptr0
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l6 = *ptr0
+                                    .add(3 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len7 = l6;
+                                let bytes7 = _rt::Vec::from_raw_parts(
+                                    l5.cast(),
+                                    len7,
+                                    len7,
+                                );
+                                let l8 = *ptr0
+                                    .add(4 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l9 = *ptr0
+                                    .add(5 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base16 = l8;
+                                let len16 = l9;
+                                let mut result16 = _rt::Vec::with_capacity(len16);
+                                for i in 0..len16 {
+                                    let base = base16
+                                        .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                    let e16 = {
+                                        let l10 = *base.add(0).cast::<*mut u8>();
+                                        let l11 = *base
+                                            .add(::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len12 = l11;
+                                        let bytes12 = _rt::Vec::from_raw_parts(
+                                            l10.cast(),
+                                            len12,
+                                            len12,
+                                        );
+                                        let l13 = *base
+                                            .add(2 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<*mut u8>();
+                                        let l14 = *base
+                                            .add(3 * ::core::mem::size_of::<*const u8>())
+                                            .cast::<usize>();
+                                        let len15 = l14;
+                                        super::super::super::stead::function::types::Message {
+                                            type_name: _rt::string_lift(bytes12),
+                                            data: <_ as From<
+                                                _rt::Vec<_>,
+                                            >>::from(_rt::Vec::from_raw_parts(l13.cast(), len15, len15)),
+                                        }
+                                    };
+                                    result16.push(e16);
+                                }
+                                _rt::cabi_dealloc(
+                                    base16,
+                                    len16 * (4 * ::core::mem::size_of::<*const u8>()),
+                                    ::core::mem::size_of::<*const u8>(),
+                                );
+                                super::super::super::stead::function::types::Rejection {
+                                    code: l4 as u32,
+                                    message: _rt::string_lift(bytes7),
+                                    details: result16,
+                                }
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result17
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Closes a body and its connection. A read that waits finishes with CANCELLED (1). An unknown number is
+            /// ignored.
+            #[allow(async_fn_in_trait)]
+            pub fn close(body: Task) -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "stead:function/requests@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "close"]
+                        fn wit_import0(_: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32) {
+                        unreachable!()
+                    }
+                    wit_import0(_rt::as_i32(body));
                 }
             }
         }
@@ -7308,14 +9300,14 @@ macro_rules! __export_all_functions_impl {
         : () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:stead:function@0.1.0:all-functions:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 3375] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 4089] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xab\x19\x01A\x02\x01\
-A\"\x01B.\x01p}\x01p\0\x04\0\x05place\x03\0\x01\x01q\x04\x04time\0\0\x0creverse-\
-time\0\0\x06custom\x01x\0\x0ecustom-or-next\x01x\0\x04\0\x05clock\x03\0\x03\x01r\
-\x03\x09votes-fory\x06votersy\x04mine\x7f\x04\0\x05tally\x03\0\x05\x01@\x01\x02a\
-t\x02\0x\x04\0\x07counter\x01\x07\x01j\x01x\x01s\x01@\x02\x02at\x02\x01nx\0\x08\x04\
-\0\x0bcounter-add\x01\x09\x01@\x01\x02at\x02\0\x7f\x04\0\x04flag\x01\x0a\x01j\0\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf5\x1e\x01A\x02\x01\
+A*\x01B.\x01p}\x01p\0\x04\0\x05place\x03\0\x01\x01q\x04\x04time\0\0\x0creverse-t\
+ime\0\0\x06custom\x01x\0\x0ecustom-or-next\x01x\0\x04\0\x05clock\x03\0\x03\x01r\x03\
+\x09votes-fory\x06votersy\x04mine\x7f\x04\0\x05tally\x03\0\x05\x01@\x01\x02at\x02\
+\0x\x04\0\x07counter\x01\x07\x01j\x01x\x01s\x01@\x02\x02at\x02\x01nx\0\x08\x04\0\
+\x0bcounter-add\x01\x09\x01@\x01\x02at\x02\0\x7f\x04\0\x04flag\x01\x0a\x01j\0\x01\
 s\x01@\x01\x02at\x02\0\x0b\x04\0\x0bflag-enable\x01\x0c\x01k\0\x01@\x01\x02at\x02\
 \0\x0d\x04\0\x08register\x01\x0e\x01j\x01\x7f\x01s\x01@\x03\x02at\x02\x05value\0\
 \x05clock\x04\0\x0f\x04\0\x0cregister-set\x01\x10\x01@\x01\x02at\x02\0w\x04\0\x08\
@@ -7360,37 +9352,56 @@ s\x06\x04\0\x07request\x03\0\x07\x01r\x03\x06status{\x07headers\x04\x04body\x05\
 \0\x08response\x03\0\x09\x01j\x01\x0a\x01\x03\x01@\x01\x07request\x08\0\x0b\x04\0\
 \x05fetch\x01\x0c\x03\0\x19stead:function/http@0.1.0\x05\x08\x01B\x03\x01@\x01\x04\
 texts\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\0\x03\0\x1bstead:funct\
-ion/output@0.1.0\x05\x09\x01B\x04\x01j\0\x01s\x01@\x02\x04names\x05values\0\0\x04\
-\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dstead:function/response@0\
-.1.0\x05\x0a\x01B\x03\x01j\x01s\x01s\x01@\x01\x04names\0\0\x04\0\x03get\x01\x01\x03\
-\0\x1cstead:function/secrets@0.1.0\x05\x0b\x02\x03\0\x01\x07command\x02\x03\0\x01\
-\x07outcome\x01B\x09\x02\x03\x02\x01\x0c\x04\0\x07command\x03\0\0\x02\x03\x02\x01\
-\x0d\x04\0\x07outcome\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x09rejection\x03\0\x04\
-\x01j\x01\x03\x01\x05\x01@\x03\x07services\x09entity-ids\x07command\x01\0\x06\x04\
-\0\x06handle\x01\x07\x04\0\x1fstead:function/replicated@0.1.0\x05\x0e\x02\x03\0\x01\
-\x0bdescription\x01B\x04\x02\x03\x02\x01\x0f\x04\0\x0bdescription\x03\0\0\x01@\0\
-\0\x01\x04\0\x08describe\x01\x02\x04\0\x1estead:function/discovery@0.1.0\x05\x10\
-\x02\x03\0\x01\x07message\x01B\x19\x02\x03\x02\x01\x0c\x04\0\x07command\x03\0\0\x02\
-\x03\x02\x01\x11\x04\0\x07message\x03\0\x02\x02\x03\x02\x01\x0d\x04\0\x07outcome\
-\x03\0\x04\x02\x03\x02\x01\x04\x04\0\x09rejection\x03\0\x06\x04\0\x08instance\x03\
-\x01\x01i\x08\x01@\x02\x0bentity-types\x09entity-ids\0\x09\x04\0\x15[constructor\
-]instance\x01\x0a\x01h\x08\x01j\0\x01s\x01@\x02\x04self\x0b\x05state\x03\0\x0c\x04\
-\0\x18[method]instance.restore\x01\x0d\x01p\x03\x01@\x02\x04self\x0b\x06events\x0e\
-\0\x0c\x04\0\x16[method]instance.apply\x01\x0f\x01j\x01\x05\x01\x07\x01@\x02\x04\
-self\x0b\x07command\x01\0\x10\x04\0\x17[method]instance.handle\x01\x11\x01k\x03\x01\
-@\x01\x04self\x0b\0\x12\x04\0\x19[method]instance.snapshot\x01\x13\x04\0\x1bstea\
-d:function/entity@0.1.0\x05\x12\x01B\x0e\x02\x03\x02\x01\x05\x04\0\x06answer\x03\
-\0\0\x02\x03\x02\x01\x0c\x04\0\x07command\x03\0\x02\x02\x03\x02\x01\x03\x04\0\x06\
-effect\x03\0\x04\x02\x03\x02\x01\x04\x04\0\x09rejection\x03\0\x06\x01j\x01\x01\x01\
-\x07\x01p\x05\x01r\x02\x06answer\x08\x07effects\x09\x04\0\x0aconclusion\x03\0\x0a\
-\x01@\x02\x07services\x07command\x03\0\x0b\x04\0\x06handle\x01\x0c\x04\0\x1bstea\
-d:function/action@0.1.0\x05\x13\x02\x03\0\x01\x0cstate-change\x01B\x09\x02\x03\x02\
-\x01\x11\x04\0\x07message\x03\0\0\x02\x03\x02\x01\x14\x04\0\x0cstate-change\x03\0\
-\x02\x01k\x01\x01p\x01\x01j\x01\x03\x01s\x01@\x04\x07services\x09entity-ids\x03r\
-ow\x04\x06events\x05\0\x06\x04\0\x06update\x01\x07\x04\0\x19stead:function/view@\
-0.1.0\x05\x15\x04\0\"stead:function/all-functions@0.1.0\x04\0\x0b\x13\x01\0\x0da\
-ll-functions\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x07\
-0.254.2\x10wit-bindgen-rust\x060.60.0";
+ion/output@0.1.0\x05\x09\x02\x03\0\x02\x04gone\x02\x03\0\x02\x08response\x01B(\x02\
+\x03\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x07\x04\0\x0emetadata-e\
+ntry\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x09rejection\x03\0\x04\x02\x03\x02\x01\x0a\
+\x04\0\x04gone\x03\0\x06\x02\x03\x02\x01\x0b\x04\0\x08response\x03\0\x08\x01y\x04\
+\0\x04task\x03\0\x0a\x01p\x03\x01p}\x01r\x03\x06status{\x07headers\x0c\x04body\x0d\
+\x04\0\x0dhttp-response\x03\0\x0e\x01j\x01\x0d\x01\x05\x01j\0\x01\x07\x01k\x0d\x01\
+j\x01\x12\x01\x07\x01j\x01\x0f\x01\x05\x01j\x01\x12\x01\x05\x01q\x06\x06called\x01\
+\x10\0\x05slept\x01\x11\0\x08received\x01\x13\0\x04sent\x01\x11\0\x09responded\x01\
+\x14\0\x04read\x01\x15\0\x04\0\x08finished\x03\0\x16\x01j\x01\x0b\x01\x05\x01@\x01\
+\x06target\x01\0\x18\x04\0\x0astart-call\x01\x19\x01@\x01\x0cmillisecondsw\0\x18\
+\x04\0\x0bstart-sleep\x01\x1a\x01@\0\0\x18\x04\0\x0dstart-receive\x01\x1b\x01@\x01\
+\x08response\x09\0\x18\x04\0\x0astart-send\x01\x1c\x01@\x01\x04task\x0b\x01\0\x04\
+\0\x06cancel\x01\x1d\x01ky\x01o\x02\x0b\x17\x01k\x1f\x01@\x01\x0atimeout-ms\x1e\0\
+\x20\x04\0\x04wait\x01!\x03\0\x1astead:function/tasks@0.1.0\x05\x0c\x02\x03\0\x03\
+\x07request\x02\x03\0\x05\x04task\x01B\x0e\x02\x03\x02\x01\x04\x04\0\x09rejectio\
+n\x03\0\0\x02\x03\x02\x01\x0d\x04\0\x07request\x03\0\x02\x02\x03\x02\x01\x0e\x04\
+\0\x04task\x03\0\x04\x01j\x01\x05\x01\x01\x01@\x01\x07request\x03\0\x06\x04\0\x0b\
+start-fetch\x01\x07\x04\0\x0astart-open\x01\x07\x01@\x01\x04body\x05\0\x06\x04\0\
+\x0astart-read\x01\x08\x01@\x01\x04body\x05\x01\0\x04\0\x05close\x01\x09\x03\0\x1d\
+stead:function/requests@0.1.0\x05\x0f\x01B\x04\x01j\0\x01s\x01@\x02\x04names\x05\
+values\0\0\x04\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dstead:funct\
+ion/response@0.1.0\x05\x10\x01B\x03\x01j\x01s\x01s\x01@\x01\x04names\0\0\x04\0\x03\
+get\x01\x01\x03\0\x1cstead:function/secrets@0.1.0\x05\x11\x02\x03\0\x01\x07comma\
+nd\x02\x03\0\x01\x07outcome\x01B\x09\x02\x03\x02\x01\x12\x04\0\x07command\x03\0\0\
+\x02\x03\x02\x01\x13\x04\0\x07outcome\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x09rej\
+ection\x03\0\x04\x01j\x01\x03\x01\x05\x01@\x03\x07services\x09entity-ids\x07comm\
+and\x01\0\x06\x04\0\x06handle\x01\x07\x04\0\x1fstead:function/replicated@0.1.0\x05\
+\x14\x02\x03\0\x01\x0bdescription\x01B\x04\x02\x03\x02\x01\x15\x04\0\x0bdescript\
+ion\x03\0\0\x01@\0\0\x01\x04\0\x08describe\x01\x02\x04\0\x1estead:function/disco\
+very@0.1.0\x05\x16\x02\x03\0\x01\x07message\x01B\x19\x02\x03\x02\x01\x12\x04\0\x07\
+command\x03\0\0\x02\x03\x02\x01\x17\x04\0\x07message\x03\0\x02\x02\x03\x02\x01\x13\
+\x04\0\x07outcome\x03\0\x04\x02\x03\x02\x01\x04\x04\0\x09rejection\x03\0\x06\x04\
+\0\x08instance\x03\x01\x01i\x08\x01@\x02\x0bentity-types\x09entity-ids\0\x09\x04\
+\0\x15[constructor]instance\x01\x0a\x01h\x08\x01j\0\x01s\x01@\x02\x04self\x0b\x05\
+state\x03\0\x0c\x04\0\x18[method]instance.restore\x01\x0d\x01p\x03\x01@\x02\x04s\
+elf\x0b\x06events\x0e\0\x0c\x04\0\x16[method]instance.apply\x01\x0f\x01j\x01\x05\
+\x01\x07\x01@\x02\x04self\x0b\x07command\x01\0\x10\x04\0\x17[method]instance.han\
+dle\x01\x11\x01k\x03\x01@\x01\x04self\x0b\0\x12\x04\0\x19[method]instance.snapsh\
+ot\x01\x13\x04\0\x1bstead:function/entity@0.1.0\x05\x18\x01B\x0e\x02\x03\x02\x01\
+\x05\x04\0\x06answer\x03\0\0\x02\x03\x02\x01\x12\x04\0\x07command\x03\0\x02\x02\x03\
+\x02\x01\x03\x04\0\x06effect\x03\0\x04\x02\x03\x02\x01\x04\x04\0\x09rejection\x03\
+\0\x06\x01j\x01\x01\x01\x07\x01p\x05\x01r\x02\x06answer\x08\x07effects\x09\x04\0\
+\x0aconclusion\x03\0\x0a\x01@\x02\x07services\x07command\x03\0\x0b\x04\0\x06hand\
+le\x01\x0c\x04\0\x1bstead:function/action@0.1.0\x05\x19\x02\x03\0\x01\x0cstate-c\
+hange\x01B\x09\x02\x03\x02\x01\x17\x04\0\x07message\x03\0\0\x02\x03\x02\x01\x1a\x04\
+\0\x0cstate-change\x03\0\x02\x01k\x01\x01p\x01\x01j\x01\x03\x01s\x01@\x04\x07ser\
+vices\x09entity-ids\x03row\x04\x06events\x05\0\x06\x04\0\x06update\x01\x07\x04\0\
+\x19stead:function/view@0.1.0\x05\x1b\x04\0\"stead:function/all-functions@0.1.0\x04\
+\0\x0b\x13\x01\0\x0dall-functions\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
+\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
@@ -7403,9 +9414,9 @@ pub use __export_all_functions_impl as __export_function;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2443] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xe7\x11\x01A\x02\x01\
-A\x13\x01B.\x01p}\x01p\0\x04\0\x05place\x03\0\x01\x01q\x04\x04time\0\0\x0crevers\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3157] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb1\x17\x01A\x02\x01\
+A\x1b\x01B.\x01p}\x01p\0\x04\0\x05place\x03\0\x01\x01q\x04\x04time\0\0\x0crevers\
 e-time\0\0\x06custom\x01x\0\x0ecustom-or-next\x01x\0\x04\0\x05clock\x03\0\x03\x01\
 r\x03\x09votes-fory\x06votersy\x04mine\x7f\x04\0\x05tally\x03\0\x05\x01@\x01\x02\
 at\x02\0x\x04\0\x07counter\x01\x07\x01j\x01x\x01s\x01@\x02\x02at\x02\x01nx\0\x08\
@@ -7454,13 +9465,32 @@ s\x06\x04\0\x07request\x03\0\x07\x01r\x03\x06status{\x07headers\x04\x04body\x05\
 \0\x08response\x03\0\x09\x01j\x01\x0a\x01\x03\x01@\x01\x07request\x08\0\x0b\x04\0\
 \x05fetch\x01\x0c\x03\0\x19stead:function/http@0.1.0\x05\x08\x01B\x03\x01@\x01\x04\
 texts\x01\0\x04\0\x05print\x01\0\x04\0\x0bprint-error\x01\0\x03\0\x1bstead:funct\
-ion/output@0.1.0\x05\x09\x01B\x04\x01j\0\x01s\x01@\x02\x04names\x05values\0\0\x04\
-\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dstead:function/response@0\
-.1.0\x05\x0a\x01B\x03\x01j\x01s\x01s\x01@\x01\x04names\0\0\x04\0\x03get\x01\x01\x03\
-\0\x1cstead:function/secrets@0.1.0\x05\x0b\x04\0Bstead:function/all-functions-wi\
-th-all-of-its-exports-removed@0.1.0\x04\0\x0b3\x01\0-all-functions-with-all-of-i\
-ts-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-compon\
-ent\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+ion/output@0.1.0\x05\x09\x02\x03\0\x02\x04gone\x02\x03\0\x02\x08response\x01B(\x02\
+\x03\x02\x01\x02\x04\0\x06target\x03\0\0\x02\x03\x02\x01\x07\x04\0\x0emetadata-e\
+ntry\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x09rejection\x03\0\x04\x02\x03\x02\x01\x0a\
+\x04\0\x04gone\x03\0\x06\x02\x03\x02\x01\x0b\x04\0\x08response\x03\0\x08\x01y\x04\
+\0\x04task\x03\0\x0a\x01p\x03\x01p}\x01r\x03\x06status{\x07headers\x0c\x04body\x0d\
+\x04\0\x0dhttp-response\x03\0\x0e\x01j\x01\x0d\x01\x05\x01j\0\x01\x07\x01k\x0d\x01\
+j\x01\x12\x01\x07\x01j\x01\x0f\x01\x05\x01j\x01\x12\x01\x05\x01q\x06\x06called\x01\
+\x10\0\x05slept\x01\x11\0\x08received\x01\x13\0\x04sent\x01\x11\0\x09responded\x01\
+\x14\0\x04read\x01\x15\0\x04\0\x08finished\x03\0\x16\x01j\x01\x0b\x01\x05\x01@\x01\
+\x06target\x01\0\x18\x04\0\x0astart-call\x01\x19\x01@\x01\x0cmillisecondsw\0\x18\
+\x04\0\x0bstart-sleep\x01\x1a\x01@\0\0\x18\x04\0\x0dstart-receive\x01\x1b\x01@\x01\
+\x08response\x09\0\x18\x04\0\x0astart-send\x01\x1c\x01@\x01\x04task\x0b\x01\0\x04\
+\0\x06cancel\x01\x1d\x01ky\x01o\x02\x0b\x17\x01k\x1f\x01@\x01\x0atimeout-ms\x1e\0\
+\x20\x04\0\x04wait\x01!\x03\0\x1astead:function/tasks@0.1.0\x05\x0c\x02\x03\0\x03\
+\x07request\x02\x03\0\x05\x04task\x01B\x0e\x02\x03\x02\x01\x04\x04\0\x09rejectio\
+n\x03\0\0\x02\x03\x02\x01\x0d\x04\0\x07request\x03\0\x02\x02\x03\x02\x01\x0e\x04\
+\0\x04task\x03\0\x04\x01j\x01\x05\x01\x01\x01@\x01\x07request\x03\0\x06\x04\0\x0b\
+start-fetch\x01\x07\x04\0\x0astart-open\x01\x07\x01@\x01\x04body\x05\0\x06\x04\0\
+\x0astart-read\x01\x08\x01@\x01\x04body\x05\x01\0\x04\0\x05close\x01\x09\x03\0\x1d\
+stead:function/requests@0.1.0\x05\x0f\x01B\x04\x01j\0\x01s\x01@\x02\x04names\x05\
+values\0\0\x04\0\x06header\x01\x01\x04\0\x07trailer\x01\x01\x03\0\x1dstead:funct\
+ion/response@0.1.0\x05\x10\x01B\x03\x01j\x01s\x01s\x01@\x01\x04names\0\0\x04\0\x03\
+get\x01\x01\x03\0\x1cstead:function/secrets@0.1.0\x05\x11\x04\0Bstead:function/a\
+ll-functions-with-all-of-its-exports-removed@0.1.0\x04\0\x0b3\x01\0-all-function\
+s-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
+\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::{Family, MetricConstructor};
-use prometheus_client::metrics::gauge::Gauge;
+pub use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
@@ -148,6 +148,10 @@ metrics! {
     commands_in_flight: Gauge,
     /// Effects of actions, by the action's service and by result.
     action_effects: Family<EffectLabels, Counter>,
+    /// Calls, sleeps, requests and reads that running actions have started, and whose results they have not taken.
+    action_tasks: Gauge,
+    /// Streamed HTTP responses that the host is receiving for actions.
+    action_open_bodies: Gauge,
     /// Calls whose answers are streaming.
     streams: Gauge,
     /// Callers of live methods.

@@ -1,8 +1,8 @@
 //! An instance of a module's actions. It runs one call at a time, and serves the next one if the
 //! call ended well.
 //!
-//! If the module imports `calls`, `http` or `wasi:http`, its calls may wait, so they run on a stack of
-//! their own (a fiber). Otherwise they are as synchronous as an entity's.
+//! If the module imports `calls`, `tasks`, `http` or `wasi:http`, its calls may wait, so they run on a
+//! stack of their own (a fiber). Otherwise they are as synchronous as an entity's.
 
 use crate::bindings::action;
 use crate::component::Component;
@@ -84,7 +84,11 @@ impl ActionInstance {
             false => self.guest.call_handle(&mut self.store, service, lowered),
         };
         let answer = store::end(&mut self.store, answer);
-        self.store.data_mut().host_calls = None;
+        let data = self.store.data_mut();
+        data.host_calls = None;
+        if let Some(tasks) = data.tasks.take() {
+            data.last_task = tasks.last();
+        }
         let conclusion = convert::conclusion(answer?)?;
         self.spent = false;
         Ok(conclusion)

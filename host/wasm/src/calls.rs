@@ -47,6 +47,9 @@ pub fn add_to_linker(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
 }
 
 async fn receive(mut store: StoreContextMut<'_, StoreData>) -> wasmtime::Result<ReceiveResult> {
+    if let Some(tasks) = &mut store.data_mut().tasks {
+        tasks.stop_receiving();
+    }
     let received = host_calls(&mut store)?.receive().await;
     resume(&mut store);
     Ok((received.map(|message| message.map(Vec::from)),))
@@ -57,12 +60,8 @@ async fn send(
     response: calls::Response,
 ) -> wasmtime::Result<SendResult> {
     let (answer, effects) = convert::response(response).map_err(wasmtime::Error::new)?;
-    let metadata = store.data_mut().answer_metadata.take();
-    let host_calls = host_calls(&mut store)?;
-    if let Some(metadata) = metadata {
-        host_calls.add_metadata(*metadata);
-    }
-    let sent = host_calls.send(answer, effects).await;
+    pass_metadata_on(store.data_mut());
+    let sent = host_calls(&mut store)?.send(answer, effects).await;
     resume(&mut store);
     let sent = sent.map_err(|reason| wasmtime::Error::new(Interrupt::Malformed(reason)))?;
     Ok((sent,))
@@ -89,6 +88,14 @@ async fn sleep(
     let slept = host_calls(&mut store)?.sleep(Duration::from_millis(ms)).await;
     resume(&mut store);
     Ok((slept,))
+}
+
+/// Must come before a message is sent: the headers of the answer leave with the first one.
+pub fn pass_metadata_on(data: &mut StoreData) {
+    if let (Some(metadata), Some(host_calls)) = (data.answer_metadata.take(), &mut data.host_calls)
+    {
+        host_calls.add_metadata(*metadata);
+    }
 }
 
 /// Must come before the guest waits for the host. What it has printed can be seen meanwhile.

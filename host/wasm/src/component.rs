@@ -220,7 +220,7 @@ impl Component {
         if info.imports_wasi_http {
             data.http = Some(Box::new(Http::new(granted.clone())));
         }
-        if info.imports_http || info.imports_secrets {
+        if info.imports_calls || info.imports_http || info.imports_secrets {
             data.granted = Some(granted.clone());
         }
         store

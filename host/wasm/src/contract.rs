@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
+use stead_common::telemetry::Gauge;
 use stead_common::trace::Trace;
 use stead_common::{Code, Message, Status};
 
@@ -148,29 +149,38 @@ pub struct Timer {
     pub payload: Bytes,
 }
 
-/// The functions of the host that an action may call while it runs. A future that is dropped
-/// before it is ready MUST leave nothing half done that the caller could notice.
+/// The functions of the host that an action may call while it runs. Their futures may run side by side.
+/// One that is dropped before it is ready MUST leave nothing half done that the caller could notice.
 pub trait HostCalls: Send {
-    /// The next message of a streamed request; none at its end.
-    fn receive(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, CallerGone>>;
+    /// The next message of a streamed request; none at its end. Only one of these futures exists at a time.
+    fn receive(&mut self) -> BoxFuture<'static, Result<Option<Bytes>, CallerGone>>;
 
-    /// Starts the effects, then sends a message of a streamed answer. The outer error is the
-    /// guest's fault and ends the call.
+    /// Starts the effects, then sends a message of a streamed answer, after those of earlier calls of this
+    /// function. The outer error is the guest's fault and ends the call.
     fn send(
         &mut self,
         answer: Answer,
         effects: Vec<Effect>,
-    ) -> BoxFuture<'_, Result<Result<(), CallerGone>, String>>;
+    ) -> BoxFuture<'static, Result<Result<(), CallerGone>, String>>;
 
-    /// Calls another function.
-    fn call(&mut self, call: Call) -> BoxFuture<'_, Result<Bytes, Rejection>>;
+    /// Calls another function; an entity, after the earlier calls to it have ended.
+    fn call(&mut self, call: Call) -> BoxFuture<'static, Result<Bytes, Rejection>>;
 
     /// Waits, until the caller is gone at most.
-    fn sleep(&mut self, duration: Duration) -> BoxFuture<'_, Result<(), CallerGone>>;
+    fn sleep(&mut self, duration: Duration) -> BoxFuture<'static, Result<(), CallerGone>>;
+
+    fn gauges(&self) -> TaskGauges;
 
     /// Takes what the guest has printed since it last waited.
     fn printed(&mut self, text: String);
 
     /// Adds to the answer before its next message.
     fn add_metadata(&mut self, metadata: AnswerMetadata);
+}
+
+/// The metrics that count the tasks of an action.
+#[derive(Clone, Default)]
+pub struct TaskGauges {
+    pub tasks: Gauge,
+    pub open_bodies: Gauge,
 }

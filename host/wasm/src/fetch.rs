@@ -5,14 +5,16 @@
 
 mod inflate;
 mod request;
+pub mod streamed;
 
 use std::time::Duration;
 
+use http::response::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::BodyExt;
 use wasmtime::StoreContextMut;
 use wasmtime::component::Linker;
-use wasmtime_wasi_http::{Error, RequestOptions, WasiBody};
+use wasmtime_wasi_http::{Error, WasiBody};
 
 use crate::bindings::stead::function::http as wit;
 use crate::bindings::stead::function::types;
@@ -22,15 +24,15 @@ use crate::convert;
 use crate::failure::Interrupt;
 use crate::fetch::inflate::InflateError;
 use crate::granted::Granted;
-use crate::http::send;
+use crate::http::{Bounds, Io, send};
 use crate::store::StoreData;
 use stead_common::budget::Reservation;
-use stead_common::{Code, Origin, limits};
+use stead_common::{Code, Origin, clock, limits};
 
 /// The linker accepts 0.1.x for 0.1.0.
 const INTERFACE: &str = "stead:function/http@0.1.0";
 
-const ONLY_ACTIONS: Interrupt = Interrupt::Forbidden(
+pub const ONLY_ACTIONS: Interrupt = Interrupt::Forbidden(
     "the function sent an HTTP request, which only an action may; an entity lets an action do it, with \
      an effect or a forward",
 );
@@ -58,46 +60,92 @@ async fn fetch(
         return Err(wasmtime::Error::new(ONLY_ACTIONS));
     };
     suspend(&mut store);
-    let answer = exchange(granted, request).await;
+    let answer = whole(granted, request, Bounds::WHOLE).await;
     resume(&mut store);
     Ok((answer.map_err(convert::lower_rejection),))
 }
 
-async fn exchange(granted: Granted, request: wit::Request) -> Result<wit::Response, Rejection> {
+/// An exchange whose head has arrived.
+struct Begun {
+    head: Parts,
+    body: WasiBody,
+    io: Io,
+    server: Server,
+    wants_inflated: bool,
+    /// Covers the body of the request.
+    reservation: Reservation,
+}
+
+/// The other side of an exchange, and how long it may take for all of it.
+struct Server {
+    origin: String,
+    timeout: Option<(Duration, clock::Instant)>,
+}
+
+impl Server {
+    async fn in_time<T>(
+        &self,
+        work: impl Future<Output = Result<T, Rejection>>,
+    ) -> Result<T, Rejection> {
+        let Some((timeout, until)) = self.timeout else { return work.await };
+        tokio::time::timeout_at(until, work).await.unwrap_or_else(|_| {
+            let message = format!("{} did not answer within {timeout:?}", self.origin);
+            Err(rejection(Code::DeadlineExceeded, message))
+        })
+    }
+
+    fn damaged(&self, error: &std::io::Error) -> Rejection {
+        let message = format!("the answer of {} cannot be decompressed: {error}", self.origin);
+        rejection(Code::Unavailable, message)
+    }
+}
+
+async fn begin(
+    granted: Granted,
+    request: wit::Request,
+    bounds: Bounds,
+) -> Result<Begun, Rejection> {
     let timeout = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
     let mut reservation = Reservation::new(granted.outside.bodies.clone());
     reservation.add(request.body.len()).map_err(|_| no_room())?;
     let mut request = request::outgoing(request).map_err(invalid)?;
-    let is_inflated = inflate::take_wish(request.headers_mut());
-    let origin = Origin::of(request.uri()).map(|origin| origin.to_string()).unwrap_or_default();
-    let answered = async {
-        let sent = send(granted, request, RequestOptions::default()).await;
-        let (response, io) = sent.map_err(|error| explained(error, &origin))?;
-        let (head, body) = response.into_parts();
-        let (mut io, mut body) =
-            (Box::into_pin(io), Box::pin(read(body, &origin, &mut reservation)));
-        // When the connection has ended, what it has received is still to be read.
-        let body = tokio::select! {
-            body = &mut body => body?,
-            _ = &mut io => body.await?,
-        };
-        Ok::<_, Rejection>((head, body))
+    let wants_inflated = inflate::take_wish(request.headers_mut());
+    let server = Server {
+        origin: Origin::of(request.uri()).map(|origin| origin.to_string()).unwrap_or_default(),
+        timeout: timeout.map(|timeout| (timeout, clock::now() + timeout)),
     };
-    let (mut head, mut body) = match timeout {
-        None => answered.await?,
-        Some(timeout) => tokio::time::timeout(timeout, answered).await.unwrap_or_else(|_| {
-            let message = format!("{origin} did not answer within {timeout:?}");
-            Err(rejection(Code::DeadlineExceeded, message))
-        })?,
+    let sent = async {
+        send(granted, request, bounds).await.map_err(|error| explained(error, &server.origin))
     };
-    if is_inflated {
+    let (response, io) = server.in_time(sent).await?;
+    let (head, body) = response.into_parts();
+    Ok(Begun { head, body, io, server, wants_inflated, reservation })
+}
+
+/// Keeps the connection while the body is read. When it has ended, what it has received is still to be read.
+async fn connected<T>(io: Io, reading: impl Future<Output = T>) -> T {
+    let mut reading = Box::pin(reading);
+    tokio::select! {
+        read = &mut reading => read,
+        _ = Box::into_pin(io) => reading.await,
+    }
+}
+
+/// Sends a request and reads the whole response.
+pub async fn whole(
+    granted: Granted,
+    request: wit::Request,
+    bounds: Bounds,
+) -> Result<wit::Response, Rejection> {
+    let Begun { mut head, body, io, server, wants_inflated, mut reservation } =
+        begin(granted, request, bounds).await?;
+    let reading = connected(io, read(body, &server.origin, &mut reservation));
+    let mut body = server.in_time(reading).await?;
+    if wants_inflated {
         body = inflate::body(&mut head, body, reservation).await.map_err(|error| match error {
-            InflateError::TooLarge => explained(Error::HttpResponseBodySize(None), &origin),
+            InflateError::TooLarge => explained(Error::HttpResponseBodySize(None), &server.origin),
             InflateError::NoRoom => no_room(),
-            InflateError::Damaged(error) => {
-                let message = format!("the answer of {origin} cannot be decompressed: {error}");
-                rejection(Code::Unavailable, message)
-            }
+            InflateError::Damaged(error) => server.damaged(&error),
         })?;
     }
     let headers = entries(&head.headers)?;
@@ -175,6 +223,6 @@ fn invalid(message: String) -> Rejection {
     rejection(Code::InvalidArgument, message)
 }
 
-fn rejection(code: Code, message: String) -> Rejection {
+pub fn rejection(code: Code, message: String) -> Rejection {
     Rejection { code, message, details: Vec::new() }
 }

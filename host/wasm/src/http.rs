@@ -63,7 +63,45 @@ impl WasiHttpHooks for Granted {
         options: Option<RequestOptions>,
         _fut: Io,
     ) -> Box<dyn Future<Output = Result<(http::Response<WasiBody>, Io), Error>> + Send> {
-        Box::new(send(self.clone(), request, options.unwrap_or_default()))
+        Box::new(send(self.clone(), request, Bounds::of(options.unwrap_or_default())))
+    }
+}
+
+/// The limits of one exchange.
+#[derive(Clone, Copy)]
+pub struct Bounds {
+    /// The wait while the module has as many open requests as it may.
+    pub turn: Duration,
+    pub connect: Duration,
+    pub head: Duration,
+    pub pause: Duration,
+    pub response_bytes: usize,
+}
+
+impl Bounds {
+    pub const WHOLE: Self = Self {
+        turn: Duration::ZERO,
+        connect: limits::HTTP_TIMEOUT_MAX,
+        head: limits::HTTP_TIMEOUT_MAX,
+        pause: limits::HTTP_TIMEOUT_MAX,
+        response_bytes: limits::HTTP_BODY_BYTES_MAX,
+    };
+    /// Actions that send many requests at once would soon use up those of their module.
+    pub const WHOLE_TASK: Self = Self { turn: limits::HTTP_TIMEOUT_MAX, ..Self::WHOLE };
+    pub const STREAMED: Self = Self {
+        head: limits::HTTP_STREAM_PAUSE_MAX,
+        pause: limits::HTTP_STREAM_PAUSE_MAX,
+        response_bytes: usize::MAX,
+        ..Self::WHOLE_TASK
+    };
+
+    fn of(options: RequestOptions) -> Self {
+        Self {
+            connect: capped(options.connect_timeout),
+            head: capped(options.first_byte_timeout),
+            pause: capped(options.between_bytes_timeout),
+            ..Self::WHOLE
+        }
     }
 }
 
@@ -71,7 +109,7 @@ impl WasiHttpHooks for Granted {
 pub async fn send(
     granted: Granted,
     mut request: http::Request<WasiBody>,
-    options: RequestOptions,
+    bounds: Bounds,
 ) -> Result<(http::Response<WasiBody>, Io), Error> {
     if !granted.has_origin(request.uri()) {
         let (scheme, authority) = (request.uri().scheme_str(), url::host_and_port(request.uri()));
@@ -82,11 +120,16 @@ pub async fn send(
         );
         return Err(Error::HttpRequestDenied);
     }
-    let Ok(permit) = granted.at_once.try_acquire_owned() else {
-        return Err(Error::ConnectionLimitReached);
+    let permit = match bounds.turn.is_zero() {
+        true => granted.at_once.try_acquire_owned().ok(),
+        false => {
+            let turn = tokio::time::timeout(bounds.turn, granted.at_once.acquire_owned());
+            turn.await.ok().and_then(Result::ok)
+        }
     };
+    let Some(permit) = permit else { return Err(Error::ConnectionLimitReached) };
     let mut span = granted.place.begin_request(&mut request);
-    let sent = exchange(&granted.outside.outgoing(), request, options).await;
+    let sent = exchange(&granted.outside.outgoing(), request, bounds).await;
     match &sent {
         Ok((response, _)) => note_status(&mut span, response.status()),
         Err(error) => span.fail("unreachable", &error.to_string()),
@@ -104,17 +147,18 @@ pub async fn send(
 async fn exchange(
     outgoing: &Outgoing,
     request: http::Request<WasiBody>,
-    options: RequestOptions,
+    bounds: Bounds,
 ) -> Result<(http::Response<WasiBody>, OutgoingConnection), Error> {
     let request = bodies::of_request(request).await;
-    let connected =
-        outgoing.connect(request.uri(), HttpVersion::Http1, capped(options.connect_timeout));
+    let connected = outgoing.connect(request.uri(), HttpVersion::Http1, bounds.connect);
     let mut connection = connected.await.map_err(for_guest)?;
-    let sent = tokio::time::timeout(capped(options.first_byte_timeout), connection.send(request));
+    let sent = tokio::time::timeout(bounds.head, connection.send(request));
     let response = sent.await.map_err(|_| Error::ConnectionReadTimeout)?.map_err(for_guest)?;
-    let pause_max = capped(options.between_bytes_timeout);
     let response = response.map(|body| body.map_err(Error::Hyper).boxed_unsync());
-    Ok((response.map(|body| bodies::of_response(body, pause_max)), connection))
+    Ok((
+        response.map(|body| bodies::of_response(body, bounds.pause, bounds.response_bytes)),
+        connection,
+    ))
 }
 
 fn for_guest(error: OutgoingError) -> Error {

@@ -35,6 +35,7 @@ mod output_buffer;
 pub mod pool;
 mod pool_budget;
 pub mod replicated;
+mod requests;
 mod resident;
 mod response;
 mod sdk;
@@ -42,6 +43,7 @@ mod secrets;
 pub mod shared;
 mod slow_services;
 mod store;
+mod tasks;
 mod trail;
 pub mod twins;
 mod validate;
@@ -57,7 +59,7 @@ pub use component::Component;
 pub use contract::{
     Answer, AnswerMetadata, Call, CallerGone, Command, Conclusion, Description, Due, Effect,
     EntityType, HostCalls, InstanceLimits, Interfaces, Outcome, Rejection, Setting, StateChange,
-    Timer, TimerChange,
+    TaskGauges, Timer, TimerChange,
 };
 pub use engine::{Engine, EngineConfig};
 pub use failure::{Failure, ModuleError};
@@ -71,6 +73,7 @@ pub use resident::counts_touched_pages;
 pub use sdk::needs_newer_host;
 pub use shared::SharedInstance;
 pub use slow_services::{CallStart, SlowServices, WorkerPermit};
+pub use tasks::turn::take_turn;
 pub use trail::Trail;
 pub use twins::{TwinRecord, Twins};
 pub use validate::is_http_optional;

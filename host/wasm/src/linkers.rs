@@ -1,8 +1,8 @@
 //! The host functions that a component finds when it is linked. There are three sets:
 //!
 //! - `synchronous`: for entities, views and most actions. Nothing in it waits.
-//! - `calling`: for actions that import `calls` or `http` of `stead:function`. They wait for the host's
-//!   answers.
+//! - `calling`: for actions that import `calls`, `tasks`, `http` or `requests` of `stead:function`. They
+//!   wait for the host's answers.
 //! - `sending`: for actions that import `wasi:http`. They wait for streams and clocks too.
 //!
 //! All of them have the closed WASI and the other interfaces of `stead:function`. A component may import
@@ -15,7 +15,7 @@ use wasmtime_wasi::{WasiView, p2};
 use wasmtime_wasi_http::p2 as http;
 
 use crate::store::StoreData;
-use crate::{calls, data, fetch, output, response, secrets, wasi};
+use crate::{calls, data, fetch, output, requests, response, secrets, tasks, wasi};
 
 pub struct Linkers {
     pub synchronous: Linker<StoreData>,
@@ -32,15 +32,18 @@ impl Linkers {
         data::add_to_linker(&mut closed)?;
         response::add_to_linker(&mut closed)?;
         secrets::add_to_linker(&mut closed)?;
+        requests::add_to_linker(&mut closed)?;
 
         let mut synchronous = closed.clone();
         calls::forbid(&mut synchronous)?;
         fetch::forbid(&mut synchronous)?;
+        tasks::forbid(&mut synchronous)?;
         http::add_only_http_to_linker_sync(&mut synchronous)?;
 
         let mut calling = closed;
         calls::add_to_linker(&mut calling)?;
         fetch::add_to_linker(&mut calling)?;
+        tasks::add_to_linker(&mut calling)?;
 
         let mut sending = calling.clone();
         http::add_only_http_to_linker_async(&mut sending)?;

@@ -17,6 +17,7 @@ use crate::http::Http;
 use crate::long_calls::LongCalls;
 use crate::memory::MemoryLimiter;
 use crate::output_buffer::OutputBuffer;
+use crate::tasks::table::Tasks;
 use crate::wasi::Wasi;
 use stead_common::{limits, text};
 use stead_crdt::Edit;
@@ -32,10 +33,14 @@ pub struct StoreData {
     pub wasi: Option<Box<Wasi>>,
     /// Only for actions that may send requests by `wasi:http`.
     pub http: Option<Box<Http>>,
-    /// Only for actions that import `http` or `secrets`.
+    /// Only for actions that import `calls`, `tasks`, `http` or `secrets`.
     pub granted: Option<Granted>,
     /// Answers the calls of the action that runs.
     pub host_calls: Option<Box<dyn HostCalls>>,
+    /// What the running action has started. Dropping it cancels all of that.
+    pub tasks: Option<Box<Tasks>>,
+    /// The number of the last task of earlier calls.
+    pub last_task: u32,
     /// What the running command of a replicated entity reads and changes.
     pub edit: Option<Edit>,
     /// Headers and trailers that the running call has added to its answer.
@@ -59,6 +64,8 @@ pub fn new(
         http: None,
         granted: None,
         host_calls: None,
+        tasks: None,
+        last_task: 0,
         edit: None,
         answer_metadata: None,
         output: None,

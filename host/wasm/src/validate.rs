@@ -24,8 +24,10 @@ const CALLS: &str = "stead:function/calls@";
 const DATA: &str = "stead:function/data@";
 const HTTP: &str = "stead:function/http@";
 const OUTPUT: &str = "stead:function/output@";
+const REQUESTS: &str = "stead:function/requests@";
 const RESPONSE: &str = "stead:function/response@";
 const SECRETS: &str = "stead:function/secrets@";
+const TASKS: &str = "stead:function/tasks@";
 /// The custom section with the names of interfaces that the component imports and never calls.
 const UNUSED: &str = "stead:unused";
 /// The same for interfaces that it may never call.
@@ -38,11 +40,11 @@ const ACCEPTED: &str = "0.1.";
 pub struct ModuleInfo {
     pub interfaces: Interfaces,
     pub imports_wasi: bool,
-    /// Only actions may call these functions.
+    /// `calls` or `tasks`. Only actions may call these functions.
     pub imports_calls: bool,
     pub imports_response: bool,
-    /// Only actions may send requests, to origins that are granted: by `stead:function/http`, or by
-    /// `wasi:http`.
+    /// Only actions may send requests, to origins that are granted: by `stead:function/http` or
+    /// `requests`, or by `wasi:http`.
     pub imports_http: bool,
     pub imports_wasi_http: bool,
     pub imports_secrets: bool,
@@ -323,12 +325,15 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
         } else if http::is_http(import) {
             info.imports_wasi = true;
             info.imports_wasi_http = true;
-        } else if is(import, CALLS) {
-            info.imports_calls = is_used;
+        } else if is(import, CALLS) || is(import, TASKS) {
+            info.imports_calls |= is_used;
         } else if is(import, RESPONSE) {
             info.imports_response = is_used;
         } else if is(import, HTTP) {
-            info.imports_http = is_used;
+            info.imports_http |= is_used;
+        } else if is(import, REQUESTS) {
+            let has_no_http = names.unused.split_whitespace().any(|unused| is(unused, HTTP));
+            info.imports_http |= is_used && !has_no_http;
         } else if is(import, SECRETS) {
             info.imports_secrets = is_used;
         } else if !is(import, TYPES) && !is(import, OUTPUT) && !is(import, DATA) {

@@ -1,94 +1,88 @@
 //! What an action asks of the host while it runs.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
+use tokio::sync::Semaphore;
 
 use crate::action::{Inner, Input, Output};
+use crate::registry::Kind;
 use crate::request::Request;
-use stead_common::{Code, Status, clock, limits};
-use stead_wasm::{Answer, AnswerMetadata, Call, CallerGone, Effect, HostCalls, Rejection};
+use stead_common::{Address, Code, Status, clock, limits};
+use stead_wasm::{
+    Answer, AnswerMetadata, Call, CallerGone, Effect, HostCalls, Rejection, TaskGauges, take_turn,
+};
 
 /// The host as one call sees it.
 pub(super) struct ActionCalls {
+    call: Arc<RunningCall>,
+    /// Keeps the messages of the answer in order.
+    sending: Option<Arc<Semaphore>>,
+    /// Keeps the calls to each entity in order.
+    lanes: HashMap<Address, Arc<Semaphore>>,
+}
+
+/// What the tasks of a call share.
+pub(super) struct RunningCall {
     pub(super) actions: Arc<Inner>,
     pub(super) request: Arc<Request>,
-    pub(super) input: Option<Input>,
+    pub(super) input: tokio::sync::Mutex<Option<Input>>,
     pub(super) output: Option<Arc<Output>>,
     /// Why the stream cannot go on, for the caller; the guest learns only that it is gone.
     pub(super) broken: Arc<parking_lot::Mutex<Option<Status>>>,
 }
 
-impl HostCalls for ActionCalls {
-    fn receive(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, CallerGone>> {
-        async {
-            let Some(input) = &mut self.input else { return Ok(None) };
-            let idle = clock::now() + limits::STREAM_IDLE_MAX;
-            let until = idle.min(self.request.deadline);
-            let end = match tokio::time::timeout_at(until, input.next()).await {
-                Ok(Some(Ok(message))) => {
-                    self.actions.metrics.stream_messages_in.inc();
-                    return Ok(Some(message));
-                }
-                Err(_) if clock::now() >= self.request.deadline => {
-                    return Err(CallerGone::DeadlineExceeded);
-                }
-                Ok(None) => Ok(None),
-                Ok(Some(Err(status))) => Err(self.gone(status)),
-                Err(_) => Err(self.gone(idle_for("sent nothing"))),
-            };
-            self.input = None;
-            end
+impl ActionCalls {
+    pub(super) fn new(call: RunningCall) -> Self {
+        Self { call: Arc::new(call), sending: None, lanes: HashMap::new() }
+    }
+
+    /// None unless the call is for an entity.
+    fn lane(&mut self, call: &Call) -> Option<&Arc<Semaphore>> {
+        let live = self.call.actions.registry.live();
+        let (service, method) = live.method(&call.service, &call.method)?;
+        let key = method.key.as_ref().filter(|_| service.kind != Kind::View)?;
+        let address =
+            Address { journal: service.journal.clone(), id: key.read(&call.payload).ok()? };
+        // Before the map grows, it forgets the entities that no call waits for.
+        if self.lanes.len() == self.lanes.capacity() {
+            self.lanes.retain(|_, lane| Arc::strong_count(lane) > 1);
+            self.lanes.reserve(self.lanes.len());
         }
-        .boxed()
+        Some(self.lanes.entry(address).or_insert_with(|| Arc::new(Semaphore::new(1))))
+    }
+}
+
+impl HostCalls for ActionCalls {
+    fn receive(&mut self) -> BoxFuture<'static, Result<Option<Bytes>, CallerGone>> {
+        self.call.clone().receive().boxed()
     }
 
     fn send(
         &mut self,
         answer: Answer,
         effects: Vec<Effect>,
-    ) -> BoxFuture<'_, Result<Result<(), CallerGone>, String>> {
+    ) -> BoxFuture<'static, Result<Result<(), CallerGone>, String>> {
+        let turn = take_turn(self.sending.get_or_insert_with(|| Arc::new(Semaphore::new(1))));
+        let call = self.call.clone();
         async move {
-            let Some(output) = self.output.clone() else {
-                return Err(format!(
-                    "{} sent a message of a streamed answer, but does not stream its answer",
-                    self.request.method.path
-                ));
-            };
-            self.actions.perform(&self.request, effects).await;
-            let message = match answer {
-                Answer::None => return Ok(Ok(())),
-                Answer::Reply(reply) => reply,
-                Answer::Forward(call) => match self.actions.forward(&self.request, call).await {
-                    Ok(reply) => reply,
-                    // It ends the stream: the message that should have been there is not.
-                    Err(status) => return Ok(Err(self.gone(status))),
-                },
-            };
-            self.request.method.response.check(&message)?;
-            let until = (clock::now() + limits::STREAM_IDLE_MAX).min(self.request.deadline);
-            match tokio::time::timeout_at(until, output.send(message)).await {
-                Ok(Ok(())) => {
-                    self.actions.metrics.stream_messages_out.inc();
-                    Ok(Ok(()))
-                }
-                Ok(Err(_)) => Ok(Err(CallerGone::Cancelled)),
-                Err(_) if clock::now() >= self.request.deadline => {
-                    Ok(Err(CallerGone::DeadlineExceeded))
-                }
-                Err(_) => Ok(Err(self.gone(idle_for("read nothing")))),
-            }
+            let _turn = turn.await;
+            call.send(answer, effects).await
         }
         .boxed()
     }
 
-    fn call(&mut self, call: Call) -> BoxFuture<'_, Result<Bytes, Rejection>> {
+    fn call(&mut self, target: Call) -> BoxFuture<'static, Result<Bytes, Rejection>> {
+        let turn = OptionFuture::from(self.lane(&target).map(take_turn));
+        let call = self.call.clone();
         async move {
-            let deadline = self.request.deadline;
-            let called = self.actions.out(&self.request, call, false, deadline).await;
+            let _turn = turn.await;
+            let called =
+                call.actions.out(&call.request, target, false, call.request.deadline).await;
             called.map_err(|status| Rejection {
                 code: status.code,
                 message: status.message,
@@ -99,8 +93,8 @@ impl HostCalls for ActionCalls {
     }
 
     /// If the caller goes away, the call is dropped where it waits.
-    fn sleep(&mut self, duration: Duration) -> BoxFuture<'_, Result<(), CallerGone>> {
-        let deadline = self.request.deadline;
+    fn sleep(&mut self, duration: Duration) -> BoxFuture<'static, Result<(), CallerGone>> {
+        let deadline = self.call.request.deadline;
         let until = clock::now().checked_add(duration).filter(|until| *until < deadline);
         async move {
             // Timers are exact to a millisecond, so even nothing would take one.
@@ -112,16 +106,81 @@ impl HostCalls for ActionCalls {
         .boxed()
     }
 
+    fn gauges(&self) -> TaskGauges {
+        let metrics = &self.call.actions.metrics;
+        TaskGauges {
+            tasks: metrics.action_tasks.clone(),
+            open_bodies: metrics.action_open_bodies.clone(),
+        }
+    }
+
     fn printed(&mut self, text: String) {
-        self.request.add_output("", Some(text));
+        self.call.request.add_output("", Some(text));
     }
 
     fn add_metadata(&mut self, metadata: AnswerMetadata) {
-        self.request.add_answer_metadata(Some(Box::new(metadata)));
+        self.call.request.add_answer_metadata(Some(Box::new(metadata)));
     }
 }
 
-impl ActionCalls {
+impl RunningCall {
+    async fn receive(self: Arc<Self>) -> Result<Option<Bytes>, CallerGone> {
+        let mut input = self.input.lock().await;
+        let Some(messages) = &mut *input else { return Ok(None) };
+        let idle = clock::now() + limits::STREAM_IDLE_MAX;
+        let until = idle.min(self.request.deadline);
+        let end = match tokio::time::timeout_at(until, messages.next()).await {
+            Ok(Some(Ok(message))) => {
+                self.actions.metrics.stream_messages_in.inc();
+                return Ok(Some(message));
+            }
+            Err(_) if clock::now() >= self.request.deadline => {
+                return Err(CallerGone::DeadlineExceeded);
+            }
+            Ok(None) => Ok(None),
+            Ok(Some(Err(status))) => Err(self.gone(status)),
+            Err(_) => Err(self.gone(idle_for("sent nothing"))),
+        };
+        *input = None;
+        end
+    }
+
+    async fn send(
+        &self,
+        answer: Answer,
+        effects: Vec<Effect>,
+    ) -> Result<Result<(), CallerGone>, String> {
+        let Some(output) = &self.output else {
+            return Err(format!(
+                "{} sent a message of a streamed answer, but does not stream its answer",
+                self.request.method.path
+            ));
+        };
+        self.actions.perform(&self.request, effects).await;
+        let message = match answer {
+            Answer::None => return Ok(Ok(())),
+            Answer::Reply(reply) => reply,
+            Answer::Forward(call) => match self.actions.forward(&self.request, call).await {
+                Ok(reply) => reply,
+                // It ends the stream: the message that should have been there is not.
+                Err(status) => return Ok(Err(self.gone(status))),
+            },
+        };
+        self.request.method.response.check(&message)?;
+        let until = (clock::now() + limits::STREAM_IDLE_MAX).min(self.request.deadline);
+        match tokio::time::timeout_at(until, output.send(message)).await {
+            Ok(Ok(())) => {
+                self.actions.metrics.stream_messages_out.inc();
+                Ok(Ok(()))
+            }
+            Ok(Err(_)) => Ok(Err(CallerGone::Cancelled)),
+            Err(_) if clock::now() >= self.request.deadline => {
+                Ok(Err(CallerGone::DeadlineExceeded))
+            }
+            Err(_) => Ok(Err(self.gone(idle_for("read nothing")))),
+        }
+    }
+
     fn gone(&self, status: Status) -> CallerGone {
         let gone = match status.code {
             Code::DeadlineExceeded => CallerGone::DeadlineExceeded,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::action::host_calls::ActionCalls;
+use crate::action::host_calls::{ActionCalls, RunningCall};
 use crate::action::{Actions, Inner, Input, Output, stopping};
 use crate::entity::CrashReport;
 use crate::request::Request;
@@ -106,13 +106,13 @@ impl Inner {
         let output = output.map(Arc::new);
         let broken = Arc::new(Mutex::new(None));
         let host_calls: Option<Box<dyn HostCalls>> = match instance.waits() {
-            true => Some(Box::new(ActionCalls {
+            true => Some(Box::new(ActionCalls::new(RunningCall {
                 actions: self.clone(),
                 request: request.clone(),
-                input,
+                input: input.into(),
                 output: output.clone(),
                 broken: broken.clone(),
-            })),
+            }))),
             false => None,
         };
         let service = request.service.name.as_str();

@@ -64,11 +64,12 @@ impl Script {
 }
 
 impl HostCalls for Script {
-    fn receive(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, CallerGone>> {
-        async {
-            tokio::time::sleep(self.pause).await;
-            let message = self.messages.lock().pop_front();
-            if message.is_none() && self.never_ends {
+    fn receive(&mut self) -> BoxFuture<'static, Result<Option<Bytes>, CallerGone>> {
+        let script = self.clone();
+        async move {
+            tokio::time::sleep(script.pause).await;
+            let message = script.messages.lock().pop_front();
+            if message.is_none() && script.never_ends {
                 std::future::pending::<()>().await;
             }
             Ok(message)
@@ -80,7 +81,7 @@ impl HostCalls for Script {
         &mut self,
         answer: Answer,
         effects: Vec<Effect>,
-    ) -> BoxFuture<'_, Result<Result<(), CallerGone>, String>> {
+    ) -> BoxFuture<'static, Result<Result<(), CallerGone>, String>> {
         assert!(effects.is_empty());
         if let Answer::Reply(reply) = answer {
             if reply == "bad" {
@@ -91,7 +92,7 @@ impl HostCalls for Script {
         async { Ok(Ok(())) }.boxed()
     }
 
-    fn call(&mut self, call: Call) -> BoxFuture<'_, Result<Bytes, Rejection>> {
+    fn call(&mut self, call: Call) -> BoxFuture<'static, Result<Bytes, Rejection>> {
         let result = match &call.payload[..] {
             b"fail" => Err(Rejection {
                 code: Code::NotFound,
@@ -103,12 +104,16 @@ impl HostCalls for Script {
         async { result }.boxed()
     }
 
-    fn sleep(&mut self, duration: Duration) -> BoxFuture<'_, Result<(), CallerGone>> {
+    fn sleep(&mut self, duration: Duration) -> BoxFuture<'static, Result<(), CallerGone>> {
         async move {
             tokio::time::sleep(duration).await;
             Ok(())
         }
         .boxed()
+    }
+
+    fn gauges(&self) -> crate::TaskGauges {
+        crate::TaskGauges::default()
     }
 
     fn printed(&mut self, _text: String) {}

@@ -28,23 +28,22 @@ pub(super) async fn of_request(request: Request<WasiBody>) -> Request<OutgoingBo
             Err(_) => body,
         };
     }
-    let body = bounded(body, Error::HttpRequestBodySize);
+    let body = bounded(body, limits::HTTP_BODY_BYTES_MAX, Error::HttpRequestBodySize);
     Request::from_parts(
         head,
         body.map_err(|error| OutgoingBodyError(Box::new(error))).boxed_unsync(),
     )
 }
 
-pub(super) fn of_response(body: WasiBody, pause_max: Duration) -> WasiBody {
+pub(super) fn of_response(body: WasiBody, pause_max: Duration, bytes_max: usize) -> WasiBody {
     let frames = stream::unfold(body, move |mut body| async move {
         let frame = tokio::time::timeout(pause_max, body.frame()).await;
         Some((frame.unwrap_or(Some(Err(Error::ConnectionReadTimeout)))?, body))
     });
-    bounded(StreamBody::new(frames.fuse()).boxed_unsync(), Error::HttpResponseBodySize)
+    bounded(StreamBody::new(frames.fuse()).boxed_unsync(), bytes_max, Error::HttpResponseBodySize)
 }
 
-fn bounded(body: WasiBody, too_large: fn(Option<u64>) -> Error) -> WasiBody {
-    let most = limits::HTTP_BODY_BYTES_MAX;
+fn bounded(body: WasiBody, most: usize, too_large: fn(Option<u64>) -> Error) -> WasiBody {
     Limited::new(body, most)
         .map_err(move |error| match error.downcast::<Error>() {
             Ok(error) => *error,

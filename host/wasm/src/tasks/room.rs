@@ -1,0 +1,76 @@
+//! The memory that the host holds for the tasks of one call.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::contract::Rejection;
+use stead_common::budget::{Budget, Reservation};
+use stead_common::{Code, limits};
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Room(Arc<Mutex<Used>>);
+
+struct Used {
+    bytes: usize,
+    /// The same bytes in the budget of the node.
+    of_node: Reservation,
+}
+
+/// Bytes that count until this is dropped.
+pub struct Held {
+    room: Room,
+    bytes: usize,
+}
+
+impl Room {
+    pub fn new(of_node: Arc<Budget>) -> Self {
+        Self(Arc::new(Mutex::new(Used { bytes: 0, of_node: Reservation::new(of_node) })))
+    }
+
+    pub fn hold(&self, data_bytes: usize) -> Result<Held, Rejection> {
+        let bytes = data_bytes + limits::ACTION_TASK_OVERHEAD_BYTES;
+        let mut used = self.0.lock();
+        let (total, max) = (used.bytes + bytes, limits::ACTION_TASKS_BYTES_MAX);
+        let message = if total > max {
+            format!(
+                "the messages, requests and unread responses of this action have more than {max} bytes; \
+                 start fewer at once, and read or close each response"
+            )
+        } else if used.of_node.resize(total).is_err() {
+            "what actions are sending and receiving now is too large for the node to hold; try again later"
+                .into()
+        } else {
+            used.bytes = total;
+            return Ok(Held { room: self.clone(), bytes });
+        };
+        Err(Rejection { code: Code::ResourceExhausted, message, details: Vec::new() })
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        let used = &mut *self.room.0.lock();
+        used.bytes -= self.bytes;
+        // This fails only after a refusal, while the node is still full.
+        let _ = used.of_node.resize(used.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_count_for_the_call_and_for_the_node_until_they_are_dropped() {
+        let half = limits::ACTION_TASKS_BYTES_MAX / 2;
+        let node = Arc::new(Budget::new(limits::ACTION_TASKS_BYTES_MAX));
+        let (one, other) = (Room::new(node.clone()), Room::new(node));
+        let held = one.hold(half).expect("room");
+        assert!(one.hold(half).err().expect("refused").message.contains("of this action"));
+        assert!(other.hold(half).err().expect("refused").message.contains("for the node"));
+        drop(held);
+        other.hold(half).expect("room again");
+    }
+}

@@ -1,0 +1,260 @@
+//! The tasks of one call of an action.
+//!
+//! Calls, sleeps, sends and requests run as tasks of the runtime, so they go on while the guest computes. A
+//! receive or a read takes its data only while the guest waits, so that cancelling it loses nothing.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::sync::Semaphore;
+use tokio::task::{AbortHandle, JoinSet};
+
+use crate::bindings::stead::function::tasks::Finished;
+use crate::contract::{CallerGone, HostCalls, Rejection, TaskGauges};
+use crate::convert::lower_rejection;
+use crate::fetch::rejection;
+use crate::fetch::streamed::{Body, Requests};
+use crate::tasks::room::{Held, Room};
+use stead_common::budget::Budget;
+use stead_common::telemetry::Gauged;
+use stead_common::{Code, limits};
+
+pub type Task = u32;
+
+/// How a task of the runtime has ended.
+pub struct Ended {
+    /// The error is the guest's fault, and ends its call.
+    pub finished: Result<Finished, String>,
+    /// Of a response that is streamed.
+    pub body: Option<Body>,
+    /// Covers the result.
+    pub _held: Option<Held>,
+}
+
+impl From<Finished> for Ended {
+    fn from(finished: Finished) -> Self {
+        Self { finished: Ok(finished), body: None, _held: None }
+    }
+}
+
+pub struct Tasks {
+    last: Task,
+    /// All tasks that the guest may still wait for.
+    started: HashMap<Task, Started>,
+    running: JoinSet<(Task, Ended)>,
+    /// These get the next messages of the request.
+    receivers: VecDeque<Task>,
+    receiving: Option<BoxFuture<'static, Result<Option<Bytes>, CallerGone>>>,
+    bodies: HashMap<Task, Body>,
+    /// For each body, the reads that wait.
+    readers: BTreeMap<Task, VecDeque<Task>>,
+    /// The body that had the last turn. A fast one must not keep the others waiting.
+    last_read: Task,
+    /// Counts the polls, so that each kind of task is asked first in turn.
+    round: usize,
+    gauges: TaskGauges,
+    pub room: Room,
+    /// Bounds the calls that run.
+    pub calls: Arc<Semaphore>,
+    pub requests: Arc<Requests>,
+}
+
+struct Started {
+    work: Work,
+    _counted: Gauged,
+}
+
+enum Work {
+    Running(AbortHandle),
+    Receive,
+    Read { body: Task },
+}
+
+impl Tasks {
+    pub fn new(last: Task, of_node: Arc<Budget>, gauges: TaskGauges) -> Self {
+        let room = Room::new(of_node);
+        Self {
+            last,
+            started: HashMap::new(),
+            running: JoinSet::new(),
+            receivers: VecDeque::new(),
+            receiving: None,
+            bodies: HashMap::new(),
+            readers: BTreeMap::new(),
+            last_read: 0,
+            round: 0,
+            calls: Arc::new(Semaphore::new(limits::ACTION_TASKS_AT_ONCE_MAX)),
+            requests: Arc::new(Requests::new(room.clone(), gauges.open_bodies.clone())),
+            room,
+            gauges,
+        }
+    }
+
+    pub fn last(&self) -> Task {
+        self.last
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.started.is_empty()
+    }
+
+    /// Runs `work`, which gets the cover of the `bytes` that it has.
+    pub fn spawn(
+        &mut self,
+        bytes: usize,
+        work: impl FnOnce(&Self, Held) -> BoxFuture<'static, Ended>,
+    ) -> Result<Task, Rejection> {
+        let task = self.next_number()?;
+        let work = work(self, self.room.hold(bytes)?);
+        let running = self.running.spawn(work.map(move |ended| (task, ended)).boxed());
+        Ok(self.add(task, Work::Running(running)))
+    }
+
+    pub fn receive(&mut self) -> Result<Task, Rejection> {
+        let task = self.next_number()?;
+        self.receivers.push_back(task);
+        Ok(self.add(task, Work::Receive))
+    }
+
+    /// Lets go of the request's stream until the next wait.
+    pub fn stop_receiving(&mut self) {
+        self.receiving = None;
+    }
+
+    pub fn read(&mut self, body: Task) -> Result<Task, Rejection> {
+        if !self.bodies.contains_key(&body) {
+            let message = "the body of this response is not open: it has ended, or was closed";
+            return Err(rejection(Code::FailedPrecondition, message.into()));
+        }
+        let task = self.next_number()?;
+        self.readers.entry(body).or_default().push_back(task);
+        Ok(self.add(task, Work::Read { body }))
+    }
+
+    pub fn close(&mut self, body: Task) {
+        self.bodies.remove(&body);
+    }
+
+    pub fn cancel(&mut self, task: Task) {
+        match self.started.remove(&task).map(|started| started.work) {
+            Some(Work::Running(running)) => running.abort(),
+            Some(Work::Receive) => {
+                self.receivers.retain(|other| *other != task);
+                if self.receivers.is_empty() {
+                    self.stop_receiving();
+                }
+            }
+            Some(Work::Read { body }) => {
+                let readers = self.readers.entry(body).or_default();
+                readers.retain(|other| *other != task);
+                if readers.is_empty() {
+                    self.readers.remove(&body);
+                }
+            }
+            None => {}
+        }
+    }
+
+    /// The next task that has finished. The error ends the guest's call.
+    pub fn poll(
+        &mut self,
+        host_calls: &mut dyn HostCalls,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(Task, Finished), String>> {
+        self.round = self.round.wrapping_add(1);
+        for kind in 0..3 {
+            let polled = match self.round.wrapping_add(kind) % 3 {
+                0 => self.poll_running(cx),
+                1 => self.poll_receive(host_calls, cx).map(Ok),
+                _ => self.poll_reads(cx).map(Ok),
+            };
+            if let Poll::Ready(finished) = polled {
+                return Poll::Ready(finished.inspect(|(task, _)| drop(self.started.remove(task))));
+            }
+        }
+        Poll::Pending
+    }
+
+    fn poll_running(&mut self, cx: &mut Context<'_>) -> Poll<Result<(Task, Finished), String>> {
+        while let Some(joined) = ready!(self.running.poll_join_next(cx)) {
+            match joined {
+                Ok((task, ended)) if self.started.contains_key(&task) => {
+                    if let Some(body) = ended.body {
+                        self.bodies.insert(task, body);
+                    }
+                    return Poll::Ready(ended.finished.map(|finished| (task, finished)));
+                }
+                Err(error) if error.is_panic() => {
+                    return Poll::Ready(Err("a task of the host has failed".into()));
+                }
+                // It was cancelled.
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Poll::Pending
+    }
+
+    fn poll_receive(
+        &mut self,
+        host_calls: &mut dyn HostCalls,
+        cx: &mut Context<'_>,
+    ) -> Poll<(Task, Finished)> {
+        let Some(&task) = self.receivers.front() else { return Poll::Pending };
+        let receiving = self.receiving.get_or_insert_with(|| host_calls.receive());
+        let received = ready!(receiving.poll_unpin(cx));
+        self.stop_receiving();
+        self.receivers.pop_front();
+        Poll::Ready((task, Finished::Received(received.map(|message| message.map(Vec::from)))))
+    }
+
+    fn poll_reads(&mut self, cx: &mut Context<'_>) -> Poll<(Task, Finished)> {
+        let first = self.last_read.wrapping_add(1);
+        let mut in_turn = self.readers.range(first..).chain(self.readers.range(..first));
+        let found = in_turn.find_map(|(&number, _)| match self.bodies.get_mut(&number) {
+            Some(body) => match body.poll_piece(cx) {
+                Poll::Ready(piece) => Some((number, piece)),
+                Poll::Pending => None,
+            },
+            None => Some((number, Err(rejection(Code::Cancelled, "the body was closed".into())))),
+        });
+        let Some((body, piece)) = found else { return Poll::Pending };
+        self.last_read = body;
+        let readers = self.readers.entry(body).or_default();
+        let task = readers.pop_front().unwrap_or_default();
+        if readers.is_empty() {
+            self.readers.remove(&body);
+            // Other reads that wait learn of the end first.
+            if !matches!(piece, Ok(Some(_))) {
+                self.close(body);
+            }
+        }
+        Poll::Ready((task, Finished::Read(piece.map_err(lower_rejection))))
+    }
+
+    fn next_number(&mut self) -> Result<Task, Rejection> {
+        let max = limits::ACTION_TASKS_MAX;
+        // A cancelled task stays in the set until the next wait.
+        if self.started.len() >= max || self.running.len() >= 2 * max {
+            let message = format!(
+                "this action has started {max} calls, sleeps, requests or reads, and may start no more; \
+                 wait for some of them first"
+            );
+            return Err(rejection(Code::ResourceExhausted, message));
+        }
+        loop {
+            self.last = self.last.checked_add(1).unwrap_or(1);
+            if !self.started.contains_key(&self.last) && !self.bodies.contains_key(&self.last) {
+                return Ok(self.last);
+            }
+        }
+    }
+
+    fn add(&mut self, task: Task, work: Work) -> Task {
+        self.started.insert(task, Started { work, _counted: Gauged::new(&self.gauges.tasks) });
+        task
+    }
+}
