@@ -1,0 +1,35 @@
+// Which files of a package a bundle gets, and what they see in place of their surroundings in Node.js.
+
+import type { BuildFailure, BuildOptions } from "esbuild";
+
+export const RESOLUTION: BuildOptions = {
+  // The files for browsers use `fetch` and `crypto.subtle`, where those for Node.js use sockets and files.
+  platform: "browser",
+  // `stead` selects the engine's codec, and `worker` the files that need no DOM. Those for `workerd` may import modules that only
+  // Cloudflare has. esbuild adds `module` only if it is given no conditions.
+  conditions: ["stead", "worker", "module"],
+  define: {
+    "process.env.NODE_ENV": '"production"',
+    "import.meta.url": '"file:///index.js"',
+    "import.meta.filename": '"/index.js"',
+    "import.meta.dirname": '"/"',
+    __filename: '"/index.js"',
+    __dirname: '"/"',
+  },
+  supported: { "import-meta": false, "dynamic-import": false },
+};
+
+/** esbuild allows a top-level `await` only in a module. This makes a script of it, which waits while it is loaded. */
+export const AWAITING: BuildOptions = {
+  format: "esm",
+  banner: { js: "{let $ended;(async()=>{" },
+  footer: {
+    js: `})().then(()=>$ended=[],(error)=>$ended=[error]);$engine.runJobs();
+if(!$ended)throw new Error("a top-level await waits for a timer or a request, but that code runs at the build; move it into an action");
+if($ended.length)throw $ended[0]}`,
+  },
+};
+
+export function awaitsAtTopLevel(error: unknown): boolean {
+  return (error as Partial<BuildFailure>).errors?.some(({ text }) => text.startsWith("Top-level await")) ?? false;
+}

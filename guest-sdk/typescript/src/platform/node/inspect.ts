@@ -1,0 +1,7 @@
+// Node's own code for `inspect` and `format`. It is large; a file of its own lets the bundler leave it out.
+
+import extracted from "node-inspect-extracted";
+
+type Util = typeof import("node:util");
+
+export const { inspect, format, formatWithOptions, stripVTControlCharacters } = extracted as unknown as Util;

@@ -1,0 +1,6 @@
+// `node:stream/promises`
+
+import { promises } from "./stream.js";
+
+export const { finished, pipeline } = promises;
+export default promises;

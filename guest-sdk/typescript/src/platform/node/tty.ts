@@ -1,0 +1,5 @@
+// `node:tty`
+
+export const isatty = (): boolean => false;
+
+export default { isatty };
