@@ -1,8 +1,8 @@
 // Which files of a package a bundle gets, and what they see in place of their surroundings in Node.js.
 
-import type { BuildFailure, BuildOptions } from "esbuild";
+import { build, type BuildFailure, type BuildOptions, type BuildResult } from "esbuild";
 
-export const RESOLUTION: BuildOptions = {
+const RESOLUTION: BuildOptions = {
   // The files for browsers use `fetch` and `crypto.subtle`, where those for Node.js use sockets and files.
   platform: "browser",
   // `stead` selects the engine's codec, and `worker` the files that need no DOM. Those for `workerd` may import modules that only
@@ -20,7 +20,7 @@ export const RESOLUTION: BuildOptions = {
 };
 
 /** esbuild allows a top-level `await` only in a module. This makes a script of it, which waits while it is loaded. */
-export const AWAITING: BuildOptions = {
+const AWAITING: BuildOptions = {
   format: "esm",
   banner: { js: "{let $ended;(async()=>{" },
   footer: {
@@ -30,6 +30,11 @@ if($ended.length)throw $ended[0]}`,
   },
 };
 
-export function awaitsAtTopLevel(error: unknown): boolean {
-  return (error as Partial<BuildFailure>).errors?.some(({ text }) => text.startsWith("Top-level await")) ?? false;
+export async function buildScript(options: BuildOptions): Promise<BuildResult<{ write: false }>> {
+  try {
+    return await build({ ...options, ...RESOLUTION, format: "iife", write: false });
+  } catch (error) {
+    if (!(error as Partial<BuildFailure>).errors?.some(({ text }) => text.startsWith("Top-level await"))) throw error;
+    return build({ ...options, ...RESOLUTION, ...AWAITING, write: false });
+  }
 }
