@@ -1,13 +1,16 @@
 // Joins the user's code, its packages and the SDK to one script that QuickJS evaluates.
 
 import type { AnyNode } from "acorn";
-import { build, type BuildFailure, type Message, type Plugin } from "esbuild";
+import type { BuildFailure, Message, Plugin } from "esbuild";
 import type { Positions } from "../guest/stack.js";
 import type { Provided } from "../platform/provided.js";
+import { builtins, environmentWarnings } from "./builtins.js";
+import { classNames } from "./class-names.js";
 import { Failure } from "./failure.js";
 import { isNeeded, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
 import type { Project } from "./project.js";
 import { references } from "./references.js";
+import { buildScript } from "./resolution.js";
 import { scripts } from "./script.js";
 import { Sources } from "./sources.js";
 import { treeOf } from "./syntax.js";
@@ -30,7 +33,9 @@ export async function bundle(project: Project): Promise<Bundle> {
     const found = references(tree, (node) => sources.ownerOf(node));
     const before = chosen.size;
     for (const part of parts) if (isNeeded(part, found, chosen)) chosen.add(part);
-    if (chosen.size === before) return { code, tree, sources, positions: sources.positions(), warnings: [...said, ...warnings(parts, found)] };
+    if (chosen.size > before) continue;
+    const positions = sources.positions();
+    return { code, tree, sources, positions, warnings: [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found)] };
   }
 }
 
@@ -41,17 +46,12 @@ import "${PLATFORM_MODULE}";
 import { serve } from "@stead/sdk/guest";
 import * as entry from ${JSON.stringify(`./${project.entry}`)};
 serve(entry.default);`;
-  const result = await build({
+  const result = await buildScript({
     stdin: { contents, resolveDir: project.dir, sourcefile: "stead:entry" },
     absWorkingDir: project.dir,
     bundle: true,
-    write: false,
     outdir: "out",
-    format: "iife",
-    platform: "browser",
     target: "es2023",
-    // `stead` selects the engine's codec. esbuild adds `module` only if it is given no conditions.
-    conditions: ["stead", "module"],
     minifySyntax: true,
     minifyWhitespace: true,
     charset: "utf8",
@@ -59,7 +59,7 @@ serve(entry.default);`;
     sourcemap: "external",
     sourcesContent: false,
     logLevel: "silent",
-    plugins: [platform, scripts(project)],
+    plugins: [platform, scripts(project), builtins(), classNames()],
   }).catch((error: unknown) => {
     throw error instanceof Error && "errors" in error ? new Failure((error as BuildFailure).errors.map(sentence).join("\n")) : error;
   });
@@ -75,12 +75,6 @@ function sentence({ text, location }: Message): string {
   if (location?.line === 1 && location.lineText.includes("\0")) return `${location.file} is saved as UTF-16; save it as UTF-8`;
   if (!missing) return `${place}${text}`;
   if (/^(\.|\/)/.test(missing)) return `${place}there is no file "${missing}"`;
-  if (missing.startsWith("node:") || BUILT_IN.has(missing)) {
-    return `${place}"${missing}" is a part of Node.js, which a function does not have: it has no files, sockets or processes`;
-  }
+  if (missing.startsWith("node:")) return `${place}a function has no module "${missing}"`;
   return `${place}the package "${missing}" is not installed; run \`npm install ${missing}\``;
 }
-
-const BUILT_IN = new Set(
-  "assert async_hooks buffer child_process cluster crypto dgram dns events fs http http2 https inspector module net os path perf_hooks process readline stream tls tty url util v8 vm worker_threads zlib".split(" "),
-);
