@@ -5,8 +5,8 @@ import { decode, encode, type SourceMapSegment } from "@jridgewell/sourcemap-cod
 import { type AnyNode, type Class, type Options, Parser } from "acorn";
 import type { Plugin } from "esbuild";
 
-/** `class Name`, or `Name=class` without a name of its own. */
-const CLASS = /(?<![\w$.])(?:class (?!extends\b)([\w$]+)|([\w$]+)=class(?=\{| extends\b))/g;
+/** `variable=class own`; either name may be missing. */
+const CLASS = /(?<![\w$.])(?:([\w$]+)=)?class(?: (?!extends\b)([\w$]+))?(?=\{| extends\b)/g;
 const OPTIONS: Options = { ecmaVersion: "latest", checkPrivateFields: false, allowAwaitOutsideFunction: true, allowSuperOutsideMethod: true };
 
 type ExpressionParser = new (options: Options, input: string) => { nextToken(): void; parseExprAtom(): AnyNode & Class };
@@ -40,11 +40,15 @@ function renamed(lines: string[], segments: SourceMapSegment[][], names: string[
   return lines.flatMap((text, line) => {
     const begin = end;
     end += text.length + 1;
-    const originals = new Map(segments[line]?.flatMap((segment) => (segment.length === 5 ? [[segment[0], names[segment[4]]!] as const] : [])));
-    return [...text.matchAll(CLASS)].flatMap(({ 1: own, 2: variable, index }) => {
-      const original = originals.get(own ? index + "class ".length : index);
-      if (!original) return [];
-      const start = own ? index : index + variable!.length + 1;
+    const mapped = new Map(segments[line]?.map((segment) => [segment[0], segment]));
+    const originalAt = (column: number): string | undefined => names[mapped.get(column)?.[4] ?? -1];
+    return [...text.matchAll(CLASS)].flatMap(({ 1: variable, 2: own, index }) => {
+      const start = variable ? index + variable.length + 1 : index;
+      // `var Name = class _Name` is esbuild's form of a declaration. The source map does not list that inner name.
+      const isInner = variable && own?.startsWith("_") && own.replace(/^_|\d+$/g, "") === variable.replace(/\d+$/, "");
+      const original = isInner ? (originalAt(index) ?? variable) : own ? originalAt(start + "class ".length) : variable && originalAt(index);
+      // Only code is mapped, not what looks like it in a string.
+      if (!original || !mapped.has(index)) return [];
       const parser = new (Parser as unknown as ExpressionParser)(OPTIONS, code.slice(begin + start));
       parser.nextToken();
       const { body } = parser.parseExprAtom();

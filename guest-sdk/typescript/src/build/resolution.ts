@@ -22,7 +22,7 @@ const RESOLUTION: BuildOptions = {
 /** esbuild allows a top-level `await` only in a module. This makes a script of it, which waits while it is loaded. */
 const AWAITING: BuildOptions = {
   format: "esm",
-  banner: { js: "{let $ended;(async()=>{" },
+  banner: { js: "{let $ended;(async()=>{'use strict';" },
   footer: {
     js: `})().then(()=>$ended=[],(error)=>$ended=[error]);$engine.runJobs();
 if(!$ended)throw new Error("a top-level await waits for a timer or a request, but that code runs at the build; move it into an action");

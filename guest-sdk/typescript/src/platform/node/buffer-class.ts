@@ -11,7 +11,7 @@ export const INSPECTED_BYTES_MAX = 50;
 const plain = (bytes: ArrayBufferView, start = 0, end = bytes.byteLength): Uint8Array => new Uint8Array(bytes.buffer, bytes.byteOffset + start, Math.max(0, end - start));
 const wrapped = (bytes: Uint8Array): Bytes => new Bytes(bytes.buffer as ArrayBuffer, bytes.byteOffset, bytes.length);
 const clamped = (value: unknown, max: number): number => Math.min(Math.max(Math.trunc(Number(value)) || 0, 0), max);
-const isMemory = (value: unknown): value is ArrayBuffer => value instanceof ArrayBuffer || value instanceof SharedArrayBuffer;
+const isMemory = (value: unknown): value is ArrayBuffer => value instanceof ArrayBuffer || Object.prototype.toString.call(value) === "[object SharedArrayBuffer]";
 
 function requireBytes(value: unknown, name: string): Uint8Array {
   if (!(value instanceof Uint8Array)) throw wrongType(name, "an instance of Buffer or Uint8Array", value);

@@ -1,0 +1,60 @@
+import { beforeAll, describe, expect, test } from "vitest";
+import { build, entity } from "../project.js";
+import { type InEngine, inEngine, sameAsNode } from "./harness.js";
+
+await sameAsNode(new URL("./node/cases.js", import.meta.url));
+
+describe("what a function does not have", () => {
+  let engine: InEngine;
+  beforeAll(() => void (engine = inEngine(new URL("./node/unavailable.js", import.meta.url))), 300_000);
+
+  test.each([
+    ["fs.readFileSync", ": it has no files"],
+    ["fs.promises.readFile", ": it has no files"],
+    ["child_process.exec", ": it has no processes"],
+    ["https.get", ": use fetch"],
+    ["net.Socket", ": it has no sockets"],
+    ["os.hostname", ""],
+    ["util.parseArgs", ""],
+    ["process.exit", ": return, or throw"],
+    ["AsyncLocalStorage.run", ": pass the value"],
+    ['require("a") of createRequire', ": use `import`"],
+  ])("%s can be imported, and throws an error that names it", (name, advice) => {
+    expect(engine.run("use", name)).toEqual({ thrown: "Error", message: expect.stringContaining(`${name} is not available in a function${advice}`) });
+  });
+
+  test("the build names the file that imports a module that cannot work", () => {
+    expect([...engine.stderr.matchAll(/unavailable\.js imports (\S+),/g)].map(([, name]) => name)).toEqual(["node:child_process", "node:fs", "node:https", "node:net"]);
+  });
+
+  test("an import of a computed name is rejected with that name", () => {
+    expect(engine.run("computedImport", "left-pad")).toMatchObject({ message: expect.stringContaining("left-pad") });
+  });
+
+  test("process.env has only NODE_ENV", () => {
+    expect(engine.run("environment")).toEqual({ value: ["production", { undefined: "undefined" }, { undefined: "undefined" }] });
+  });
+});
+
+test("the build warns of the project's own uses of process.env, and takes a package's files for workers", () => {
+  const { status, stderr } = build({
+    "src/index.js": `${entity("add() { return { text: process.env.PAYMENT_URL }; }", "read() { return { text: process.env.NODE_ENV + env.HOME }; }")}
+import { env } from "node:process";
+import facts from "both";
+console.log(facts, process.env.NODE_ENV);`,
+    "node_modules/both/package.json": JSON.stringify({ exports: { worker: "./worker.js", browser: "./dom.js" }, browser: { fs: false, zlib: false } }),
+    "node_modules/both/worker.js": 'module.exports = `worker ${process.env.DEBUG} ${require("fs").readFileSync} ${require("zlib").gzip}`;',
+    "node_modules/both/dom.js": "document.title;",
+  });
+  const warning = 'process.env has only NODE_ENV in a function; use ctx.setting("NAME") or ctx.secret("NAME")';
+  expect(stderr.trim().split("\n").sort()).toEqual([`warning: src/index.js:4: ${warning}`, `warning: src/index.js:5: ${warning}`, "worker undefined undefined undefined production"]);
+  expect(status).toBe(0);
+});
+
+test.each([
+  ["await new Promise(() => {});", "a top-level await waits for a timer or a request"],
+  ['await Promise.reject(new Error("no luck"));', "no luck\n    at (src/index.js:8)"],
+])("the build refuses the top-level %s", (code, error) => {
+  const { status, stderr } = build({ "src/index.js": entity("add() {} read() {}") + code });
+  expect([status, stderr]).toEqual([1, expect.stringContaining(error)]);
+});

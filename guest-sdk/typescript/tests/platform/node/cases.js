@@ -1,0 +1,6 @@
+export * from "./buffer.js";
+export * from "./events.js";
+export * from "./language.js";
+export * from "./streams.js";
+export * from "./text.js";
+export * from "./util.js";

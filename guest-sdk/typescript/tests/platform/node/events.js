@@ -1,0 +1,64 @@
+import EventEmitter, { errorMonitor, on, once } from "events";
+import { inherits } from "node:util";
+import { attempt } from "./attempt.js";
+
+export function emitterOrder() {
+  const [emitter, seen] = [new EventEmitter(), []];
+  const note = (name) => Object.defineProperty((...values) => seen.push([name, ...values.map(String)].join()), "toString", { value: () => name });
+  const [a, b, c] = ["a", "b", "c"].map(note);
+  emitter.on("newListener", note("new")).on("removeListener", (name) => seen.push(`removed ${name}`));
+  emitter.on("x", a).once("x", b).prependListener("x", c).on("x", a).prependOnceListener("y", a);
+  seen.push(emitter.listenerCount("x"), emitter.listeners("x").join(), emitter.rawListeners("x")[2].listener === b, emitter.eventNames());
+  seen.push(emitter.emit("x", 1, 2), emitter.off("x", a).emit("x"), emitter.emit("toString"), emitter.removeAllListeners().eventNames());
+  return [seen, emitter.getMaxListeners(), attempt(() => emitter.on("x", 1)), attempt(() => emitter.setMaxListeners(-1))];
+}
+
+export async function emitterFailures() {
+  const seen = [];
+  const emitter = new EventEmitter().on(errorMonitor, () => seen.push("monitor"));
+  const capturing = new EventEmitter({ captureRejections: true }).on("x", () => Promise.reject(new RangeError()));
+  capturing.emit("x");
+  return [await once(capturing, "error"), attempt(() => emitter.emit("error", new TypeError())), attempt(() => emitter.emit("error", "text")), seen];
+}
+
+export function emitterInheritance() {
+  function Old() {
+    EventEmitter.call(this);
+  }
+  inherits(Old, EventEmitter);
+  const mixed = Object.assign({}, EventEmitter.prototype);
+  return [new Old(), new (class extends EventEmitter.EventEmitter {})(), mixed].map((emitter) => emitter.on("x", () => {}).emit("x"));
+}
+
+export async function waitingForEvents() {
+  const [emitter, target, stop, seen] = [new EventEmitter(), new EventTarget(), new AbortController(), []];
+  const waits = [once(emitter, "x"), once(emitter, "never"), once(target, "x").then(([event]) => event.type), once(target, "y", { signal: stop.signal })];
+  const events = on(emitter, "x");
+  emitter.emit("x", 1, 2);
+  emitter.emit("x", 3);
+  emitter.emit("error", new RangeError());
+  target.dispatchEvent(new Event("x"));
+  stop.abort();
+  seen.push(await Promise.allSettled(waits));
+  try {
+    for await (const values of events) seen.push(values);
+  } catch (error) {
+    seen.push(error);
+  }
+  return [seen, emitter.eventNames()];
+}
+
+export async function orderOfTicks() {
+  await null;
+  const seen = [];
+  process.nextTick((name) => {
+    seen.push(name);
+    Promise.resolve().then(() => seen.push("job of a tick"));
+    process.nextTick(() => seen.push("tick of a tick"));
+  }, "tick");
+  Promise.resolve().then(() => seen.push("job")).then(() => seen.push("second job"));
+  await new Promise((resolve) => process.nextTick(resolve));
+  return seen;
+}
+
+export const processObject = () => [global === globalThis, process.env.NOT_SET, typeof process.cwd(), typeof process.hrtime.bigint(), process.hrtime().length, typeof process.on];

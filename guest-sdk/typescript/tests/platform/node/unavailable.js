@@ -1,0 +1,30 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { exec } from "child_process";
+import fs, { readFileSync } from "node:fs";
+import https from "node:https";
+import { createRequire } from "node:module";
+import { Socket } from "node:net";
+import os from "node:os";
+import { env } from "node:process";
+import { parseArgs } from "node:util";
+
+// Packages do such things while they are loaded.
+class Connection extends Socket {}
+const [agent, storage, require] = [new https.Agent({ keepAlive: true }), new AsyncLocalStorage(), createRequire(import.meta.url)];
+
+const USES = {
+  "fs.readFileSync": () => readFileSync("a", fs.constants.O_RDONLY),
+  "fs.promises.readFile": () => fs.promises.readFile("a"),
+  "child_process.exec": () => exec("true"),
+  "https.get": () => https.get({ agent }),
+  "net.Socket": () => new Connection(),
+  "os.hostname": () => os.hostname(),
+  "util.parseArgs": () => parseArgs(),
+  "process.exit": () => process.exit(),
+  "AsyncLocalStorage.run": () => storage.run(1, () => {}),
+  'require("a") of createRequire': () => require("a"),
+};
+
+export const use = (name) => USES[name]();
+export const environment = () => [process.env.NODE_ENV, process.env.PAYMENT_URL, env.HOME];
+export const computedImport = (name) => import(name);
