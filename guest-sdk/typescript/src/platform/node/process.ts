@@ -18,7 +18,8 @@ function output(fd: number, print: (text: string) => void): object {
   return Object.assign(new EventEmitter(), { fd, writable: true, write });
 }
 
-const nanoseconds = (): bigint => BigInt(Math.round(performance.now() * 1e3)) * 1000n;
+/** The engine has one clock. To name `performance` would bring its events into every module that tests for `process`. */
+const nanoseconds = (): bigint => BigInt(Date.now()) * 1_000_000n;
 
 function elapsed([seconds, rest]: readonly [number, number] = [0, 0]): [number, number] {
   const time = nanoseconds() - BigInt(seconds) * NS_PER_S - BigInt(rest);
@@ -42,7 +43,6 @@ export const features = {};
 export const stdout = /* @__PURE__ */ (() => output(1, engine.print))();
 export const stderr = /* @__PURE__ */ (() => output(2, engine.printError))();
 export const hrtime = /* @__PURE__ */ Object.assign(elapsed, { bigint: nanoseconds });
-export const uptime = (): number => performance.now() / 1e3;
 export const cwd = (): string => "/";
 export const exit = /* @__PURE__ */ missing("process.exit", "return, or throw a Rejection");
 export { nextTick, processEnv as env };
@@ -53,9 +53,9 @@ export function emitWarning(warning: string | Error, type?: string | { type?: st
 }
 
 function whole(): object {
-  const absent = "abort chdir cpuUsage kill memoryUsage resourceUsage umask".split(" ").map((name) => [name, missing(`process.${name}`)]);
+  const absent = "abort chdir cpuUsage kill memoryUsage resourceUsage umask uptime".split(" ").map((name) => [name, missing(`process.${name}`)]);
   const facts = { env: processEnv, version, versions, release, title, platform, arch, pid, argv, execArgv, features };
-  return Object.assign(new EventEmitter(), Object.fromEntries(absent), facts, { stdout, stderr, hrtime, uptime, cwd, exit, nextTick, emitWarning });
+  return Object.assign(new EventEmitter(), Object.fromEntries(absent), facts, { stdout, stderr, hrtime, cwd, exit, nextTick, emitWarning });
 }
 
 export const process = /* @__PURE__ */ whole();

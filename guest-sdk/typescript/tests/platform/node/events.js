@@ -6,7 +6,7 @@ export function emitterOrder() {
   const [emitter, seen] = [new EventEmitter(), []];
   const note = (name) => Object.defineProperty((...values) => seen.push([name, ...values.map(String)].join()), "toString", { value: () => name });
   const [a, b, c] = ["a", "b", "c"].map(note);
-  emitter.on("newListener", note("new")).on("removeListener", (name) => seen.push(`removed ${name}`));
+  emitter.on("newListener", note("new")).on("removeListener", Object.assign((name) => seen.push(`removed ${name}`), { toString: () => "" }));
   emitter.on("x", a).once("x", b).prependListener("x", c).on("x", a).prependOnceListener("y", a);
   seen.push(emitter.listenerCount("x"), emitter.listeners("x").join(), emitter.rawListeners("x")[2].listener === b, emitter.eventNames());
   seen.push(emitter.emit("x", 1, 2), emitter.off("x", a).emit("x"), emitter.emit("toString"), emitter.removeAllListeners().eventNames());
