@@ -61,7 +61,7 @@ export interface Linked {
   put(bytes: Uint8Array): [number, number];
 }
 
-export function link(component: Uint8Array, given: Record<string, (at: number) => unknown> = {}): Linked {
+export function link(component: Uint8Array, given: Record<string, (...values: never[]) => unknown> = {}): Linked {
   const compile = ({ begin, end }: Module) => new WebAssembly.Module(component.slice(begin, end));
   const module = compile(modules(component)[0]!);
   const printed: string[] = [];
@@ -71,12 +71,11 @@ export function link(component: Uint8Array, given: Record<string, (at: number) =
       imports[from] ??= new WebAssembly.Instance(compile(placeOf(component, from))).exports;
       continue;
     }
-    (imports[from] ??= {})[name] = (at: number, length: number) => {
+    (imports[from] ??= {})[name] = given[name] ?? ((at: number, length: number) => {
       if (name === "[resource-new]instance") return at;
-      if (given[name]) return given[name](at);
       if (!name.startsWith("print")) throw new Error(`code cannot call ${from} ${name} while it is loaded`);
       return printed.push(new TextDecoder().decode(new Uint8Array(memory.buffer, at, length)));
-    };
+    });
   }
   const all = new WebAssembly.Instance(module, imports).exports;
   const exports = all as Linked["exports"];
