@@ -1,8 +1,9 @@
-// Calls of actions. Their handlers may be asynchronous; `run` waits for them.
+// Calls of actions. Their handlers may be asynchronous; an event loop runs until they have ended.
 
 import { type Answer, type Command, type Conclusion, NONE } from "./contract.js";
-import { ActionContext, CommandContext, untilGone } from "./context.js";
-import { host } from "./host.js";
+import { ActionContext, CommandContext } from "./context.js";
+import { type Loop, loop, type Steps } from "./loop.js";
+import { Task } from "./loop/task.js";
 import type { MessageType, Method } from "./protobuf/types.js";
 import { Code, decodeRequest, Rejection, toRecord } from "./rejection.js";
 import { answerOf } from "./reply.js";
@@ -19,27 +20,47 @@ export class Requests<T extends object> implements AsyncIterable<T> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, void> {
     for (;;) {
-      const payload = untilGone(() => host().receive());
+      const running = loop("a streamed request");
+      const payload = await running.start(new Task<Uint8Array | null>("never"), () => running.host.startReceive()).promise;
       if (!payload) return;
       yield decodeRequest(this.type, payload);
     }
   }
 }
 
-/** Handles one call. Rejects only if the code crashes. */
-export async function handleCall(type: ActionType, handlers: any, command: Command): Promise<Conclusion> {
+/** How many causes of an error are searched for the failure of a request. */
+const CAUSES_MAX = 8;
+
+/** Handles one call. Throws only if the code crashes. The driver closes the loop afterwards. */
+export function* handleCall(running: Loop, type: ActionType, handlers: any, command: Command): Steps<Conclusion> {
   const context = ActionContext.of(command);
-  let answer: Conclusion["answer"];
-  try {
-    answer = { tag: "ok", val: await answered(type, handlers, context, command) };
-  } catch (error) {
-    if (!(error instanceof Rejection)) throw error;
-    answer = { tag: "err", val: toRecord(error) };
-  }
-  return { answer, effects: CommandContext.effects(context) };
+  let answer: Conclusion["answer"] | undefined;
+  let crash: { error: unknown } | undefined;
+  answered(type, handlers, context, command, running).then(
+    (val) => (answer = { tag: "ok", val }),
+    (error: unknown) => {
+      const rejection = rejectionOf(error, running);
+      if (rejection) answer = { tag: "err", val: toRecord(rejection) };
+      else crash = { error };
+    },
+  );
+  yield;
+  if (!answer || running.isBusy) yield* running.run(() => (crash ? "crashed" : !answer ? "running" : answer.tag === "ok" ? "succeeded" : "rejected"));
+  if (crash) throw crash.error;
+  return { answer: answer!, effects: CommandContext.effects(context) };
 }
 
-async function answered(type: ActionType, handlers: any, context: ActionContext, command: Command): Promise<Answer> {
+/** A request of the global `fetch` that fails rejects the call as one of `ctx.fetch` does, though packages wrap its error. */
+function rejectionOf(error: unknown, running: Loop): Rejection | undefined {
+  if (error instanceof Rejection) return error;
+  for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth++) {
+    error = error.cause;
+    if (error instanceof Rejection && running.failures.has(error)) return error;
+  }
+  return undefined;
+}
+
+async function answered(type: ActionType, handlers: any, context: ActionContext, command: Command, running: Loop): Promise<Answer> {
   const method = type.methods.get(command.method);
   if (!method) throw new Rejection(Code.Unimplemented, `${type.service} has no method ${command.method}`);
   const { handler, request, response, streamsRequest, streamsResponse } = method;
@@ -52,7 +73,7 @@ async function answered(type: ActionType, handlers: any, context: ActionContext,
   for await (const part of reply) {
     const sent = answerOf(handler, response, part);
     const effects = CommandContext.effects(context);
-    untilGone(() => host().send({ answer: sent, effects }));
+    await running.startInOrder(new Task("never"), () => running.host.startSend({ answer: sent, effects })).promise;
   }
   return NONE;
 }

@@ -1,15 +1,16 @@
 // What a handler learns about its command, and asks for.
 
 import { CLAIM, type Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf } from "./call.js";
-import type { Answer, Command, Effect, Message, Outcome, StateChange, TimerChange } from "./contract.js";
+import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, TimerChange } from "./contract.js";
 import { NO_BYTES, NONE } from "./contract.js";
-import { host, orRejected, payloadOf } from "./host.js";
-import { type FetchOptions, FetchResponse, toRequest } from "./http.js";
+import { host, orRejected } from "./host.js";
+import { type FetchOptions, FetchResponse, inflated, nameOf, toRequest } from "./http.js";
 import { changedField, isAsStored } from "./instance/lost-change.js";
+import { loop } from "./loop.js";
 import type { EventTypes } from "./older.js";
 import type { Init, MessageType, Typed } from "./protobuf/types.js";
 import { Random } from "./random.js";
-import { Code, fromRecord, Rejection } from "./rejection.js";
+import { Code, Rejection } from "./rejection.js";
 import { Forward, NOTHING, type Nothing } from "./reply.js";
 
 /** A command keeps so many of the copies of a value's state, to see whether it has changed them in vain. */
@@ -334,20 +335,22 @@ export class ActionContext extends CommandContext {
   /**
    * Calls another function of the live revision, within the deadline of this action's own caller. Throws the other
    * function's rejection, or one that says why it could not be reached.
+   *
+   * The call begins at once, and overlaps with whatever else the action does. Calls to one entity happen in the order in which
+   * they were started.
    */
-  async call<R extends object>(call: Call<R>): Promise<R> {
-    let reply: Uint8Array;
-    try {
-      reply = await host().call(targetOf(call));
-    } catch (error) {
-      throw rejected(error);
-    }
-    try {
-      return call.response.decode(reply);
-    } catch (error) {
-      const target = `${call.service}/${call.method}`;
-      throw new Rejection(Code.Internal, `the reply of ${target} cannot be read: ${(error as Error).message}`);
-    }
+  call<R extends object>(call: Call<R>): Promise<R> {
+    return started(() => {
+      const [running, target, name] = [loop("ctx.call"), targetOf(call), `${call.service}/${call.method}`];
+      const decode = (reply: Uint8Array): R => {
+        try {
+          return call.response.decode(reply);
+        } catch (error) {
+          throw new Rejection(Code.Internal, `the reply of ${name} cannot be read: ${(error as Error).message}`);
+        }
+      };
+      return running.perform(`the call of ${name}`, () => running.host.startCall(target), decode);
+    });
   }
 
   /**
@@ -356,13 +359,12 @@ export class ActionContext extends CommandContext {
    *
    * The origin must be granted when the module is deployed: `stead deploy --allow https://api.example.com`.
    */
-  async fetch(url: string | URL, options: FetchOptions = {}): Promise<FetchResponse> {
-    try {
-      const { status, headers, body } = await host().sendRequest(toRequest(url, options));
-      return new FetchResponse(status, headers, body);
-    } catch (error) {
-      throw rejected(error);
-    }
+  fetch(url: string | URL, options: FetchOptions = {}): Promise<FetchResponse> {
+    return started(() => {
+      const [running, request] = [loop("ctx.fetch"), inflated(toRequest(url, options))];
+      const read = ({ status, headers, body }: HttpAnswer): FetchResponse => new FetchResponse(status, headers, body);
+      return running.perform(nameOf(request), () => running.host.startFetch(request), read);
+    });
   }
 
   /**
@@ -374,8 +376,8 @@ export class ActionContext extends CommandContext {
   }
 
   /** Waits. Throws a rejection if the caller goes away or its deadline passes. */
-  async sleep(milliseconds: number): Promise<void> {
-    untilGone(() => host().sleep(whole(milliseconds)));
+  sleep(milliseconds: number): Promise<void> {
+    return started(() => loop("ctx.sleep").sleep(Number(whole(milliseconds))));
   }
 
   /** Return it to answer with the empty message, or `yield` it to send no message but have the effects called. */
@@ -395,22 +397,11 @@ export function whole(milliseconds: number): bigint {
   return BigInt(Math.max(0, Math.trunc(milliseconds)));
 }
 
-/** Runs a function of the host that ends early if the caller has gone. */
-export function untilGone<T>(wait: () => T): T {
+/** As an async function would do it, which cannot return the loop's own promise. */
+function started<T>(start: () => Promise<T>): Promise<T> {
   try {
-    return wait();
+    return start();
   } catch (error) {
-    const gone = payloadOf(error) as { tag?: string } | undefined;
-    if (gone?.tag === "cancelled") throw new Rejection(Code.Cancelled, "the caller went away");
-    if (gone?.tag === "deadline-exceeded") {
-      throw new Rejection(Code.DeadlineExceeded, "the caller's deadline has passed");
-    }
-    throw error;
+    return Promise.reject(error);
   }
-}
-
-/** An error of the contract's `call` and `fetch`. */
-function rejected(error: unknown): unknown {
-  const record = payloadOf(error);
-  return typeof record === "object" && record !== null ? fromRecord(record as never) : error;
 }

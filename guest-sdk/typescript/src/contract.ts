@@ -57,6 +57,13 @@ export interface HttpAnswer {
   body: Uint8Array;
 }
 
+/** A task of the host that has ended: with a value, or with a `gone` or a rejection. */
+export interface Finished {
+  task: number;
+  value?: unknown;
+  error?: unknown;
+}
+
 export interface Effect {
   call: Target;
   synchronous: boolean;

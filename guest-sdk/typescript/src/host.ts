@@ -1,15 +1,24 @@
 // The host's functions for the running call: the imports of the contract, or a test's stand-in for them.
 
-import type { Answer, Effect, HttpAnswer, HttpRequest, Place, RegisterClock, Tally, Target } from "./contract.js";
+import type { Answer, Effect, HttpRequest, Place, RegisterClock, Tally, Target } from "./contract.js";
+import type { Loop } from "./loop.js";
 import { type Code, Rejection } from "./rejection.js";
 
+/** Each `start` returns the number of a task. */
 export interface Host {
-  /** The next message of a streamed request; null at its end. */
-  receive(): Uint8Array | null;
-  send(response: { answer: Answer; effects: readonly Effect[] }): void;
-  call(target: Target): Uint8Array | Promise<Uint8Array>;
-  sleep(milliseconds: bigint): void;
-  sendRequest(request: HttpRequest): HttpAnswer | Promise<HttpAnswer>;
+  /** Only while an action runs. */
+  loop?: Loop | undefined;
+  /** The clock of timers, in milliseconds. */
+  now(): number;
+  startReceive(): number;
+  startSend(response: { answer: Answer; effects: readonly Effect[] }): number;
+  startCall(target: Target): number;
+  startSleep(milliseconds: bigint): number;
+  startFetch(request: HttpRequest): number;
+  startOpen(request: HttpRequest): number;
+  startRead(body: number): number;
+  closeBody(body: number): void;
+  cancelTask(task: number): void;
   readSecret(name: string): string;
   addHeader(name: string, value: string): void;
   addTrailer(name: string, value: string): void;
@@ -41,10 +50,22 @@ export interface HostData {
 }
 
 let current: Host | undefined;
+let find: (() => Host | undefined) | undefined;
 
 export function host(): Host {
-  if (!current) throw new Error("there is no host: use a scenario of @stead/sdk/testing");
-  return current;
+  const found = current ?? find?.();
+  if (!found) throw new Error("there is no host: use a scenario of @stead/sdk/testing");
+  return found;
+}
+
+/** False while the module is loaded. */
+export function hasHost(): boolean {
+  return (current ?? find?.()) !== undefined;
+}
+
+/** In tests, several actions may run at once. */
+export function findHostWith(how: typeof find): void {
+  find = how;
 }
 
 /** Returns the previous one. */

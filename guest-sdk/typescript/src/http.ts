@@ -83,3 +83,13 @@ export function toRequest(url: string | URL, { method, headers = {}, body, timeo
     timeoutMs: timeout === undefined ? null : Math.max(0, Math.trunc(timeout)),
   };
 }
+
+/** The header is for the host, which does not send it on. */
+export function inflated(request: HttpRequest): HttpRequest {
+  return { ...request, headers: [...request.headers, { name: "stead-decompress", value: "1" }] };
+}
+
+/** For the log: without the user, the path and the query, which may have secrets. */
+export function nameOf({ url }: HttpRequest): string {
+  return `the request to ${/^[^/]*\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(url)?.[1] ?? "another service"}`;
+}

@@ -21,7 +21,13 @@ export class Component {
       view.setBigUint64(at, this.hostMs / 1000n, true);
       view.setUint32(at + 8, Number(this.hostMs++ % 1000n) * 1e6, true);
     };
-    this.linked = link(component, { now, "get-random-u64": () => this.hostSeed++ });
+    // Only timers can be waited for, and that takes no time: the one sleep of the host never ends, and `wait` returns none.
+    const sleep = (_milliseconds: bigint, at: number) => new Uint32Array(this.linked.memory.buffer, at, 2).set([0, 1]);
+    const wait = (_hasTimeout: number, timeoutMs: number, at: number) => {
+      this.hostMs += BigInt(timeoutMs >>> 0);
+      new Uint8Array(this.linked.memory.buffer)[at] = 0;
+    };
+    this.linked = link(component, { now, "get-random-u64": () => this.hostSeed++, "start-sleep": sleep, wait });
   }
 
   /** What was printed since the last call of this. */

@@ -95,7 +95,7 @@ test("an action awaits promises of every kind", () => {
 
 test("an action that awaits what never comes is told so", () => {
   const result = acted("    await new Promise(() => {});") as { crashed: string };
-  expect(result.crashed).toContain("Add awaits something that never comes: it can await only the calls and streams of its context");
+  expect(result.crashed).toContain("Add awaits something that never comes: no call, request, stream or timer of it is pending");
 });
 
 test("the clock of an action runs, and a rejection that nobody awaits is logged", () => {

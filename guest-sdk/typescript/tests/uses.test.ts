@@ -20,6 +20,10 @@ test.each([
   expect(requests(members, "function send(context) { return context['fetch'](url) }")).toBe(expected);
 });
 
+test("with the global fetch, requests are possible", () => {
+  expect(requests("runIt() { return open(url) }", "function open(url) { return host.startOpen(url) }")).toBe("possible");
+});
+
 test("texts, comments and definitions use nothing", () => {
   expect(requests("runIt(ctx) { return 'ctx.fetch(' /* ctx.fetch( */ } fetch() {}")).toBe("never");
 });

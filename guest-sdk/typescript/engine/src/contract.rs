@@ -2,7 +2,7 @@
 
 use crate::bindings::exports::stead::function::action::Conclusion;
 use crate::bindings::stead::function::types::*;
-use crate::bindings::stead::function::{calls, data, http};
+use crate::bindings::stead::function::{calls, data, http, tasks};
 use crate::convert::{FromJs, ToJs, expected};
 use crate::js::{Js, Value, atom};
 
@@ -54,7 +54,7 @@ records_to_js! {
     MetadataEntry { name, value }
     Rejection { code, message, details }
     data::Tally { votes_for: "votesFor", voters, mine }
-    http::Response { status, headers, body }
+    tasks::HttpResponse { status, headers, body }
 }
 
 records_from_js! {
@@ -95,5 +95,24 @@ impl ToJs for calls::Gone {
             Self::DeadlineExceeded => "deadline-exceeded",
         };
         Value::object()?.with(atom!("tag"), Value::text(tag)?)
+    }
+}
+
+impl ToJs for (u32, tasks::Finished) {
+    fn to_js(&self) -> Js<Value> {
+        fn with(object: Value, result: &Result<impl ToJs, impl ToJs>) -> Js<Value> {
+            match result {
+                Ok(value) => object.with(atom!("value"), value.to_js()?),
+                Err(error) => object.with(atom!("error"), error.to_js()?),
+            }
+        }
+        let object = Value::object()?.with(atom!("task"), self.0.to_js()?)?;
+        match &self.1 {
+            tasks::Finished::Called(result) => with(object, result),
+            tasks::Finished::Slept(result) | tasks::Finished::Sent(result) => with(object, result),
+            tasks::Finished::Received(result) => with(object, result),
+            tasks::Finished::Responded(result) => with(object, result),
+            tasks::Finished::Read(result) => with(object, result),
+        }
     }
 }

@@ -1,6 +1,8 @@
 //! The functions that JavaScript can call: those of the host, and those of the engine.
 
-use crate::bindings::stead::function::{calls, data, http, output, response, secrets};
+use crate::bindings::stead::function::{
+    calls, data, http, output, requests, response, secrets, tasks,
+};
 use crate::convert::{FromJs, ToJs};
 use crate::js::{self, Atom, Js, Value};
 use crate::{ambient, library, protobuf};
@@ -32,6 +34,7 @@ pub fn engine() -> Js<Value> {
         print(text: String) => output::print(&text);
         printError(text: String) => output::print_error(&text);
         runJobs() => js::run_jobs()?;
+        wait(timeout_ms: Option<u32>) => tasks::wait(timeout_ms);
         utf8(text: String) => text.into_bytes();
         textOf(bytes: Bytes) => String::from_utf8(bytes).ok();
     };
@@ -48,11 +51,15 @@ pub fn engine() -> Js<Value> {
 
 fn host() -> Js<Value> {
     functions! {
-        receive() => calls::receive();
-        send(response: calls::Response) => calls::send(&response);
-        call(target: calls::Target) => calls::call(&target);
-        sleep(milliseconds: u64) => calls::sleep(milliseconds);
-        sendRequest(request: http::Request) => http::fetch(&request);
+        startReceive() => tasks::start_receive();
+        startSend(response: calls::Response) => tasks::start_send(&response);
+        startCall(target: calls::Target) => tasks::start_call(&target);
+        startSleep(milliseconds: u64) => tasks::start_sleep(milliseconds);
+        startFetch(request: http::Request) => requests::start_fetch(&request);
+        startOpen(request: http::Request) => requests::start_open(&request);
+        startRead(body: u32) => requests::start_read(body);
+        closeBody(body: u32) => requests::close(body);
+        cancelTask(task: u32) => tasks::cancel(task);
         readSecret(name: String) => secrets::get(&name);
         addHeader(name: String, value: String) => response::header(&name, &value);
         addTrailer(name: String, value: String) => response::trailer(&name, &value);

@@ -7,8 +7,8 @@
 import type { AnyNode, Function as FunctionNode } from "acorn";
 import { within } from "./syntax.js";
 
-/** The methods of a context that use an interface of the contract. */
-const METHODS = { http: ["fetch"], response: ["header", "trailer"], secrets: ["secret"] };
+/** The methods of a context that use an interface of the contract, and the host's function behind the global `fetch`. */
+const METHODS = { http: ["fetch", "startOpen"], response: ["header", "trailer"], secrets: ["secret"] };
 
 export interface Uses {
   unused: string[];

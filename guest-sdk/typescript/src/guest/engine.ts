@@ -1,7 +1,7 @@
 // The crate in `engine/`, as JavaScript sees it.
 
 import type { Sources } from "../ambient.js";
-import type { Command, Conclusion, Description, Message, Outcome, RejectionRecord, StateChange } from "../contract.js";
+import type { Command, Conclusion, Description, Finished, Message, Outcome, RejectionRecord, StateChange } from "../contract.js";
 import type { Host } from "../host.js";
 import type { Entity } from "../instance/entity.js";
 import type * as codec from "../protobuf/codec.js";
@@ -10,7 +10,7 @@ import type { Positions } from "./stack.js";
 type Codec = typeof codec;
 
 export interface Engine extends Codec {
-  readonly host: Host;
+  readonly host: Omit<Host, "now">;
   print(text: string): void;
   printError(text: string): void;
   /** The build puts a library into the component if its name is in the bundle. */
@@ -22,6 +22,8 @@ export interface Engine extends Codec {
   privateFields(object: object): [string, unknown][];
   /** Runs the jobs of promises until none is left. */
   runJobs(): void;
+  /** The next task of the action that ends; null if the timeout passes first. */
+  wait(timeoutMs: number | null): Finished | null;
   /** Takes the promises that were rejected and have no handler, each with its reason. */
   takeUnhandled(): [Promise<unknown>, unknown][];
   exports: Exports;

@@ -1,16 +1,20 @@
 // Connects the registered functions to the engine. The build evaluates the bundle that this is a part of, and each instance
 // begins with the memory that results.
 
-import { handleCall } from "../action.js";
-import type { HttpRequest } from "../contract.js";
+import { type ActionType, handleCall } from "../action.js";
+import type { Command, Conclusion } from "../contract.js";
 import { withEventTypes } from "../event-types.js";
 import { prepareMessages, type Registered } from "../functions.js";
-import { useHost } from "../host.js";
+import { type Host, useHost } from "../host.js";
 import type { Entity } from "../instance/entity.js";
+import { Loop, STUCK, watchRaces } from "../loop.js";
 import { Rejection, toRecord } from "../rejection.js";
 import { updateRow } from "../view.js";
 import { built, engine } from "./engine.js";
 import { describe } from "./stack.js";
+
+/** The code may replace `Date.now`. The entry of a bundle imports this file before it. */
+const NOW = Date.now;
 
 export function serve(functions: Registered | readonly Registered[]): void {
   const list = [functions].flat() as Registered[];
@@ -25,17 +29,18 @@ export function serve(functions: Registered | readonly Registered[]): void {
     };
     return built.unused.includes(name) ? (refuse as never as F) : run;
   };
-  const { host } = engine;
-  useHost({
-    ...host,
-    // The header is for the host, which does not send it on.
-    sendRequest: seen("http", "fetch", (request: HttpRequest) =>
-      host.sendRequest({ ...request, headers: [...request.headers, { name: "stead-decompress", value: "1" }] }),
-    ),
-    readSecret: seen("secrets", "secret", host.readSecret),
-    addHeader: seen("response", "header", host.addHeader),
-    addTrailer: seen("response", "trailer", host.addTrailer),
-  });
+  // What the code has begun while it was loaded belongs to the load.
+  engine.runJobs();
+  const host: Host = {
+    ...engine.host,
+    loop: undefined,
+    now: NOW,
+    startFetch: seen("http", "fetch", engine.host.startFetch),
+    readSecret: seen("secrets", "secret", engine.host.readSecret),
+    addHeader: seen("response", "header", engine.host.addHeader),
+    addTrailer: seen("response", "trailer", engine.host.addTrailer),
+  };
+  useHost(host);
 
   const actions = new Map<string, object>();
   engine.exports = {
@@ -47,15 +52,15 @@ export function serve(functions: Registered | readonly Registered[]): void {
     action(service, command) {
       const type = byService.get(service)!.action!;
       let handlers = actions.get(service);
+      // An instance that has run an action runs nothing else.
+      if (actions.size === 0) watchRaces(() => host.loop);
       if (!handlers) actions.set(service, (handlers = new type.make()));
-      return awaited(command.method, handleCall(type, handlers, command));
+      return act(host, type, handlers, command);
     },
     view: (service, id, row, events) => updateRow(byService.get(service)!.view!, id, row, events),
     replicated: (service, id, command) => byService.get(service)!.replicated!.handle(id, command),
     rejection: (error) => (error instanceof Rejection ? toRecord(error) : null),
-    unhandled(reason) {
-      engine.printError(`Unhandled rejection of a promise that nobody awaits: ${describe(reason, built.positions)}\n`);
-    },
+    unhandled,
     report: (error) => engine.printError(`${describe(error, built.positions)}\n`),
   };
 }
@@ -80,16 +85,35 @@ function finished<T>(result: T | Generator<void, T>): T {
   return step.value;
 }
 
-function awaited<T>(method: string, promise: Promise<T>): T {
-  let ended: { value: T } | { error: unknown } | undefined;
-  promise.then(
-    (value) => (ended = { value }),
-    (error: unknown) => (ended = { error }),
-  );
-  engine.runJobs();
-  if (!ended) {
-    throw new Error(`${method} awaits something that never comes: it can await only the calls and streams of its context`);
+function unhandled(reason: unknown): void {
+  engine.printError(`Unhandled rejection of a promise that nobody awaits: ${describe(reason, built.positions)}\n`);
+}
+
+/** Drives the event loop of one call. After a crash the instance is not used again. */
+function act(host: Host, type: ActionType, handlers: object, command: Command): Conclusion {
+  const running = (host.loop = new Loop(host));
+  const steps = handleCall(running, type, handlers, command);
+  let step = steps.next();
+  while (!step.done) {
+    const timeout = step.value;
+    if (timeout === undefined) {
+      engine.runJobs();
+      step = steps.next();
+      continue;
+    }
+    // The call may be ended where it waits.
+    for (const [, reason] of engine.takeUnhandled()) unhandled(reason);
+    if (timeout === STUCK) throw new Error(`${command.method} awaits something that never comes: no call, request, stream or timer of it is pending`);
+    step = steps.next(engine.wait(timeout === Infinity ? null : timeout));
   }
-  if ("error" in ended) throw ended.error;
-  return ended.value;
+  const wasBusy = running.isBusy;
+  for (const what of running.close()) engine.printError(`${command.method} has ended, so ${what} was cancelled: await it, or use ctx.effect\n`);
+  if (wasBusy) {
+    for (const [, reason] of engine.takeUnhandled()) unhandled(reason);
+    engine.runJobs();
+    // These are the cancellations.
+    engine.takeUnhandled();
+  }
+  host.loop = undefined;
+  return step.value;
 }

@@ -11,9 +11,3 @@ globalThis.console = createConsole(engine.print, engine.printError, built.positi
 Math.random = engine.random;
 installAmbientWith(engine.useAmbient);
 readPrivateFieldsWith((object) => engine.privateFields(object).filter(([name]) => name.startsWith("#")));
-
-for (const name of ["setTimeout", "setInterval", "setImmediate"]) {
-  Reflect.set(globalThis, name, () => {
-    throw new Error(`a function has no ${name}: an action can await ctx.sleep, an entity has timers, and a workflow can sleep`);
-  });
-}

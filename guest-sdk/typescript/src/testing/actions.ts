@@ -4,6 +4,7 @@ import { deepStrictEqual } from "node:assert";
 import { handleCall } from "../action.js";
 import { useAmbient } from "../ambient.js";
 import type { Answer } from "../contract.js";
+import { Loop } from "../loop.js";
 import type { Init, Method } from "../protobuf/types.js";
 import { fromRecord } from "../rejection.js";
 import { type Class, find } from "./entities.js";
@@ -26,14 +27,15 @@ export class ActionScenario<C extends Class> {
 
   /**
    * Answers the calls of a method: `answering(Stock.reserve, (request) => ({ .. }))`. Throw a Rejection to reject a call. Calls of
-   * all other methods fail with UNIMPLEMENTED.
+   * all other methods fail with UNIMPLEMENTED. With `{ delay: 500 }`, a call takes so many milliseconds on the action's clock.
    */
-  answering<I extends object, O extends object>(method: Method<I, O>, answer: (request: I) => Init<O> | void | Promise<Init<O> | void>): this {
+  answering<I extends object, O extends object>(method: Method<I, O>, answer: (request: I) => Init<O> | void | Promise<Init<O> | void>, { delay = 0 }: { delay?: number } = {}): this {
     this.host.fakes.add(method, answer);
+    this.host.delays.set(`${method.service}/${method.method}`, delay);
     return this;
   }
 
-  /** Answers the HTTP requests of the next calls: `fetching((url) => ({ status: 404 }))`. Without it, none is answered. */
+  /** Answers the requests of `ctx.fetch` and the global `fetch` in the next calls: `fetching((url) => ({ status: 404 }))`. Without it, none is answered. */
   fetching(answer: Web): this {
     this.host.web = answer;
     return this;
@@ -68,19 +70,24 @@ export class ActionScenario<C extends Class> {
     const [{ action }, found] = find(this.code, "action", handler);
     const method = found!;
     const { host, invocation } = this;
-    Object.assign(host, { headers: [], trailers: [], sent: [], effects: [], sleptMs: 0 });
+    Object.assign(host, { headers: [], trailers: [], sent: [], effects: [] });
+    host.tasks.elapsedMs = 0;
     host.requests = Array.isArray(request) ? request.map((message) => method.request.encode(message)) : [];
     const payload = method.streamsRequest ? new Uint8Array() : method.request.encode(request);
     const command = invocation.command(method.method, payload);
-    Object.defineProperty(command, "nowMs", { get: () => BigInt(invocation.nowMs + host.sleptMs) });
+    Object.defineProperty(command, "nowMs", { get: () => BigInt(invocation.nowMs + host.now()) });
     const { now } = Date;
     const previous = useAmbient({
       get nowMs() {
-        return (invocation.hasTime ? invocation.nowMs : now()) + host.sleptMs;
+        return (invocation.hasTime ? invocation.nowMs : now()) + host.now();
       },
     });
-    const handled = host.duringAsync(() => handleCall(action!, this.handlers, command));
-    const { answer, effects } = await handled.finally(() => useAmbient(previous));
+    const running = (host.loop = new Loop(host));
+    const handled = host.tasks.drive(host, handleCall(running, action!, this.handlers, command));
+    const { answer, effects } = await handled.finally(() => {
+      useAmbient(previous);
+      for (const what of running.close(false)) console.error(`${method.method} has ended, so ${what} was cancelled: await it, or use ctx.effect`);
+    });
     const result = answer.tag === "ok" ? answer.val : fromRecord(answer.val);
     const { headers, trailers, sent } = host;
     const happened = { method, result, effects: [...host.effects, ...effects], timers: [], nowMs: invocation.nowMs, host: { headers, trailers } };

@@ -4,15 +4,19 @@ import { utf8 } from "#codec";
 import { installAmbientWith } from "../ambient.js";
 import type { Answer, Effect, HttpAnswer, HttpRequest, Target } from "../contract.js";
 import { type Host, useHost } from "../host.js";
+import type { Loop } from "../loop.js";
 import { readPrivateFieldsWith } from "../picture.js";
 import type { Init, Method } from "../protobuf/types.js";
 import { Code, Rejection } from "../rejection.js";
 import { installInNode } from "./ambient.js";
 import { FakeData } from "./data.js";
+import { installGlobals } from "./globals.js";
 import { privateFieldsInNode } from "./private-fields.js";
+import { FakeTasks } from "./tasks.js";
 
 installAmbientWith(installInNode);
 readPrivateFieldsWith(privateFieldsInNode);
+installGlobals();
 
 type Fake = (payload: Uint8Array) => Promise<Uint8Array>;
 
@@ -42,7 +46,19 @@ export interface WebAnswer {
   readonly status?: number;
   /** Their names are in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string | Uint8Array;
+  /** A list or a generator gives the pieces of a streamed body. If a generator throws, the body breaks off. */
+  readonly body?: Piece | Iterable<Piece> | AsyncIterable<Piece>;
+  /** The milliseconds that the response takes on the action's clock. */
+  readonly delay?: number;
+}
+
+type Piece = string | Uint8Array;
+
+async function* piecesOf(body: WebAnswer["body"] = []): AsyncGenerator<Uint8Array, null> {
+  for await (const piece of typeof body === "string" || body instanceof Uint8Array ? [body] : body) {
+    if (piece.length > 0) yield typeof piece === "string" ? utf8(piece) : piece.slice();
+  }
+  return null;
 }
 
 /** Answers the HTTP requests of an action under test. */
@@ -59,37 +75,80 @@ export class FakeHost implements Host {
   effects: Effect[] = [];
   /** How many more messages the caller receives before it goes away. */
   patience = Infinity;
-  sleptMs = 0;
+  loop: Loop | undefined;
+  readonly tasks = new FakeTasks();
+  /** The milliseconds that calls take on the action's clock, by service and method. */
+  readonly delays = new Map<string, number>();
+  private readonly bodies = new Map<number, AsyncGenerator<Uint8Array, null>>();
   readonly secrets = new Map<string, string>();
   web: Web = (url) => {
     throw new Rejection(Code.Unavailable, `nothing answers ${url}; use \`fetching\``);
   };
 
-  receive(): Uint8Array | null {
-    return this.requests.shift() ?? null;
+  now(): number {
+    return this.tasks.elapsedMs;
   }
 
-  send({ answer, effects }: { answer: Answer; effects: readonly Effect[] }): void {
-    this.effects.push(...effects);
-    if (this.patience-- <= 0) throw Object.assign(new Error("gone"), { payload: { tag: "cancelled" } });
-    this.sent.push(answer);
+  startReceive(): number {
+    return this.tasks.start(() => this.requests.shift() ?? null);
   }
 
-  async call(target: Target): Promise<Uint8Array> {
-    const reply = this.fakes.call(target);
-    if (!reply) throw new Rejection(Code.Unimplemented, `nothing answers ${target.service}/${target.method}`);
-    return reply;
+  startSend({ answer, effects }: { answer: Answer; effects: readonly Effect[] }): number {
+    return this.tasks.start(() => {
+      this.effects.push(...effects);
+      if (this.patience-- <= 0) throw new Rejection(Code.Cancelled, "the caller went away");
+      this.sent.push(answer);
+    });
   }
 
-  /** Takes no time, but moves the action's clock. */
-  sleep(milliseconds: bigint): void {
-    this.sleptMs += Number(milliseconds);
+  startCall(target: Target): number {
+    const name = `${target.service}/${target.method}`;
+    const call = () => this.fakes.call(target) ?? Promise.reject(new Rejection(Code.Unimplemented, `nothing answers ${name}`));
+    return this.tasks.start(call, () => this.delays.get(name) ?? 0);
   }
 
-  async sendRequest(request: HttpRequest): Promise<HttpAnswer> {
-    const { status, headers, body } = await this.web(request.url, request);
-    const entries = Object.entries(headers ?? {}).map(([name, value]) => ({ name, value }));
-    return { status: status ?? 200, headers: entries, body: typeof body === "string" ? utf8(body) : (body ?? new Uint8Array()) };
+  /** The loop sleeps in the host only to learn of the deadline, and a test has none. */
+  startSleep(): number {
+    return this.tasks.idle();
+  }
+
+  startFetch(request: HttpRequest): number {
+    return this.startRequest(request, async (pieces) => {
+      const all = [];
+      for await (const piece of pieces) all.push(piece);
+      return new Uint8Array(Buffer.concat(all));
+    });
+  }
+
+  startOpen(request: HttpRequest): number {
+    const task: number = this.startRequest(request, async (pieces) => (this.bodies.set(task, pieces), new Uint8Array()));
+    return task;
+  }
+
+  startRead(body: number): number {
+    return this.tasks.start(async () => (await this.bodies.get(body)!.next()).value ?? null);
+  }
+
+  closeBody(body: number): void {
+    void this.bodies.get(body)?.return(null);
+    this.bodies.delete(body);
+  }
+
+  cancelTask(task: number): void {
+    this.tasks.cancel(task);
+  }
+
+  private startRequest(request: HttpRequest, take: (pieces: AsyncGenerator<Uint8Array, null>) => Promise<Uint8Array>): number {
+    const timeout = request.timeoutMs ?? Infinity;
+    let delay = 0;
+    const exchange = async (): Promise<HttpAnswer> => {
+      const answer = await this.web(request.url, { ...request, headers: request.headers.filter(({ name }) => name !== "stead-decompress") });
+      delay = answer.delay ?? 0;
+      if (delay > timeout) throw new Rejection(Code.DeadlineExceeded, `${request.url} did not answer within ${timeout}ms`);
+      const headers = Object.entries(answer.headers ?? {}).map(([name, value]) => ({ name, value }));
+      return { status: answer.status ?? 200, headers, body: await take(piecesOf(answer.body)) };
+    };
+    return this.tasks.start(exchange, () => Math.min(delay, timeout));
   }
 
   readSecret(name: string): string {
@@ -111,15 +170,6 @@ export class FakeHost implements Host {
     const previous = useHost(this);
     try {
       return run();
-    } finally {
-      useHost(previous);
-    }
-  }
-
-  async duringAsync<T>(run: () => Promise<T>): Promise<T> {
-    const previous = useHost(this);
-    try {
-      return await run();
     } finally {
       useHost(previous);
     }

@@ -1,0 +1,76 @@
+// Asynchronous actions in the test kit.
+
+import { expect, test } from "vitest";
+import { action, type ActionContext, Code } from "../src/index.js";
+import { message } from "../src/protobuf/codec.js";
+import { service } from "../src/protobuf/service.js";
+import { actionScenario } from "../src/testing/index.js";
+
+const Note = message<{ text: string }, "test.Note">("test.Note", () => [[1, "text", "string"]]);
+const Notes = service<any>("test.Notes", { run: ["Run", Note, Note], stream: ["Stream", Note, Note, "out"] });
+const Other = service<any>("test.Other", { slow: ["Slow", Note, Note], fast: ["Fast", Note, Note] });
+const URL = "https://a.test/";
+
+function scenarioOf(run: (ctx: ActionContext) => unknown) {
+  class Acting {
+    async run(ctx: ActionContext) {
+      return { text: String(await run(ctx)) };
+    }
+    stream(ctx: ActionContext) {
+      return run(ctx);
+    }
+  }
+  action(Acting as never, { service: Notes });
+  return actionScenario(Acting).at(0);
+}
+
+test("sleeps, timers, calls and requests overlap on the action's clock", async () => {
+  const scenario = scenarioOf(async (ctx) => {
+    await Promise.all([ctx.sleep(60_000), new Promise((resolve) => setTimeout(resolve, 50_000)), ctx.call(Other.slow({})), ctx.fetch(URL), fetch(URL)]);
+    return [+ctx.now, Date.now()];
+  });
+  scenario.answering(Other.slow, () => ({}), { delay: 70_000 }).fetching(() => ({ delay: 40_000 }));
+  (await scenario.when("run")).thenReply({ text: "70000,70000" });
+});
+
+test("stand-ins may wait for each other", async () => {
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const scenario = scenarioOf(async (ctx) => (await Promise.all([ctx.call(Other.slow({})), ctx.call(Other.fast({}))])).length);
+  (await scenario.answering(Other.slow, () => released).answering(Other.fast, release).when("run")).thenReply({ text: "2" });
+});
+
+test("the loser of a race does not hold the response back, and a call that nobody awaits does", async () => {
+  const seen: string[] = [];
+  const scenario = scenarioOf(async (ctx) => {
+    const winner = await Promise.race([ctx.call(Other.slow({})), ctx.sleep(10).then(() => "timeout")]);
+    void ctx.call(Other.fast({})).then(() => ctx.sleep(5)).then(() => seen.push("finished"));
+    return winner;
+  });
+  scenario.answering(Other.slow, () => new Promise(() => {})).answering(Other.fast, () => ({}), { delay: 20 });
+  (await scenario.when("run")).thenReply({ text: "timeout" });
+  expect(seen).toEqual(["finished"]);
+});
+
+test("a response passes through piece by piece, to a fetch that a package has kept", async () => {
+  const kept = fetch;
+  const scenario = scenarioOf(async function* () {
+    for await (const piece of (await kept(URL)).body!) yield { text: new TextDecoder().decode(piece) };
+  });
+  (await scenario.fetching(() => ({ body: ["one", "two"] })).when("stream")).thenSent({ text: "one" }, { text: "two" });
+});
+
+test("a signal ends a request, and a request that fails rejects the call", async () => {
+  const aborted = scenarioOf(() => fetch(URL, { signal: AbortSignal.timeout(5000) }).catch((error: Error) => `${error.name} ${Date.now()}`));
+  (await aborted.fetching(() => ({ delay: 9000 })).when("run")).thenReply({ text: "TimeoutError 5000" });
+  (await scenarioOf(() => fetch(URL)).when("run")).thenRejected(Code.Unavailable);
+});
+
+test("the clock does not jump to a timeout while Node's crypto works", async () => {
+  const scenario = scenarioOf(async (ctx) => {
+    const key = await crypto.subtle.importKey("raw", new Uint8Array(8), "PBKDF2", false, ["deriveBits"]);
+    const derived = crypto.subtle.deriveBits({ name: "PBKDF2", hash: "SHA-256", salt: new Uint8Array(8), iterations: 20_000 }, key, 256);
+    return Promise.race([derived.then(() => "derived"), ctx.sleep(1000)]);
+  });
+  (await scenario.when("run")).thenReply({ text: "derived" });
+});
