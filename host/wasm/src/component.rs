@@ -11,6 +11,7 @@ use crate::convert;
 use crate::failure::{Failure, ModuleError};
 use crate::granted::{Granted, Outside};
 use crate::http::Http;
+use crate::image::Image;
 use crate::linkers::Linkers;
 use crate::long_calls::LongCalls;
 use crate::pool_budget::PoolBudget;
@@ -28,6 +29,7 @@ pub struct Component {
 
 struct Inner {
     info: ModuleInfo,
+    image: Option<Arc<Image>>,
     long_calls: Arc<LongCalls>,
     synchronous: InstancePre<StoreData>,
     /// For actions that may wait, if there are any.
@@ -47,7 +49,7 @@ type Started<T> = Result<(Store<StoreData>, T), Failure>;
 
 impl Component {
     pub(crate) fn link(
-        component: &wasmtime::component::Component,
+        (component, image): (&wasmtime::component::Component, Option<Arc<Image>>),
         info: ModuleInfo,
         linkers: &Linkers,
         long_calls: Arc<LongCalls>,
@@ -73,6 +75,7 @@ impl Component {
         let pre = linkers.synchronous.instantiate_pre(component).map_err(invalid)?;
         let inner = Inner {
             info,
+            image,
             long_calls,
             waiting,
             discovery: discovery::GuestIndices::new(&pre).map_err(other_types)?,
@@ -206,6 +209,7 @@ impl Component {
         let engine = self.inner.synchronous.engine();
         let mut store = store::new(engine, limits, service.into(), self.inner.long_calls.clone());
         store.data_mut().memory.kept_bytes = self.footprint_bytes();
+        store.data_mut().memory.begin_with(self.inner.image.as_ref());
         if self.inner.info.imports_wasi {
             store.data_mut().wasi = Some(Box::default());
         }

@@ -25,6 +25,7 @@ mod footprint;
 mod function_cache;
 mod granted;
 mod http;
+mod image;
 pub mod instance;
 mod linkers;
 mod long_calls;

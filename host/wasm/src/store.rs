@@ -73,6 +73,7 @@ pub fn new(
     let mut store = Store::new(engine, data);
     store.limiter(|data| &mut data.memory);
     store.epoch_deadline_callback(|mut store| {
+        store.data_mut().memory.count_copies().map_err(wasmtime::Error::new)?;
         store.data_mut().clock.tick().map_err(wasmtime::Error::new)
     });
     store.set_max_component_handles(HANDLES);
@@ -190,7 +191,9 @@ pub fn end<R>(store: &mut Store<StoreData>, answer: wasmtime::Result<R>) -> Resu
         true => answer,
         false => answer.and(Err(wasmtime::Error::msg("the instance holds too many resources"))),
     };
-    answer.map_err(|error| failure(&error, data))
+    let answer = answer.map_err(|error| failure(&error, data))?;
+    data.memory.count_copies()?;
+    Ok(answer)
 }
 
 /// Why a call failed, from wasmtime's error and from what happened in the store.
