@@ -88,19 +88,19 @@ async fn an_upload_that_breaks_off_is_not_stored() {
 }
 
 #[tokio::test]
-async fn a_module_of_more_than_32_mib_is_refused() {
+async fn a_module_of_more_than_256_mib_is_refused() {
     let host = Host::start().await;
-    let big = vec![0; 32 * 1024 * 1024 + 1];
     let file = host.dir().join("big.wasm");
-    std::fs::write(&file, &big).expect("the file is written");
+    let big = std::fs::File::create(&file).expect("the file is made");
+    big.set_len(256 * 1024 * 1024 + 1).expect("it grows");
     let ended = host.stead(&["deploy", &file.display().to_string(), "--yes"]).await;
     assert_ne!(ended.code, 0);
-    names(&ended.stderr, &["32 mib", "33554432"]);
+    names(&ended.stderr, &["256 mib", "268435456"]);
 }
 
 #[tokio::test]
-async fn a_module_of_more_than_32_mib_is_refused_before_any_of_it_came() {
-    const BYTES: usize = 32 * 1024 * 1024 + 1;
+async fn a_module_of_more_than_256_mib_is_refused_before_any_of_it_came() {
+    const BYTES: usize = 256 * 1024 * 1024 + 1;
     let host = Host::start().await;
     let head = format!(
         "PUT /v1/modules?name=big.wasm HTTP/1.1\r\nhost: {}\r\ncontent-type: application/wasm\r\n\
@@ -119,7 +119,7 @@ async fn a_module_of_more_than_32_mib_is_refused_before_any_of_it_came() {
     }
     let answer = String::from_utf8_lossy(&answer);
     assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
-    names(&answer, &["the module has 33554433 bytes; the limit is 33554432"]);
+    names(&answer, &["the module has 268435457 bytes; the limit is 268435456"]);
 
     let channel = tonic::transport::Endpoint::from_shared(host.admin.base().to_owned()).unwrap();
     let mut admin = AdminClient::new(channel.connect().await.expect("the admin API"));
@@ -134,14 +134,14 @@ async fn a_module_of_more_than_32_mib_is_refused_before_any_of_it_came() {
     let refused = tokio::time::timeout(Duration::from_secs(20), admin.upload_module(stream)).await;
     let refused = refused.expect("an answer in time").expect_err("it is too large");
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");
-    names(refused.message(), &["the module has 33554433 bytes; the limit is 33554432"]);
+    names(refused.message(), &["the module has 268435457 bytes; the limit is 268435456"]);
     host.deploy(GUEST).await;
 }
 
 #[tokio::test]
-async fn a_body_that_grows_beyond_32_mib_is_refused() {
+async fn a_body_that_grows_beyond_256_mib_is_refused() {
     let host = Host::start().await;
-    let big = vec![0; 32 * 1024 * 1024 + 1];
+    let big = vec![0; 256 * 1024 * 1024 + 1];
     // The host may close the connection before the client has sent everything.
     let request = Request::put(format!("{}/v1/modules?name=x", host.admin.base()));
     if let Ok(answer) = host.admin.try_send(request.body(Full::new(big.into())).unwrap()).await {

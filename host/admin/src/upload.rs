@@ -9,7 +9,7 @@ use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt, stream};
 use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::upload_module_request::Part;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::errors::from_deploy;
 use crate::{methods, modules};
@@ -25,11 +25,14 @@ type Pieces<'a> = BoxStream<'a, Result<Bytes, Status>>;
 pub struct Uploads {
     registry: Registry,
     permits: Arc<Semaphore>,
+    large_permits: Arc<Semaphore>,
 }
 
 impl Uploads {
     pub fn new(registry: Registry) -> Self {
-        Self { registry, permits: Arc::new(Semaphore::new(limits::UPLOADS_AT_ONCE_MAX)) }
+        let permits = Arc::new(Semaphore::new(limits::UPLOADS_AT_ONCE_MAX));
+        let large_permits = Arc::new(Semaphore::new(limits::LARGE_UPLOADS_AT_ONCE_MAX));
+        Self { registry, permits, large_permits }
     }
 
     /// A module whose header is known.
@@ -86,10 +89,18 @@ impl Uploads {
                 limits::UPLOADS_AT_ONCE_MAX
             )));
         };
+        let mut room = Room { large_permits: &self.large_permits, large: None };
+        room.take(assembly.promised.unwrap_or_default())?;
+        let mut arrived = 0;
+        let pieces = pieces.map(|piece| {
+            arrived += piece.as_ref().map_or(0, |piece| piece.len() as u64);
+            room.take(arrived).and(piece)
+        });
         tokio::time::timeout(limits::UPLOAD_WALL_MAX, assembly.fill(pieces))
             .await
             .map_err(|_| too_slow())??;
-        let (name, bytes) = assembly.finish()?;
+        let finished = tokio::task::spawn_blocking(|| assembly.finish()).await;
+        let (name, bytes) = finished.map_err(|error| Status::internal(error.to_string()))??;
         self.keep(&name, bytes).await
     }
 
@@ -121,6 +132,26 @@ impl Uploads {
 fn part(message: Result<Bytes, Status>) -> Result<Option<Part>, Status> {
     let api::UploadModuleRequest { part } = methods::request(message?)?;
     Ok(part)
+}
+
+/// The memory of one upload. Few may be large at the same time.
+struct Room<'a> {
+    large_permits: &'a Semaphore,
+    large: Option<SemaphorePermit<'a>>,
+}
+
+impl Room<'_> {
+    fn take(&mut self, bytes: u64) -> Result<(), Status> {
+        if bytes > limits::MODULE_CODE_BYTES_MAX as u64 && self.large.is_none() {
+            self.large = Some(self.large_permits.try_acquire().map_err(|_| {
+                Status::resource_exhausted(format!(
+                    "another module of more than {} MiB is being uploaded; try again when it is done",
+                    limits::MODULE_CODE_BYTES_MAX / limits::MIB
+                ))
+            })?);
+        }
+        Ok(())
+    }
 }
 
 /// The bytes of a module that have arrived.
@@ -226,6 +257,18 @@ mod tests {
 
     fn refused(header: api::UploadModuleHeader) -> Status {
         Assembly::new(header).err().unwrap()
+    }
+
+    #[test]
+    fn a_large_upload_keeps_out_other_large_ones_and_no_small_one() {
+        let large_permits = &Semaphore::new(1);
+        let room = || Room { large_permits, large: None };
+        let (mut first, mut second) = (room(), room());
+        let small = limits::MODULE_CODE_BYTES_MAX as u64;
+        first.take(small + 1).and(first.take(2 * small)).and(second.take(small)).unwrap();
+        assert_eq!(second.take(small + 1).unwrap_err().code, Code::ResourceExhausted);
+        drop(first);
+        second.take(small + 1).unwrap();
     }
 
     #[tokio::test]

@@ -71,7 +71,7 @@ mod tests {
         file.as_file().set_len(limits::MODULE_BYTES_MAX as u64 + 1).unwrap();
         let failed = ModuleFile::read(file.path()).err().unwrap();
         assert_eq!(failed.exit, Exit::Refused);
-        assert!(failed.message.ends_with("a module may have 32 MiB"), "{failed}");
+        assert!(failed.message.ends_with("a module may have 256 MiB"), "{failed}");
     }
 
     #[test]

@@ -69,13 +69,22 @@ pub fn module_record(row: &impl StoredRow) -> Result<ModuleRecord, StoreError> {
     })
 }
 
-/// A module's record and its bytes, which must have this digest.
-pub fn module(row: &impl StoredRow, digest: &Digest) -> Result<(ModuleRecord, Bytes), StoreError> {
-    let bytes = Bytes::from(row.value::<Vec<u8>>(4)?);
-    if Digest::of(&bytes) != *digest {
-        return Err(damaged(format!("module {digest}")));
-    }
-    Ok((module_record(row)?, bytes))
+/// A module's record and its bytes, which must have this digest. A large one would keep a worker for long.
+pub async fn module(
+    row: Option<impl StoredRow + Send + 'static>,
+    digest: Digest,
+) -> Result<Option<(ModuleRecord, Bytes)>, StoreError> {
+    let Some(row) = row else { return Ok(None) };
+    let checked = tokio::task::spawn_blocking(move || {
+        let bytes = Bytes::from(row.value::<Vec<u8>>(4)?);
+        if Digest::of(&bytes) != digest {
+            return Err(damaged(format!("module {digest}")));
+        }
+        Ok(Some((module_record(&row)?, bytes)))
+    });
+    checked
+        .await
+        .unwrap_or_else(|error| Err(StoreError::Unavailable { reason: error.to_string().into() }))
 }
 
 pub fn revision_record(row: &impl StoredRow) -> Result<RevisionRecord, StoreError> {

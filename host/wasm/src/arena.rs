@@ -5,6 +5,8 @@
 //! Neighbours in small slots share a page of the page table. A memory that outgrows its slot moves to
 //! a large one, and then to a mapping of its own.
 //!
+//! A memory with an image has a mapping of its own from the start, which is as large as it may become.
+//!
 //! Compiled code checks every access against the length of the memory. Against a fault in those
 //! checks, each slot and mapping lies between two pages that belong to no memory. They are guard
 //! pages where the kernel has them.
@@ -15,12 +17,14 @@
 //! Guard regions of gigabytes would make bounds checks unnecessary, but their mappings would limit
 //! the host to about 16,000 instances.
 
+use std::cell::Cell;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use wasmtime::{LinearMemory, MemoryCreator, MemoryType};
 
+use crate::image::Image;
 use crate::mapping::{Mapping, has_guard_pages};
 use crate::resident::{self, Extent};
 use stead_common::limits;
@@ -138,26 +142,27 @@ impl Arena {
     fn take(self: &Arc<Self>, bytes: usize, mapping_bytes: usize) -> Result<Location, String> {
         match self.slots.iter().find(|slots| bytes <= slots.slot_bytes) {
             Some(slots) => slots.take().map(Location::Slot),
-            None => self.take_mapping(mapping_bytes).map(Location::Own),
+            None => self.take_mapping(mapping_bytes, 1).map(Location::Own),
         }
     }
 
-    fn take_mapping(self: &Arc<Self>, bytes: usize) -> Result<OwnMapping, String> {
+    /// It counts as `weight` mappings.
+    fn take_mapping(self: &Arc<Self>, bytes: usize, weight: usize) -> Result<OwnMapping, String> {
         let counted = self.mappings.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| {
-            (count < self.mappings_max).then_some(count + 1)
+            Some(count + weight).filter(|count| *count <= self.mappings_max)
         });
         if counted.is_err() {
             return Err(format!(
                 "{NO_ROOM}: {} instances already use more than {} MiB",
-                self.mappings_max,
+                self.mappings_max / weight,
                 SLOT_BYTES / limits::MIB
             ));
         }
         let mapping = Mapping::new(OwnMapping::bytes_for(bytes)).map_err(|error| {
-            self.mappings.fetch_sub(1, Ordering::Relaxed);
+            self.mappings.fetch_sub(weight, Ordering::Relaxed);
             no_room(error)
         })?;
-        let own = OwnMapping { arena: self.clone(), mapping };
+        let own = OwnMapping { arena: self.clone(), mapping, weight };
         own.guard(0).and_then(|()| own.guard(own.last_page())).map_err(no_room)?;
         Ok(own)
     }
@@ -194,6 +199,7 @@ impl Drop for ArenaSlot {
 struct OwnMapping {
     arena: Arc<Arena>,
     mapping: Mapping,
+    weight: usize,
 }
 
 impl OwnMapping {
@@ -235,7 +241,7 @@ impl OwnMapping {
 
 impl Drop for OwnMapping {
     fn drop(&mut self) {
-        self.arena.mappings.fetch_sub(1, Ordering::Relaxed);
+        self.arena.mappings.fetch_sub(self.weight, Ordering::Relaxed);
     }
 }
 
@@ -253,20 +259,59 @@ impl Location {
     }
 }
 
+/// How to make a memory that begins with an image.
+pub struct Imaged {
+    pub image: Arc<Image>,
+    /// The most that may follow the image.
+    pub room_bytes: usize,
+    pub extent: Arc<Extent>,
+}
+
+thread_local! {
+    static NEXT: Cell<Option<Imaged>> = const { Cell::new(None) };
+}
+
+/// wasmtime does not tell the arena whose memory it makes, but asks the store's limiter just before. That one must call
+/// this each time.
+pub fn announce(next: Option<Imaged>) {
+    NEXT.set(next);
+}
+
 struct Memory {
     arena: Arc<Arena>,
     location: Location,
     bytes: usize,
     bytes_max: usize,
+    image_bytes: usize,
     extent: Arc<Extent>,
 }
 
 impl Memory {
     fn new(arena: &Arc<Arena>, bytes: usize, bytes_max: usize) -> Result<Self, String> {
         let (arena, location) = (arena.clone(), arena.take(bytes, bytes)?);
-        let memory = Self { arena, location, bytes, bytes_max, extent: Arc::default() };
-        memory.extent.set(memory.as_ptr(), bytes);
+        let memory =
+            Self { arena, location, bytes, bytes_max, image_bytes: 0, extent: Arc::default() };
+        memory.note_extent();
         Ok(memory)
+    }
+
+    fn with_image(arena: &Arc<Arena>, imaged: Imaged) -> Result<Self, String> {
+        let Imaged { image, room_bytes, extent } = imaged;
+        let (bytes, image_bytes) = (image.memory_bytes, image.bytes);
+        let bytes_max = bytes.max(image_bytes + room_bytes);
+        // The kernel has one mapping for the file, and at least one around it.
+        let own = arena.take_mapping(bytes_max, 2)?;
+        // SAFETY: the mapping is new, and has room for the image after its first page.
+        unsafe { own.mapping.overlay(page_size(), image_bytes, &image.file) }.map_err(no_room)?;
+        let (arena, location) = (arena.clone(), Location::Own(own));
+        let memory = Self { arena, location, bytes, bytes_max, image_bytes, extent };
+        memory.note_extent();
+        Ok(memory)
+    }
+
+    fn note_extent(&self) {
+        self.extent
+            .set(self.as_ptr().wrapping_add(self.image_bytes), self.bytes - self.image_bytes);
     }
 
     /// More address space than asked for, so that a memory that grows page by page is not moved
@@ -291,16 +336,25 @@ impl Memory {
                 self.location = larger;
             }
             Location::Own(own) if bytes <= own.capacity() => {}
+            Location::Own(_) if self.image_bytes > 0 => {
+                return Err("the memory is over its limit".into());
+            }
             Location::Own(own) => own.grow(roomy).map_err(no_room)?,
         }
         self.bytes = bytes;
-        self.extent.set(self.as_ptr(), bytes);
+        self.note_extent();
         Ok(())
     }
 }
 
+impl Drop for Memory {
+    fn drop(&mut self) {
+        self.extent.set(std::ptr::null(), 0);
+    }
+}
+
 // SAFETY: `as_ptr` is the start of at least `byte_capacity` readable and writable bytes that belong
-// to this memory alone and were zero at first; growth keeps the contents.
+// to this memory alone and were zero at first, or its image; growth keeps the contents.
 unsafe impl LinearMemory for Memory {
     fn byte_size(&self) -> usize {
         self.bytes
@@ -340,7 +394,10 @@ unsafe impl MemoryCreator for ArenaCreator {
             return Err("the arena promises no reservations and no guard regions".into());
         }
         let bytes_max = maximum.unwrap_or(usize::MAX).min(limits::GUEST_MEMORY_BYTES_MAX);
-        let memory = Memory::new(&self.0, minimum, bytes_max)?;
+        let memory = match NEXT.take().filter(|next| next.image.memory_bytes == minimum) {
+            Some(imaged) => Memory::with_image(&self.0, imaged)?,
+            None => Memory::new(&self.0, minimum, bytes_max)?,
+        };
         resident::note(&memory.extent);
         Ok(Box::new(memory))
     }

@@ -47,6 +47,10 @@ impl Cache {
         Ok(cache)
     }
 
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     /// The compiled code, if this host wrote it. Blocks.
     pub fn read(&self, digest: &Digest) -> Option<Vec<u8>> {
         let name = self.name(digest);

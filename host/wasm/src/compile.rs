@@ -23,7 +23,7 @@ const VALIDATION: ChildTask = ChildTask {
     cpu_seconds_max: limits::VALIDATE_CPU_SECONDS_MAX,
     memory_bytes_max: limits::VALIDATE_MEMORY_BYTES_MAX,
     wall_max: limits::VALIDATE_WALL_MAX,
-    input_bytes_max: limits::MODULE_BYTES_MAX,
+    input_bytes_max: limits::MODULE_CODE_BYTES_MAX,
 };
 
 const COMPILATION: ChildTask = ChildTask {
@@ -31,7 +31,7 @@ const COMPILATION: ChildTask = ChildTask {
     cpu_seconds_max: limits::COMPILE_CPU_SECONDS_MAX,
     memory_bytes_max: limits::COMPILE_MEMORY_BYTES_MAX,
     wall_max: limits::COMPILE_WALL_MAX,
-    input_bytes_max: limits::MODULE_BYTES_MAX + limits::FUNCTION_CACHE_BYTES_MAX + limits::KIB,
+    input_bytes_max: limits::MODULE_CODE_BYTES_MAX + limits::FUNCTION_CACHE_BYTES_MAX + limits::KIB,
 };
 
 /// The result of the compiler.
@@ -72,6 +72,7 @@ pub(crate) fn configuration() -> Config {
     config.memory_guard_size(0);
     config.guard_before_linear_memory(false);
     config.memory_may_move(true);
+    // It works only for wasmtime's own memories. `image.rs` does it for those of the arena.
     config.memory_init_cow(false);
     // They speed up a few vector instructions, and valgrind cannot run them.
     #[cfg(target_arch = "x86_64")]

@@ -13,6 +13,7 @@ use crate::compile::{self, Compiled, blocking, configuration, stopped, unable};
 use crate::component::Component;
 use crate::failure::ModuleError;
 use crate::granted::Outside;
+use crate::image::Image;
 use crate::linkers::Linkers;
 use crate::long_calls::LongCalls;
 use crate::pool_budget::PoolBudget;
@@ -110,7 +111,14 @@ impl Engine {
     /// future ends the work.
     pub async fn load(&self, digest: Digest, module: Bytes) -> Result<Component, ModuleError> {
         validate::check_header(&module)?;
-        if let Some(component) = self.load_cached(digest).await? {
+        let (digest, module, image) = self.without_image(digest, module).await?;
+        if module.len() > limits::MODULE_CODE_BYTES_MAX {
+            return Err(ModuleError::TooCostly {
+                what: "its code, and the data that instances cannot share".into(),
+                max: format!("{} MiB", limits::MODULE_CODE_BYTES_MAX / limits::MIB),
+            });
+        }
+        if let Some(component) = self.load_cached(digest, image.clone()).await? {
             return Ok(component);
         }
         let Inner { validations, compilations, large_compilations, compiler, .. } = &*self.inner;
@@ -123,7 +131,7 @@ impl Engine {
             false => large_compilations.acquire().await,
         };
         // Another caller may have loaded the same module in the meantime.
-        if let Some(component) = self.load_cached(digest).await? {
+        if let Some(component) = self.load_cached(digest, image.clone()).await? {
             return Ok(component);
         }
         let functions = match module.len() < limits::FUNCTION_CACHE_MODULE_BYTES_MIN {
@@ -143,7 +151,33 @@ impl Engine {
                 cache.write(&digest, &code);
                 functions.inspect(|functions| cache.write_functions(functions));
             }
-            engine.link(&code).map_err(|refusal| sdk::explained(refusal, &module))
+            engine.link(&code, image).map_err(|refusal| sdk::explained(refusal, &module))
+        })
+        .await
+    }
+
+    /// What is compiled of a module, with its digest, and the image if it has one.
+    async fn without_image(
+        &self,
+        digest: Digest,
+        module: Bytes,
+    ) -> Result<(Digest, Bytes, Option<Arc<Image>>), ModuleError> {
+        if module.len() < limits::IMAGE_BYTES_MIN {
+            return Ok((digest, module, None));
+        }
+        let _permit = self.inner.cache_reads.acquire().await.map_err(stopped)?;
+        let dir = self.inner.cache.as_ref().map_or_else(std::env::temp_dir, |it| it.dir().into());
+        blocking(move || match Image::split(&module, &dir) {
+            Ok(Some((code, image))) => Ok((Digest::of(&code), code.into(), Some(Arc::new(image)))),
+            Ok(None) => Ok((digest, module, None)),
+            Err(error) if module.len() <= limits::MODULE_CODE_BYTES_MAX => {
+                tracing::warn!(%digest, %error, "cannot write the data of a module to a file: each instance has a copy");
+                Ok((digest, module, None))
+            }
+            Err(error) => Err(unable(format!(
+                "the module's data cannot be written to {}: {error}",
+                dir.display()
+            ))),
         })
         .await
     }
@@ -165,7 +199,11 @@ impl Engine {
         blocking(move || Ok(read().unwrap_or_default())).await
     }
 
-    async fn load_cached(&self, digest: Digest) -> Result<Option<Component>, ModuleError> {
+    async fn load_cached(
+        &self,
+        digest: Digest,
+        image: Option<Arc<Image>>,
+    ) -> Result<Option<Component>, ModuleError> {
         if self.inner.cache.is_none() {
             return Ok(None);
         }
@@ -174,7 +212,7 @@ impl Engine {
         blocking(move || {
             let cached = engine.inner.cache.as_ref().and_then(|cache| cache.read(&digest));
             let Some(compiled) = cached else { return Ok(None) };
-            let linked = engine.link(&compiled).inspect_err(|error| {
+            let linked = engine.link(&compiled, image).inspect_err(|error| {
                 tracing::warn!(%digest, %error, "cannot use a cached module: compiling it again");
             });
             Ok(linked.ok())
@@ -183,7 +221,7 @@ impl Engine {
     }
 
     /// The last bytes, after the compiled code, are the module's [`ModuleInfo`].
-    fn link(&self, compiled: &[u8]) -> Result<Component, ModuleError> {
+    fn link(&self, compiled: &[u8], image: Option<Arc<Image>>) -> Result<Component, ModuleError> {
         let Some((compiled, info)) = compiled.split_last_chunk() else {
             return Err(unable("the compiled module is empty".into()));
         };
@@ -195,7 +233,15 @@ impl Engine {
         let info = ModuleInfo::from_bytes(*info);
         let (outside, pool_budget) = (outside.clone(), pool_budget.clone());
         let (long_calls, is_strict) = (long_calls.clone(), self.inner.is_strict.load(Relaxed));
-        Component::link(&component, info, linkers, long_calls, outside, pool_budget, is_strict)
+        Component::link(
+            (&component, image),
+            info,
+            linkers,
+            long_calls,
+            outside,
+            pool_budget,
+            is_strict,
+        )
     }
 }
 

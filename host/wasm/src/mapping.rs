@@ -1,9 +1,11 @@
 //! Address space from the kernel, and guard pages in it.
 
+use std::fs::File;
 use std::io;
 use std::ptr::NonNull;
 use std::sync::OnceLock;
 
+use rustix::mm::{MapFlags, ProtFlags, mmap};
 use stead_common::os::{self, page_size};
 
 /// Whether the kernel can make single pages of a mapping fault.
@@ -55,6 +57,19 @@ impl Mapping {
         // growth.
         self.base = unsafe { os::system().grow(self.base, self.bytes, bytes) }?;
         self.bytes = bytes;
+        Ok(())
+    }
+
+    /// Puts the beginning of a file in place of these pages. Writes go to copies. The mapping cannot grow afterwards.
+    ///
+    /// # Safety
+    ///
+    /// The range is within the mapping, and nobody uses it. The file is that long, and never changes.
+    pub unsafe fn overlay(&self, offset: usize, bytes: usize, file: &File) -> io::Result<()> {
+        let flags = MapFlags::PRIVATE | MapFlags::NORESERVE | MapFlags::FIXED;
+        let access = ProtFlags::READ | ProtFlags::WRITE;
+        // SAFETY: the caller's promise.
+        unsafe { mmap(self.at(offset).cast(), bytes, access, flags, file, 0) }?;
         Ok(())
     }
 

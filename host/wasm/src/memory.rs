@@ -1,15 +1,21 @@
 //! Limits the linear memory of an instance, and what else it may allocate.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use wasmtime::ResourceLimiter;
 
-use crate::arena::NO_ROOM;
+use crate::arena::{self, Imaged, NO_ROOM};
 use crate::failure::Failure;
+use crate::image::Image;
 use crate::pool_budget::PoolShare;
+use crate::resident::Extent;
+use stead_common::clock::{self, Instant};
 use stead_common::limits;
 
 /// Counts the memory of an instance, and denies what is over its limit.
 pub struct MemoryLimiter {
-    /// Of its linear memories.
+    /// Of its linear memories, without the pages that it shares.
     pub bytes: usize,
     pub bytes_max: usize,
     /// Its footprint and its tables, which never shrink.
@@ -24,6 +30,36 @@ pub struct MemoryLimiter {
     pub denied: bool,
     /// Why the host had no room for a growth during this call.
     pub no_room: Option<String>,
+    copies: Option<Box<Copies>>,
+}
+
+/// The pages of its image that an instance has written to. The kernel copies them unasked, so they are counted
+/// afterwards. That takes time, but so does writing: a count is due when the guest has run for long enough.
+struct Copies {
+    image: Arc<Image>,
+    memories: Vec<Arc<Extent>>,
+    bytes: usize,
+    running_since: Instant,
+    due_in: Duration,
+}
+
+impl Copies {
+    /// False if it is not due.
+    fn count(&mut self) -> bool {
+        let now = clock::now();
+        let ran = now.saturating_duration_since(std::mem::replace(&mut self.running_since, now));
+        self.due_in = self.due_in.saturating_sub(ran);
+        if !self.due_in.is_zero() {
+            return false;
+        }
+        // SAFETY: they were announced with this image. The guest stands still while its store is borrowed.
+        let copied = self.memories.iter().map(|memory| unsafe { memory.count_copies(&self.image) });
+        self.bytes = copied.sum();
+        self.running_since = clock::now();
+        let took = self.running_since.saturating_duration_since(now);
+        self.due_in = (took * limits::IMAGE_COUNT_REST).min(limits::IMAGE_COUNT_REST_MAX);
+        true
+    }
 }
 
 impl MemoryLimiter {
@@ -37,7 +73,44 @@ impl MemoryLimiter {
             pending_bytes: 0,
             denied: false,
             no_room: None,
+            copies: None,
         }
+    }
+
+    /// Call it before the instance is made.
+    pub(crate) fn begin_with(&mut self, image: Option<&Arc<Image>>) {
+        self.copies = image.cloned().map(|image| {
+            let (running_since, due_in) = (clock::now(), Duration::ZERO);
+            Box::new(Copies { image, memories: Vec::new(), bytes: 0, running_since, due_in })
+        });
+    }
+
+    /// Counts what the guest has written to its image, if that is due. Fails if it may not have so much.
+    #[inline]
+    pub fn count_copies(&mut self) -> Result<(), Failure> {
+        let Some(copies) = &mut self.copies else { return Ok(()) };
+        let before = copies.bytes;
+        if !copies.count() {
+            return Ok(());
+        }
+        self.bytes = self.bytes - before + copies.bytes;
+        if self.bytes > self.bytes_max {
+            return Err(Failure::Memory { max_bytes: self.bytes_max });
+        }
+        self.reserve(0)
+    }
+
+    /// Tells the arena of a memory that is about to be made. Returns how much of it is shared.
+    fn announce(&mut self, bytes: usize) -> usize {
+        let copies = self.copies.as_mut().filter(|copies| copies.image.memory_bytes == bytes);
+        let next = copies.map(|copies| {
+            let extent = Arc::<Extent>::default();
+            copies.memories.push(extent.clone());
+            Imaged { image: copies.image.clone(), room_bytes: self.bytes_max, extent }
+        });
+        let shared_bytes = next.as_ref().map_or(0, |next| next.image.bytes);
+        arena::announce(next);
+        shared_bytes
     }
 
     /// What the instance takes beside its linear memories.
@@ -76,6 +149,9 @@ impl MemoryLimiter {
     pub fn begin(&mut self) {
         self.denied = false;
         self.no_room = None;
+        if let Some(copies) = &mut self.copies {
+            copies.running_since = clock::now();
+        }
     }
 }
 
@@ -86,7 +162,8 @@ impl ResourceLimiter for MemoryLimiter {
         desired: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        let wanted = desired.saturating_sub(current);
+        let free_bytes = if current == 0 { self.announce(desired) } else { current };
+        let wanted = desired.saturating_sub(free_bytes);
         let after = self.bytes.saturating_add(wanted);
         if after > self.bytes_max {
             self.denied = true;

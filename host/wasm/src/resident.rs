@@ -5,19 +5,36 @@ use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
+use crate::image::Image;
 use stead_common::os;
 
-/// Where a linear memory is at the moment.
+/// Where a linear memory is at the moment, apart from its image.
 #[derive(Debug, Default)]
 pub struct Extent {
     address: AtomicUsize,
     bytes: AtomicUsize,
+    /// Of the image, which ends at `address`.
+    copied_bytes: AtomicUsize,
 }
 
 impl Extent {
     pub fn set(&self, address: *const u8, bytes: usize) {
-        self.address.store(address.addr(), Relaxed);
+        self.address.store(address.expose_provenance(), Relaxed);
         self.bytes.store(bytes, Relaxed);
+    }
+
+    /// Counts again how much of its image the memory has copied.
+    ///
+    /// # Safety
+    ///
+    /// The memory was made with this image, if it was made, and nothing writes to it meanwhile.
+    pub unsafe fn count_copies(&self, image: &Image) -> usize {
+        let base = self.address.load(Relaxed).checked_sub(image.bytes);
+        let base = base.map(std::ptr::with_exposed_provenance);
+        // SAFETY: the caller's promise. A memory has an address only while it is there.
+        let bytes = base.map_or(0, |base| unsafe { image.copied_bytes(base) });
+        self.copied_bytes.store(bytes, Relaxed);
+        bytes
     }
 
     /// How much of it is in memory or swapped out. All of it, if the kernel does not tell.
@@ -28,7 +45,7 @@ impl Extent {
         let pages = (address + bytes).div_ceil(page) - first;
         let touched =
             if counts_touched_pages() { os::system().touched_pages(first, pages) } else { None };
-        touched.map_or(bytes, |pages| (pages * page).min(bytes))
+        touched.map_or(bytes, |pages| (pages * page).min(bytes)) + self.copied_bytes.load(Relaxed)
     }
 }
 

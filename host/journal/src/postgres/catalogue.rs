@@ -24,7 +24,7 @@ impl CatalogueStore for PgStore {
         .bind(record.bytes as i64)
         .bind(record.uploaded_at_ms as i64)
         .bind(&bytes[..]);
-        self.0.listers.execute(insert, STORE_MODULE_MAX).await.map(drop).map_err(fault::read)
+        self.0.listers.fetch_large(insert, STORE_MODULE_MAX).await.map(drop).map_err(fault::read)
     }
 
     async fn module(&self, digest: &Digest) -> Result<Option<(ModuleRecord, Bytes)>, StoreError> {
@@ -32,8 +32,9 @@ impl CatalogueStore for PgStore {
             "SELECT digest, name, bytes, uploaded_at_ms, data FROM module WHERE digest = $1",
         )
         .bind(&digest.0[..]);
-        let rows = self.0.listers.fetch(query, STORE_MODULE_MAX).await.map_err(fault::read)?;
-        rows.first().map(|row| module(row, digest)).transpose()
+        let rows =
+            self.0.listers.fetch_large(query, STORE_MODULE_MAX).await.map_err(fault::read)?;
+        module(rows.into_iter().next(), *digest).await
     }
 
     async fn modules(&self) -> Result<Vec<ModuleRecord>, StoreError> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use sqlx::postgres::{PgArguments, PgRow};
-use sqlx::{PgConnection, Postgres};
+use sqlx::{Connection, PgConnection, Postgres};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout_at};
 
@@ -93,6 +93,20 @@ impl ConnectionPool {
         let deadline = clock::now() + most;
         let (loan, mut connection) = self.lend(deadline).await?;
         let rows = loan.answered(deadline, query.fetch_all(&mut connection)).await?;
+        loan.put_back(connection);
+        Ok(rows)
+    }
+
+    /// The same for a query that sends or gets a module. The connection would keep buffers of that size.
+    pub async fn fetch_large(
+        &self,
+        query: PgQuery<'_>,
+        most: Duration,
+    ) -> Result<Vec<PgRow>, sqlx::Error> {
+        let deadline = clock::now() + most;
+        let (loan, mut connection) = self.lend(deadline).await?;
+        let rows = loan.answered(deadline, query.fetch_all(&mut connection)).await?;
+        connection.shrink_buffers();
         loan.put_back(connection);
         Ok(rows)
     }

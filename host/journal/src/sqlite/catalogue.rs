@@ -31,7 +31,7 @@ impl CatalogueStore for SqliteStore {
         )
         .bind(&digest.0[..]);
         let row = self.0.readers.optional(query).await?;
-        row.map(|row| module(&row, digest)).transpose()
+        module(row, *digest).await
     }
 
     async fn modules(&self) -> Result<Vec<ModuleRecord>, StoreError> {

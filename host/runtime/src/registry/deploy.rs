@@ -105,7 +105,9 @@ impl Registry {
                 "the name {name} is the host's; choose another"
             )));
         }
-        let digest = Digest::of(&bytes);
+        let hashed = bytes.clone();
+        let digest = tokio::task::spawn_blocking(move || Digest::of(&hashed)).await;
+        let digest = digest.map_err(|_| DeployError::stopped())?;
         let size = bytes.len() as u64;
         let loaded = self.modules.prepare(digest, name, bytes.clone()).await?;
         let uploaded_at_ms = clock::unix_ms();

@@ -15,7 +15,10 @@ use crate::registry::error::DeployError;
 use crate::registry::live::{Module, Service};
 use crate::registry::plan::{self, Outline, TypeName};
 use crate::registry::validate::{self, template};
-use stead_common::limits::{FAULTS_TOLD_MAX, IDLE_MODULES_MAX, MODULES_DESCRIBED_AT_ONCE_MAX};
+use stead_common::limits::{
+    FAULTS_TOLD_MAX, IDLE_MODULES_MAX, MODULE_CODE_BYTES_MAX, MODULES_DESCRIBED_AT_ONCE_MAX,
+    MODULES_READ_AT_ONCE_MAX,
+};
 use stead_common::{Digest, ServiceName};
 use stead_journal::Journal;
 use stead_wasm::{Component, Engine, Failure};
@@ -34,6 +37,7 @@ pub struct Modules {
     journal: Journal,
     pub output: OutputLog,
     turns: Arc<Semaphore>,
+    reads: Arc<Semaphore>,
     /// The newest last. The deployer keeps the live ones.
     recent: Arc<Mutex<VecDeque<Arc<LoadedModule>>>>,
 }
@@ -85,7 +89,8 @@ impl Modules {
     pub fn new(engine: Engine, journal: Journal) -> Self {
         let turns = Arc::new(Semaphore::new(MODULES_DESCRIBED_AT_ONCE_MAX));
         let output = OutputLog::default();
-        Self { engine, journal, output, turns, recent: Arc::default() }
+        let reads = Arc::new(Semaphore::new(MODULES_READ_AT_ONCE_MAX));
+        Self { engine, journal, output, turns, reads, recent: Arc::default() }
     }
 
     /// A module that was uploaded before.
@@ -93,8 +98,11 @@ impl Modules {
         if let Some(loaded) = self.recent(digest) {
             return Ok(loaded);
         }
+        // All modules of a revision are loaded side by side, but only few large ones may be in memory.
+        let read = self.reads.acquire().await.ok();
         let stored = self.journal.module(&digest).await?;
         let (record, bytes) = stored.ok_or(DeployError::UnknownModule(digest))?;
+        let _read = read.filter(|_| bytes.len() > MODULE_CODE_BYTES_MAX);
         self.prepare(digest, &record.name, bytes).await
     }
 

@@ -1,0 +1,124 @@
+use stead_common::limits::MIB;
+
+use super::split::split;
+use super::*;
+use crate::fixtures::{Guest, command, engine, instance_limits, load};
+use crate::{Component, Failure, Instance, InstanceLimits, ModuleError};
+
+const START: usize = MIB;
+const BYTES: usize = 5 * MIB;
+
+fn data(address: usize) -> String {
+    format!(r#"(data (i32.const {address}) "{}")"#, "m".repeat(BYTES))
+}
+
+/// It has 7 MiB of memory.
+fn with_image(handle: &str) -> Guest {
+    let handle = format!("{handle} (i32.const 16)");
+    Guest::new().with("memory", "112").with("handle", &handle).with_items(&data(START))
+}
+
+fn start(component: &Component, memory_bytes_max: usize) -> Instance {
+    let deadline = std::time::Duration::from_secs(60);
+    let limits = InstanceLimits { memory_bytes_max, deadline };
+    component.instantiate("test.v1.Counter", "one", limits).expect("starts")
+}
+
+/// Traps unless the byte is there.
+fn expect(address: usize, byte: u8) -> String {
+    format!(
+        "(if (i32.ne (i32.load8_u (i32.const {address})) (i32.const {byte})) (then unreachable))"
+    )
+}
+
+fn fill(bytes: usize) -> String {
+    format!("(memory.fill (i32.const {START}) (i32.const 1) (i32.const {bytes}))")
+}
+
+#[test]
+fn each_instance_begins_with_the_data_and_keeps_its_writes_when_it_grows() {
+    let steps = [
+        expect(START - 1, 0),
+        expect(START, b'm'),
+        expect(START + BYTES - 1, b'm'),
+        expect(START + BYTES, 0),
+        fill(1),
+        "(drop (memory.grow (i32.const 900)))".into(),
+        expect(START, 1),
+        expect(START + 1, b'm'),
+        expect(1012 * WASM_PAGE_BYTES - 1, 0),
+    ];
+    let component = with_image(&steps.concat()).load(&engine());
+    for _ in 0..2 {
+        let mut instance = start(&component, instance_limits().memory_bytes_max);
+        instance.handle(&command(b"")).expect("answers").expect("accepts");
+    }
+}
+
+#[test]
+fn pages_that_are_only_read_do_not_count() {
+    let read = format!(
+        "(local.set $i (i32.const {}))
+        (loop $next (drop (i32.load (local.get $i)))
+          (br_if $next (local.tee $i (i32.sub (local.get $i) (i32.const 1024)))))",
+        START + BYTES
+    );
+    let mut instance = start(&with_image(&read).load(&engine()), 2 * MIB);
+    for _ in 0..100 {
+        instance.handle(&command(b"")).expect("answers").expect("accepts");
+    }
+    assert!(instance.resident_bytes() < MIB, "{}", instance.resident_bytes());
+}
+
+#[test]
+fn pages_that_are_written_count_and_have_the_limit_of_the_instance() {
+    let component = with_image(&fill(4 * MIB)).load(&engine());
+    let mut roomy = start(&component, 8 * MIB);
+    let is_counted = (0..10_000).any(|_| {
+        roomy.handle(&command(b"")).expect("answers").expect("accepts");
+        roomy.resident_bytes() > 4 * MIB && roomy.memory_bytes() > 5 * MIB
+    });
+    assert!(is_counted);
+    let mut tight = start(&component, 3 * MIB);
+    let failure = (0..10_000).find_map(|_| tight.handle(&command(b"")).err());
+    assert_eq!(failure, Some(Failure::Memory { max_bytes: 3 * MIB }));
+}
+
+#[test]
+fn data_stays_in_the_module_unless_an_image_would_be_the_same() {
+    let is_split = |modules: String| {
+        split(&wat::parse_str(format!("(component {modules})")).expect("parses")).is_some()
+    };
+    let module = |items: String| format!("(core module (memory 112) {items})");
+    let large = module(data(START));
+    assert!(is_split(format!("(core module (memory 1)) {large}")));
+    assert!(!is_split(format!("(component (core module (memory 112))) {large}")));
+    assert!(!is_split(format!("(core module (memory 0)) {large}")));
+    assert!(!is_split(module(data(3 * MIB))), "it ends beyond the memory");
+    assert!(!is_split(module(data(START) + r#"(data (i32.const 2000000) "over")"#)));
+    assert!(!is_split(module(data(START) + r#"(data "passive")"#)));
+    assert!(!is_split(format!("(core module (memory 4000) {})", data(200 * MIB))), "mostly gaps");
+}
+
+#[test]
+fn code_may_still_name_the_segments() {
+    let mut instance = with_image("(data.drop 1)").instance();
+    instance.handle(&command(b"")).expect("answers").expect("accepts");
+}
+
+#[test]
+fn a_module_that_is_cut_short_is_refused() {
+    let mut module = with_image("").component();
+    module.truncate(3 * BYTES / 4 + MIB);
+    assert!(matches!(load(&engine(), module), Err(ModuleError::Invalid { .. })));
+}
+
+#[test]
+fn only_an_image_may_exceed_the_limit_of_code() {
+    let mut module = Guest::new().component();
+    // A custom section of 32 MiB without a name.
+    module.extend([0, 0x80, 0x80, 0x80, 0x10]);
+    module.resize(module.len() + 32 * MIB, 0);
+    let refused = load(&engine(), module).err().expect("refused").to_string();
+    assert!(refused.contains("code") && refused.contains("32 MiB"), "{refused}");
+}
