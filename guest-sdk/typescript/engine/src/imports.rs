@@ -42,6 +42,8 @@ pub fn engine() -> Js<Value> {
         .with(Atom::new("random"), Value::function(|[]| ambient::random())?)?
         .with(Atom::new("takeUnhandled"), Value::function(|[]| take_unhandled())?)?
         .with(Atom::new("useAmbient"), Value::function(ambient::follow)?)?
+        .with(Atom::new("entropy"), Value::function(ambient::entropy)?)?
+        .with(Atom::new("randomBytes"), Value::function(ambient::random_bytes)?)?
         .with(Atom::new("privateFields"), Value::function(|[object]| object.private_fields())?)?
         .with(Atom::new("library"), Value::function(library::call)?)?
         .with(Atom::new("message"), Value::function(protobuf::declare)?)?

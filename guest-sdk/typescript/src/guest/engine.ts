@@ -18,6 +18,10 @@ export interface Engine extends Codec {
   /** Follows from the seed of the running command, or else from one of the host. */
   random(): number;
   useAmbient(sources: Sources | undefined): void;
+  /** What random bytes follow from now: the host's secret, what others can know, the `Sources` in use, or at the build nothing. */
+  entropy(): "secret" | "public" | "sources" | "none";
+  /** Only for the first two. */
+  randomBytes(count: number): Uint8Array<ArrayBuffer>;
   /** With names like `#count`. A class with private methods adds one of another form. */
   privateFields(object: object): [string, unknown][];
   /** Runs the jobs of promises until none is left. */
