@@ -1,12 +1,16 @@
-//! The clock behind `Date` and `performance`, and `Math.random`.
+//! The clock behind `Date` and `performance`, `Math.random`, and the bytes of `crypto.getRandomValues`.
 //!
 //! They follow the SDK's `Ambient` if one is in use, else the running command. The host is asked for the time of an
 //! action, and for all that has no command: constructors, replays and views.
 
 use std::cell::{Cell, RefCell};
 
+use chacha20::ChaCha20Rng;
+use chacha20::rand_core::{Rng, SeedableRng};
+
 use crate::command;
-use crate::js::{Js, Value, atom};
+use crate::convert::{FromJs, ToJs};
+use crate::js::{self, Js, Value, atom};
 
 /// As in `src/ambient.ts` of the SDK.
 const STREAM: u64 = 0x6d61_7468_2e72_616e;
@@ -15,7 +19,10 @@ thread_local! {
     static SOURCES: RefCell<Value> = const { RefCell::new(Value::UNDEFINED) };
     /// None until the running call needs a number.
     static RANDOM: Cell<Option<u64>> = const { Cell::new(Some(0)) };
+    /// None until the running call needs bytes. It outlives no call, since the next may be another entity's.
+    static BYTES: Cell<Option<Box<ChaCha20Rng>>> = const { Cell::new(None) };
     static HAS_HOST: Cell<bool> = const { Cell::new(false) };
+    static IS_HOST_OLD: Cell<bool> = const { Cell::new(false) };
     static CLOCK_RUNS: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -34,6 +41,7 @@ unsafe extern "C" {
 /// Before each call of the host. While the build loads the code, there is none.
 pub fn begin_call() {
     RANDOM.set(None);
+    BYTES.set(None);
     HAS_HOST.set(true);
 }
 
@@ -74,6 +82,39 @@ pub fn random() -> Js<Value> {
     let number = split_mix(&mut state);
     RANDOM.set(Some(state));
     Ok(Value::number((number >> 11) as f64 / (1_u64 << 53) as f64))
+}
+
+/// What random bytes follow from now. `src/guest/engine.ts` of the SDK explains the words.
+pub fn entropy([]: &[Value; 0]) -> Js<Value> {
+    Value::text(match () {
+        () if sources().is_some() => "sources",
+        () if command::read(|_| ()).is_some() => "secret",
+        () if HAS_HOST.get() => "public",
+        () => "none",
+    })
+}
+
+/// The host gives a call only 64 KiB, so 256 bits of them seed a generator.
+pub fn random_bytes([count]: &[Value; 1]) -> Js<Value> {
+    let mut bytes = vec![0; u32::from_js(count)? as usize];
+    let mut generator = BYTES.take().map_or_else(seeded, Ok)?;
+    generator.fill_bytes(&mut bytes);
+    BYTES.set(Some(generator));
+    bytes.to_js()
+}
+
+fn seeded() -> Js<Box<ChaCha20Rng>> {
+    let words = [(); 4].map(|()| get_random_u64());
+    // An older host gives the numbers of `ctx.random()` again, which shows only in the first.
+    if let Some(mut state) = command::read(|command| command.seed)
+        && (IS_HOST_OLD.get() || split_mix(&mut state) == words[0].swap_bytes())
+    {
+        IS_HOST_OLD.set(true);
+        return Err(js::type_error("this host has no secure random bytes; update it"));
+    }
+    let mut seed = [0; 32];
+    seed.copy_from_slice(words.map(u64::to_le_bytes).as_flattened());
+    Ok(Box::new(ChaCha20Rng::from_seed(seed)))
 }
 
 /// SplitMix64, as in `src/random.ts` of the SDK.
