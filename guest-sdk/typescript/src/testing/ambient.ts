@@ -1,6 +1,7 @@
 // Makes the globals of Node follow `useAmbient`, as the engine does with those of QuickJS.
 
 import type { Sources } from "../ambient.js";
+import { followInCrypto } from "./crypto.js";
 
 let undo: (() => void)[] = [];
 
@@ -14,7 +15,9 @@ export function installInNode(sources: Sources | undefined): void {
   for (const step of undo) step();
   undo = [];
   if (sources?.nowMs !== undefined) replaceClock(() => sources.nowMs!);
-  if (sources?.random) replaceRandom(() => sources.random!());
+  const random = sources?.random?.bind(sources);
+  if (random) replace(Math, "random", random);
+  followInCrypto(random);
 }
 
 function replaceClock(now: () => number): void {
@@ -26,16 +29,4 @@ function replaceClock(now: () => number): void {
   });
   replace(globalThis, "Date", clock);
   replace(performance, "now", now);
-}
-
-function replaceRandom(random: () => number): void {
-  const below = (limit: number) => Math.floor(random() * limit);
-  replace(Math, "random", random);
-  replace(crypto, "getRandomValues", (array: ArrayBufferView) => {
-    const bytes = new Uint8Array(array.buffer, array.byteOffset, array.byteLength);
-    bytes.set(bytes.map(() => below(256)));
-    return array;
-  });
-  const digit = (place: string) => (place === "x" ? below(16) : 8 + below(4)).toString(16);
-  replace(crypto, "randomUUID", () => "xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx".replace(/[xy]/g, digit));
 }

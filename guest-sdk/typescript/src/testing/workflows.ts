@@ -11,6 +11,7 @@ import { RESULT, type WorkflowEntity } from "../workflow/instance.js";
 import { State, type Status, StepResult } from "../workflow/messages.js";
 import type { Unhandled } from "../workflow/promises.js";
 import { find } from "./entities.js";
+import { finishCrypto } from "./crypto.js";
 import { Fakes, Invocation } from "./fakes.js";
 
 /**
@@ -174,7 +175,8 @@ async function jobs(): Promise<Unhandled> {
     Promise.prototype.then.call(promise, undefined, ignore);
   };
   process.removeAllListeners("unhandledRejection").on("unhandledRejection", collect).on("rejectionHandled", ignore);
-  await new Promise((resolve) => setImmediate(resolve));
+  do await new Promise((resolve) => setImmediate(resolve));
+  while (await finishCrypto());
   process.off("unhandledRejection", collect).off("rejectionHandled", ignore);
   for (const listener of listeners) process.on("unhandledRejection", listener);
   return unhandled;
