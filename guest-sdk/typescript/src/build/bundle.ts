@@ -21,11 +21,13 @@ export interface Bundle {
   sources: Sources;
   positions: Positions;
   warnings: string[];
+  parts: Provided[];
 }
 
-export async function bundle(project: Project): Promise<Bundle> {
+/** `expected` parts of the platform are included in any case, which saves the passes that would find them. */
+export async function bundle(project: Project, expected: readonly Provided[] = []): Promise<Bundle> {
   const parts = await readParts();
-  const chosen = new Set<Provided>();
+  const chosen = new Set(expected);
   // A part of the platform may refer to further ones.
   for (;;) {
     const { code, sources, said } = await join(project, platform(parts, chosen));
@@ -35,7 +37,8 @@ export async function bundle(project: Project): Promise<Bundle> {
     for (const part of parts) if (isNeeded(part, found, chosen)) chosen.add(part);
     if (chosen.size > before) continue;
     const positions = sources.positions();
-    return { code, tree, sources, positions, warnings: [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found)] };
+    const all = [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found)];
+    return { code, tree, sources, positions, warnings: all, parts: [...chosen] };
   }
 }
 

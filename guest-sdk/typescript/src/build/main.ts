@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { toBinary } from "@bufbuild/protobuf";
 import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
-import { initialize } from "esbuild";
 import { type Bundle, bundle } from "./bundle.js";
 import { withSection } from "./component.js";
 import { Failure } from "./failure.js";
@@ -33,13 +32,18 @@ async function main(): Promise<void> {
   if (task === "generate") return void writeTypes(descriptors);
 
   const [typecheck, loader] = [startTypecheck(process.cwd()), startLoader()];
+  let before: Bundle | undefined;
   if (standby) {
-    // This loads esbuild and warms the generator up. The build itself reports every error.
-    await Promise.allSettled([initialize({}), (async () => generate(readDescriptors(descriptors)))()]);
+    // This warms the tools up, and finds what the code has needed so far. The build itself reports every error.
+    const rehearse = async () => {
+      generate(readDescriptors(descriptors));
+      return bundle(readProject(process.cwd()));
+    };
+    before = await rehearse().catch(() => undefined);
     await import("./standby.js");
   }
   const { project, set } = writeTypes(descriptors);
-  const bundled = bundle(project);
+  const bundled = bundle(project, before?.parts);
   const component = bundled.then(async (parts) => {
     const { tree } = parts;
     for (const warning of parts.warnings) console.error(`warning: ${warning}`);

@@ -45,7 +45,7 @@ ${parts.length > 0 ? `provide([${loaders.join()}]);` : ""}`;
 }
 
 /** What servers have beyond the language. The build's own Node.js may be older than some of them. */
-const OF_SERVERS = ["WebAssembly", "SharedArrayBuffer", "Atomics", "WebSocket", "EventSource", "BroadcastChannel", "Temporal", "require", "__dirname", "__filename"];
+const OF_SERVERS = ["WebAssembly", "Atomics", "WebSocket", "EventSource", "BroadcastChannel", "Temporal", "require", "__dirname", "__filename"];
 
 /** The engine has these without a part. */
 const OF_THE_ENGINE = ["console", "performance", "queueMicrotask", "atob", "btoa"];

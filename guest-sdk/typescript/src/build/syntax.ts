@@ -7,16 +7,30 @@ export function treeOf(code: string): AnyNode {
   return parse(code, { ecmaVersion: "latest", locations: true });
 }
 
-/** A node and all nodes in it, without recursion: generated code nests deeply. */
-export function* within(root: AnyNode, isSkipped: (node: AnyNode) => boolean = () => false): Generator<AnyNode> {
-  const waiting = [root];
+/** Each check walks the whole bundle. */
+const walked = new WeakMap<AnyNode, AnyNode[]>();
+
+/** A node and all nodes in it, parents first, without recursion: generated code nests deeply. */
+export function within(root: AnyNode, isSkipped?: (node: AnyNode) => boolean): readonly AnyNode[] {
+  const known = isSkipped ? undefined : walked.get(root);
+  if (known) return known;
+  const [found, waiting]: [AnyNode[], AnyNode[]] = [[], [root]];
   for (let node = waiting.pop(); node; node = waiting.pop()) {
-    if (isSkipped(node)) continue;
-    yield node;
-    for (const child of Object.values(node).flat() as (AnyNode | null | undefined)[]) {
-      if (typeof child?.type === "string") waiting.push(child);
+    if (isSkipped?.(node)) continue;
+    found.push(node);
+    if (node.type === "Identifier" || node.type === "Literal") continue;
+    for (const key in node) {
+      const child = node[key as keyof AnyNode] as AnyNode | (AnyNode | null)[] | null | undefined;
+      if (typeof child !== "object" || child === null || key === "loc") continue;
+      if (Array.isArray(child)) {
+        for (const item of child) if (item) waiting.push(item);
+      } else if (typeof child.type === "string") {
+        waiting.push(child);
+      }
     }
   }
+  if (!isSkipped && root.type === "Program") walked.set(root, found);
+  return found;
 }
 
 /** The expressions whose value a node throws away. The bundler has joined statements with commas, and turned `if` into operators. */
