@@ -51,7 +51,8 @@ async function main(): Promise<void> {
     refuseUnsentCalls(parts, tree);
     const methods = set.file.flatMap((file) => file.service.flatMap((service) => service.method.map(({ name }) => name)));
     const { unused, optional } = uses(tree, methods);
-    const loaded = await load(loader, taskOf(parts, unused, set));
+    const intl = parts.code.includes("stead:intl/") ? (await import("./locales.js")).localeData(project, parts) : "undefined";
+    const loaded = await load(loader, taskOf(parts, unused, set, intl));
     return withSection(loaded, "stead:optional", optional.map((name) => `stead:function/${name}@0.1.0`).join(" "));
   });
   // An error in the types explains more than the failure to load that follows from it.
@@ -67,13 +68,14 @@ function writeTypes(descriptors: string) {
   return { project, set };
 }
 
-function taskOf({ code, positions }: Bundle, unused: string[], set: FileDescriptorSet): Task {
+function taskOf({ code, positions }: Bundle, unused: string[], set: FileDescriptorSet, intl: string): Task {
   const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
   const sdk = `stead-sdk-typescript/${version}`;
   const built = `{
 descriptors: Uint8Array.fromBase64("${Buffer.from(withoutComments(set)).toString("base64")}"),
 positions: ${JSON.stringify(positions)},
 unused: ${JSON.stringify(unused)},
+intl: ${intl},
 sdk: "${sdk}" }`;
   // The bundle begins in the second line, as `positions` says.
   const script = `((main, built) => (engine) => main(engine, built))(function ($engine, $built) {
