@@ -1,0 +1,37 @@
+// Keeps what was derived from Node.js, which takes about a second for each locale, so that the next build only reads it.
+
+import { createHash } from "node:crypto";
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { readLibrary } from "../library.js";
+import type { Project } from "../project.js";
+
+export type Cached = <T>(key: unknown, make: () => T) => T;
+
+export function cacheOf(project: Project): Cached {
+  const folder = join(project.dir, "node_modules/.cache/stead");
+  const makers = createHash("sha256").update(JSON.stringify(process.versions)).update(readLibrary("zones"));
+  for (const code of [new URL("./", import.meta.url), new URL("../../platform/intl/", import.meta.url)]) {
+    for (const name of readdirSync(code).sort()) if (name.endsWith(".js")) makers.update(readFileSync(new URL(name, code)));
+  }
+  return (key, make) => {
+    const file = join(folder, `intl-${makers.copy().update(JSON.stringify(key)).digest("hex").slice(0, 32)}.json`);
+    try {
+      return JSON.parse(readFileSync(file, "utf8"));
+    } catch {
+      const made = make();
+      keep(folder, file, JSON.stringify(made));
+      return made;
+    }
+  };
+}
+
+function keep(folder: string, file: string, text: string): void {
+  try {
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(`${file}.${process.pid}`, text);
+    renameSync(`${file}.${process.pid}`, file);
+  } catch {
+    // A build in a folder that cannot be written is only slower.
+  }
+}

@@ -1,0 +1,30 @@
+// The results of `formatToParts`.
+
+export interface Part {
+  type: string;
+  value: string;
+  source?: string;
+  unit?: string;
+}
+
+export function joined(parts: readonly Part[]): string {
+  let text = "";
+  for (const { value } of parts) text += value;
+  return text;
+}
+
+/** Makes one literal of those that follow each other. */
+export function merged(parts: readonly Part[]): Part[] {
+  const result: Part[] = [];
+  for (const part of parts) {
+    const last = result.at(-1);
+    if (last?.type === "literal" && part.type === "literal" && last.source === part.source) last.value += part.value;
+    else result.push({ ...part });
+  }
+  return result;
+}
+
+/** Replaces the ASCII digits by those of a numbering system. */
+export function inDigits(text: string, digits: readonly string[]): string {
+  return digits[0] === "0" ? text : text.replace(/\d/g, (digit) => digits[+digit]!);
+}
