@@ -17,8 +17,8 @@ const CALLS = {
   number: (locale, options, value) => both(new NumberFormat(locale, options), "format", number(value)),
   numberRange: (locale, options, start, end) => {
     const [text, parts] = both(new NumberFormat(locale, options), "formatRange", start, end);
-    // ICU misplaces the ends if it has put a space beside a currency that they share.
-    return [text, parts.some(({ type, source }) => type === "currency" && source === "shared") ? parts.filter(({ type }) => type !== "literal").map(({ value }) => value) : parts];
+    // ICU misplaces the ends if it has put a space beside a currency.
+    return [text, options.currency && parts.some(({ value }) => value.includes("\u00a0")) ? parts.filter(({ type }) => type !== "literal").map(({ value }) => value) : parts];
   },
   sort: (locale, options, texts) => texts.map((text, at) => text.localeCompare(texts.at(at - 1), locale, options)).join() + texts.toSorted(new Collator(locale, options).compare),
   plural: (locale, options, value, end) => {
