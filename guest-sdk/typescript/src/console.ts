@@ -7,6 +7,18 @@ declare global {
     debug(...data: any[]): void;
     warn(...data: any[]): void;
     error(...data: any[]): void;
+    assert(condition?: unknown, ...data: unknown[]): void;
+    trace(...data: unknown[]): void;
+    dir(item?: unknown): void;
+    table(rows?: unknown): void;
+    group(...data: unknown[]): void;
+    groupCollapsed(...data: unknown[]): void;
+    groupEnd(): void;
+    count(label?: string): void;
+    countReset(label?: string): void;
+    time(label?: string): void;
+    timeLog(label?: string, ...data: unknown[]): void;
+    timeEnd(label?: string): void;
   }
   var console: Console;
 }

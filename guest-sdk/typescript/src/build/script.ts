@@ -62,7 +62,7 @@ async function typeFaults({ dir }: Project, file: string): Promise<string> {
   const settings = temporary ? join(temporary, "tsconfig.json") : own;
   try {
     if (temporary) {
-      const compilerOptions = { lib: ["es2023", "dom", "dom.iterable"], module: "preserve", jsx: "react-jsx" };
+      const compilerOptions = { lib: ["es2023", "dom", "dom.iterable"], types: ["@stead/sdk/script"], module: "preserve", jsx: "react-jsx" };
       writeFileSync(settings, JSON.stringify({ extends: "@stead/sdk/tsconfig.json", compilerOptions, files: [file] }));
     }
     const options = [compiler, "--noEmit", "--pretty", "false", "--project", settings];
