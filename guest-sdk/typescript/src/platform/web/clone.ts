@@ -1,6 +1,6 @@
 // The structured clone algorithm of the HTML Standard.
 
-import { CLONE, dictionary, isObject, required, sequence, wrongType } from "./idl.js";
+import { CLONE, dictionary, isObject, isShared, required, sequence, wrongType } from "./idl.js";
 
 /** Of a MessagePort. The method returns the object that will take its place, and the step that hands over to it. */
 export const TRANSFER: unique symbol = Symbol();
@@ -79,7 +79,7 @@ class Cloner {
     if (value instanceof Set) return new Set();
     if (value instanceof RegExp) return new RegExp(value.source, value.flags);
     if (value instanceof ArrayBuffer) return copyOfBuffer(value);
-    if (value instanceof SharedArrayBuffer) return value;
+    if (isShared(value)) return value;
     if (ArrayBuffer.isView(value)) {
       const buffer = this.copy(value.buffer) as ArrayBuffer;
       if (value instanceof DataView) return new DataView(buffer, value.byteOffset, value.byteLength);

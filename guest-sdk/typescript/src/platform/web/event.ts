@@ -154,11 +154,10 @@ interface Listener {
   release?: () => void;
 }
 
-// Not private fields, so that the global object can be a target too.
 const LISTENERS = new WeakMap<object, Set<Listener>>();
 
-function listenersOf(target: object | undefined): Set<Listener> {
-  const listeners = LISTENERS.get(target ?? globalThis);
+function listenersOf(target: object): Set<Listener> {
+  const listeners = LISTENERS.get(target);
   if (!listeners) throw new TypeError("Illegal invocation: `this` is no EventTarget");
   return listeners;
 }
@@ -172,10 +171,6 @@ function remove(listeners: Set<Listener>, listener: Listener | undefined): void 
   if (listener && listeners.delete(listener)) listener.release?.();
 }
 
-export function makeTarget(object: object): void {
-  LISTENERS.set(object, new Set());
-}
-
 /** For `getEventListeners` of `node:events`. */
 export function callbacksOf(target: object, type: string): unknown[] {
   return [...listenersOf(target)].filter((listener) => listener.type === type).map(({ callback }) => callback);
@@ -183,7 +178,7 @@ export function callbacksOf(target: object, type: string): unknown[] {
 
 export class EventTarget {
   constructor() {
-    makeTarget(this);
+    LISTENERS.set(this, new Set());
   }
 
   addEventListener(type: string, callback: Callback | null, options: Options | undefined = undefined): void {
@@ -209,7 +204,7 @@ export class EventTarget {
   }
 
   dispatchEvent(event: Event): boolean {
-    return dispatch(this ?? globalThis, event, false);
+    return dispatch(this, event, false);
   }
 }
 expose(EventTarget, "EventTarget");

@@ -5,11 +5,11 @@ import { call } from "../libraries/text.js";
 import { percentEncoded, SETS } from "./percent.js";
 
 const PLAIN = /^[\w.-]+$/;
-const PUNYCODE_OR_NUMBER = /xn--|(^|\.)(\d+|0x[\da-f]*)\.?$/i;
+const ENDS_IN_NUMBER = /(^|\.)(\d+|0x[\da-f]*)\.?$/i;
 
 /** Empty if it is invalid. */
 export function domainToASCII(domain: string): string {
-  return PLAIN.test(domain) && !PUNYCODE_OR_NUMBER.test(domain) ? domain.toLowerCase() : textOf(call("host", domain))!;
+  return PLAIN.test(domain) && !ENDS_IN_NUMBER.test(domain) ? domain.toLowerCase() : textOf(call("host", domain))!;
 }
 
 /** Empty if it is invalid. */

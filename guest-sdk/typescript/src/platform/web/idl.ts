@@ -64,8 +64,12 @@ export function scalars(value: unknown): string {
   return `${value}`.toWellFormed();
 }
 
+export function isShared(value: unknown): boolean {
+  return isObject(value) && Reflect.get(value, Symbol.toStringTag) === "SharedArrayBuffer";
+}
+
 export function isBufferSource(value: unknown): value is ArrayBufferView | ArrayBufferLike {
-  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer || value instanceof SharedArrayBuffer;
+  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer || isShared(value);
 }
 
 /** A view of the same memory. */

@@ -39,6 +39,7 @@ export const PROVIDED: readonly Provided[] = [
   { module: "web/headers.js", globals: ["Headers"] },
   { module: "web/request.js", globals: ["Request"] },
   { module: "web/response.js", globals: ["Response"] },
+  { module: "web/fetch.js", globals: ["fetch"] },
   { module: "web/scope.js", globals: ["self", "navigator", "Navigator"] },
   { module: "web/performance.js", globals: ["performance", "Performance", "PerformanceEntry", "PerformanceMark", "PerformanceMeasure"] },
 ];

@@ -88,3 +88,27 @@ export async function microtasksRunInOrder() {
   await Promise.resolve().then(() => seen.push(2));
   return [seen, attempt(() => queueMicrotask(1))];
 }
+
+export async function portsDeliverClonesInOrder() {
+  const [outer, inner] = [new MessageChannel(), new MessageChannel()];
+  const seen = [];
+  const sent = { n: 1 };
+  outer.port1.postMessage(sent);
+  sent.n = 2;
+  outer.port1.postMessage("port", [inner.port2]);
+  inner.port1.postMessage("through");
+  await new Promise((resolve) => {
+    outer.port2.onmessage = ({ data, ports: [port] }) => {
+      seen.push(data);
+      if (port) port.onmessage = (event) => resolve(seen.push(event.data));
+    };
+  });
+  for (const { port1 } of [outer, inner]) port1.close();
+  return seen;
+}
+
+export async function aTimeoutAbortsItsSignal() {
+  const signal = AbortSignal.timeout(1);
+  await new Promise((resolve) => setTimeout(resolve, 20));
+  return [signal.aborted, signal.reason.name];
+}

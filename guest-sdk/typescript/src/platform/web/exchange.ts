@@ -1,0 +1,160 @@
+// What `fetch` does between a Request and a Response. It uses only public interfaces, so the test kit runs it on Node's classes.
+
+import { type OpenRequest, openRequest } from "../../requests.js";
+import { readDataUrl } from "./data-url.js";
+import { joined } from "./idl.js";
+import { headersOf, referrerFor } from "./request-headers.js";
+import { NULL_BODY, PHRASES, REDIRECTS } from "./statuses.js";
+
+const REDIRECTS_MAX = 20;
+const BODY_BYTES_MAX = 16 * 1024 * 1024;
+const OF_THE_BODY = ["content-encoding", "content-language", "content-length", "content-location", "content-type"];
+const CREDENTIALS = ["authorization", "proxy-authorization", "cookie"];
+
+export interface Fetched {
+  readonly url: string;
+  readonly redirected: boolean;
+  readonly status: number;
+  readonly statusText: string;
+  readonly headers: Headers;
+  readonly body: ReadableStream<Uint8Array> | Uint8Array | null;
+}
+
+export interface Outgoing {
+  readonly request: Request;
+  /** Only bytes can be sent again after a redirect. */
+  readonly body: ReadableStream<Uint8Array> | Uint8Array | null;
+  readonly signal: AbortSignal | null;
+}
+
+/** Packages know a failure of the network by these words. */
+const failed = (cause: unknown) => new TypeError("fetch failed", { cause });
+
+export async function exchange(outgoing: Outgoing): Promise<Fetched> {
+  const { request, signal } = outgoing;
+  try {
+    if (signal?.aborted) {
+      if (outgoing.body instanceof ReadableStream) outgoing.body.cancel(signal.reason).catch(() => {});
+      throw signal.reason;
+    }
+    if (request.integrity) throw new Error("fetch has no option integrity: compare the body's crypto.subtle.digest");
+    const url = Object.assign(new URL(request.url), { hash: "" });
+    if (url.protocol !== "data:") return await followed(outgoing, url);
+    const { type, bytes } = readDataUrl(url.href);
+    return { url: url.href, redirected: false, status: 200, statusText: "OK", headers: new Headers({ "content-type": type }), body: request.method === "HEAD" ? null : bytes };
+  } catch (error) {
+    throw signal?.aborted ? signal.reason : failed(error);
+  }
+}
+
+async function followed({ request, body: given, signal }: Outgoing, url: URL): Promise<Fetched> {
+  const headers = headersOf(request);
+  let { method } = request;
+  let body = given instanceof ReadableStream ? await drained(given, signal) : given;
+  for (let hops = 0; ; hops++) {
+    if (!/^https?:$/.test(url.protocol)) throw new Error(`fetch cannot request a URL with the scheme ${url.protocol}`);
+    const referrer = headers.has("referer") ? undefined : referrerFor(request, url);
+    const entries = [...headers, ...(referrer ? [["referer", referrer] as const] : [])].map(([name, value]) => ({ name, value }));
+    if (signal?.aborted) throw signal.reason;
+    const open = new Abortable(openRequest({ method, url: url.href, headers: entries, body: body ?? new Uint8Array(), timeoutMs: null }), signal);
+    const { status, headers: received } = await open.head();
+    const location = received.get("location");
+    if (!REDIRECTS.includes(status) || request.redirect === "manual" || (request.redirect === "follow" && location === null)) {
+      const hasBody = method !== "HEAD" && !NULL_BODY.includes(status);
+      if (!hasBody) open.close();
+      return { url: url.href, redirected: hops > 0, status, statusText: PHRASES[status] ?? "", headers: received, body: hasBody ? decoded(open.body(), received) : null };
+    }
+
+    open.close();
+    if (request.redirect === "error") throw new Error("unexpected redirect");
+    if (hops === REDIRECTS_MAX) throw new Error("redirect count exceeded");
+    // A character of a header is a byte, and these bytes are meant as UTF-8.
+    const next = Object.assign(new URL(location!.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`), url), { hash: "" });
+    if (next.username || next.password) throw new Error("a redirect leads to a URL with credentials");
+    if (status !== 303 && body && given instanceof ReadableStream) throw new Error("a redirect cannot be followed, because the request's body was a stream");
+    if (status === 303 ? method !== "GET" && method !== "HEAD" : status < 303 && method === "POST") {
+      method = "GET";
+      body = null;
+      for (const name of OF_THE_BODY) headers.delete(name);
+    }
+    if (next.origin !== url.origin) for (const name of CREDENTIALS) headers.delete(name);
+    url = next;
+  }
+}
+
+/** The host takes the body of a request whole. */
+async function drained(stream: ReadableStream<Uint8Array>, signal: AbortSignal | null): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  const write = (chunk: unknown) => {
+    if (!(chunk instanceof Uint8Array)) throw new TypeError("the stream of a body must give Uint8Arrays");
+    if ((size += chunk.length) > BODY_BYTES_MAX) throw new Error("the body of a request can have at most 16 MiB");
+    chunks.push(chunk);
+  };
+  await stream.pipeTo(new WritableStream({ write }), signal ? { signal } : {});
+  return joined(chunks);
+}
+
+/** The host has decompressed the body, unless the request has said itself what it accepts. */
+function decoded(body: ReadableStream<Uint8Array>, headers: Headers): ReadableStream<Uint8Array> {
+  const codings = headers.get("content-encoding")?.toLowerCase().match(/[^\s,]+/g) ?? [];
+  const stepOf = (coding: string) => {
+    if (coding === "deflate" || coding.endsWith("gzip")) return new DecompressionStream(coding === "deflate" ? coding : "gzip");
+    return new TransformStream({ start: (controller) => controller.error(new TypeError(`fetch cannot decode a body with the content-encoding ${coding}`)) });
+  };
+  // As in Node, an unknown coding leaves the body as it is.
+  if (!codings.every((coding) => /^((x-)?gzip|deflate|br|zstd)$/.test(coding))) return body;
+  return codings.reduceRight((stream, coding) => stream.pipeThrough(stepOf(coding) as ReadableWritablePair), body);
+}
+
+/** A request of the host that ends when a signal is aborted. */
+class Abortable {
+  private controller: ReadableByteStreamController | undefined;
+
+  constructor(
+    private readonly open: OpenRequest,
+    private readonly signal: AbortSignal | null,
+  ) {
+    signal?.addEventListener("abort", this.aborted);
+  }
+
+  private readonly aborted = () => {
+    this.close(this.signal!.reason);
+    this.controller?.error(this.signal!.reason);
+  };
+
+  async head(): Promise<{ status: number; headers: Headers }> {
+    try {
+      const { status, headers } = await this.open.head;
+      if (this.signal?.aborted) throw this.signal.reason;
+      return { status, headers: new Headers(headers.map(({ name, value }): [string, string] => [name, value])) };
+    } catch (error) {
+      this.close(error);
+      throw error;
+    }
+  }
+
+  body(): ReadableStream<Uint8Array> {
+    const pull = async (controller: ReadableByteStreamController) => {
+      const piece = await this.open.read().catch((cause: unknown) => {
+        this.close(cause);
+        throw new TypeError("terminated", { cause });
+      });
+      // The stream takes the buffer away, and a test's fake may use its own again.
+      if (piece) return controller.enqueue(new Uint8Array(piece));
+      this.close();
+      controller.close();
+      controller.byobRequest?.respond(0);
+    };
+    const start = (controller: ReadableByteStreamController) => {
+      this.controller = controller;
+      if (this.signal?.aborted) this.aborted();
+    };
+    return new ReadableStream({ type: "bytes", start, pull, cancel: (reason) => this.close(reason) });
+  }
+
+  close(reason?: unknown): void {
+    this.signal?.removeEventListener("abort", this.aborted);
+    this.open.cancel(reason);
+  }
+}

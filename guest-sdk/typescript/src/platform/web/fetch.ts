@@ -1,0 +1,19 @@
+import { loop } from "../../loop.js";
+import { Content } from "./body.js";
+import { exchange } from "./exchange.js";
+import { freeze, type Headers } from "./headers.js";
+import { Request, stateOf } from "./request.js";
+import { type Response, responseWith } from "./response.js";
+
+export function fetch(input: unknown, init: RequestInit | undefined = undefined): Promise<Response> {
+  // Outside an action this throws: nobody would see a rejected promise there.
+  loop("fetch");
+  return fetched(input, init);
+}
+
+async function fetched(input: unknown, init: RequestInit | undefined): Promise<Response> {
+  const request = new Request(input, init);
+  const { content, followed: signal } = stateOf(request);
+  const { body, headers, ...head } = await exchange({ request, signal, body: content && (content.bytes ?? content.stream) } as never);
+  return responseWith({ ...head, type: "basic", headers: freeze(headers as unknown as Headers), content: body && new Content(body as Uint8Array) });
+}
