@@ -13,10 +13,20 @@ use stead_common::{Address, Digest, Grants, Revision, Rollout, Seq, Shard};
 
 pub const MODULES: &str =
     "SELECT digest, name, bytes, uploaded_at_ms FROM module ORDER BY uploaded_at_ms, digest";
-pub const REVISIONS: &str = "SELECT revision, modules, created_at_ms, note, grants, rollout \
-    FROM deployment ORDER BY revision";
-pub const NEWEST_REVISION: &str = "SELECT revision, modules, created_at_ms, note, grants, rollout \
-    FROM deployment ORDER BY revision DESC LIMIT 1";
+/// A revision of a node that knows no settings has those of the last revision of a node that does.
+macro_rules! revisions {
+    ($order:literal) => {
+        concat!(
+            "SELECT revision, modules, created_at_ms, note, grants, rollout, coalesce(settings, \
+             (SELECT earlier.settings FROM deployment AS earlier WHERE earlier.revision < deployment.revision \
+             AND earlier.settings IS NOT NULL ORDER BY earlier.revision DESC LIMIT 1), '') \
+             FROM deployment ORDER BY ",
+            $order
+        )
+    };
+}
+pub const REVISIONS: &str = revisions!("revision");
+pub const NEWEST_REVISION: &str = revisions!("revision DESC LIMIT 1");
 
 /// A type that both databases have for columns.
 pub trait ColumnValue<'r>:
@@ -88,7 +98,7 @@ pub async fn module(
 }
 
 pub fn revision_record(row: &impl StoredRow) -> Result<RevisionRecord, StoreError> {
-    Ok(RevisionRecord {
+    let record = RevisionRecord {
         revision: Revision(row.value::<i64>(0)? as u64),
         modules: row.value::<&[u8]>(1)?.chunks(32).map(digest).collect::<Result<_, _>>()?,
         created_at_ms: row.value::<i64>(2)? as u64,
@@ -102,7 +112,10 @@ pub fn revision_record(row: &impl StoredRow) -> Result<RevisionRecord, StoreErro
                     .ok_or_else(|| damaged("the steps of a revision cannot be read"))?,
             ),
         },
-    })
+    };
+    record
+        .with_settings(row.value(6)?)
+        .ok_or_else(|| damaged("a revision's settings cannot be read"))
 }
 
 pub fn secret_record(row: &impl StoredRow) -> Result<SecretRecord, StoreError> {

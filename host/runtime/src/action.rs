@@ -88,6 +88,11 @@ impl Actions {
         self.inner.crashes.lock().get(service).cloned()
     }
 
+    /// Whether effects run that no call waits for.
+    pub(crate) fn has_started_effects(&self) -> bool {
+        self.inner.started_effects.available_permits() < limits::STARTED_EFFECTS_MAX
+    }
+
     /// Refuses new calls with UNAVAILABLE, and returns when those that run have ended.
     pub async fn drain(&self) {
         self.inner.draining.store(true, Ordering::SeqCst);

@@ -45,7 +45,8 @@ impl CatalogueStore for PgStore {
     async fn put_revision(&self, record: &RevisionRecord) -> Result<(), StoreError> {
         let digests: Vec<u8> = record.modules.iter().flat_map(|digest| digest.0).collect();
         let insert = sqlx::query(
-            "INSERT INTO deployment (revision, modules, created_at_ms, note, grants, rollout) SELECT $1, $2, $3, $4, $5, $6 \
+            "INSERT INTO deployment (revision, modules, created_at_ms, note, grants, rollout, settings) \
+             SELECT $1, $2, $3, $4, $5, $6, $7 \
              WHERE $1 = (SELECT coalesce(max(revision), 0) + 1 FROM deployment)",
         )
         .bind(record.revision.0 as i64)
@@ -53,7 +54,8 @@ impl CatalogueStore for PgStore {
         .bind(record.created_at_ms as i64)
         .bind(&record.note)
         .bind(record.grants.encode())
-            .bind(record.rollout.as_ref().map(Rollout::encode).unwrap_or_default());
+        .bind(record.rollout.as_ref().map(Rollout::encode).unwrap_or_default())
+        .bind(record.stored_settings());
         let error = match self.0.listers.execute(insert, STORE_READ_MAX).await {
             Ok(1) => return Ok(()),
             Ok(_) => return Err(revision_conflict(record.revision)),

@@ -43,8 +43,8 @@ impl CatalogueStore for SqliteStore {
     async fn put_revision(&self, record: &RevisionRecord) -> Result<(), StoreError> {
         let revision = record.revision.0 as i64;
         let insert = sqlx::query(
-            "INSERT INTO deployment (revision, modules, created_at_ms, note, grants, rollout) \
-             SELECT ?1, ?2, ?3, ?4, ?5, ?6 WHERE ?1 = (SELECT coalesce(max(revision), 0) + 1 FROM deployment)",
+            "INSERT INTO deployment (revision, modules, created_at_ms, note, grants, rollout, settings) \
+             SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7 WHERE ?1 = (SELECT coalesce(max(revision), 0) + 1 FROM deployment)",
         );
         let digests: Vec<u8> = record.modules.iter().flat_map(|digest| digest.0).collect();
         let insert = insert
@@ -53,7 +53,8 @@ impl CatalogueStore for SqliteStore {
             .bind(record.created_at_ms as i64)
             .bind(record.note.clone())
             .bind(record.grants.encode())
-            .bind(record.rollout.as_ref().map(Rollout::encode).unwrap_or_default());
+            .bind(record.rollout.as_ref().map(Rollout::encode).unwrap_or_default())
+            .bind(record.stored_settings());
         match self.0.write_one(insert).await? {
             0 => Err(revision_conflict(record.revision)),
             _ => Ok(()),
