@@ -15,5 +15,7 @@ fn main() -> std::process::ExitCode {
         allocator::configure();
     }
     // SAFETY: no thread has been started.
-    unsafe { stead_cli::main(|config| stead_node::run(config, ports::open), &SDKS) }
+    unsafe {
+        stead_cli::main(|config, started| stead_node::run(config, ports::open, started), &SDKS)
+    }
 }

@@ -44,7 +44,8 @@ impl Gateway for OpenedGateway {
     ) -> anyhow::Result<ServingPorts> {
         let Self { tls, admin_tls, tokens } = *self;
         let NodeParts { admin, router, views, live_queries, connections_max } = node;
-        let services = Services::new(&admin, router, views, live_queries);
+        let services = Services::new(&admin, router, views, live_queries)
+            .with_optional_tokens(config.tokens_are_optional);
         let services =
             Arc::new(services.checking_tokens(tokens.is_some()).describing_itself(config.openapi));
         let calls = OperatorCalls { services: services.clone(), tokens: tokens.clone() };

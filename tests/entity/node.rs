@@ -114,6 +114,7 @@ impl TestNode {
             force: false,
             note: String::new(),
             allow: Default::default(),
+            allow_each: Default::default(),
             allow_breaks: Vec::new(),
             canary: None,
         };

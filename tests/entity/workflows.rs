@@ -237,6 +237,7 @@ async fn a_deploy_keeps_the_markers_and_compensations_that_running_workflows_nee
             force: false,
             note: String::new(),
             allow: Default::default(),
+            allow_each: Default::default(),
             allow_breaks,
             canary: None,
         };

@@ -8,6 +8,7 @@ use stead_proto::time;
 use crate::entities::crash_report;
 use crate::errors::{from_deploy, from_store};
 use crate::{Admin, page, verify};
+use stead_common::limits::GRANTS_MAX;
 use stead_common::{Digest, Grants, ModuleGrants, Revision, RolloutSteps, Status, text};
 use stead_journal::ModuleRecord;
 use stead_runtime::registry::compatibility::Rule;
@@ -144,8 +145,10 @@ fn deploy_request(request: api::DeployRequest) -> Result<DeployRequest, Status> 
         }
         allow.add(text).map_err(|fault| Status::invalid_argument(format!("allow: {fault}")))?;
     }
+    let modules = digests(&request.modules)?;
     Ok(DeployRequest {
-        modules: digests(&request.modules)?,
+        allow_each: of_each("grants", &request.grants, &modules, &allow)?,
+        modules,
         plan: request.plan,
         force: request.force,
         note: request.note,
@@ -153,6 +156,29 @@ fn deploy_request(request: api::DeployRequest) -> Result<DeployRequest, Status> 
         allow_breaks,
         canary: request.canary.map(canary_steps).transpose()?,
     })
+}
+
+/// What single ones of `modules` get, each together with `common`.
+pub(crate) fn of_each(
+    field: &str,
+    grants: &[api::Grant],
+    modules: &[Digest],
+    common: &ModuleGrants,
+) -> Result<Grants, Status> {
+    let mut each = Grants::default();
+    for (at, grant) in grants.iter().enumerate() {
+        let invalid = |fault| Status::invalid_argument(format!("{field}[{at}]: {fault}"));
+        let module = digest(&format!("{field}[{at}].module_digest"), &grant.module_digest)?;
+        if !modules.contains(&module) {
+            return Err(invalid("its module is not among `modules`".into()));
+        }
+        let own = each.0.entry(module).or_insert_with(|| common.clone());
+        own.add(&grant.allow).map_err(invalid)?;
+        if own.origins.len() + own.secrets.len() > GRANTS_MAX {
+            return Err(invalid(format!("a module has at most {GRANTS_MAX} origins and secrets")));
+        }
+    }
+    Ok(each)
 }
 
 fn canary_steps(steps: api::CanarySteps) -> Result<RolloutSteps, Status> {

@@ -8,7 +8,7 @@ use stead_proto::admin::v1 as api;
 use tokio::sync::watch;
 
 use crate::errors::from_deploy;
-use crate::modules::digests;
+use crate::modules::{digests, of_each};
 use crate::{Admin, json};
 use stead_common::{Status, limits};
 use stead_runtime::action::Replies;
@@ -69,8 +69,10 @@ fn options(request: api::ShadowModulesRequest) -> Result<ShadowOptions, Status> 
         )));
     }
     let ignored = ignored.iter().map(|text| IgnoredField::parse(text));
+    let modules = digests(&request.modules)?;
     Ok(ShadowOptions {
-        modules: digests(&request.modules)?,
+        settings: of_each("settings", &request.settings, &modules, &Default::default())?,
+        modules,
         lasts,
         commands_max: if request.commands_max == 0 { u64::MAX } else { request.commands_max },
         ignored: ignored

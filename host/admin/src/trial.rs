@@ -10,7 +10,7 @@ use crate::entities::{crash_report, event};
 use crate::{Admin, json};
 use stead_codec::transcode;
 use stead_common::limits::METADATA_ENTRIES_MAX;
-use stead_common::{CLAIM, EntityId, Seq, Status, clock, names};
+use stead_common::{CLAIM, EntityId, ModuleSettings, Seq, Status, clock, names};
 use stead_journal::{StoredEvent, StoredTimer, TimerUpdate};
 use stead_runtime::entity::TrialEnd;
 use stead_runtime::registry::key::key_paths;
@@ -49,12 +49,17 @@ impl Admin {
             metadata,
             ..Request::new(service.clone(), method.clone(), payload.into())
         };
-        let tried = self.entities.attempt(&command, &address.id, request.at.map(Seq)).await?;
+        let live = self.registry.live();
+        let settings = match live.of_entity(&address) {
+            Some(now) if request.settings.is_empty() => now.module.settings.load_full(),
+            _ => Some(settings(&request.settings)?.into()),
+        };
+        let (at, settings) = (request.at.map(Seq), settings.unwrap_or_default());
+        let tried = self.entities.attempt(&command, &address.id, at, &settings).await?;
         if let Some(status) = denied {
             let (seq, end) = (tried.seq.0, Some(rejection(status)));
             return Ok(api::TryCommandResponse { seq, end, ..Default::default() });
         }
-        let live = self.registry.live();
         let types = MethodTypes { live: &live, service: &service };
         let now_ms = clock::unix_ms();
         let events = (1..).zip(tried.events).map(|(place, stored)| {
@@ -92,6 +97,16 @@ impl Admin {
 
 fn rejection(status: Status) -> End {
     End::Rejection(api::TriedRejection { code: status.code.name().into(), message: status.message })
+}
+
+fn settings(texts: &[String]) -> Result<ModuleSettings, Status> {
+    let mut settings = ModuleSettings::default();
+    for text in texts {
+        settings
+            .add(text)
+            .map_err(|fault| Status::invalid_argument(format!("settings: {fault}")))?;
+    }
+    Ok(settings)
 }
 
 /// The claims as a function gets those of a token.

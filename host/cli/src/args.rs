@@ -106,6 +106,9 @@ pub enum CliCommand {
         /// The shell.
         shell: Shell,
     },
+    /// Run a host for one test. The test kits of the SDKs start it, and talk to it on stdin and stdout.
+    #[command(hide = true)]
+    TestHost,
     /// Validate the module on stdin. A host does it in a process of its own.
     #[command(hide = true)]
     InternalValidate,
@@ -407,7 +410,7 @@ pub use functions::{
 };
 pub use host::{AdminPort, ServicesPort, ServicesUrl};
 pub use logs::LogsArgs;
-pub use project::{BuildArgs, DevArgs, GenerateArgs, NewArgs};
+pub use project::{BuildArgs, DevArgs, GenerateArgs, NewArgs, StageArgs};
 pub use secret::{SecretCommand, SecretDeleteArgs, SecretSetArgs};
 pub use store::{StoreArgs, StoreBackupArgs, StoreCommand, StoreCopyArgs, StoreRestoreArgs};
 pub use top::{TopArgs, TopOrder};

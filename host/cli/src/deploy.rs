@@ -20,23 +20,30 @@ use crate::module_file::ModuleFile;
 use crate::output::Printer;
 use crate::project::Project;
 use crate::units::short;
-use crate::{canary, render, shadow, status, units, verification};
-use stead_common::{Code, Digest, limits};
+use crate::{canary, render, shadow, stage, status, units, verification};
+use stead_common::{Code, Digest, ModuleGrants, limits};
 use stead_runtime::registry::compatibility::{RENAMED, Rule};
 
-pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
+pub async fn run(mut args: DeployArgs, out: &Printer) -> Result<(), Failed> {
     if args.status {
         return status::run(&args.port, out).await;
     }
     if args.next {
         return canary::next(&args.port, out).await;
     }
+    if args.files.is_empty() {
+        args.files.push(args.staged.project.clone().unwrap_or_else(|| ".".into()));
+    }
+    let grants = stage::of_modules(&args.files, &args.staged, out)?;
     let files = modules(&args.files, out).await?;
     let mut admin = AdminConnection::connect(&args.port).await?;
     let before = admin.services().await?;
-    match deploy(&mut admin, &args, &files, &before.services, out).await {
+    match deploy(&mut admin, &args, &files, &grants, &before.services, out).await {
         Ok(()) => Ok(()),
-        Err(failed) => Err(with_live(&mut admin, failed, before.revision).await),
+        Err(failed) => {
+            let failed = with_live(&mut admin, failed, before.revision).await;
+            Err(stage::with_file_hint(failed, &grants))
+        }
     }
 }
 
@@ -62,22 +69,34 @@ async fn deploy(
     admin: &mut AdminConnection,
     args: &DeployArgs,
     files: &[ModuleFile],
+    grants: &[ModuleGrants],
     before: &[api::Service],
     out: &Printer,
 ) -> Result<(), Failed> {
     let modules = upload_all(admin, files, out).await?;
+    let own = stage::of_each(&digests(&modules), grants);
+    // Older hosts know only grants for all modules.
+    let common = grants.first().filter(|first| grants.iter().all(|it| it == *first));
+    let mut allow = allowed(&args.allow, &args.secret);
+    allow.extend(common.into_iter().flat_map(ModuleGrants::texts));
     let request = api::DeployRequest {
         modules: digests(&modules),
         plan: true,
         force: args.force,
         note: args.note.clone(),
-        allow: allowed(&args.allow, &args.secret),
+        allow,
+        grants: if common.is_some() { Vec::new() } else { own.clone() },
         verify: Scope::from(args.verify).into(),
         canary: canary::steps(args),
         asked_by: verification::asker(),
     };
     let digests = request.modules.clone();
     let mut answer = admin.call(AdminApi::deploy, request.clone()).await?;
+    if !request.grants.iter().all(|grant| answer.grants.contains(grant)) {
+        return Err(Failed::refused(
+            "this host cannot give each module grants of its own; update it, or deploy one project at a time",
+        ));
+    }
     if !args.plan {
         confirm_removals(&answer.changes, args.yes)?;
         confirm_renames(&answer.notes, args.yes)?;
@@ -88,7 +107,9 @@ async fn deploy(
         }
     }
     if let Some(length) = args.shadow {
-        let compared = shadow::compare(admin, &request.modules, length, &args.ignore, out);
+        let settings = own.into_iter().filter(|it| it.allow.starts_with("setting=")).collect();
+        let compared =
+            shadow::compare(admin, &request.modules, settings, length, &args.ignore, out);
         shadow::print(&compared.await?, out)?;
     }
     if !args.plan {
@@ -312,6 +333,10 @@ pub fn allowed(given: &[String], secrets: &[String]) -> Vec<String> {
 fn print_grants(grants: &[api::Grant], out: &Printer) {
     for grant in grants {
         let module = short(&grant.module_digest);
+        if let Some(setting) = grant.allow.strip_prefix("setting=") {
+            out.say(&format!("{module} has the setting {setting}"));
+            continue;
+        }
         let may = match grant.allow.split_once('=') {
             Some(("http", origin)) => format!("send HTTP requests to {origin}"),
             Some(("secret", name)) => format!("read the secret {name}"),

@@ -3,9 +3,9 @@
 //! The host is a child process, so its log can be shown in a form for developers.
 
 mod host;
-mod lines;
+pub mod lines;
 mod reset;
-mod source;
+pub mod source;
 mod stored;
 
 use std::path::Path;
@@ -25,9 +25,11 @@ use crate::failed::Failed;
 use crate::module_file::ModuleFile;
 use crate::output::Printer;
 use crate::project::Project;
-use crate::{check, deploy, examples, sdk};
+use crate::project_file::{DEV_STAGE, PROJECT_FILE};
+use crate::stage::StageChoice;
+use crate::{check, deploy, examples, sdk, stage};
 use stead_common::signals::Signals;
-use stead_common::{clock, limits};
+use stead_common::{ModuleGrants, clock, limits};
 use stead_wasm::Engine;
 
 pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
@@ -35,6 +37,8 @@ pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
         return Err(Failed::usage("`stead dev` is for people; leave out --format json"));
     }
     let project = Project::find(&args.dir)?;
+    // A wrong flag ends the command. Later, a mistake in the file waits for its correction.
+    staged(&project, &args)?;
     let data = project.private_dir()?.join("data");
     let mut signals = Signals::listen().context("signals cannot be received")?;
     let cache = sdk::compiled_dir().unwrap_or_else(|| data.join("compiled"));
@@ -50,8 +54,7 @@ pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
             project: &project,
             admin: AdminPort { admin_url: host.admin.clone(), ..AdminPort::default() },
             services: host.services.clone(),
-            secrets: &args.secret,
-            allow: deploy::allowed(&args.allow, &args.secret),
+            args: &args,
             engine: check::engine(Some(cache.clone()))?,
             live: None,
             reads_stored: true,
@@ -74,6 +77,13 @@ pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
     }
 }
 
+/// What the project's file and `--setting` give to the module now.
+fn staged(project: &Project, args: &DevArgs) -> Result<ModuleGrants, Failed> {
+    let choice = args.stage.as_deref().map_or(StageChoice::Usual(DEV_STAGE), StageChoice::Named);
+    let files = [stage::read(&project.dir)?];
+    Ok(stage::grants(&files, choice, &stage::settings(&args.setting)?)?.pop().unwrap_or_default())
+}
+
 fn delete(data: &Path) -> Result<(), Failed> {
     match std::fs::remove_dir_all(data) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -88,12 +98,11 @@ struct DevSession<'a> {
     admin: AdminPort,
     /// URL of the services port.
     services: String,
-    allow: Vec<String>,
-    secrets: &'a [String],
+    args: &'a DevArgs,
     /// Loads the modules that the host has compiled.
     engine: Engine,
-    /// The digest of the module that was deployed last.
-    live: Option<String>,
+    /// The digest of the module that was deployed last, and what it was given.
+    live: Option<(String, Vec<String>)>,
     /// Whether that module can read what is stored.
     reads_stored: bool,
     out: &'a Printer,
@@ -104,6 +113,14 @@ impl DevSession<'_> {
     async fn until_reset(mut self) {
         let mut source = SourceFiles::of(self.project);
         let mut standby = None;
+        if let Ok(Some(file)) = stage::read(&self.project.dir)
+            && self.args.stage.is_none()
+            && !(file.stages.is_empty() || file.stages.contains_key(DEV_STAGE))
+        {
+            self.out.warn(&format!(
+                "{PROJECT_FILE} has no stage {DEV_STAGE}, so none of its stages counts"
+            ));
+        }
         loop {
             // Before the attempt, so that a secret that is set meanwhile is not missed.
             let lacked_secrets = self.has_secrets().await == Some(false);
@@ -125,15 +142,17 @@ impl DevSession<'_> {
         }
     }
 
-    /// Whether all that `--secret` names are set. None if the host does not say.
+    /// Whether all secrets that are granted are set. None if the host does not say.
     async fn has_secrets(&self) -> Option<bool> {
-        if self.secrets.is_empty() {
+        let mut secrets = staged(self.project, self.args).ok()?.secrets;
+        secrets.extend_from_slice(&self.args.secret);
+        if secrets.is_empty() {
             return Some(true);
         }
         let mut admin = AdminConnection::connect(&self.admin).await.ok()?;
         let set =
             admin.call(AdminApi::list_secrets, api::ListSecretsRequest {}).await.ok()?.secrets;
-        Some(self.secrets.iter().all(|name| set.iter().any(|secret| secret.name == *name)))
+        Some(secrets.iter().all(|name| set.iter().any(|secret| secret.name == *name)))
     }
 
     async fn until_secrets_are_set(&self) {
@@ -145,6 +164,9 @@ impl DevSession<'_> {
     /// Builds the project and makes it live.
     async fn update(&mut self, mut standby: Option<StandbyBuilder>) -> Result<(), Failed> {
         let (out, name) = (self.out, self.project.name());
+        let grants = staged(self.project, self.args)?;
+        let mut allow = deploy::allowed(&self.args.allow, &self.args.secret);
+        allow.extend(grants.texts());
         let progress = &|step: &str| out.say(step);
         Packages { project: self.project, messages: ToolMessages::Shown, progress }
             .install()
@@ -160,20 +182,24 @@ impl DevSession<'_> {
         out.say(&format!("deploying {name}"));
         let module = deploy::upload(&mut admin, &file, &ProgressBar::hidden()).await?;
         let is_first = self.live.is_none();
-        if self.live.as_ref() == Some(&module.digest) {
+        let next = (module.digest.clone(), allow.clone());
+        if self.live.as_ref() == Some(&next) {
             out.say(&format!("{name} is the same as before"));
             return Ok(());
         }
         let request = api::DeployRequest {
-            modules: vec![module.digest.clone()],
+            modules: vec![module.digest],
             force: true,
-            allow: self.allow.clone(),
+            allow,
             // Unreadable journals are shown below, and the user may delete them.
             verify: Scope::None.into(),
             ..Default::default()
         };
-        let changes = admin.call(AdminApi::deploy, request).await?.changes;
-        self.live = Some(module.digest);
+        let deployed = admin.call(AdminApi::deploy, request).await;
+        let api::DeployResponse { changes, notes, .. } =
+            deployed.map_err(|failed| stage::with_file_hint(failed, &[grants]))?;
+        notes.iter().filter(|note| note.ends_with("misspelt?")).for_each(|note| out.warn(note));
+        self.live = Some(next);
         let took = begin.elapsed().as_secs_f64();
         out.say(&format!("{name} is live at {}, after {took:.1} s", self.services));
         let is_changed = |change: &api::Change| {

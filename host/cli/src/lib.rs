@@ -29,6 +29,7 @@ mod module_file;
 mod new;
 mod output;
 mod project;
+mod project_file;
 mod remote;
 mod render;
 mod sdk;
@@ -36,8 +37,10 @@ mod secret;
 mod serve;
 mod services;
 mod shadow;
+mod stage;
 mod status;
 mod store;
+mod test_host;
 mod top;
 mod trial;
 mod units;
@@ -51,17 +54,22 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
+use tokio::sync::oneshot;
 
 use crate::args::{Cli, CliCommand};
 use crate::failed::Failed;
 use crate::output::Printer;
 use stead_common::config::{Config, without_passwords};
+use stead_runtime::test_clock::StartedNode;
 use stead_wasm::compile;
 
 pub use crate::sdk::Sdks;
 
-/// Runs a node until it has a reason to stop.
-pub type RunNode = fn(Config) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
+/// Runs a node until it has a reason to stop. The sender learns when it serves.
+pub type RunNode = fn(
+    Config,
+    Option<oneshot::Sender<StartedNode>>,
+) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
 /// # Safety
 ///
@@ -111,6 +119,7 @@ fn run(
 ) -> Result<(), Failed> {
     match command {
         CliCommand::Serve(args) => serve::run(*args, typed, run_node),
+        CliCommand::TestHost => test_host::run(run_node),
         CliCommand::New(args) => on_runtime(new::run(&args, sdks, out)),
         CliCommand::Dev(args) => on_runtime(dev::run(args, out)),
         CliCommand::Build(args) => on_runtime(build::run(args, sdks, out)),

@@ -27,7 +27,7 @@ pub fn run(args: ServeArgs, typed: &ArgMatches, run_node: RunNode) -> Result<(),
         .thread_name("stead")
         .build()
         .context("cannot start threads")?;
-    let ended = runtime.block_on(run_node(config));
+    let ended = runtime.block_on(run_node(config, None));
     // Does not wait for guests in the middle of a turn.
     runtime.shutdown_background();
     let ended = ended.map_err(|error| match error.downcast_ref() {

@@ -16,6 +16,7 @@ use stead_common::limits::SHADOW_MAX;
 pub async fn compare(
     admin: &mut AdminConnection,
     modules: &[String],
+    settings: Vec<api::Grant>,
     length: ShadowLength,
     ignore: &[String],
     out: &Printer,
@@ -29,6 +30,7 @@ pub async fn compare(
         lasts: lasts.try_into().ok(),
         commands_max,
         ignore: ignore.to_vec(),
+        settings,
     };
     let mut messages = admin.call(AdminApi::shadow_modules, request).await?;
     let bar = out.progress(

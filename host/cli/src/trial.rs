@@ -10,11 +10,14 @@ use crate::admin::{AdminApi, AdminConnection};
 use crate::args::TryArgs;
 use crate::failed::Failed;
 use crate::output::Printer;
-use crate::{call, deploy, render};
+use crate::{call, deploy, render, stage};
 
 pub async fn run(args: TryArgs, out: &Printer) -> Result<(), Failed> {
     let request_json = call::request(args.json.as_deref())?;
-    let files = deploy::modules(&[args.file], out).await?;
+    let paths = [args.file];
+    let grants = stage::of_modules(&paths, &args.staged, out)?;
+    let settings = grants.iter().flat_map(|grants| grants.settings.texts()).collect();
+    let files = deploy::modules(&paths, out).await?;
     let mut admin = AdminConnection::connect(&args.port).await?;
     let entity_type = admin.entity_type(&args.entity_type).await?;
     let module =
@@ -22,8 +25,16 @@ pub async fn run(args: TryArgs, out: &Printer) -> Result<(), Failed> {
     let (id, method, at) = (args.id, args.method, args.at);
     let subject = args.caller.map(|subject| format!("sub={subject}"));
     let claims = subject.into_iter().chain(args.claims).collect();
-    let request =
-        api::TryCommandRequest { entity_type, id, module, method, request_json, at, claims };
+    let request = api::TryCommandRequest {
+        entity_type,
+        id,
+        module,
+        method,
+        request_json,
+        at,
+        claims,
+        settings,
+    };
     let tried = admin.call(AdminApi::try_command, request).await?;
     let mut result = results(&tried);
     if !out.is_json()

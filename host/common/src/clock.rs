@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -30,12 +31,41 @@ pub fn until<F: Future>(
     })
 }
 
+/// The time of day of a test host. Zero in every other process.
+static STANDING_MS: AtomicU64 = AtomicU64::new(0);
+
 /// Milliseconds since 1970-01-01T00:00:00Z.
 pub fn unix_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO).as_millis() as u64
+    match STANDING_MS.load(Ordering::Acquire) {
+        0 => unix_nanos() / 1_000_000,
+        standing => standing,
+    }
 }
 
-/// Nanoseconds since 1970-01-01T00:00:00Z.
+/// Whether a [`StandingClock`] gives the time of day.
+pub fn stands_still() -> bool {
+    STANDING_MS.load(Ordering::Acquire) != 0
+}
+
+/// The right to move the time of day of this process. Only `stead test-host` takes it: no setting, signal or route
+/// of a node leads here. Deadlines, which use [`now`], go on as ever.
+#[derive(Debug)]
+pub struct StandingClock(());
+
+impl StandingClock {
+    /// From now on [`unix_ms`] gives this time.
+    pub fn stop_at(unix_ms: u64) -> Self {
+        STANDING_MS.store(unix_ms.max(1), Ordering::Release);
+        Self(())
+    }
+
+    /// It never goes back.
+    pub fn move_to(&self, unix_ms: u64) {
+        STANDING_MS.fetch_max(unix_ms, Ordering::AcqRel);
+    }
+}
+
+/// Nanoseconds since 1970-01-01T00:00:00Z, always by the machine's clock.
 pub fn unix_nanos() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)

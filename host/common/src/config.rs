@@ -100,6 +100,8 @@ pub struct Config {
     pub allowed_hosts: Vec<String>,
     /// None if the node does not check who calls.
     pub jwt: Option<JwtConfig>,
+    /// Whether only methods with `(stead.allow)` need a token, although the node has keys. Only a test host sets it.
+    pub tokens_are_optional: bool,
     /// Whether the node describes its services at `/openapi.json`.
     pub openapi: bool,
     /// None if the node runs alone, with its journal in the data directory.
@@ -190,6 +192,7 @@ impl Default for Config {
             cors: CorsConfig { allowed_origins: Vec::new(), max_age_seconds: 600 },
             allowed_hosts: Vec::new(),
             jwt: None,
+            tokens_are_optional: false,
             openapi: true,
             cluster: None,
             hot_entities_max: limits::HOT_ENTITIES_DEFAULT,
@@ -239,6 +242,7 @@ impl Config {
         let data_dir = layers.get("data", value::path)?.unwrap_or(default.data_dir);
         let config = Self {
             strict: default.strict,
+            tokens_are_optional: default.tokens_are_optional,
             cache_dir: layers
                 .get("cache", value::path)?
                 .unwrap_or_else(|| data_dir.join("compiled")),

@@ -1,10 +1,10 @@
-//! What the actions of a module may use of the world outside, as granted by a revision.
+//! What a revision gives to a module: what its actions may use of the world outside, and its settings.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-use crate::{Digest, limits, text, url};
+use crate::{Digest, ModuleSettings, limits, text, url};
 
 /// Scheme, host and port, as in `https://api.example.com` or `http://127.0.0.1:8080`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -91,10 +91,11 @@ pub struct ModuleGrants {
     pub origins: Vec<Origin>,
     /// The names of the secrets that they may read.
     pub secrets: Vec<String>,
+    pub settings: ModuleSettings,
 }
 
 impl ModuleGrants {
-    /// Adds `http=ORIGIN` or `secret=NAME`, once. The error is a sentence.
+    /// Adds `http=ORIGIN`, `secret=NAME` or `setting=NAME=VALUE`, once. The error is a sentence.
     pub fn add(&mut self, text: &str) -> Result<(), String> {
         match text.split_once('=') {
             Some(("http", origin)) => {
@@ -109,10 +110,12 @@ impl ModuleGrants {
                     self.secrets.push(name.to_owned());
                 }
             }
+            Some(("setting", setting)) => self.settings.add(setting)?,
             _ => {
                 let shown = url::shown(text);
                 return Err(format!(
-                    "{shown:?} cannot be granted; write http=https://api.example.com or secret=NAME"
+                    "{shown:?} cannot be granted; write http=https://api.example.com, secret=NAME or \
+                     setting=NAME=VALUE"
                 ));
             }
         }
@@ -121,6 +124,10 @@ impl ModuleGrants {
 
     /// As [`add`](Self::add) takes them.
     pub fn texts(&self) -> impl Iterator<Item = String> {
+        self.without_settings().chain(self.settings.texts().map(|text| format!("setting={text}")))
+    }
+
+    fn without_settings(&self) -> impl Iterator<Item = String> {
         let origins = self.origins.iter().map(|origin| format!("http={origin}"));
         origins.chain(self.secrets.iter().map(|name| format!("secret={name}")))
     }
@@ -147,11 +154,12 @@ impl Grants {
         self.0.get(module).cloned().unwrap_or_default()
     }
 
-    /// The stored form: a line for each grant, `DIGEST http=ORIGIN` or `DIGEST secret=NAME`.
+    /// The stored form: a line for each grant, `DIGEST http=ORIGIN` or `DIGEST secret=NAME`. The settings are stored
+    /// apart, because nodes of earlier releases refuse a line that they do not know.
     pub fn encode(&self) -> String {
         let mut text = String::new();
         for (module, grants) in &self.0 {
-            for grant in grants.texts() {
+            for grant in grants.without_settings() {
                 text.push_str(&format!("{module} {grant}\n"));
             }
         }

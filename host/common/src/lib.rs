@@ -18,6 +18,7 @@ pub mod names;
 pub mod os;
 pub mod random;
 mod rollout;
+mod settings;
 pub mod signals;
 pub mod status;
 mod task;
@@ -41,6 +42,7 @@ pub use id::{
 pub use in_flight::{InFlight, InFlightPermit, wait_until};
 pub use message::Message;
 pub use rollout::{Rollout, RolloutSteps};
+pub use settings::{ModuleSettings, SETTING};
 pub use status::{Code, Status};
 pub use task::spawn;
 pub use throttle::LogThrottle;

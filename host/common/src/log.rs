@@ -8,7 +8,7 @@ mod format;
 mod queue;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use std::panic::PanicHookInfo;
 
 use tracing_subscriber::EnvFilter;
@@ -25,6 +25,11 @@ pub const OPERATOR: &str = "stead_operator";
 /// Begins to log. Only the first call has an effect. A filter that is not valid means `info`; the configuration has
 /// checked it before.
 pub fn init(json: bool, filter: &str) {
+    init_into(json, filter, std::io::stderr());
+}
+
+/// The same, with another place for the lines than stderr.
+pub fn init_into(json: bool, filter: &str, out: impl Write + Send + 'static) {
     let filter = EnvFilter::try_new(filter).unwrap_or_else(|_| EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -49,7 +54,7 @@ pub fn init(json: bool, filter: &str) {
     if result.is_ok() {
         let writer = std::thread::Builder::new().name("stead-log".into());
         // Without the thread the node is silent. It will not get far either, because it needs more threads.
-        let _ = writer.spawn(|| QUEUE.write_to(std::io::stderr()));
+        let _ = writer.spawn(|| QUEUE.write_to(out));
         std::panic::set_hook(Box::new(panicked));
     }
 }

@@ -116,6 +116,8 @@ struct State {
     stopped: SetOnce<Arc<str>>,
     failed: SetOnce<Arc<str>>,
     queued_bytes: AtomicUsize,
+    commits_begun: AtomicUsize,
+    commits_ended: AtomicUsize,
 }
 
 impl Journal {
@@ -159,6 +161,12 @@ impl Journal {
             pause: WorkPause::new(metrics.clone()),
             metrics,
         }
+    }
+
+    /// The number of commits so far, unless one is on its way. Reads between two equal numbers see one state.
+    pub fn commits_at_rest(&self) -> Option<usize> {
+        let ended = self.state.commits_ended.load(Ordering::SeqCst);
+        (self.state.commits_begun.load(Ordering::SeqCst) == ended).then_some(ended)
     }
 
     /// Whether the effects, timers and consumers of this store wait for an operator.
@@ -327,7 +335,10 @@ impl Committer {
             let (batch, needs_pause) = self.collect(began);
             if !batch.is_empty() {
                 self.metrics.commit_queue.set(self.backlog.len() as i64);
-                if let Err(reason) = self.commit(batch).await {
+                self.state.commits_begun.fetch_add(1, Ordering::SeqCst);
+                let committed = self.commit(batch).await;
+                self.state.commits_ended.fetch_add(1, Ordering::SeqCst);
+                if let Err(reason) = committed {
                     tracing::error!(%reason, "the journal stopped: restart the node");
                     self.stop(&reason);
                     let _ = self.state.failed.set(reason);

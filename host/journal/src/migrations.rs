@@ -17,6 +17,7 @@ const SQLITE: &[MigrationSource] = &[
     (3, "grants", include_str!("../migrations/sqlite/0003_grants.sql")),
     (4, "secrets", include_str!("../migrations/sqlite/0004_secrets.sql")),
     (5, "rollout", include_str!("../migrations/sqlite/0005_rollout.sql")),
+    (6, "settings", include_str!("../migrations/sqlite/0006_settings.sql")),
 ];
 
 const POSTGRES: &[MigrationSource] = &[
@@ -28,6 +29,7 @@ const POSTGRES: &[MigrationSource] = &[
     (6, "secrets", include_str!("../migrations/postgres/0006_secrets.sql")),
     (7, "rollout", include_str!("../migrations/postgres/0007_rollout.sql")),
     (8, "home", include_str!("../migrations/postgres/0008_home.sql")),
+    (9, "settings", include_str!("../migrations/postgres/0009_settings.sql")),
 ];
 
 pub fn sqlite() -> Migrator {

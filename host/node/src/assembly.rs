@@ -31,6 +31,7 @@ use stead_runtime::rollout;
 use stead_runtime::router::{Callers, Router};
 use stead_runtime::secrets::keys::SecretKeys;
 use stead_runtime::secrets::{SECRETS_KEY_FILE, Secrets};
+use stead_runtime::test_clock::StartedNode;
 use stead_runtime::verification::Verifier;
 use stead_runtime::verification::shadow::ShadowSlot;
 use stead_wasm::Engine;
@@ -43,6 +44,7 @@ pub struct RunningNode {
     pub database: Option<SqliteStore>,
     pub member: Option<ServingMember>,
     pub ports: ServingPorts,
+    admin_url: String,
     _tasks: [AbortOnDropHandle<()>; 3],
     otlp: OtlpExport,
 }
@@ -211,7 +213,14 @@ impl RunningNode {
         let usage = stead_common::spawn(admin.clone().follow_usage());
         let load = stead_common::spawn(admin.clone().sample_load());
         let _tasks = [rollout, usage, load].map(AbortOnDropHandle::new);
-        Ok(Self { admin, live_queries, database, member, ports: serving, _tasks, otlp })
+        let admin_url = ports.addresses.admin_url();
+        Ok(Self { admin, live_queries, database, member, ports: serving, admin_url, _tasks, otlp })
+    }
+
+    pub fn started(&self) -> StartedNode {
+        let Admin { entities, actions, consumers, journal, facts, .. } = self.admin.clone();
+        let (services_url, admin_url) = (facts.services_url.clone(), self.admin_url.clone());
+        StartedNode { services_url, admin_url, entities, actions, consumers, journal }
     }
 
     /// Hands the shards over, lets the work in hand end, and leaves everything on disk.

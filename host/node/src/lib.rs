@@ -16,11 +16,13 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures_util::future::{LocalBoxFuture, OptionFuture};
+use tokio::sync::oneshot;
 
 use crate::assembly::RunningNode;
 use stead_common::config::Config;
 use stead_common::signals::Signals;
 use stead_common::{clock, limits, log};
+use stead_runtime::test_clock::StartedNode;
 
 pub use gateway::{Gateway, NodeParts, OpenGateway, ServingPorts};
 pub use serving_port::ServingPort;
@@ -37,15 +39,21 @@ enum StopReason {
     PortEnded(&'static str, String),
 }
 
-/// Serves until a signal comes. Returns an error if the node could not start, or had to stop.
+/// Serves until a signal comes. Returns an error if the node could not start, or had to stop. A test host learns
+/// through `started` when the node serves.
 pub fn run(
     config: Config,
     open_gateway: OpenGateway,
+    started: Option<oneshot::Sender<StartedNode>>,
 ) -> LocalBoxFuture<'static, anyhow::Result<()>> {
-    Box::pin(serve(config, open_gateway))
+    Box::pin(serve(config, open_gateway, started))
 }
 
-async fn serve(config: Config, open_gateway: OpenGateway) -> anyhow::Result<()> {
+async fn serve(
+    config: Config,
+    open_gateway: OpenGateway,
+    started: Option<oneshot::Sender<StartedNode>>,
+) -> anyhow::Result<()> {
     log::init(config.log_json, &log_filter::with_present_targets(&config.log_filter));
     // Nothing that is stored or sent has a time before that.
     anyhow::ensure!(
@@ -60,6 +68,10 @@ async fn serve(config: Config, open_gateway: OpenGateway) -> anyhow::Result<()> 
         tracing::warn!("{warning}");
     }
     let Some(mut node) = start(&config, open_gateway, &mut signals).await? else { return Ok(()) };
+    if let Some(started) = started {
+        // The test may have ended.
+        let _ = started.send(node.started());
+    }
     let reason = wait_for_stop(&mut node, &mut signals).await;
     if let Some(file) = &config.ports_file {
         ports::remove_file(file);

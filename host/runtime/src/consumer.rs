@@ -44,7 +44,7 @@ use crate::registry::{Registry, Start};
 use crate::request::Caller;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, JournalName, Revision, Seq, Shard, Status, limits};
-use stead_journal::Journal;
+use stead_journal::{Journal, StoreError};
 
 pub use feed::{FedEvent, Feed, FeedFilter, FeedStart};
 pub use query::Views;
@@ -134,6 +134,22 @@ impl Consumers {
     /// fails, UNAVAILABLE.
     pub async fn skip(&self, group: &str, address: Address, seq: Seq) -> Result<(), Status> {
         self.request(group, |done| OperatorRequest::Skip { address, seq, done }).await
+    }
+
+    /// Each live group that has work, with the time of that in milliseconds since 1970. A group that is asked begins what
+    /// is due.
+    pub(crate) async fn next_work(&self) -> Result<Vec<(Arc<str>, u64)>, StoreError> {
+        let mut work = Vec::new();
+        for status in self.status().await?.into_iter().filter(|status| status.live.is_some()) {
+            let asked = self.request(&status.group, |done| OperatorRequest::NextWork { done });
+            let due_ms = match asked.await {
+                Ok(due_ms) if status.is_serving || !status.is_view => due_ms,
+                // It has not begun yet.
+                _ => Some(0),
+            };
+            work.extend(due_ms.map(|due_ms| (status.group, due_ms)));
+        }
+        Ok(work)
     }
 
     async fn request<T>(

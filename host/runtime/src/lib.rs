@@ -32,3 +32,5 @@ pub mod router;
 pub mod live_query;
 
 pub mod document;
+
+pub mod test_clock;

@@ -239,6 +239,16 @@ impl Request {
 
     /// The metadata as the function gets it, which runs within the span of `trace`.
     pub fn metadata_for_function(&self, trace: &Trace) -> Vec<(String, String)> {
+        let mut metadata = self.metadata_of_caller(trace);
+        if let Some(settings) = &*self.service.module.settings.load()
+            && self.service.kind.has_settings()
+        {
+            settings.put_into(&mut metadata);
+        }
+        metadata
+    }
+
+    fn metadata_of_caller(&self, trace: &Trace) -> Vec<(String, String)> {
         // The answer must not depend on who asks first.
         if self.method.is_cacheable {
             return Vec::new();

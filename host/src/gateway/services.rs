@@ -49,6 +49,7 @@ pub struct Services {
     /// The routes of the live revision. The first request after a deployment replaces them.
     routes: ArcSwap<Routes>,
     checks_tokens: bool,
+    tokens_are_optional: bool,
     openapi: Option<Arc<OpenApi>>,
 }
 
@@ -71,6 +72,7 @@ impl Services {
             host,
             routes,
             checks_tokens: false,
+            tokens_are_optional: false,
             openapi: None,
         }
     }
@@ -78,6 +80,15 @@ impl Services {
     /// Whether the port checks the tokens of callers. Then methods may demand them.
     pub fn checking_tokens(self, checks_tokens: bool) -> Self {
         Self { checks_tokens, ..self }
+    }
+
+    /// Whether methods without a rule stay open although the port checks tokens.
+    pub fn with_optional_tokens(self, tokens_are_optional: bool) -> Self {
+        Self { tokens_are_optional, ..self }
+    }
+
+    fn checks_tokens_of(&self, method: &Method) -> bool {
+        self.checks_tokens && (!self.tokens_are_optional || method.access.has_rule())
     }
 
     /// Whether the port tells everybody what it serves, as OpenAPI.
@@ -92,7 +103,7 @@ impl Services {
         method: &Method,
         context: &CallContext,
     ) -> Result<LoggedCall, Status> {
-        match method.access.check(&method.path, &context.metadata, self.checks_tokens) {
+        match method.access.check(&method.path, &context.metadata, self.checks_tokens_of(method)) {
             Ok(()) => Ok(logged),
             Err(status) => logged.end(Err(status)),
         }
@@ -197,7 +208,7 @@ impl Backend for Services {
         {
             return None;
         }
-        method.access.check(&method.path, &head.metadata, self.checks_tokens).ok()?;
+        method.access.check(&method.path, &head.metadata, self.checks_tokens_of(method)).ok()?;
         self.router.entities().remembered(service, method, payload, generation, arrived)
     }
 

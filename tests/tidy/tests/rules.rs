@@ -50,6 +50,7 @@ const LAYERS: &[(&str, u32)] = &[
     ("router", 4),
     ("live_query", 5),
     ("document", 5),
+    ("test_clock", 5),
 ];
 
 /// Names that several types may have, because each is private to a file and plain there.

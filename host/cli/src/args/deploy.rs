@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::{AdminPort, ServicesUrl, Verify};
+use super::{AdminPort, ServicesUrl, StageArgs, Verify};
 use crate::units;
 use stead_runtime::registry::Rule;
 
@@ -13,6 +13,9 @@ const DEPLOY_HELP: &str = "\
 Replaces every live module that has a service or a journal in common with one of the files. Services \
 that only the replaced module has are removed. Other modules stay. Entities in memory switch to the new \
 module between two commands.
+
+A project's stead.project.toml says which origins, secrets and settings its module gets in each stage. --allow and \
+--secret add to that, and --setting overrides it.
 
 JSON: {revision, plan, modules: [{file, name, digest, bytes, sdk, already_present}],
        changes: [{action: added|replaced|removed|unchanged, service, kind, journal, module_digest}],
@@ -25,6 +28,7 @@ With --status: {revision, from_revision, percent, percents, every_ms, modules, n
 Examples:
   stead deploy cart.wasm
   stead deploy .                                 build the project in this folder first
+  stead deploy --stage production                the same, with that stage of stead.project.toml
   stead deploy bridge.wasm --allow https://api.example.com
   stead deploy cart.wasm chat.wasm --plan
   stead deploy cart.wasm --shadow 5m             compare it with the live code first, on live commands
@@ -35,8 +39,8 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = DEPLOY_HELP)]
 pub struct DeployArgs {
-    /// Components made by `stead build`, or folders of projects, which are built first.
-    #[arg(required_unless_present_any = ["status", "next"], value_name = "FILE")]
+    /// Components made by `stead build`, or folders of projects, which are built first [default with --stage: .].
+    #[arg(required_unless_present_any = ["status", "next", "stage"], value_name = "FILE")]
     pub files: Vec<PathBuf>,
 
     /// Upload the files and show what a deployment would change, but do not deploy.
@@ -62,6 +66,9 @@ pub struct DeployArgs {
     /// commas.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub secret: Vec<String>,
+
+    #[command(flatten)]
+    pub staged: StageArgs,
 
     /// Which journals the new code has to read before it is live: those that were written `newest` (10,000 of each
     /// type, or 30 s), `all`, or `none`.

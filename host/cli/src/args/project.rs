@@ -36,6 +36,8 @@ const DEV_HELP: &str = "\
 Installs missing packages, builds the project, deploys it to a host of its own, and does so again after every \
 change. Shows each call, what functions print, and errors. If a build fails, the code from before still serves.
 
+Grants and settings come from stead.project.toml, with its stage `dev`. The flags add to them.
+
 The data is in .stead, which git ignores. It stays from run to run.
 
 Examples:
@@ -70,6 +72,31 @@ pub struct DevArgs {
     /// Let actions read a secret; see `stead secret`. Repeat the flag, or separate several by commas.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub secret: Vec<String>,
+
+    /// Take grants and settings from this stage of stead.project.toml [default: dev, if the file has it].
+    #[arg(long, value_name = "NAME")]
+    pub stage: Option<String>,
+
+    /// Give functions a setting, or override one of stead.project.toml. Repeat the flag for several.
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub setting: Vec<String>,
+}
+
+/// Which settings and grants the modules of a command get.
+#[derive(Debug, Default, Args)]
+pub struct StageArgs {
+    /// The stage of stead.project.toml; needed if the file has stages.
+    #[arg(long, value_name = "NAME")]
+    pub stage: Option<String>,
+
+    /// Give functions a setting, or override one of stead.project.toml. Repeat the flag for several.
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub setting: Vec<String>,
+
+    /// The folder whose stead.project.toml counts for components [default: the project in which `stead build` has
+    /// left them; else, with --stage, this folder].
+    #[arg(long, value_name = "DIR")]
+    pub project: Option<PathBuf>,
 }
 
 const BUILD_HELP: &str = "\

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
-use super::AdminPort;
+use super::{AdminPort, StageArgs};
 use stead_common::limits::LIST_PAGE_MAX;
 
 const TRY_HELP: &str = "\
@@ -14,6 +14,8 @@ is stored, deployed or sent. Prints what the command leads to as JSON, and leave
 is a result too: the exit code is 0.
 
 The command has no caller unless --caller or --claim names one. The method's (stead.allow) is then checked too.
+
+The settings are those that `stead deploy` would give to the module. If there are none, it has those of the live one.
 
 With --format json:
   {seq, reply, forward, rejection: {code, message}, crash: {time, what, during, reason, backtrace, consecutive, retry_time},
@@ -59,6 +61,9 @@ pub struct TryArgs {
     /// A further claim of that token, such as realm_access.roles=staff; repeat a name for a list.
     #[arg(long = "claim", value_name = "NAME=VALUE", value_parser = claim)]
     pub claims: Vec<String>,
+
+    #[command(flatten)]
+    pub staged: StageArgs,
 
     #[command(flatten)]
     pub port: AdminPort,

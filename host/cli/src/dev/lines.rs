@@ -21,6 +21,17 @@ pub fn ready(line: &str) -> Option<(String, String)> {
 }
 
 pub fn show(line: &Value, out: &Printer) {
+    match of_call(line, |tone, text| out.paint(tone, text)) {
+        Some(lines) => lines.iter().for_each(|line| out.text(line)),
+        None if matches!(line["level"].as_str(), Some("WARN" | "ERROR")) => {
+            out.warn(&warning(line))
+        }
+        None => {}
+    }
+}
+
+/// None unless the line is about a call, or has what a function printed.
+pub fn of_call(line: &Value, paint: impl Fn(Tone, &str) -> String) -> Option<Vec<String>> {
     let text = |field: &str| line[field].as_str().unwrap_or_default();
     match text("target") {
         "stead_calls" => {
@@ -31,16 +42,14 @@ pub fn show(line: &Value, out: &Printer) {
                 (code, reason) => (Tone::Fail, format!("{code}: {}", printable(reason))),
             };
             let call = call(text("method"), text("entity"), took);
-            out.text(&format!("{call}  {}", out.paint(tone, &result)));
+            Some(vec![format!("{call}  {}", paint(tone, &result))])
         }
         "stead::output" => {
-            let entity = text("entity");
-            for printed in text("message").lines() {
-                out.text(&format!("  {} | {}", printable(entity), printable(printed)));
-            }
+            let entity = printable(text("entity"));
+            let printed = text("message").lines();
+            Some(printed.map(|printed| format!("  {entity} | {}", printable(printed))).collect())
         }
-        _ if matches!(text("level"), "WARN" | "ERROR") => out.warn(&warning(line)),
-        _ => {}
+        _ => None,
     }
 }
 
@@ -54,7 +63,7 @@ fn call(method: &str, entity: &str, took: Duration) -> String {
 }
 
 /// The message, with the fields below it.
-fn warning(line: &Value) -> String {
+pub fn warning(line: &Value) -> String {
     let mut text = line["message"].as_str().unwrap_or_default().to_owned();
     for (name, value) in line.as_object().into_iter().flatten() {
         if !ROUTINE.contains(&name.as_str()) && !value.is_null() {

@@ -13,6 +13,7 @@ use std::time::SystemTime;
 use stead_common::limits;
 
 use crate::project::{Language, Project};
+use crate::project_file::PROJECT_FILE;
 
 /// Folders that tools write, beside those whose names begin with a dot.
 const NEVER_SOURCE: [&str; 2] = ["node_modules", "__pycache__"];
@@ -39,6 +40,11 @@ impl SourceFiles {
         let mut source = Self { project: project.clone(), named, file_names, seen };
         source.follow_names();
         source
+    }
+
+    /// Differs once a file has changed.
+    pub fn stamp(&self) -> String {
+        format!("{:?}", self.look())
     }
 
     /// Returns a file that was written, created or deleted since the last call, once nothing else changes.
@@ -118,7 +124,8 @@ impl SourceFiles {
             ],
         };
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        name == language.manifest() || endings.iter().any(|ending| name.ends_with(ending))
+        [language.manifest(), PROJECT_FILE].contains(&&*name)
+            || endings.iter().any(|ending| name.ends_with(ending))
     }
 
     /// Adds what the source names, and what that names. The build that follows reads these files as they are now.

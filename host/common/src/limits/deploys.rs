@@ -17,6 +17,10 @@ pub const REVISION_FOLLOWERS_QUEUED_MAX: usize = 1_024;
 /// If several nodes deploy at the same time, one succeeds and the others try again.
 pub const DEPLOYMENT_ATTEMPTS_MAX: u32 = 5;
 pub const DEPLOYMENT_NOTE_BYTES_MAX: usize = KIB;
+/// The settings of one module, and their names and values together. Each command carries them.
+pub const SETTINGS_MAX: usize = 64;
+pub const SETTINGS_BYTES_MAX: usize = 8 * KIB;
+pub const SETTING_NAME_BYTES_MAX: usize = 64;
 
 /// Journals of each type that a deployment verifies, unless all are asked for.
 pub const VERIFY_NEWEST_JOURNALS: usize = 10_000;

@@ -42,3 +42,21 @@ pub const EXPORTED_ENTITY_BYTES_MAX: usize = 16 * MIB;
 pub const PROJECT_NAME_BYTES_MAX: usize = 50;
 /// A file of settings, keys or certificates.
 pub const TEXT_FILE_BYTES_MAX: usize = 4 * super::MIB;
+/// The file in which a project says what it needs.
+pub const PROJECT_FILE_BYTES_MAX: usize = 256 * KIB;
+
+/// How long a test host waits for the work of one moment of its clock, and how often it looks.
+pub const TEST_SETTLES_MAX: Duration = Duration::from_secs(60);
+pub const TEST_SETTLES_LOOKS_EVERY: Duration = Duration::from_millis(1);
+/// Timers and effects that it reads at a time.
+pub const TEST_ROWS_READ_MAX: usize = 1_000;
+/// The latest time of its clock: the end of the year 9999.
+pub const TEST_CLOCK_MS_MAX: u64 = 253_402_300_799_000;
+/// It keeps so much of the end of its log.
+pub const TEST_LOG_BYTES_MAX: usize = 256 * KIB;
+/// One request of a test to its host.
+pub const TEST_REQUEST_BYTES_MAX: usize = 4 * MIB;
+/// How long it waits for its tasks when the test has ended.
+pub const TEST_HOST_STOP_MAX: Duration = Duration::from_secs(2);
+/// How often it looks whether another test host has built the project.
+pub const TEST_BUILD_LOOKS_EVERY: Duration = Duration::from_millis(10);

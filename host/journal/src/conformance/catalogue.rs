@@ -26,17 +26,26 @@ pub async fn keeps_modules_by_digest(mut fixture: impl Fixture) {
 }
 
 pub async fn keeps_revisions_in_order(mut fixture: impl Fixture) {
+    let granted = |module, grants: &[&str]| {
+        let mut all = Grants::default();
+        for grant in grants {
+            all.0.entry(Digest([module; 32])).or_default().add(grant).unwrap();
+        }
+        all
+    };
     let record = |revision| RevisionRecord {
         revision: Revision(revision),
         modules: (0..revision as u8).map(|n| Digest([n; 32])).collect(),
         created_at_ms: revision * 10,
         note: format!("deploy {revision}"),
-        grants: Grants::decode(&format!("{} http=https://{revision}.test\n", Digest([7; 32])))
-            .unwrap(),
+        grants: match revision {
+            3 => granted(0, &["secret=KEY"]),
+            _ => granted(0, &["http=https://a.test", &format!("setting=URL=a b=ü {revision} ")]),
+        },
         rollout: (revision == 2).then(|| Rollout {
             from: Revision(1),
             modules: vec![Digest([9; 32])],
-            grants: Grants::default(),
+            grants: granted(9, &["setting=URL=new", "setting=EMPTY="]),
             steps: RolloutSteps::new(vec![5, 25], None).unwrap(),
             step: 1,
         }),

@@ -1,10 +1,12 @@
 //! Modules and revisions.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::error::StoreError;
-use stead_common::{Address, Digest, Grants, Revision, Rollout, Seq};
+use stead_common::{Address, Digest, Grants, ModuleSettings, Revision, Rollout, Seq};
 
 /// A WebAssembly module that was uploaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +37,49 @@ pub struct RevisionRecord {
     pub grants: Grants,
     /// If only a share of the entities has other modules than these.
     pub rollout: Option<Rollout>,
+}
+
+/// Before the stored settings of a canary's modules.
+const CANARY: &str = "canary ";
+
+impl RevisionRecord {
+    /// A line for each setting of each module.
+    pub(crate) fn stored_settings(&self) -> String {
+        let canary = self.rollout.iter().map(|rollout| (CANARY, &rollout.grants));
+        let mut text = String::new();
+        for (prefix, grants) in [("", &self.grants)].into_iter().chain(canary) {
+            for (module, granted) in &grants.0 {
+                text.extend(granted.settings.texts().map(|it| format!("{prefix}{module} {it}\n")));
+            }
+        }
+        text
+    }
+
+    /// None if the text does not come from [`stored_settings`](Self::stored_settings). It may be that of an earlier
+    /// revision, with other modules.
+    pub(crate) fn with_settings(mut self, text: &str) -> Option<Self> {
+        let [mut live, mut canary] = [(); 2].map(|()| BTreeMap::<Digest, ModuleSettings>::new());
+        for line in text.lines() {
+            let (all, line) = match line.strip_prefix(CANARY) {
+                Some(line) => (&mut canary, line),
+                None => (&mut live, line),
+            };
+            let (module, setting) = line.split_once(' ')?;
+            all.entry(Digest::parse(module)?).or_default().add(setting).ok()?;
+        }
+        let give = |grants: &mut Grants, modules: &[Digest], all: BTreeMap<Digest, _>| {
+            for (module, settings) in all.into_iter().filter(|(it, _)| modules.contains(it)) {
+                grants.0.entry(module).or_default().settings = settings;
+            }
+        };
+        match &mut self.rollout {
+            Some(rollout) => give(&mut rollout.grants, &rollout.modules, canary),
+            // A node that knows no settings may have taken the last step of a canary.
+            None => give(&mut self.grants, &self.modules, canary),
+        }
+        give(&mut self.grants, &self.modules, live);
+        Some(self)
+    }
 }
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! Requests of operators to a group: to begin again, or to skip an event.
+//! Requests of operators to a group: to begin again, to skip an event, or to say when it has work.
 
 use std::collections::HashMap;
 
@@ -23,6 +23,10 @@ pub enum OperatorRequest {
         seq: Seq,
         done: oneshot::Sender<Result<(), Status>>,
     },
+    /// When the group has work, in milliseconds since 1970. None: not before the next event.
+    NextWork {
+        done: oneshot::Sender<Result<Option<u64>, Status>>,
+    },
 }
 
 impl ConsumerGroup {
@@ -39,6 +43,15 @@ impl ConsumerGroup {
             }
             OperatorRequest::Skip { address, seq, done } => {
                 let _ = done.send(self.skip(positions, &address, seq).await);
+            }
+            OperatorRequest::NextWork { done } => {
+                let news = self.journal.feed_notifier();
+                let has_news = |it: &ShardPosition| it.at_end != Some(news.of(it.shard()));
+                let _ =
+                    done.send(Ok(match positions.is_empty() || positions.values().any(has_news) {
+                        true => Some(0),
+                        false => positions.values().filter_map(ShardPosition::next_due_ms).min(),
+                    }));
             }
         }
     }

@@ -82,6 +82,7 @@ impl Setup {
             force: false,
             note,
             allow: Default::default(),
+            allow_each: Default::default(),
             allow_breaks: Vec::new(),
             canary: None,
         };

@@ -24,8 +24,10 @@ use crate::entity::{EntitiesConfig, HotEntity};
 use crate::registry::{Method, Registry, Service};
 use crate::request::{CallError, Caller, Request};
 use stead_common::telemetry::Metrics;
-use stead_common::{Address, Code, FairPermits, JournalName, PoolSizes, Revision, clock, limits};
-use stead_journal::{EntityFilter, Journal};
+use stead_common::{
+    Address, Code, FairPermits, JournalName, PoolSizes, Revision, Shard, clock, limits,
+};
+use stead_journal::{EntityFilter, Journal, OutboxRow, StoreError};
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -43,7 +45,7 @@ pub(super) struct Inner {
     pub(super) loader: Arc<Loader>,
     pub(super) outbox: Arc<Outbox>,
     /// The task that follows writes has only a weak reference.
-    _timers: Arc<Timers>,
+    timers: Arc<Timers>,
     /// Permits to evaluate live methods.
     pub(super) live_reads: Arc<FairPermits<JournalName>>,
     pub(super) live_every: Duration,
@@ -100,7 +102,7 @@ impl Entities {
             residents,
             loader,
             outbox,
-            _timers: timers,
+            timers,
             live_reads: FairPermits::new(PoolSizes {
                 total: limits::LIVE_READS_MAX,
                 per_user: limits::LIVE_READS_PER_TYPE_MAX,
@@ -219,6 +221,16 @@ impl Entities {
         let is_hot = actor.is_hot();
         actor.retire();
         is_hot
+    }
+
+    /// Fires the timers that are due after a standing clock was moved.
+    pub(crate) async fn look_for_timers(&self, shards: &[Shard]) -> Result<(), StoreError> {
+        self.inner.timers.look(shards).await
+    }
+
+    /// Tries an effect again whose backoff has ended by a standing clock.
+    pub(crate) fn end_backoff(&self, row: &OutboxRow) {
+        outbox::retry_now(&self.inner.outbox, row.id, row.tries);
     }
 
     /// Refuses new commands with UNAVAILABLE, and returns when all others have been answered, which

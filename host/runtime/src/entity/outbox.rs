@@ -26,6 +26,7 @@ use crate::entity::runner::FollowUp;
 use stead_common::Fence;
 use stead_journal::{NewEffect, OutboxRow};
 
+pub(super) use lanes::retry_now;
 pub(super) use memory::Outbox;
 
 /// Starts the tasks of the outbox. They end with their handles.

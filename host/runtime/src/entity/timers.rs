@@ -59,6 +59,13 @@ impl Timers {
         }
     }
 
+    /// Fires what is due after the clock was moved, without waiting for the next scan.
+    pub(super) async fn look(&self, shards: &[Shard]) -> Result<(), StoreError> {
+        self.scan(shards).await?;
+        self.queue.earlier.notify_one();
+        Ok(())
+    }
+
     async fn scan(&self, shards: &[Shard]) -> Result<(), StoreError> {
         let until = clock::unix_ms() + limits::TIMERS_AHEAD.as_millis() as u64;
         let journal = &self.commands.runner.journal;
@@ -181,7 +188,7 @@ impl Scans {
         let now_ms = clock::unix_ms();
         let (then, then_ms) = std::mem::replace(&mut self.wall_clock, (now, now_ms));
         let expected_ms = then_ms + (now - then).as_millis() as u64;
-        now_ms + limits::WALL_CLOCK_SET_MS_MIN < expected_ms
+        now_ms + limits::WALL_CLOCK_SET_MS_MIN < expected_ms && !clock::stands_still()
     }
 
     async fn scan(&mut self, timers: &Timers) {

@@ -6,7 +6,9 @@ use crate::entity::inspect::check_reached;
 use crate::entity::load::{Home, LoadedInstance};
 use crate::entity::turn::{EntityChange, Turn, TurnOutcome};
 use crate::request::Request;
-use stead_common::{Address, EntityId, Epoch, Fence, Message, Seq, Status, clock, limits};
+use stead_common::{
+    Address, EntityId, Epoch, Fence, Message, ModuleSettings, Seq, Status, clock, limits,
+};
 use stead_journal::{NewEffect, TimerUpdate};
 use stead_wasm::Answer;
 
@@ -39,6 +41,7 @@ impl Entities {
         request: &Request,
         id: &EntityId,
         at: Option<Seq>,
+        settings: &ModuleSettings,
     ) -> Result<Trial, Status> {
         let (service, loader) = (&request.service, &self.inner.loader);
         let address = Address { journal: service.journal.clone(), id: id.clone() };
@@ -47,7 +50,7 @@ impl Entities {
         check_reached(loaded.seq, at)?;
         let mut next_snapshot = clock::now() + limits::CALL_DEADLINE_MAX;
         let mut turn = self.unstored_turn(request, &address, &mut loaded, &mut next_snapshot);
-        let handled = turn.handle();
+        let handled = turn.handle(settings);
         let output = turn.instance.take_output();
         let (mut events, mut effects, mut timers) = (Vec::new(), Vec::new(), Vec::new());
         let end = match turn.conclude(handled) {

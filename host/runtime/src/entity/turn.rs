@@ -15,7 +15,7 @@ use crate::request::{Request, SentBy};
 use crate::verification::shadow::Shadow;
 use stead_common::clock::{self, Instant};
 use stead_common::trace::Trace;
-use stead_common::{Address, Fence, Message, Seq, Status, limits};
+use stead_common::{Address, Fence, Message, ModuleSettings, Seq, Status, limits};
 use stead_journal::{EffectId, EntityWrite, NewEffect, StoredCall, TimerUpdate};
 use stead_wasm::{Answer, Command, Failure, Instance, Outcome, Rejection, Trail};
 
@@ -120,9 +120,13 @@ impl Turn<'_> {
         }
     }
 
-    /// Has the function answer.
-    pub(super) fn handle(&mut self) -> Result<GuestResponse, Failure> {
-        self.handle_command(&self.command())
+    /// Has the function answer, with these settings in place of those of its module.
+    pub(super) fn handle(&mut self, settings: &ModuleSettings) -> Result<GuestResponse, Failure> {
+        let mut command = self.command();
+        if self.service.kind.has_settings() {
+            settings.put_into(&mut command.metadata);
+        }
+        self.handle_command(&command)
     }
 
     fn command(&self) -> Command {

@@ -116,6 +116,11 @@ impl Access {
         [of_service].into_iter().chain(of_methods).flatten().collect()
     }
 
+    /// Whether the method or its service says who may call.
+    pub fn has_rule(&self) -> bool {
+        self.allow.is_some()
+    }
+
     /// Whether the host refuses every client, because only the host may tell a consumer of an event.
     pub fn is_closed(&self, checks_tokens: bool) -> bool {
         checks_tokens && self.is_for_events

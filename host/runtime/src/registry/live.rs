@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 
 use crate::output::OutputLog;
@@ -16,7 +17,7 @@ use crate::registry::key::KeyReader;
 use crate::registry::message_schema::MessageSchema;
 use crate::registry::view::ViewSchema;
 use stead_common::telemetry::{CommandMetrics, Metrics};
-use stead_common::{Address, Digest, JournalName, Revision, ServiceName};
+use stead_common::{Address, Digest, JournalName, ModuleSettings, Revision, ServiceName};
 use stead_wasm::{
     ActionInstance, CallStart, Component, Failure, Instance, InstanceLimits, Pool,
     ReplicatedInstance, ViewInstance, WorkerPermit,
@@ -50,6 +51,8 @@ pub struct Module {
     pub file_descriptor_set: bytes::Bytes,
     /// The same files with nothing but their comments, if the SDK has kept them apart.
     pub comments: OnceLock<Vec<u8>>,
+    /// Those of the live revision, if it has any for this module.
+    pub settings: ArcSwapOption<ModuleSettings>,
 }
 
 /// The method of the command with which a workflow gets the result of an effect.
@@ -97,6 +100,12 @@ impl Kind {
             Kind::EventSourced | Kind::Value | Kind::Workflow | Kind::Replicated => true,
             Kind::Action | Kind::View => false,
         }
+    }
+
+    /// Whether its commands carry settings. The code of a workflow or a view runs again on old events, and would then see
+    /// newer settings.
+    pub fn has_settings(self) -> bool {
+        !matches!(self, Kind::Workflow | Kind::View)
     }
 
     /// Whether a guest rebuilds the state of its entities from their journals. The host merges that of

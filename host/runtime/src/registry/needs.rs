@@ -74,6 +74,7 @@ impl Declared {
 enum Grant<'a> {
     Origin(&'a Origin),
     Secret(&'a str),
+    Setting(&'a str),
 }
 
 impl<'a> Grant<'a> {
@@ -81,13 +82,16 @@ impl<'a> Grant<'a> {
     fn without(grants: &'a ModuleGrants, others: &ModuleGrants) -> Vec<Self> {
         let origins = grants.origins.iter().filter(|it| !others.origins.contains(it));
         let secrets = grants.secrets.iter().filter(|it| !others.secrets.contains(it));
-        origins.map(Self::Origin).chain(secrets.map(|name| Self::Secret(name))).collect()
+        let settings = grants.settings.names().filter(|name| !others.settings.has(name));
+        let secrets = secrets.map(|name| Self::Secret(name));
+        origins.map(Self::Origin).chain(secrets).chain(settings.map(Self::Setting)).collect()
     }
 
     fn flag(&self) -> String {
         match self {
             Self::Origin(origin) => format!("--allow {}", shell_word(&origin.to_string())),
             Self::Secret(name) => format!("--secret {}", shell_word(name)),
+            Self::Setting(name) => format!("--setting {name}"),
         }
     }
 
@@ -101,7 +105,7 @@ impl<'a> Grant<'a> {
                 let with_port = find(whole.split_once("://").map_or(origin.host(), |it| it.1));
                 if with_port[0] { with_port } else { find(origin.host()) }
             }
-            Self::Secret(name) => find(name),
+            Self::Secret(name) | Self::Setting(name) => find(name),
         }
     }
 }
@@ -133,7 +137,11 @@ pub async fn unmet(
         let mut code = None;
         for grant in Grant::without(granted, allow).into_iter().filter(|it| !missing.contains(it)) {
             let is_origin = matches!(grant, Grant::Origin(_));
-            let mut is_needed = if is_origin { chooses_origins } else { chooses_secrets };
+            let mut is_needed = match grant {
+                Grant::Origin(_) => chooses_origins,
+                Grant::Secret(_) => chooses_secrets,
+                Grant::Setting(_) => true,
+            };
             if is_needed {
                 let (before, now) = match &code {
                     Some(code) => code,
@@ -156,6 +164,16 @@ pub async fn unmet(
                 notes.push(format!("{name} no longer has {flag}"));
             }
         }
+    }
+    let is_new = |setting: &&str| !replaced.iter().any(|(_, had)| had.settings.has(setting));
+    let added: Vec<&str> = allow.settings.names().filter(is_new).collect();
+    if !added.is_empty() {
+        let code = bytes(new.module.digest).await?;
+        let unnamed =
+            added.iter().filter(|it| memchr::memmem::find(&code, it.as_bytes()).is_none());
+        notes.extend(unnamed.map(|setting| {
+            format!("the code of {name} does not name the setting {setting}; is one of the two misspelt?")
+        }));
     }
     if chooses_secrets && allow.secrets.is_empty() {
         notes.push(format!("{name} may read secrets, and has none; --secret NAME grants one"));

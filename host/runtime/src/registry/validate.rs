@@ -100,6 +100,7 @@ pub fn assemble(
     output: &OutputLog,
 ) -> (Arc<Module>, Vec<Arc<Service>>) {
     let module = Arc::new(Module {
+        settings: Default::default(),
         digest,
         name: name.to_owned(),
         sdk: checked.sdk,

@@ -66,6 +66,7 @@ impl Host {
             force: false,
             note: String::new(),
             allow: Default::default(),
+            allow_each: Default::default(),
             allow_breaks: Vec::new(),
             canary,
         };

@@ -30,7 +30,7 @@ use stead_common::budget::{Budget, Reservation};
 use stead_common::limits::{
     SHADOW_QUEUED_BYTES_MAX, SHADOW_QUEUED_MAX, SHADOW_SHOWN_MAX, VERIFY_PROGRESS_EVERY,
 };
-use stead_common::{Address, Digest, JournalName, Seq, clock};
+use stead_common::{Address, Digest, Grants, JournalName, Seq, clock};
 use stead_wasm::{Command, Failure, Outcome, Rejection};
 use turn::{Handled, ShadowedTurn};
 
@@ -52,6 +52,8 @@ pub struct ShadowOptions {
     /// It ends earlier once so many commands were compared.
     pub commands_max: u64,
     pub ignored: Vec<IgnoredField>,
+    /// A module without settings here has those of the live one.
+    pub settings: Grants,
 }
 
 /// New code that runs beside the live one.
@@ -59,6 +61,7 @@ pub struct Shadow {
     /// By journal.
     services: HashMap<JournalName, Arc<Service>>,
     ignored: Vec<IgnoredField>,
+    settings: Grants,
     turns: mpsc::Sender<ShadowedTurn>,
     queued: Arc<Budget>,
     /// The queue was full, and has not been empty since. One long gap costs fewer loads than many short ones.
@@ -129,13 +132,19 @@ impl Shadow {
         };
         // A clone would keep the whole buffer of the connection.
         let payload = Bytes::copy_from_slice(&command.payload);
+        let mut command = Command { payload, ..command.clone() };
+        if let Some(own) = self.settings.0.get(&new.module.digest)
+            && new.kind.has_settings()
+        {
+            own.settings.put_into(&mut command.metadata);
+        }
         place.send(ShadowedTurn {
             old: old.clone(),
             new: new.clone(),
             address: address.clone(),
             seq,
             method: method.clone(),
-            command: Command { payload, ..command.clone() },
+            command,
             handled,
             _queued,
         });
@@ -215,6 +224,7 @@ impl Verifier {
         let shadow = Arc::new(Shadow {
             services: services.into_iter().collect(),
             ignored: options.ignored,
+            settings: options.settings,
             turns,
             queued: Arc::new(Budget::new(SHADOW_QUEUED_BYTES_MAX)),
             is_behind: AtomicBool::default(),

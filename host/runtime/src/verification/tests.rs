@@ -108,6 +108,7 @@ fn request(module: Digest) -> DeployRequest {
         force: false,
         note: String::new(),
         allow: Default::default(),
+        allow_each: Default::default(),
         allow_breaks: Vec::new(),
         canary: None,
     }

@@ -16,7 +16,7 @@ use crate::entity::outbox::effect::{EffectBatch, PendingEffect};
 use crate::entity::outbox::memory::{Outbox, State};
 use crate::registry::Kind;
 use stead_common::{Address, clock};
-use stead_journal::StoredCall;
+use stead_journal::{EffectId, StoredCall};
 
 /// Each effect may start a task, and a thousand of them at once would keep all other tasks waiting.
 const STARTS_PER_YIELD: usize = 16;
@@ -138,6 +138,10 @@ fn next_in_lane(outbox: &Outbox, address: &Address, target: &str) -> Option<Pend
 
 /// Starts effects again whose time has come.
 pub(super) async fn retry(outbox: Arc<Outbox>) {
+    // Who moves that clock calls `retry_now`.
+    if clock::stands_still() {
+        return;
+    }
     loop {
         while let Some(effect) = next_retry(&outbox) {
             start(&outbox, effect);
@@ -151,6 +155,15 @@ pub(super) async fn retry(outbox: Arc<Outbox>) {
             }
             None => earlier.await,
         }
+    }
+}
+
+/// Starts an effect again, if it waits after so many failed tries.
+pub(in crate::entity) fn retry_now(outbox: &Arc<Outbox>, id: EffectId, tries: u32) {
+    let is_it = |_: &_, effect: &mut PendingEffect| effect.id == id && effect.tries == tries;
+    let found = outbox.state.lock().retries.extract_if(.., is_it).next();
+    if let Some((_, effect)) = found {
+        start(outbox, effect);
     }
 }
 

@@ -58,6 +58,9 @@ async fn failed(
     let error = text::clip(&status.to_string(), limits::EFFECT_ERROR_BYTES_MAX).to_owned();
     let change = ShardChange::TimerLater { address, name, token, due_ms, tries, error };
     match runner.journal.shard_write(ShardWrite { fence, change }).wait().await {
+        Ok(()) if clock::stands_still() => {
+            queue.push(TimerEntry::new(DueTimer { due_ms, ..timer }))
+        }
         Ok(()) => queue.push(TimerEntry::after(wait, tries, DueTimer { due_ms, ..timer })),
         Err(_) if commands.serves(fence) => again(queue, timer, failures + 1),
         Err(_) => {}

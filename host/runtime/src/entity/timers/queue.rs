@@ -65,7 +65,8 @@ impl TimerEntry {
     /// was set back meanwhile.
     pub(super) fn new(timer: DueTimer) -> Self {
         let wait = |ms| TimerTime::Instant(clock::now() + Duration::from_millis(ms));
-        let at = match TimerOrigin::of(&timer.token).filter(|origin| origin.is_relative) {
+        let is_relative = |origin: &TimerOrigin| origin.is_relative && !clock::stands_still();
+        let at = match TimerOrigin::of(&timer.token).filter(is_relative) {
             Some(origin) => wait(timer.due_ms.saturating_sub(clock::unix_ms()).min(origin.wait_ms)),
             None => TimerTime::WallClock(timer.due_ms),
         };

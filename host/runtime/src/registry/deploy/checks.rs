@@ -21,6 +21,14 @@ pub async fn check_deploy(
     request: &DeployRequest,
 ) -> Result<Vec<String>, DeployError> {
     needs::check_usable(&new.iter().map(|it| &**it).collect::<Vec<_>>(), &request.allow)?;
+    for loaded in new {
+        let Some(mut own) = request.allow_each.0.get(&loaded.module.digest).cloned() else {
+            continue;
+        };
+        own.origins.retain(|it| !request.allow.origins.contains(it));
+        own.secrets.retain(|it| !request.allow.secrets.contains(it));
+        needs::check_usable(&[loaded], &own)?;
+    }
     let outlines: Vec<_> = new.iter().map(|loaded| loaded.outline.clone()).collect();
     let (staying, leaving): (Vec<_>, Vec<_>) =
         current.loaded().partition(|old| plan::stays(&old.outline, &outlines));
@@ -32,7 +40,8 @@ pub async fn check_deploy(
         let replaced = leaving.iter().filter(|old| new.outline.clash(&old.outline).is_some());
         let digests = replaced.clone().map(|old| old.module.digest);
         let grants: Vec<_> = digests.map(|old| (old, current.grants.of(&old))).collect();
-        found.breaks.extend(needs::unmet(journal, new, &grants, &request.allow, &mut notes).await?);
+        let allow = request.granted(&new.module.digest);
+        found.breaks.extend(needs::unmet(journal, new, &grants, allow, &mut notes).await?);
         if grants.iter().any(|(old, _)| *old == new.module.digest) {
             continue;
         }

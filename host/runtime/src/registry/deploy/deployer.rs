@@ -19,7 +19,7 @@ use stead_common::limits::{
     DEPLOYMENT_ATTEMPTS_MAX, DEPLOYMENT_NOTE_BYTES_MAX, LIVE_MODULES_MAX,
     REVISION_FOLLOWERS_QUEUED_MAX,
 };
-use stead_common::{Digest, ModuleGrants, Revision, Rollout, RolloutSteps, clock};
+use stead_common::{Digest, Grants, ModuleGrants, Revision, Rollout, RolloutSteps, clock};
 use stead_journal::{Journal, RevisionRecord, StoreError};
 
 #[derive(Clone, Debug)]
@@ -30,8 +30,10 @@ pub struct DeployRequest {
     /// Even if entity types that have journals disappear or change their kind.
     pub force: bool,
     pub note: String,
-    /// What the actions of these modules may use of the world outside.
+    /// What the actions of these modules may use of the world outside, and their settings.
     pub allow: ModuleGrants,
+    /// Takes the place of `allow` for the modules that it has.
+    pub allow_each: Grants,
     /// The rules that this deployment may break.
     pub allow_breaks: Vec<Rule>,
     /// Give the modules to a share of the entities first.
@@ -39,6 +41,10 @@ pub struct DeployRequest {
 }
 
 impl DeployRequest {
+    pub fn granted(&self, module: &Digest) -> &ModuleGrants {
+        self.allow_each.0.get(module).unwrap_or(&self.allow)
+    }
+
     pub fn allowed(&self) -> Allowed {
         Allowed::new(self.allow_breaks.clone(), self.force)
     }
@@ -228,8 +234,9 @@ impl Deployer {
         DeployError::if_any(plan::conflicts(&new_outlines))?;
         let notes =
             checks::check_deploy(&self.journal, &stored, &self.current, &new, request).await?;
-        self.check_secrets(&request.allow.secrets).await?;
-        let next = self.current.replace(new, &new_outlines, &request.allow);
+        let secrets = request.modules.iter().flat_map(|module| &request.granted(module).secrets);
+        self.check_secrets(secrets.collect()).await?;
+        let next = self.current.replace(new, &new_outlines, |it| request.granted(it).clone());
         if next.len() > LIVE_MODULES_MAX {
             return invalid(format!("at most {LIVE_MODULES_MAX} modules can be live"));
         }
@@ -282,13 +289,13 @@ impl Deployer {
     }
 
     /// A secret that is not there yet is more likely a wrong name.
-    async fn check_secrets(&self, names: &[String]) -> Result<(), DeployError> {
+    async fn check_secrets(&self, names: BTreeSet<&String>) -> Result<(), DeployError> {
         if names.is_empty() {
             return Ok(());
         }
         let known = self.journal.secrets().await?;
         let is_missing = |name: &&String| known.iter().all(|record| record.name != **name);
-        let faults = names.iter().filter(is_missing).map(|name| {
+        let faults = names.into_iter().filter(is_missing).map(|name| {
             format!("there is no secret {name}; set it first with `stead secret set {name}`")
         });
         DeployError::if_any(faults.collect())

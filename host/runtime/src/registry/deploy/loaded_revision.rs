@@ -117,7 +117,7 @@ impl LoadedRevision {
         &self,
         new: Vec<Arc<LoadedModule>>,
         new_outlines: &[Outline],
-        allow: &ModuleGrants,
+        granted: impl Fn(&Digest) -> ModuleGrants,
     ) -> Self {
         let is_new = |digest: &Digest| new_outlines.iter().any(|new| new.digest == *digest);
         // Broken modules come first: should one be loaded later, it must not replace a module that
@@ -131,7 +131,7 @@ impl LoadedRevision {
         let mut grants = self.grants.clone();
         grants.0.retain(|granted, _| modules.iter().any(|(digest, _)| digest == granted));
         for LoadedModule { module, .. } in new.iter().map(|loaded| &**loaded) {
-            let mut used = allow.clone();
+            let mut used = granted(&module.digest);
             if !module.component.needs_origins() {
                 used.origins.clear();
             }
@@ -170,7 +170,10 @@ impl LoadedRevision {
             canary.revision.grant();
         }
         for loaded in self.loaded() {
-            loaded.module.component.grant(self.grants.of(&loaded.module.digest));
+            let grants = self.grants.of(&loaded.module.digest);
+            let settings = Some(grants.settings.clone()).filter(|it| !it.is_empty());
+            loaded.module.settings.store(settings.map(Arc::new));
+            loaded.module.component.grant(grants);
         }
     }
 

@@ -78,6 +78,7 @@ fn request(module: Digest) -> DeployRequest {
         force: false,
         note: "test".to_owned(),
         allow: Default::default(),
+        allow_each: Default::default(),
         allow_breaks: Vec::new(),
         canary: None,
     }

@@ -51,6 +51,7 @@ async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
         force: false,
         note: String::new(),
         allow: Default::default(),
+        allow_each: Default::default(),
         allow_breaks: Vec::new(),
         canary: None,
     };

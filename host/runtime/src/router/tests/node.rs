@@ -219,6 +219,7 @@ async fn deploy(registry: &Registry, module: Bytes) {
         force: false,
         note: String::new(),
         allow: Default::default(),
+        allow_each: Default::default(),
         allow_breaks: Vec::new(),
         canary: None,
     };

@@ -138,6 +138,7 @@ async fn call(then: &str) -> (Vec<Result<Bytes, Status>>, i64) {
         force: false,
         note: String::new(),
         allow: Default::default(),
+        allow_each: Default::default(),
         allow_breaks: Vec::new(),
         canary: None,
     };

@@ -25,7 +25,13 @@ async fn shadowed(outcomes: Vec<Outcome>) -> ShadowReport {
     let host = Host::start(1).await;
     let modules = vec![host.upload(Guest::new().with("apply", QUICK)).await];
     let lasts = Duration::from_secs(60);
-    let options = ShadowOptions { modules, lasts, commands_max: 1, ignored: Vec::new() };
+    let options = ShadowOptions {
+        modules,
+        lasts,
+        commands_max: 1,
+        ignored: Vec::new(),
+        settings: Default::default(),
+    };
     let (live, outcomes) = (host.registry.live(), Mutex::new(outcomes));
     let (service, method) = live.method("t.A", "Do").unwrap();
     let send = |_| {
