@@ -17,7 +17,7 @@ pub struct Language {
     pub install: fn() -> anyhow::Result<()>,
     /// Lets a command find what was installed.
     pub prepare: fn(&mut Command),
-    /// Runs the tests of the SDK and the examples, which need no host.
+    /// Runs the tests of the SDK and the examples. Some start the host, which is built by then.
     pub test: fn() -> anyhow::Result<()>,
 }
 

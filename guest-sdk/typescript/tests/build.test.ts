@@ -16,7 +16,7 @@ const WRONG: [string, Record<string, string>, string | RegExp][] = [
     /the code throws when it is loaded: TypeError: .*\n {4}at check \(src\/other.js:2\)\n {4}at \(src\/other.js:4\)\n$/,
   ],
   ["a package that is not installed", { "src/index.js": `import "left-pad";\n${FINE}` }, "src/index.js:1:8: the package \"left-pad\" is not installed; run `npm install left-pad`"],
-  ["a part of Node.js", { "src/index.js": `import "node:fs";\n${FINE}` }, 'src/index.js:1:8: "node:fs" is a part of Node.js, which a function does not have'],
+  ["a module that Node.js has not", { "src/index.js": `import "node:files";\n${FINE}` }, 'src/index.js:1:8: a function has no module "node:files"'],
   ["a file that is missing", { "src/index.js": `import "./gone.js";\n${FINE}` }, 'src/index.js:1:8: there is no file "./gone.js"'],
   ["no entry", { "README.md": "" }, "there is no src/index.ts; create it, or name another file in package.json"],
   ["an entry that is missing", { "package.json": '{ "stead": { "entry": "lib/x.ts" } }' }, "lib/x.ts, which package.json names"],

@@ -8,6 +8,8 @@ use crate::test::skips;
 use crate::{cargo, clients, steps, tools};
 
 const EXAMPLES: &str = "examples/typescript";
+/// The packages of the manual's table. The examples use some of them.
+const PACKAGES: &str = "guest-sdk/typescript/tests/packages";
 
 pub fn sdk() -> PathBuf {
     tools::root().join("guest-sdk/typescript")
@@ -22,6 +24,17 @@ fn install_packages() -> anyhow::Result<PathBuf> {
     let package = sdk().join("package.json");
     clients::once("typescript", done, &package, &modules, || clients::npm_install(&sdk()))?;
     Ok(modules)
+}
+
+/// Node.js looks for a package in the parent of an example if the example's own folder has none.
+fn install_tested_packages() -> anyhow::Result<()> {
+    let _lock = tools::lock_installations()?;
+    let dir = tools::root().join(PACKAGES);
+    let (package, modules) = (dir.join("package.json"), dir.join("node_modules"));
+    let done = "installed the packages of the manual's table from npm";
+    clients::once("typescript", done, &package, &modules, || clients::npm_install(&dir))?;
+    let from_examples = Path::new("../..").join(PACKAGES).join("node_modules");
+    link(&from_examples, &tools::root().join(EXAMPLES).join("node_modules"))
 }
 
 /// The SDK's compiler.
@@ -54,6 +67,7 @@ pub fn install() -> anyhow::Result<()> {
             )?;
         }
     }
+    install_tested_packages()?;
     steps::short("typescript", "compiled the TypeScript SDK", |_| npm(&["run", "build"]))
 }
 
@@ -91,7 +105,10 @@ pub fn test() -> anyhow::Result<()> {
 }
 
 fn npm(arguments: &[&str]) -> anyhow::Result<()> {
-    tools::output(Command::new("npm").args(arguments).current_dir(sdk())).map(drop)
+    let mut npm = Command::new("npm");
+    // The tests of examples start a host.
+    npm.env("STEAD_BINARY", cargo::host_binary("debug"));
+    tools::output(npm.args(arguments).current_dir(sdk())).map(drop)
 }
 
 fn link(to: &Path, at: &Path) -> anyhow::Result<()> {

@@ -2,6 +2,9 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { build, entity } from "../project.js";
 import { type InEngine, inEngine, sameAsNode } from "./harness.js";
 
+// As in the engine.
+process.env["TZ"] = "UTC";
+
 await sameAsNode(new URL("./node/cases.js", import.meta.url));
 
 describe("what a function does not have", () => {

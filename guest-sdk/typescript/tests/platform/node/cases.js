@@ -1,4 +1,5 @@
 export * from "./buffer.js";
+export * from "./dates.js";
 export * from "./events.js";
 export * from "./language.js";
 export * from "./streams.js";

@@ -1,5 +1,6 @@
 import EventEmitter, { errorMonitor, on, once } from "events";
-import { inherits } from "node:util";
+import { setInterval as every, setTimeout as sleep } from "node:timers/promises";
+import { inherits, promisify } from "node:util";
 import { attempt } from "./attempt.js";
 
 export function emitterOrder() {
@@ -62,3 +63,11 @@ export async function orderOfTicks() {
 }
 
 export const processObject = () => [global === globalThis, process.env.NOT_SET, typeof process.cwd(), typeof process.hrtime.bigint(), process.hrtime().length, typeof process.on];
+
+export async function timers() {
+  const [stop, ticks] = [new AbortController(), []];
+  const stopped = sleep(60_000, "late", { signal: stop.signal }).catch((error) => [error.name, error.code]);
+  stop.abort();
+  for await (const tick of every(1, "tick")) if (ticks.push(tick) === 2) break;
+  return [await Promise.race([sleep(5000, "slow", { ref: false }), sleep(1, "quick")]), await stopped, ticks, await promisify(setTimeout)(1, "value")];
+}

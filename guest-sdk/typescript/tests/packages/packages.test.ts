@@ -1,0 +1,32 @@
+// Keeps the table of docs/build/packages.md true: each package gives in the engine what it gives in Node.js.
+
+import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { beforeAll, describe, expect, test } from "vitest";
+import { type InEngine, inEngine } from "../platform/harness.js";
+import { outcomeOf } from "../platform/shown.js";
+
+const read = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8");
+const tested: string[] = [];
+
+for (const file of ["data", "time", "services"]) {
+  const url = new URL(`./${file}.js`, import.meta.url);
+  const { cases } = await import(fileURLToPath(url));
+  tested.push(...Object.keys(cases));
+  describe(file, () => {
+    let engine: InEngine;
+    beforeAll(() => void (engine = inEngine(url)), 300_000);
+    test.each(Object.keys(cases))("%s works as in Node", async (name) => {
+      const wanted = await outcomeOf(cases[name]);
+      expect(wanted).toHaveProperty("value");
+      expect(await engine.run("use", name)).toEqual(wanted);
+    });
+  });
+}
+
+test("the manual lists the packages and versions that are tested", () => {
+  const { dependencies } = JSON.parse(read("./package.json"));
+  const rows = read("../../../../docs/build/packages.md").matchAll(/^\| `([^`]+)` \| (\d+\.\d+\.\d+) \|/gm);
+  expect(Object.fromEntries([...rows].map(([, name, version]) => [name, version]))).toEqual(dependencies);
+  expect(tested.sort()).toEqual(Object.keys(dependencies).sort());
+});
