@@ -16,12 +16,13 @@ const isDay = (value: number): boolean => value >= 1 && value <= 31;
 const millisecondsOf = (digits = ""): number => Number(digits.padEnd(3, "0").slice(0, 3));
 
 export function parseDate(text: string): number {
+  if (text.startsWith("-000000")) return parseLoosely(text.slice("-000000".length), []);
   const [begin = "", ...parts] = ISO_DAY.exec(text) ?? [];
   const day = parts.filter((part) => part !== undefined).map(Number);
   const rest = text.slice(begin.length);
   if (!begin || (rest && !/^t(?![a-z])/i.test(rest))) return parseLoosely(day.length % 3 ? rest.replace(/^-/, "") : rest, day);
   const time = ISO_TIME.exec(rest || "T00:00");
-  if (!time || Object.is(day[0], -0)) return NaN;
+  if (!time) return NaN;
   const [, hour, minute, second = 0, fraction, sign, zoneHour, zoneMinute] = time;
   const offset = sign ? Number(`${sign}1`) * (Number(zoneHour) * 60 + Number(zoneMinute)) : 0;
   return instantOf(day, [Number(hour), Number(minute), Number(second), millisecondsOf(fraction)], offset);
