@@ -42,6 +42,7 @@ include = ["tables/*.txt", "src/shop/drafts/final.txt"]
 exclude = ["src/shop/drafts"]
 """
 KEPT, COPIED = os.urandom(3_000_000), os.urandom(2_000_000)
+LARGE = b"large" * 300_000
 
 
 @pytest.fixture(scope="module")
@@ -54,8 +55,10 @@ def built(tmp_path_factory):
         project.write(name, f"text of {name}")
     for name in ("first", "final"):
         project.write(f"src/shop/drafts/{name}.txt", name)
-    for name, content in (("kept", KEPT), ("copied", COPIED), ("huge", os.urandom(20_000_000))):
+    for name, content in (("kept", KEPT), ("copied", COPIED), ("large", LARGE)):
         (package / f"{name}.bin").write_bytes(content)
+    with (package / "huge.bin").open("wb") as huge:
+        huge.truncate(256 << 20)
     project.write("src/shop/__init__.py", EVALUATES)
     done = project.run()
     assert done.returncode == 0, done.stderr
@@ -93,9 +96,13 @@ def test_a_data_file_counts_once(built, evaluate):
     assert "to read it again, name it in `[tool.stead] include`" in evaluate("(HERE / 'copied.bin').read_bytes()")
 
 
+def test_a_call_reads_a_large_file_without_a_copy(evaluate):
+    assert evaluate("(read := (HERE / 'large.bin').read_bytes)() is read(), read().count(b'large')") == "(True, 300000)"
+
+
 def test_a_file_without_room_is_named_at_the_build_and_in_the_call(built, evaluate):
     assert len(built[0]) < 32 << 20
-    assert "the module has no room for src/shop/huge.bin (19.1 MiB)" in built[1]
+    assert "the module has no room for src/shop/huge.bin (256.0 MiB)" in built[1]
     assert "the module had no room for this file" in evaluate("(HERE / 'huge.bin').read_bytes()")
 
 

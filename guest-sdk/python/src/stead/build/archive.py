@@ -16,11 +16,12 @@ from stead.build.system import BYTECODE, COMPRESSED, CONSUMED, EXCLUDED, HELD, I
 
 MIB = 1 << 20
 #: The host's limit.
-MODULE_BYTES_MAX = 32 * MIB
-#: Larger archives are worth a note, since each instance has a copy.
-QUIET_BYTES_MAX = 4 * MIB
-#: A larger file that an import has turned into something else would count twice.
-TWICE_BYTES_MAX = MIB
+MODULE_BYTES_MAX = 256 * MIB
+#: Larger archives are worth a note, since each deploy uploads them.
+QUIET_BYTES_MAX = 16 * MIB
+#: A larger file is an object of its own, so that a call reads it without a copy. If an import has turned it into something
+#: else, it would count twice.
+SMALL_BYTES_MAX = MIB
 SAMPLE_BYTES = 1 << 16
 
 
@@ -29,10 +30,12 @@ class Archive:
         self._shipping, self._tree = shipping, shipping.tree
         #: By path: how the file is held, and its bytes.
         self._files: dict[str, tuple[int, bytes]] = {path: (HELD, b"") for path in held}
+        #: Large files that the interpreter has yet to read, with their sizes.
+        self._large: dict[str, int] = {}
         #: The modules that `add` needs the bytecode of.
         self.late: list[str] = []
         for path in sorted({*shipping.modules, *shipping.data} - self._files.keys()):
-            is_large = path in consumed and (self._tree.size(path) or 0) > TWICE_BYTES_MAX
+            is_large = path in consumed and (self._tree.size(path) or 0) > SMALL_BYTES_MAX
             if shipping.is_excluded(path):
                 self._files[path] = EXCLUDED, b""
             elif path.endswith(NATIVE) or (path in shipping.imported and not self._tree.is_own(path)):
@@ -45,8 +48,9 @@ class Archive:
                 self._files[path] = self._packed(path)
 
     def _packed(self, path: str) -> tuple[int, bytes]:
-        if (self._tree.size(path) or 0) > 8 * MODULE_BYTES_MAX and path not in self._shipping.included:
-            return NO_ROOM, b""
+        if (size := self._tree.size(path) or 0) > SMALL_BYTES_MAX and path not in self._shipping.modules:
+            self._large[path] = size
+            return HELD, b""
         content = self._tree.read(path)
         if path in self._shipping.modules:
             with suppress(ValueError):
@@ -63,7 +67,12 @@ class Archive:
             self._files[path] = self._packed(path) if found is None else (BYTECODE, found)
 
     def _size(self) -> int:
-        return sum(map(len, {content for _, content in self._files.values()})) + 24 * len(self._files)
+        contents = {content for _, content in self._files.values()}
+        return sum(map(len, contents)) + sum(self._large[path] for path in self.unread()) + 24 * len(self._files)
+
+    def unread(self) -> list[str]:
+        """The large files that the interpreter must read and hold."""
+        return [path for path in self._large if self._files[path][0] == HELD]
 
     def fit(self, is_room: Callable[[int], bool]) -> None:
         """Leaves out the largest folders and files until the module is not too large."""
@@ -71,11 +80,11 @@ class Archive:
         sizes: Counter[str] = Counter()
         for path, (_, content) in self._files.items():
             is_needed = path in self._shipping.included or self._tree.is_standard(path) or path.startswith(ZONES)
-            if content and not is_needed:
+            if (size := self._large.get(path, len(content))) and not is_needed:
                 is_own = self._tree.is_own(path)
                 group = path[1:] if is_own else "/".join(path.split("/")[2:4]).removesuffix(".py")
                 groups[group].append(path)
-                sizes[group] += len(content)
+                sizes[group] += size
         left_out = []
         for group, size in sizes.most_common():
             if size < SAMPLE_BYTES or is_room(self._size()):
@@ -87,7 +96,7 @@ class Archive:
             _note(f"the module has no room for {', '.join(left_out)}, so a call that needs one fails")
         elif sizes and self._size() > QUIET_BYTES_MAX:
             largest = ", ".join(f"{group} ({size / MIB:.1f} MiB)" for group, size in sizes.most_common(3))
-            _note(f"each instance holds {self._size() / MIB:.1f} MiB of files, above all {largest}")
+            _note(f"the module has {self._size() / MIB:.1f} MiB of files, above all {largest}")
 
     def packed(self) -> tuple[bytes, bytes]:
         """The content of all files, and the lists of all folders."""

@@ -7,16 +7,14 @@ import sys
 from contextlib import suppress
 
 from stead import __version__
-from stead.build import interpreter
 from stead.build.archive import MIB, MODULE_BYTES_MAX, Archive
 from stead.build.binary import custom
-from stead.build.cache import Cache
 from stead.build.descriptor import without_comments
+from stead.build.fault import BuildError
 from stead.build.project import Project
-from stead.build.session import Session
+from stead.build.session import Session, Setup
 from stead.build.shipping import Shipping
 from stead.build.system import SDK
-from stead.build.tree import Tree
 from stead.build.uses import Uses
 
 CONTRACT = "0.1.0"
@@ -25,11 +23,9 @@ QUIET_FILES_MAX = 300
 
 
 def component(project: Project, descriptors: bytes) -> bytes:
-    base = interpreter.find()
-    binary = base.component.read_bytes()
-    tree = Tree(project, base.library)
-    cache = Cache(tree)
-    session = Session(binary, tree, cache)
+    setup = Setup(project)
+    binary, tree, cache = setup.binary, setup.tree, setup.cache
+    session = Session(setup)
     imported, held, consumed = session.run("import", project.entry, f"{project.entry} cannot be imported")
     shipping = Shipping(tree, cache, project, imported)
     archive = Archive(shipping, held, consumed)
@@ -37,7 +33,7 @@ def component(project: Project, descriptors: bytes) -> bytes:
         if len(uncompiled) > QUIET_FILES_MAX:
             print(f"compiling {len(uncompiled)} modules that may be imported later, once", file=sys.stderr)
         # In another interpreter, whose memory becomes no part of the component.
-        Session(binary, tree, cache).run("compile", uncompiled, "modules cannot be compiled", is_limited=False)
+        Session(setup).run("compile", uncompiled, "modules cannot be compiled", is_limited=False)
     archive.add(cache)
     running = session.running
     exactly = functools.cache(lambda: len(running.written(binary)) + len(descriptors) + MIB // 4)
@@ -46,13 +42,19 @@ def component(project: Project, descriptors: bytes) -> bytes:
     uses = _uses(shipping)
     session.told["archive"], session.told["folders"] = archive.packed()
     session.told |= {"unused": " ".join(uses.unused()).encode(), "descriptors": without_comments(descriptors)}
-    session.run("seal", None, "the module cannot take its files")
+    session.run("seal", archive.unread(), "the module cannot take its files")
     marks = [
         custom(section, " ".join(f"stead:function/{name}@{CONTRACT}" for name in names).encode())
         for section, names in (("stead:optional", uses.optional()), ("stead:unused", uses.unused()))
     ]
     marks.append(custom("stead:sdk", f"stead-sdk-python/{__version__}".encode()))
-    return running.written(binary) + b"".join(mark.encoded() for mark in marks)
+    made = running.written(binary) + b"".join(mark.encoded() for mark in marks)
+    if len(made) > MODULE_BYTES_MAX:
+        raise BuildError(
+            f"the module has {len(made) / MIB:.0f} MiB, and may have {MODULE_BYTES_MAX // MIB}: let its imports keep less "
+            "data, or `include` fewer files"
+        )
+    return made
 
 
 def _uses(shipping: Shipping) -> Uses:

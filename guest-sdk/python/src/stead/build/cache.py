@@ -11,7 +11,7 @@ from dataclasses import astuple
 from functools import cache
 from pathlib import Path
 
-from stead.build.interpreter import cache_folder
+from stead.build.native.tools import cache_folder
 from stead.build.references import References, references
 from stead.build.tree import Tree
 

@@ -34,10 +34,14 @@ class Distributions:
 
     @cached_property
     def _owners(self) -> dict[str, str]:
-        places = {name: folder.rpartition("/")[0] for name, folder in self.folders.items()}
-        return {
-            f"{places[name]}/{line.partition(',')[0]}": name for name in places for line in self._lines(name, "RECORD")
-        }
+        return {path: name for name in self.folders for path in self.files(name)}
+
+    def files(self, name: str) -> list[str]:
+        place = self.folders[name].rpartition("/")[0]
+        return [f"{place}/{line.partition(',')[0]}" for line in self._lines(name, "RECORD")]
+
+    def version(self, name: str) -> str:
+        return self.folders[name].rpartition("/")[2].rpartition(".")[0].partition("-")[2]
 
     def owner(self, path: str) -> str | None:
         return self._owners.get(path)

@@ -1,6 +1,7 @@
 """The Python interpreter for components: a component with the SDK and without functions, from which each build begins.
 
-Packages of the SDK bring it along. In a checkout componentize-py makes it, once for each version of the SDK's source.
+Packages of the SDK bring it along. In a checkout componentize-py makes it, once for each version of the SDK's source. A project
+with extension modules needs one of its own, into which they are linked.
 """
 
 from __future__ import annotations
@@ -11,6 +12,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
@@ -18,6 +21,8 @@ from pathlib import Path
 from stead.build import hash_seed
 from stead.build.adapt import adapt
 from stead.build.fault import BuildError
+from stead.build.native import rust
+from stead.build.native.tools import cache_folder, kept
 
 HERE = Path(__file__).parent
 SDK = HERE.parent
@@ -28,6 +33,8 @@ CONTRACT = "wit/function.wit"
 WORLD = "all-functions"
 #: What the SDK needs only outside of components.
 LEFT_OUT = ("build", "testing", "__pycache__")
+#: The SDK's own extension module, and its source.
+KDF, KDF_CRATE = "_stead_kdf", HERE / "native" / "kdf"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,34 +42,53 @@ class Interpreter:
     component: Path
     #: The standard library, a zip file.
     library: Path
+    #: By name, the extension modules that are linked into it.
+    extensions: Mapping[str, Path]
 
 
-def find() -> Interpreter:
-    """The interpreter of this SDK. Makes it if there is none."""
-    if PACKED.is_dir():
-        return _in(PACKED)
+def find(extensions: Mapping[str, Path] | None = None) -> Interpreter:
+    """The interpreter of this SDK with these extension modules. Makes it if there is none."""
+    linked = {**_own_extensions(), **(extensions or {})}
+    if PACKED.is_dir() and not extensions:
+        return _in(PACKED, linked)
     try:
         maker = version("componentize-py")
     except PackageNotFoundError:
         raise BuildError(
-            "componentize-py is not installed, which makes components of Python: pip install componentize-py"
+            "componentize-py is not installed, which makes components of Python: pip install componentize-py==0.25.1"
         ) from None
     contract = _contract()
     digest = hashlib.sha256(maker.encode())
     for file in sorted([contract, Path(__file__), HERE / "adapt.py", HERE / "hash_seed.py", *_sources()]):
         digest.update(file.read_bytes())
+    for name, file in sorted(linked.items()):
+        digest.update(name.encode() + file.read_bytes())
     folder = cache_folder() / digest.hexdigest()[:16]
     if not folder.is_dir():
-        make(folder)
-    return _in(folder)
+        make(folder, linked)
+    return _in(folder, linked)
 
 
-def cache_folder() -> Path:
-    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "stead" / "python"
+def _own_extensions() -> dict[str, Path]:
+    """None if Rust would have to compile them, and cannot: most projects do not need them."""
+
+    def compile_into(work: Path, out: Path) -> None:
+        rust.linker()
+        try:
+            rust.crate(KDF_CRATE / "Cargo.toml", ["--locked"], {}, work, out / f"{KDF}.so")
+        except BuildError as fault:
+            print(f"note: pbkdf2_hmac and scrypt of hashlib are left out: {fault}", file=sys.stderr)
+            raise
+
+    source = b"".join((KDF_CRATE / name).read_bytes() for name in ("Cargo.toml", "Cargo.lock", "src/lib.rs"))
+    with suppress(BuildError):
+        folder = PACKED if PACKED.is_dir() else kept(f"kdf-{hashlib.sha256(source).hexdigest()[:16]}", compile_into)
+        return {file.stem: file for file in folder.glob("*.so")}
+    return {}
 
 
-def _in(folder: Path) -> Interpreter:
-    return Interpreter(folder / "python.wasm", folder / "stdlib.zip")
+def _in(folder: Path, extensions: Mapping[str, Path]) -> Interpreter:
+    return Interpreter(folder / "python.wasm", folder / "stdlib.zip", extensions)
 
 
 def _sources() -> list[Path]:
@@ -77,7 +103,7 @@ def _contract() -> Path:
     raise BuildError(f"the SDK in {SDK} is incomplete: it has no {CONTRACT}; install it again")
 
 
-def make(folder: Path) -> None:
+def make(folder: Path, extensions: Mapping[str, Path]) -> None:
     """Makes an interpreter in a folder that is not there yet."""
     print("making the Python interpreter for components, once: about a minute", file=sys.stderr)
     folder.parent.mkdir(parents=True, exist_ok=True)
@@ -87,6 +113,8 @@ def make(folder: Path) -> None:
         for file in (HERE / "guest").glob("*.py"):
             shutil.copy(file, path)
         hash_seed.write(path)
+        for name, file in extensions.items():
+            shutil.copy(file, path / f"{name}.abi3.so")
         made.mkdir()
         component = made / "python.wasm"
         command = [sys.executable, "-c", "import componentize_py; componentize_py.script()"]

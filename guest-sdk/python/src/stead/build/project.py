@@ -29,6 +29,8 @@ class Project:
     modules: tuple[str, ...] = ()
     include: tuple[str, ...] = ()
     exclude: tuple[str, ...] = ()
+    #: Packages whose extension modules are compiled from their source.
+    compile: tuple[str, ...] = ()
     #: Whether fields of times hold `datetime` and `timedelta`.
     datetimes: bool = False
 
@@ -52,6 +54,7 @@ def find(folder: Path) -> Project:
         modules=_strings(own, "[tool.stead]", "modules"),
         include=_patterns(own, "include"),
         exclude=_patterns(own, "exclude"),
+        compile=_strings(own, "[tool.stead]", "compile"),
         datetimes=own.get("datetimes", False),
     )
 

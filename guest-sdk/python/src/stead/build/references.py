@@ -22,7 +22,6 @@ IMPORT = re.compile(
 )
 BY_CALL = re.compile(r"""\b(?:import_module|__import__)\(\s*["']([\w.]+)["']""")
 COMPUTES = re.compile(r"import_module|__import__|pkgutil|entry_points|importlib\.util|\bresources\b|dictConfig|pickle")
-DERIVES = re.compile(r"\b(?:pbkdf2_hmac|scrypt)\b")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,8 +32,6 @@ class References:
     strings: set[str]
     #: Whether it may import modules by names that it computes.
     computes_imports: bool
-    #: Whether it may use `hashlib` to derive keys.
-    derives_keys: bool
 
 
 def references(source: str, package: str, is_standard: bool = False) -> References:
@@ -55,7 +52,7 @@ def references(source: str, package: str, is_standard: bool = False) -> Referenc
         names = [each.split()[0] for each in (members.lstrip("(") or plain).split(",") if each.strip()]
         prefix = f"{_absolute(parent, package)}." if parent else ""
         modules += [(prefix + name, bool(indent)) for name in names]
-    return References(modules, strings, COMPUTES.search(code) is not None, DERIVES.search(code) is not None)
+    return References(modules, strings, COMPUTES.search(code) is not None)
 
 
 def _absolute(name: str, package: str) -> str:

@@ -5,28 +5,47 @@ from __future__ import annotations
 import marshal
 import os
 import sys
+import time
 import zlib
 from importlib.machinery import EXTENSION_SUFFIXES
 from typing import Any, TextIO
 
+from stead.build import interpreter
 from stead.build.cache import Cache
 from stead.build.fault import BuildError
+from stead.build.native import extensions
+from stead.build.project import Project
 from stead.build.snapshot import Running
 from stead.build.system import PART_BYTES, SDK
 from stead.build.tree import Tree
 
 
+class Setup:
+    """The files of a project, and the interpreter that it needs."""
+
+    def __init__(self, project: Project) -> None:
+        found = interpreter.find()
+        self.tree = Tree(project, found.library)
+        self.cache = Cache(self.tree)
+        needed = extensions.find(project, self.tree, self.cache)
+        if needed.libraries:
+            found = interpreter.find(needed.libraries)
+        self.binary = found.component.read_bytes()
+        #: The arguments of `stead.build.system.imports.install`.
+        self.imports = self.tree.path, [*EXTENSION_SUFFIXES, ".so"], list(found.extensions), needed.faults
+
+
 class Session:
-    def __init__(self, interpreter: bytes, tree: Tree, cache: Cache, output: TextIO | None = None) -> None:
-        self.tree, self.cache = tree, cache
+    def __init__(self, setup: Setup, output: TextIO | None = None) -> None:
+        self.tree, self.cache = setup.tree, setup.cache
         #: Answers that depend on nothing.
-        self.told = {"paths": _encoded((tree.path, [*EXTENSION_SUFFIXES, ".so"]))}
+        self.told = {"paths": _encoded(setup.imports)}
         #: What the last task has found out.
         self.result: Any = None
         self._output = output or sys.stderr
         self._whole = b""
         self._failure = ""
-        self.running = Running(interpreter, self._answer)
+        self.running = Running(setup.binary, self._answer)
 
     def run(self, task: str, about: object, failure: str, is_limited: bool = True) -> Any:
         """`failure` is the first line of the error if the task fails."""
@@ -43,6 +62,8 @@ class Session:
             case "compiled":
                 path, _, bytecode = about.partition(b"\0")
                 self.cache.keep_bytecode(os.fsdecode(path), bytecode)
+                # The first import of a large package takes long.
+                self.running.since = time.monotonic()
             case "result":
                 self.result = marshal.loads(about)
             case "printed":

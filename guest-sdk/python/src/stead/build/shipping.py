@@ -168,8 +168,6 @@ class Shipping:
     def _add_package(self, path: str, found: References) -> None:
         """Adds what a module of the project or of an installed package may use without an import statement."""
         self._wants_zones |= ZONES in found.strings
-        if found.derives_keys:
-            self._reach("passlib.crypto.scrypt._builtin")
         if self.tree.is_own(path):
             self._strings |= found.strings
             self._add_named(path, found)

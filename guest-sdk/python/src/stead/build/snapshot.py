@@ -12,7 +12,7 @@ import struct
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from threading import Timer
+from threading import Event, Thread
 from typing import Any
 
 from stead.build import component, module
@@ -68,6 +68,8 @@ class Running:
         #: By module: its exports.
         self.running: dict[int, Any] = {}
         self.fault: BaseException | None = None
+        #: When the task began, or last got on with work that is sure to end.
+        self.since = time.monotonic()
         for planned in self.component.instances:
             if isinstance(planned, Bundle):
                 self.instances.append(planned)
@@ -108,6 +110,9 @@ class Running:
             # No folder is open, here as later. Python looks for the file of every syntax error.
             "wasi:filesystem/preopens#get-directories": self._nothing,
             "wasi:random/random#get-random-bytes": self._random,
+            # Extension modules in Rust seed their hash tables.
+            "wasi:random/random#get-random-u64": lambda: secrets.randbits(64) - (1 << 63),
+            "wasi:random/insecure-seed#insecure-seed": self._seed,
             "wasi:clocks/wall-clock#now": self._now,
             "wasi:clocks/monotonic-clock#now": time.monotonic_ns,
         }
@@ -160,6 +165,9 @@ class Running:
     def _random(self, realloc: Any, length: int, result: int) -> None:
         self._give(realloc, secrets.token_bytes(length), result)
 
+    def _seed(self, result: int) -> None:
+        self.memory.write(self.store, secrets.token_bytes(16), result)
+
     def _nothing(self, result: int) -> None:
         self.memory.write(self.store, struct.pack("<II", 4, 0), result)
 
@@ -169,10 +177,16 @@ class Running:
 
     def describe(self, is_limited: bool = True) -> None:
         """Has the component do its next task."""
-        clock = Timer(LOADING_SECONDS_MAX, self.engine.increment_epoch)
-        clock.daemon = True
+        ended, self.since = Event(), time.monotonic()
+
+        def interrupt() -> None:
+            while (left := self.since + LOADING_SECONDS_MAX - time.monotonic()) > 0:
+                if ended.wait(left):
+                    return
+            self.engine.increment_epoch()
+
         if is_limited:
-            clock.start()
+            Thread(target=interrupt, daemon=True).start()
         try:
             result = self._exported(DESCRIBE)(self.store)
             self._exported(f"cabi_post_{DESCRIBE}")(self.store, result)
@@ -183,7 +197,7 @@ class Running:
                 ) from None
             raise self.fault or BuildError(f"the interpreter crashed: {trap}") from None
         finally:
-            clock.cancel()
+            ended.set()
         if self.fault is not None:
             raise self.fault
 

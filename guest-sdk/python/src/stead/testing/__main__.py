@@ -8,11 +8,9 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-from stead.build import interpreter, project
-from stead.build.cache import Cache
+from stead.build import project
 from stead.build.fault import BuildError
-from stead.build.session import Session
-from stead.build.tree import Tree
+from stead.build.session import Session, Setup
 
 
 def run(arguments: list[str]) -> int:
@@ -22,9 +20,7 @@ def run(arguments: list[str]) -> int:
     stead = shutil.which("stead", path=str(Path(sys.executable).parent)) or shutil.which("stead")
     if stead is not None and (failed := subprocess.run([stead, "generate"], check=False).returncode):
         return failed
-    base = interpreter.find()
-    tree = Tree(found, base.library)
-    session = Session(base.component.read_bytes(), tree, Cache(tree), sys.stdout)
+    session = Session(Setup(found), sys.stdout)
     return int(session.run("test", arguments, "pytest cannot run", is_limited=False))
 
 

@@ -87,7 +87,7 @@ def check_files_that_are_not_there():
 def check_metadata():
     from importlib.metadata import PackageNotFoundError, version
 
-    assert version("passlib") == "1.7.4"
+    assert version("tzdata").startswith("20")
     with raises(PackageNotFoundError, "nobody"):
         version("nobody")
 

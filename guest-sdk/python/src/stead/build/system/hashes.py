@@ -1,43 +1,66 @@
-"""The two functions of `hashlib` that need OpenSSL. passlib has them in pure Python, and the build adds it to a
-module that names one."""
+"""The two functions of `hashlib` that need OpenSSL. They are RustCrypto's here, and have the limits and errors of CPython."""
 
 from __future__ import annotations
 
+from functools import cache
 from importlib import import_module
+from operator import index
 from typing import Any
 
+from stead.build.system import imports
+
+#: The crate in `stead/build/native/kdf`.
+KDF = "_stead_kdf"
 #: The limits of OpenSSL.
-MEMORY_BYTES_DEFAULT, LENGTH_MAX = 32 << 20, (1 << 31) - 1
+MEMORY_BYTES_DEFAULT, INT_MAX = 32 << 20, (1 << 31) - 1
 
 
-def _passlib(name: str) -> Any:
-    try:
-        digest = import_module("passlib.crypto.digest")
-    except ImportError:
-        digest = None
-    # Later versions only call hashlib.
-    if not hasattr(digest, "_get_pbkdf2_looper"):
-        raise RuntimeError("pbkdf2_hmac and scrypt need passlib when the module is built: pip install passlib==1.7.4")
-    return import_module(f"passlib.crypto.{name}")
+@cache
+def _library() -> Any:
+    if KDF not in imports.linked:
+        raise RuntimeError(
+            "pbkdf2_hmac and scrypt are missing, because the SDK's interpreter was made without Rust: get Rust from "
+            "https://rustup.rs, run `rustup target add wasm32-wasip2`, and build the module again"
+        )
+    return imports.extension(KDF)
 
 
-def pbkdf2_hmac(hash_name: str, password: Any, salt: Any, iterations: int, dklen: int | None = None) -> Any:
-    name = import_module("hashlib").new(hash_name).name
-    return _passlib("digest").pbkdf2_hmac(name, bytes(memoryview(password)), bytes(memoryview(salt)), iterations, dklen)
+def _bytes(value: Any) -> bytes:
+    return bytes(memoryview(value))
 
 
-def scrypt(password: Any, *, salt: Any, n: int, r: int, p: int, maxmem: int = 0, dklen: int = 64) -> Any:
-    _passlib("scrypt").validate(n, r, p)
-    if not 0 < dklen <= LENGTH_MAX:
-        raise ValueError(f"dklen must be between 1 and {LENGTH_MAX}")
-    if 128 * r * (n + p + 2) > (maxmem or MEMORY_BYTES_DEFAULT):
-        raise ValueError("n, r and p need more memory than maxmem allows")
-    engine = _passlib("scrypt._builtin").ScryptEngine
-    return engine.execute(bytes(memoryview(password)), bytes(memoryview(salt)), n, r, p, dklen)
+def _positive(value: Any, what: str) -> int:
+    if index(value) < 1:
+        raise ValueError(f"{what} must be greater than 0.")
+    if value > INT_MAX:
+        raise OverflowError(f"{what} is too great.")
+    return index(value)
+
+
+def pbkdf2_hmac(hash_name: str, password: Any, salt: Any, iterations: int, dklen: int | None = None) -> bytes:
+    digest = import_module("hashlib").new(hash_name)
+    key = bytearray(digest.digest_size if dklen is None else _positive(dklen, "key length"))
+    cost = _positive(iterations, "iteration value")
+    if not _library().derive(digest.name, _bytes(password), _bytes(salt), key, cost, 0, 0):
+        raise ValueError(f"unsupported hash type {hash_name}")
+    return bytes(key)
+
+
+def scrypt(password: Any, *, salt: Any, n: int, r: int, p: int, maxmem: int = 0, dklen: int = 64) -> bytes:
+    n, r, p = index(n), index(r), index(p)
+    if n < 2 or n & (n - 1):
+        raise ValueError("n must be a power of 2.")
+    if not 0 <= maxmem <= INT_MAX:
+        raise ValueError(f"maxmem must be positive and smaller than {INT_MAX}")
+    if not 0 < dklen <= INT_MAX:
+        raise ValueError(f"dklen must be greater than 0 and smaller than {INT_MAX}")
+    key, cost = bytearray(dklen), n.bit_length() - 1
+    fits = r > 0 and p > 0 and cost < 16 * r and 128 * r * (n + p + 2) <= (maxmem or MEMORY_BYTES_DEFAULT)
+    if not (fits and _library().derive("scrypt", _bytes(password), _bytes(salt), key, cost, r, p)):
+        raise ValueError("Invalid parameter combination for n, r, p, maxmem.")
+    return bytes(key)
 
 
 def adjust(module: Any) -> None:
-    # By this, passlib knows that they are not OpenSSL's, and does not call them in turn.
-    pbkdf2_hmac.__module__ = scrypt.__module__ = "hashlib"
     module.pbkdf2_hmac, module.scrypt = pbkdf2_hmac, scrypt
     module.__all__ += ("pbkdf2_hmac",)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import _imp
 import marshal
 import os
 import sys
 from importlib import import_module
 from importlib.machinery import FileFinder, ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
-from typing import Any, NoReturn
+from typing import Any
 
 from stead import _ambient
 from stead.build.system import ADJUSTED, LIBRARY, PACKAGES, SDK, files
@@ -21,6 +22,10 @@ MISSING = {
     "_zstd": "use zlib or gzip",
     "mmap": "read the file with `open`",
 }
+
+#: The extension modules that are linked into the interpreter, and why others could not be.
+linked: list[str] = []
+faults: dict[str, str] = {}
 
 
 class Loader(SourceFileLoader):
@@ -66,13 +71,31 @@ def keep(build: files.Build, path: str, code: CodeType) -> None:
 
 
 class MachineCode(SourceFileLoader):
-    def create_module(self, spec: ModuleSpec) -> NoReturn:
-        name = os.path.basename(self.path)
-        reason = f"{name} is machine code, which does not run in WebAssembly: use a package in pure Python"
-        raise ImportError(reason, name=spec.name)
+    """An installed extension module. The library that the build has made of its source takes its place."""
+
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        if spec.name not in linked:
+            name = os.path.basename(self.path)
+            reason = f"{name} is machine code, which does not run in WebAssembly: use a package in pure Python"
+            raise ImportError(faults.get(spec.name, reason), name=spec.name)
+        # As componentize-py names it.
+        return _imp.create_dynamic(ModuleSpec(spec.name, self, origin=f"/0/{spec.name}.abi3.so"))
+
+    def exec_module(self, module: ModuleType) -> None:
+        _imp.exec_dynamic(module)
 
 
-def install(path: list[str], native_suffixes: list[str]) -> None:
+def extension(name: str) -> ModuleType:
+    """One that is linked, and has no file."""
+    loader = MachineCode(name, name)
+    module = loader.create_module(ModuleSpec(name, loader))
+    loader.exec_module(module)
+    return module
+
+
+def install(path: list[str], native_suffixes: list[str], extensions: list[str], reasons: dict[str, str]) -> None:
+    linked.extend(extensions)
+    faults.update(reasons)
     loaders: list[Any] = [(Loader, [".py"]), (MachineCode, native_suffixes)]
     sys.path[:] = path
     sys.path_hooks[:] = [FileFinder.path_hook(*loaders)]

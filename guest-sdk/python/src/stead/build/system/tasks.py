@@ -56,7 +56,7 @@ def run(import_functions: Callable[[str], None]) -> bool:
                 build.is_testing = True
                 build.ask("result", marshal.dumps(_test(about), 2))
             case "seal":
-                _seal(build)
+                _seal(build, about)
     return bool(task == "seal")
 
 
@@ -92,7 +92,9 @@ def _test(arguments: list[str]) -> int:
     return int(import_module("pytest").main([*options, *arguments]))
 
 
-def _seal(build: files.Build) -> None:
+def _seal(build: files.Build, large: list[str]) -> None:
+    for path in large:
+        build.read(path)
     sys.path_importer_cache.clear()
     linecache.clearcache()
     folders = marshal.loads(build.whole("told", b"folders"))
