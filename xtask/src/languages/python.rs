@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::test::skips;
-use crate::{clients, steps, tools};
+use crate::{cargo, clients, steps, tools};
 
 const SDK: &str = "guest-sdk/python";
 const EXAMPLES: &str = "examples/python";
@@ -94,6 +94,21 @@ fn pytest(dir: &Path) -> anyhow::Result<()> {
         let report = format!("--junitxml={}", report.display());
         tool("pytest", &["--quiet", "-p", "no:cacheprovider", &report], dir)
     })
+}
+
+/// Runs `tests/long`. Its packages get an environment of their own, because a build finds whatever is installed.
+pub fn test_packages() -> anyhow::Result<()> {
+    steps::title("Python's packages on a host");
+    tools::ensure_toolchain()?;
+    tools::ensure_python()?;
+    let stead = steps::long("host", "building the host", "the host is built", cargo::build_host)?;
+    let (sdk, dir) = (tools::root().join(SDK), tools::target_dir().join("python-packages"));
+    let list = sdk.join("tests/long/requirements.txt");
+    let mut pytest =
+        Command::new(clients::python("python", "installed the packages", &list, &dir)?);
+    prepare(pytest.args(["-m", "pytest", "-p", "no:cacheprovider", "tests/long"]).current_dir(sdk));
+    pytest.env("VIRTUAL_ENV", dir.join("venv")).env("STEAD_TEST_BINARY", stead);
+    steps::run("test", "pytest tests/long", "all packages work", &mut pytest)
 }
 
 pub fn test() -> anyhow::Result<()> {

@@ -1,12 +1,10 @@
-"""The packages that the manual lists, on a real host. It takes minutes, so it runs only when it is named:
-
-pip install -r tests/long/requirements.txt
-STEAD_TEST_BINARY=PATH/stead pytest tests/long
-"""
+"""The packages that the manual lists, on a real host. It takes minutes, so it runs only in `cargo xtask packages`."""
 
 import gzip
+import hashlib
 import json
 import os
+import random
 import re
 import shutil
 import ssl
@@ -14,6 +12,7 @@ import subprocess
 import threading
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -21,7 +20,7 @@ from pathlib import Path
 import pytest
 from guest.probe import library, packages
 
-MANUAL = Path(__file__).parents[4] / "docs/build/python.md"
+MANUAL = Path(__file__).parents[4] / "docs/build/python-packages.md"
 PACKAGES = [name.removeprefix("check_") for name in vars(packages) if name.startswith("check_")]
 FILES = {
     "pyproject.toml": """
@@ -38,13 +37,23 @@ import "google/protobuf/duration.proto";
 import "google/protobuf/timestamp.proto";
 message Text { string text = 1; }
 message Trip { google.protobuf.Timestamp at = 1; google.protobuf.Duration took = 2; }
+service Model { rpc Score(Text) returns (Text); }
 service Probe { rpc Evaluate(Text) returns (Text); rpc Arrive(Trip) returns (Trip); }
 """,
     "src/shop/__init__.py": """
+import hashlib
+import time
 import traceback
+from pathlib import Path
 from stead import Action
 from .probe import library, packages
 from .proto import shop
+
+class Model(Action, shop.Model, deadline_ms=60_000, memory_max_mib=16):
+    def score(self, ctx, request):
+        digest = hashlib.sha1(memoryview(Path("model.bin").read_bytes()).cast("f")[::512].tobytes()).hexdigest()
+        time.sleep(float(request.text))
+        return shop.Text(text=digest)
 
 class Probe(Action, shop.Probe, deadline_ms=60_000, memory_max_mib=256):
     def arrive(self, ctx, trip):
@@ -66,6 +75,8 @@ class Echo(BaseHTTPRequestHandler):
             # Until the client gives up.
             self.rfile.read(1)
             return
+        if self.path == "/chat/completions":
+            return self.chat(json.loads(body))
         body = json.dumps({"method": self.command, "body": body, "cookie": self.headers["cookie"]}).encode()
         self.send_response({"/echo": 200, "/redirect": 302}.get(self.path, 404))
         if self.path == "/redirect":
@@ -77,6 +88,17 @@ class Echo(BaseHTTPRequestHandler):
         self.send_header("content-length", str(len(body)))
         self.end_headers()
         self.wfile.write(b"" if self.command == "HEAD" else body)
+
+    def chat(self, asked):
+        """A language model that repeats what it is told."""
+        message = {**asked["messages"][0], "role": "assistant"}
+        choice = {"index": 0, "finish_reason": "stop", "delta" if asked["stream"] else "message": message}
+        kind = "chat.completion.chunk" if asked["stream"] else "chat.completion"
+        body = json.dumps({"id": "1", "object": kind, "created": 0, "model": asked["model"], "choices": [choice]})
+        self.send_response(200)
+        self.send_header("content-type", "text/event-stream" if asked["stream"] else "application/json")
+        self.end_headers()
+        self.wfile.write((f"data: {body}\n\ndata: [DONE]\n\n" if asked["stream"] else body).encode())
 
     do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = answer
 
@@ -100,6 +122,7 @@ def folder(tmp_path_factory):
     for name, text in FILES.items():
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(text)
+    (folder / "model.bin").write_bytes(random.Random(1).randbytes(100_000_000))
     command = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=test"
     extensions = ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"]
     subprocess.run([*command.split(), *extensions], cwd=folder, check=True, capture_output=True)
@@ -128,13 +151,14 @@ def call(folder, origins):
             assert "grant-missing" in refused.stderr
             subprocess.run([*deploy, *(f"--allow={origin}" for origin in origins.values())], cwd=folder, check=True)
 
-            def run(method, request):
-                url, body = f"{addresses['services']}/Probe/{method}", json.dumps(request).encode()
+            def run(method, request, service="Probe"):
+                url, body = f"{addresses['services']}/{service}/{method}", json.dumps(request).encode()
                 with urllib.request.urlopen(
                     urllib.request.Request(url, body, {"content-type": "application/json"})
                 ) as it:
                     return json.load(it)
 
+            run.host = host.pid
             yield run
         finally:
             host.terminate()
@@ -170,7 +194,35 @@ def test_a_client_speaks_https_and_needs_a_grant(evaluate, origins, check):
         assert f"deploy it with --allow {other}" in evaluate(f"packages.{check.format(other)}")
 
 
+def test_pydantic_gives_the_results_of_cpython(evaluate):
+    assert evaluate("packages.results_of_pydantic()").split(", ") == repr(packages.results_of_pydantic()).split(", ")
+
+
+@pytest.mark.parametrize("name", sorted(hashlib.algorithms_guaranteed - {"shake_128", "shake_256"}))
+def test_keys_are_those_of_openssl(evaluate, name):
+    for text in (
+        f"hashlib.pbkdf2_hmac({name!r}, b'p' * 200, b'salt', 1000, 150)",
+        f"hashlib.scrypt({name!r}.encode(), salt=b'salt', n=1 << 14, r=8, p=2)",
+    ):
+        assert evaluate(text) == repr(eval(text))
+
+
+def test_instances_share_a_model_that_is_larger_than_their_limit(call, folder):
+    def private_mib():
+        """Only Linux tells."""
+        status = Path(f"/proc/{call.host}/status")
+        return int(re.search(r"RssAnon:\s*(\d+)", status.read_text())[1]) >> 10 if status.exists() else 0
+
+    weights = memoryview((folder / "model.bin").read_bytes()).cast("f")
+    before = private_mib()
+    with ThreadPoolExecutor(50) as pool:
+        scores = set(pool.map(lambda _: call("Score", {"text": "5"}, "Model")["text"], range(50)))
+    assert scores == {hashlib.sha1(weights[::512].tobytes()).hexdigest()}
+    print(f"the host had {before} MiB, and has {private_mib()} with 50 more instances")
+    assert private_mib() - before < 50 * 8
+
+
 def test_the_manual_lists_these_packages():
-    table = MANUAL.read_text().partition("## Packages")[2].partition("\n## ")[0]
+    table = MANUAL.read_text().partition("## What works")[2].partition("\n## ")[0]
     listed = re.findall(r"`([\w-]+)`", "".join(re.findall(r"^\|[^|]*\|([^|]*)\|", table, re.M)))
     assert sorted(name.lower().replace("-", "_") for name in listed) == sorted(PACKAGES)

@@ -71,6 +71,14 @@ def check_jinja2(origin):
         templates.from_string("{{ a.b }}").render()
 
 
+def check_jsonschema(origin):
+    import jsonschema
+
+    schema = {"$defs": {"count": {"type": "integer"}}, "items": {"$ref": "#/$defs/count"}}
+    with raises(jsonschema.ValidationError, "'a' is not of type 'integer'"):
+        jsonschema.validate([1, "a"], schema)
+
+
 def check_markdown(origin):
     import markdown
 
@@ -89,6 +97,18 @@ def check_networkx(origin):
     assert networkx.shortest_path(networkx.path_graph(3), 0, 2) == [0, 1, 2]
 
 
+def check_openai(origin):
+    import openai
+    import pydantic
+
+    chat = openai.OpenAI(base_url=origin, api_key="key", max_retries=0).chat.completions
+    city = pydantic.create_model("City", name=(str, ...))
+    asked = {"model": "parrot", "messages": [{"role": "user", "content": '{"name": "Oslo"}'}]}
+    assert chat.parse(**asked, response_format=city).choices[0].message.parsed == city(name="Oslo")
+    with chat.stream(**asked, response_format=city) as stream:
+        assert stream.get_final_completion().choices[0].message.parsed == city(name="Oslo")
+
+
 def check_packaging(origin):
     from packaging.specifiers import SpecifierSet
 
@@ -99,6 +119,46 @@ def check_pydantic(origin):
     import pydantic
 
     assert pydantic.create_model("Item", count=(int, ...))(count="3").count == 3
+
+
+def results_of_pydantic():
+    """To compare with CPython's."""
+    import uuid
+    from datetime import date, timedelta
+    from decimal import Decimal
+    from typing import Annotated, Literal
+
+    import pydantic
+
+    def checked(text):
+        assert text != "no", "not this"
+        return text.upper()
+
+    kinds = [int, float, bool, str, bytes, Decimal, datetime, date, timedelta, uuid.UUID, pydantic.HttpUrl]
+    kinds += [list[int], dict[str, float], int | str, Literal["no", 3], Annotated[int, pydantic.Field(le=1 << 40)]]
+    kinds += [Annotated[str, pydantic.Field(pattern=r"^\p{Ll}+$")], Annotated[str, pydantic.AfterValidator(checked)]]
+    kinds += [pydantic.create_model("Item", a=(int, ...), b=(date, date(2026, 7, 1)))]
+    texts = ["3", "0.1", "4102444800", str(1 << 70), "1e400", '"no"', '"zoë"', '"P1DT2S"', "[1, 2.5]", '{"a": 1}', "{"]
+    texts += ['"2026-07-01T02:00:00+02:00"', '"https://münchen.test/a b"', f'"{uuid.UUID(int=5)}"', "null", "true"]
+    results = []
+    for adapter in map(pydantic.TypeAdapter, kinds):
+        results.append(adapter.json_schema())
+        for text in texts:
+            try:
+                value = adapter.validate_json(text)
+                results.append((repr(value), adapter.dump_json(value)))
+            except pydantic.ValidationError as error:
+                results.append(str(error))
+    return results
+
+
+def check_pydantic_settings(origin):
+    from pydantic_settings import BaseSettings
+
+    class Settings(BaseSettings):
+        home: str
+
+    assert Settings().home == "/nonexistent"
 
 
 def check_pygments(origin):
