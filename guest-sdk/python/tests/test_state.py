@@ -232,6 +232,17 @@ def test_instances_with_the_same_memory_do_not_repeat_each_other(monkeypatch: An
     assert [one == other for one, other in zip(*found, strict=True)] == [False, False, False, True]
 
 
+def test_a_key_that_is_drawn_during_the_build_gets_a_warning(monkeypatch: Any) -> None:
+    _ambient.use(None)
+    monkeypatch.setattr(_ambient, "drawn", set())
+    monkeypatch.setattr(_ambient, "constants", {})
+    lines = ["random.Random().random()", "random.Random(os.urandom(8))", "secrets.token_hex()", "uuid.uuid4()"]
+    exec("\n".join(lines), {**globals(), "__name__": "shop.keys"})
+    found = [warning.partition(" draws")[0] for warning in _ambient.warnings_of_constants("shop")]
+    assert found == ["warning: line 3 of shop.keys", "warning: line 4 of shop.keys"]
+    assert _ambient.warnings_of_constants("other") == []
+
+
 def test_the_clock_of_an_action_runs() -> None:
     class Poller(Action, service()):
         def measure(self, ctx: Any, request: Reading) -> Reading:

@@ -14,6 +14,7 @@ import sys
 import time
 from collections.abc import Callable
 from datetime import UTC, date, datetime, tzinfo
+from types import FrameType
 from typing import Any
 
 from stead import _uuids
@@ -61,6 +62,8 @@ call = 0
 sleep: Callable[[float], None] = time.sleep
 #: While the modules of a component are imported: what `os.urandom` has returned.
 drawn: set[bytes] | None = None
+#: Those of them that seed no generator, each with the module and the line that asked.
+constants: dict[bytes, tuple[str, int]] = {}
 
 _urandom = os.urandom
 _time = time.time
@@ -170,7 +173,30 @@ def _random_bytes(count: int) -> bytes:
     found = _urandom(count)
     if drawn is not None:
         drawn.add(found)
+        _note_constant(found)
     return found
+
+
+def _note_constant(found: bytes) -> None:
+    frame: FrameType | None = sys._getframe()
+    while frame is not None:
+        module = frame.f_globals.get("__name__", "")
+        if module == __name__ and frame.f_code.co_name == "twister":
+            return
+        if module.partition(".")[0] not in ("stead", *sys.stdlib_module_names):
+            constants[found] = (module, frame.f_lineno)
+            return
+        frame = frame.f_back
+
+
+def warnings_of_constants(package: str) -> list[str]:
+    """For the places where the modules of a package have drawn random bytes while they were imported."""
+    return [
+        f"warning: line {line} of {module} draws random bytes during the build, so they are the same in every instance, "
+        "and whoever has the module has them; draw them in a handler, and keep a lasting key as a secret"
+        for module, line in sorted(set(constants.values()))
+        if module.partition(".")[0] == package
+    ]
 
 
 def _install_dates() -> None:
@@ -201,11 +227,14 @@ def _is_chance(seed: Any) -> bool:
     if drawn is None:
         return False
     if isinstance(seed, bytes):
+        constants.pop(seed, None)
         return seed in drawn
     if not isinstance(seed, int | float):
         return False
     is_time = any(abs(seed - _time() * unit) < 3600 * unit for unit in (1, 10**3, 10**6, 10**9))
-    numbers = [int.from_bytes(each, order) for each in drawn for order in ("big", "little")]
+    numbers = {int.from_bytes(each, order): each for each in drawn for order in ("big", "little")}
+    if seed in numbers:
+        constants.pop(numbers[int(seed)], None)
     return is_time or seed in numbers
 
 

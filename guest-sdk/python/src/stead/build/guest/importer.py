@@ -93,8 +93,11 @@ def _import(entry: str) -> None:
         importlib.import_module(entry)
         _prepare(Message)
         _check()
+        for warning in _ambient.warnings_of_constants(package):
+            print(warning, file=sys.stderr)
     finally:
         _ambient.drawn = None
+        _ambient.constants.clear()
 
 
 def _prepare(kind: type[Message]) -> None:
