@@ -1,5 +1,6 @@
 // `crypto.subtle` and `node:crypto` against Node.
 
+import { constants, createPrivateKey, privateDecrypt, publicEncrypt } from "node:crypto";
 import { expect, test } from "vitest";
 import { pairs as inNode } from "./crypto-cases.js";
 import { sameAsNode } from "./harness.js";
@@ -35,6 +36,14 @@ test.each([
     expect(inEngine("receive", algorithm, pairs[1], sent)).toEqual([false, false]);
   }
   expect(inEngine("damage", algorithm, pairs[1])).toEqual(["DataError"]);
+});
+
+test("a block of OAEP must begin with a zero", async () => {
+  const algorithm = { name: "RSA-OAEP", hash: "SHA-1" };
+  const pair = await inNode("makePair", algorithm);
+  const raw = { key: createPrivateKey({ key: Buffer.from(pair[1], "hex"), format: "der", type: "pkcs8" }), padding: constants.RSA_NO_PADDING };
+  const changed = (sent: string) => publicEncrypt(raw, privateDecrypt(raw, Buffer.from(sent, "hex")).fill(1, 0, 1)).toString("hex");
+  expect(inEngine("receive", algorithm, pair, (await inNode("send", algorithm, pair)).map(changed))).toEqual([false, false]);
 });
 
 test("what is lacking says so", () => {

@@ -178,5 +178,15 @@ pub fn decrypt(
     data: &[u8],
 ) -> Result {
     let key = of_pkcs8(pkcs8)?;
-    with_sha!(hash, H => key.decrypt_blinded(random, Oaep::<H>::new_with_label(label), data).map_err(said))
+    let plain = with_sha!(hash, H => {
+        key.decrypt_blinded(random, Oaep::<H>::new_with_label(label), data).map_err(said)
+    })?;
+    // The crate does not check that the block begins with a zero. Only a block that is otherwise
+    // valid gets here, so this is no oracle for Manger's attack.
+    let number = BoxedUint::from_be_slice(data, key.n_bits_precision()).map_err(said)?;
+    let block = rsa::hazmat::rsa_decrypt_and_check(&key, Some(random), &number).map_err(said)?;
+    if block.bit_width() as usize > 8 * (key.size() - 1) {
+        return Err(said(rsa::Error::Decryption));
+    }
+    Ok(plain)
 }
