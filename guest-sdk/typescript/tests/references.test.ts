@@ -39,7 +39,7 @@ test.each([
 });
 
 test("a module contains what it names, and what that names", () => {
-  const source = (code: string) => ({ "src/index.js": `${entity()}\n${code}` });
+  const source = (code: string) => ({ "src/index.js": `${entity("add() {}", "read() {}")}\n${code}` });
   const plain = build(source("try { globalThis[atob('VVJM')] } catch (error) { console.log(error.message) }"));
   expect(plain.stderr).toContain("the build has left out URL, because no code names it");
   // The variable hides the global only in its function.
@@ -50,7 +50,7 @@ test("a module contains what it names, and what that names", () => {
 
 test("the build warns of a global that functions lack, with the package that refers to it", () => {
   const { status, stderr } = build({
-    "src/index.js": `import { connect } from "sockets";\n${entity("add() { connect() }")}`,
+    "src/index.js": `import { connect } from "sockets";\n${entity("add() { connect() }", "read() {}")}`,
     "node_modules/sockets/index.js": "export const connect = () => new WebSocket(document.URL)",
   });
   expect(stderr).toBe("warning: the package sockets refers to WebSocket, which a function does not have: using it throws a ReferenceError\n");
