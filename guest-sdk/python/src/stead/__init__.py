@@ -5,11 +5,19 @@ classes. `examples/python/shopping-cart` is a complete one. README.md beside thi
 """
 
 from stead import _clients
-from stead.action import Action
+from stead.action import Action, Requests
 from stead.call import Call, Metadata
-from stead.context import ActionContext, AnyContext, Context, EntityContext, ReplicatedContext, ValueContext
+from stead.context import (
+    ActionContext,
+    AnyContext,
+    AsyncActionContext,
+    Context,
+    EntityContext,
+    ReplicatedContext,
+    ValueContext,
+)
 from stead.entity import EventSourced
-from stead.http import HttpRequest, HttpResponse
+from stead.http import HttpRequest, HttpResponse, HttpStream
 from stead.message import DecodeError, Enum, Message, decode, encode
 from stead.rejection import Code, Gone, Rejected
 from stead.replicated import Replicated
@@ -21,6 +29,7 @@ __all__ = [
     "Action",
     "ActionContext",
     "AnyContext",
+    "AsyncActionContext",
     "Call",
     "Code",
     "Context",
@@ -32,12 +41,14 @@ __all__ = [
     "Gone",
     "HttpRequest",
     "HttpResponse",
+    "HttpStream",
     "Message",
     "Metadata",
     "Progress",
     "Rejected",
     "Replicated",
     "ReplicatedContext",
+    "Requests",
     "Value",
     "ValueContext",
     "View",

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from stead._contract import Answer, Effect, Place, RegisterClock, Tally, Target
-from stead.http import HttpRequest, HttpResponse
 from stead.rejection import Code, Gone, Rejected
+
+if TYPE_CHECKING:
+    from stead.http import HttpRequest, HttpResponse
 
 
 class HostData(Protocol):
@@ -34,7 +36,28 @@ class HostData(Protocol):
     def vote(self, at: Place, vote: bool) -> None: ...
 
 
+class HostTasks(Protocol):
+    """The interfaces `tasks` and `requests` of the contract. Each `start` returns the number of a task."""
+
+    def start_call(self, target: Target) -> int: ...
+    def start_sleep(self, milliseconds: int) -> int: ...
+    def start_receive(self) -> int: ...
+    def start_send(self, answer: Answer, effects: list[Effect]) -> int: ...
+    def start_fetch(self, request: HttpRequest) -> int: ...
+    def start_open(self, request: HttpRequest) -> int: ...
+    def start_read(self, body: int) -> int: ...
+    def close(self, body: int) -> None: ...
+    def cancel(self, task: int) -> None: ...
+
+    def wait(self, timeout_ms: int | None) -> tuple[int, object] | None:
+        """A task, and what the function of `Host` would have returned or raised."""
+
+
 class Host(Protocol):
+    @property
+    def tasks(self) -> HostTasks | None:
+        """Only an action has them."""
+
     @property
     def data(self) -> HostData: ...
 
@@ -62,6 +85,8 @@ class Host(Protocol):
 
 class NoHost:
     """Outside a component and a scenario."""
+
+    tasks = None
 
     @property
     def data(self) -> HostData:

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from datetime import UTC, datetime, timedelta
 from typing import Any, Generic, Literal, TypeVar, cast
 
-from stead import _host
-from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Encoded, Timer, TimerChange
+from stead import _host, _tasks
+from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Encoded, Target, Timer, TimerChange
 from stead._random import split_mix
 from stead.call import CLAIM, STREAM_TURN, TIMEOUT_MS, TIMER, Call, Duration, Metadata, whole_ms
-from stead.http import HttpRequest, HttpResponse
+from stead.http import HttpRequest, HttpResponse, HttpStream
 from stead.message import Message, encode
 from stead.rejection import Code, Rejected
 
@@ -247,23 +247,59 @@ class ReplicatedContext(AnyContext):
         return NO_ANSWER
 
 
-class ActionContext(AnyContext):
-    """A call of an action."""
+class AnyActionContext(AnyContext):
+    """What `ActionContext` and `AsyncActionContext` have in common."""
 
     @property
     def now_ms(self) -> int:
         """The time in milliseconds since 1970-01-01T00:00:00Z."""
         return _host.current.now_ms()
 
+    def secret(self, name: str) -> str:
+        """The present value of a secret, which an operator has stored with `stead secret set NAME` and granted with
+        `stead deploy --secret NAME`. Ask for it in each call, because it may change."""
+        return _or_rejected(_host.current.secret, name)
+
+    def nothing(self) -> Any:
+        """Answers with the empty message, or in a stream with none, though the effects are called that were added: `return
+        ctx.nothing()`."""
+        return None
+
+    def fetch_stream(
+        self,
+        url: str,
+        *,
+        method: str | None = None,
+        headers: dict[str, str] | None = None,
+        body: bytes | str | None = None,
+        timeout: Duration | None = None,
+    ) -> HttpStream:
+        """As `fetch`, for a body that is read as it arrives, and may have any size:
+
+        with ctx.fetch_stream(url, body=question) as response:      # or `async with` and `async for`
+            for line in response.lines(): ..
+        """
+        return HttpStream(_request(url, method, headers, body, timeout))
+
+
+class ActionContext(AnyActionContext):
+    """A call of an action. While an event loop runs, as under `asyncio.run`, it does what `aio` does."""
+
+    @property
+    def aio(self) -> AsyncActionContext:
+        """The same call, with the types for coroutines: `asyncio.run(prices(ctx.aio))`."""
+        aio = AsyncActionContext.__new__(AsyncActionContext)
+        # Effects and random numbers belong to both.
+        aio.__dict__ = self.__dict__
+        return aio
+
     def call(self, call: Call[R]) -> R:
         """Calls another function of the live revision and waits for its reply, within the deadline of this action's
         own caller. Raises `Rejected` if the other function refuses, or cannot be reached."""
-        reply = _host.current.call(call._target())
-        try:
-            return call._answer(reply)
-        except ValueError as fault:
-            text = f"the reply of {call.service}/{call.method} is {fault}"
-            raise Rejected(Code.INTERNAL, text) from None
+        if _tasks.must_await():
+            return cast(R, self.aio.call(call))
+        _tasks.note_blocking()
+        return _reply(call, _host.current.call(call._target()))
 
     def fetch(
         self,
@@ -281,21 +317,61 @@ class ActionContext(AnyContext):
         between bytes; `timeout` limits the whole exchange. The origin must be granted when the module is deployed: `stead
         deploy --allow https://api.example.com`.
         """
-        sent = body.encode() if isinstance(body, str) else body or b""
-        method = method or ("GET" if body is None else "POST")
-        timeout_ms = None if timeout is None else whole_ms(timeout)
-        return _host.current.fetch(HttpRequest(method, url, headers or {}, sent, timeout_ms))
-
-    def secret(self, name: str) -> str:
-        """The present value of a secret, which an operator has stored with `stead secret set NAME` and granted with
-        `stead deploy --secret NAME`. Ask for it in each call, because it may change."""
-        return _or_rejected(_host.current.secret, name)
-
-    def nothing(self) -> Any:
-        """Answers with the empty message, or in a stream with none, though the effects are called that were added: `return
-        ctx.nothing()`."""
-        return None
+        if _tasks.must_await():
+            return cast(HttpResponse, self.aio.fetch(url, method=method, headers=headers, body=body, timeout=timeout))
+        _tasks.note_blocking()
+        return _host.current.fetch(_request(url, method, headers, body, timeout))
 
     def sleep(self, duration: Duration) -> None:
         """Waits. Raises `Gone` if the caller goes away or its deadline passes."""
+        if _tasks.must_await():
+            return cast(None, self.aio.sleep(duration))
+        _tasks.note_blocking()
         _host.current.sleep(whole_ms(duration))
+
+
+class AsyncActionContext(AnyActionContext):
+    """A call of an action whose method is `async def`. These methods are those of `ActionContext` as coroutines, so
+    they overlap under `asyncio.gather`, and in tasks."""
+
+    def call(self, call: Call[R]) -> Coroutine[Any, Any, R]:
+        """Calls another function. If it is cancelled, the other function may have run all the same."""
+        return _tasks.Awaited("ctx.call", _called(call, call._target()))
+
+    def fetch(
+        self,
+        url: str,
+        *,
+        method: str | None = None,
+        headers: dict[str, str] | None = None,
+        body: bytes | str | None = None,
+        timeout: Duration | None = None,
+    ) -> Coroutine[Any, Any, HttpResponse]:
+        """Sends an HTTP request."""
+        request = _request(url, method, headers, body, timeout)
+        return _tasks.Awaited("ctx.fetch", _tasks.outcome(lambda host: host.start_fetch(request)))
+
+    def sleep(self, duration: Duration) -> Coroutine[Any, Any, None]:
+        """Unlike `asyncio.sleep`, it raises `Gone` when the caller's deadline passes."""
+        milliseconds = whole_ms(duration)
+        return _tasks.Awaited("ctx.sleep", _tasks.outcome(lambda host: host.start_sleep(milliseconds)))
+
+
+async def _called(call: Call[R], target: Target) -> R:
+    return _reply(call, await _tasks.outcome(lambda host: host.start_call(target)))
+
+
+def _reply(call: Call[R], reply: bytes) -> R:
+    try:
+        return call._answer(reply)
+    except ValueError as fault:
+        text = f"the reply of {call.service}/{call.method} is {fault}"
+        raise Rejected(Code.INTERNAL, text) from None
+
+
+def _request(
+    url: str, method: str | None, headers: dict[str, str] | None, body: bytes | str | None, timeout: Duration | None
+) -> HttpRequest:
+    sent = body.encode() if isinstance(body, str) else body or b""
+    method = method or ("GET" if body is None else "POST")
+    return HttpRequest(method, url, dict(headers or {}), sent, None if timeout is None else whole_ms(timeout))

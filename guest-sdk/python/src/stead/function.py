@@ -107,6 +107,10 @@ def similar_name(name: str, among: list[str]) -> str | None:
     return next((other for other in among if other != name and shortened(other) & shortened(name)), None)
 
 
+def is_async(handler: Any) -> bool:
+    return bool(getattr(getattr(handler, "__code__", None), "co_flags", 0) & ASYNC)
+
+
 def _takes_context_and_request(handler: Any) -> bool:
     code = getattr(handler, "__code__", None)
     if code is None or code.co_flags & VARARGS:
@@ -157,8 +161,11 @@ def declare(
         handler = getattr(function, rpc.attribute)
         if handler is vars(service)[rpc.attribute]:
             raise TypeError(f"{name} has no method {rpc.attribute}, which {service.__service__}/{rpc.name} needs")
-        if getattr(getattr(handler, "__code__", None), "co_flags", 0) & ASYNC:
-            raise TypeError(f"{name}.{rpc.attribute} cannot be async: the methods of its context wait by themselves")
+        if is_async(handler) and function._kind != "action":
+            instead = "call an action with ctx.effect or ctx.forward"
+            if function._kind == "workflow":
+                instead = "await steps in `run`"
+            raise TypeError(f"{name}.{rpc.attribute} cannot be async, since only actions can wait: {instead}")
         if not _takes_context_and_request(handler):
             raise TypeError(f"{name}.{rpc.attribute} needs these parameters: def {rpc.attribute}(self, ctx, request)")
         function._methods[rpc.name] = Method(service.__service__, rpc, handler, function._kind == "action")

@@ -75,6 +75,7 @@ IMPORTS = {
     "_abc": "import collections.abc as _abc",
     "_typing": "import typing as _typing",
     "_Call": "from stead import Call as _Call",
+    "_Requests": "from stead import Requests as _Requests",
     "_Enum": "from stead.message import Enum as _Enum",
     "_Message": "from stead.message import Message as _Message",
     "_field": "from stead.message import field as _field",
@@ -321,11 +322,14 @@ class Source:
         options = [f'"{method.name}"', _global(request), _global(reply)]
         if method.client_streaming:
             options.append("streamed_in=True")
-            request = f"_abc.Iterator[{request}]"
+            request = f"_Requests[{request}]"
         # Each turn of a streamed command is handled as a unary call is.
         if method.server_streaming and not (method.options and method.options.streamed_command):
             options.append("streamed_out=True")
-            reply = f"_abc.Iterator[{reply}]"
+            reply = f"_abc.Iterator[{reply}] | _abc.AsyncIterator[{reply}]"
+        else:
+            # A method of an action may be async.
+            reply = f"{reply} | _abc.Awaitable[{reply}]"
         if role:
             options.append(f'role="{role}"')
         name = attribute(method.name, TAKEN)

@@ -13,14 +13,16 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 #: The methods of a context that use an interface of the contract.
-METHODS = {"http": {"fetch"}, "response": {"header", "trailer"}, "secrets": {"secret"}}
+METHODS = {"http": {"fetch", "fetch_stream"}, "response": {"header", "trailer"}, "secrets": {"secret"}}
 
 #: They send a request, or make what does.
 SENDERS = re.compile(
     r"urllib\.request\.urlopen|http\.client\.HTTPS?Connection|urllib3\.(request|PoolManager)"
-    r"|(httpx|requests)\.(get|post|put|patch|delete|head|options|request|stream|Client|Session)"
+    r"|(httpx|requests)\.(get|post|put|patch|delete|head|options|request|stream|Client|AsyncClient|Session)"
+    r"|aiohttp\.(request|ClientSession)"
 )
 MENTIONED = re.compile("|".join(rf"""[."']{name}\b""" for names in METHODS.values() for name in names) + "|Action")
+CONTEXTS = "ActionContext", "AsyncActionContext"
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -53,7 +55,7 @@ class Uses:
             if isinstance(node, Function):
                 self._functions[node.name].append(node)
                 typed = (each for each in _parameters(node) if each.annotation is not None)
-                self._contexts += [(node, each.arg) for each in typed if _names(each.annotation, "ActionContext")]
+                self._contexts += [(node, each.arg) for each in typed if _names(each.annotation, *CONTEXTS)]
             elif isinstance(node, ast.ClassDef) and any(_names(base, "Action") for base in node.bases):
                 public = (each for each in node.body if isinstance(each, Function) and not each.name.startswith("_"))
                 self._contexts += [(each, "ctx") for each in public if "ctx" in (it.arg for it in _parameters(each))]
@@ -71,7 +73,7 @@ class Uses:
             function, context = waiting.pop()
             for node in ast.walk(function):
                 owner, name = _attribute(node)
-                if name == "fetch" and isinstance(owner, ast.Name) and owner.id == context:
+                if name in METHODS["http"] and isinstance(owner, ast.Name) and owner.id == context:
                     return True
                 if isinstance(node, ast.Call):
                     passed = set(self._passed(node, context)) - seen
@@ -99,7 +101,7 @@ def _calls_client(module: ast.Module) -> bool:
             for each in node.names:
                 name = each.name if each.asname else each.name.partition(".")[0]
                 names[each.asname or name] = parent + name
-    if not any(name.startswith(("urllib", "http", "requests")) for name in names.values()):
+    if not any(name.startswith(("urllib", "http", "requests", "aiohttp")) for name in names.values()):
         return False
     inside = [node for each in module.body if not isinstance(each, ast.If) for node in ast.walk(each)]
     called = [ast.unparse(node.func).partition(".") for node in inside if isinstance(node, ast.Call)]
@@ -110,8 +112,8 @@ def _parameters(function: Function) -> list[ast.arg]:
     return [*function.args.posonlyargs, *function.args.args, *function.args.kwonlyargs]
 
 
-def _names(node: ast.expr | None, name: str) -> bool:
-    return node is not None and ast.unparse(node).strip("'").rpartition(".")[2] == name
+def _names(node: ast.expr | None, *names: str) -> bool:
+    return node is not None and ast.unparse(node).strip("'").rpartition(".")[2] in names
 
 
 def _attribute(node: ast.AST) -> tuple[ast.expr | None, str | None]:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import AsyncIterable, Awaitable, Callable, Iterable
+from datetime import timedelta
 from typing import Any, Generic, Self, TypeVar
 
+from stead import _tasks
 from stead._ambient import Ambient
 from stead.action import Action, ActionInstance
 from stead.call import Call, whole_ms
@@ -14,11 +16,14 @@ from stead.http import HttpRequest, HttpResponse
 from stead.message import encode
 from stead.testing.entities import Scenario
 from stead.testing.host import FakeHost
+from stead.testing.tasks import FakeTasks
 from stead.testing.then import Then, method_of
 
 A = TypeVar("A", bound=Action)
 C = TypeVar("C")
 R = TypeVar("R")
+
+Parts = Iterable[HttpResponse | bytes | str] | AsyncIterable[HttpResponse | bytes | str]
 
 
 class _ActionClock(Ambient):
@@ -27,6 +32,7 @@ class _ActionClock(Ambient):
         self._host = host
 
     def sleep(self, seconds: float) -> None:
+        _tasks.note_blocking()
         self._host.sleep(whole_ms(seconds))
 
 
@@ -39,14 +45,16 @@ class ActionScenario(Scenario, Generic[A]):
         self._action = ActionInstance(function)
         self._host = FakeHost()
 
-    def answering(self, client: Callable[[C], Call[R]], answer: Callable[[C], R]) -> Self:
+    def answering(self, client: Callable[[C], Call[R]], answer: Callable[[C], R | Awaitable[R]]) -> Self:
         """Answers the next calls of a method: `answering(StockClient.reserve, lambda request: ..)`. Calls of all other
-        methods fail with UNIMPLEMENTED."""
+        methods fail with UNIMPLEMENTED. A slow stand-in calls `time.sleep` or awaits `asyncio.sleep`, which moves only
+        the clock of the scenario."""
         self._host.fakes.add(client, answer)
         return self
 
-    def fetching(self, answer: Callable[[HttpRequest], HttpResponse]) -> Self:
-        """Answers the HTTP requests of the next calls: `fetching(lambda request: HttpResponse(404))`."""
+    def fetching(self, answer: Callable[[HttpRequest], HttpResponse | Awaitable[HttpResponse] | Parts]) -> Self:
+        """Answers the HTTP requests of the next calls: `fetching(lambda request: HttpResponse(404))`. For a streamed
+        response it yields the pieces of the body, and before them an `HttpResponse` if status or headers matter."""
         self._host.web = answer
         return self
 
@@ -60,6 +68,11 @@ class ActionScenario(Scenario, Generic[A]):
         self._host.patience = messages
         return self
 
+    @property
+    def elapsed(self) -> timedelta:
+        """How long the last call took by the clock of the scenario. Waits that overlap count once."""
+        return timedelta(milliseconds=self._host.slept_ms)
+
     def when(self, handler: Callable[..., Any], request: Any) -> Then[Self, Any]:
         """Runs a method. A streamed request is a list of messages."""
         method = method_of(self._function, handler)
@@ -71,6 +84,7 @@ class ActionScenario(Scenario, Generic[A]):
             host.requests = deque(encode(each) for each in request)
             request = None
         host.began_ms, host.slept_ms = self._now_ms, 0
-        with host.standing_in(), _ActionClock(self._now_ms if self._has_time else int(time.time() * 1000), host):
+        clock = _ActionClock(self._now_ms if self._has_time else int(time.time() * 1000), host)
+        with host.standing_in(), clock, FakeTasks(host).standing_in():
             result, effects = self._action.handle(self._command(method.rpc.name, request))
         return Then(self, method, self._now_ms, result, host, effects=host.effects + effects)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterable, Callable, Iterable, Iterator
 from contextlib import contextmanager
+from itertools import chain
 from typing import Any
 
 from stead import _ambient, _host
@@ -15,6 +16,14 @@ from stead.http import HttpRequest, HttpResponse
 from stead.message import decode, encode
 from stead.rejection import Code, Gone, Rejected
 from stead.testing.data import FakeData
+
+Web = Callable[[HttpRequest], Any]
+
+
+def awaited(answer: Any) -> Any:
+    """What a stand-in has returned, which in the scenario of an action may be async."""
+    tasks: Any = _host.current.tasks
+    return tasks.run(answer) if tasks is not None and hasattr(answer, "__await__") else answer
 
 
 class Fakes:
@@ -29,7 +38,7 @@ class Fakes:
         def fake(payload: bytes) -> bytes:
             scope = getattr(client, "__globals__", {})
             (kind,) = named_types(client.__annotations__["request"], scope, f"the request of {call.method}").values()
-            reply = answer(decode(kind, payload))
+            reply = awaited(answer(decode(kind, payload)))
             if type(reply) is not (call.reply or type(None)):
                 raise TypeError(f"the stand-in for {call.service}/{call.method} returned {reply!r}")
             return b"" if reply is None else encode(reply)
@@ -38,6 +47,13 @@ class Fakes:
 
     def find(self, target: Target) -> Callable[[bytes], bytes] | None:
         return self._fakes.get((target.service, target.method))
+
+
+def _parts(parts: Iterable[Any] | AsyncIterable[Any]) -> Iterator[Any]:
+    if isinstance(parts, Iterable):
+        return iter(parts)
+    source = aiter(parts)
+    return iter(lambda: awaited(anext(source, None)), None)
 
 
 class FakeHost:
@@ -51,7 +67,8 @@ class FakeHost:
         self.effects: list[Effect] = []
         #: How many more messages the caller receives before it goes away; None means it stays.
         self.patience: int | None = None
-        self.web: Callable[[HttpRequest], HttpResponse] | None = None
+        self.web: Web | None = None
+        self.tasks: _host.HostTasks | None = None
         self.secrets: dict[str, str] = {}
         #: When the action began, and how long it has slept since.
         self.began_ms = self.slept_ms = 0
@@ -89,9 +106,25 @@ class FakeHost:
         return self.began_ms + self.slept_ms
 
     def fetch(self, request: HttpRequest) -> HttpResponse:
+        response, pieces = self.open(request)
+        whole = HttpResponse(response.status, b"".join(pieces))
+        whole.headers = response.headers
+        return whole
+
+    def open(self, request: HttpRequest) -> tuple[HttpResponse, Iterator[bytes]]:
+        """A response, and the pieces of its body."""
         if self.web is None:
             raise Rejected(Code.UNAVAILABLE, f"nothing answers {request.url}; use `fetching`")
-        return self.web(request)
+        answer = awaited(self.web(request))
+        if not isinstance(answer, Iterable | AsyncIterable | HttpResponse) or isinstance(answer, bytes | str | dict):
+            raise TypeError(
+                f"the stand-in for {request.url} returned {answer!r}: return an HttpResponse, or yield pieces"
+            )
+        parts = _parts([answer] if isinstance(answer, HttpResponse) else answer)
+        first = next(parts, b"")
+        response = first if isinstance(first, HttpResponse) else HttpResponse(200, first)
+        pieces = (piece.encode() if isinstance(piece, str) else piece for piece in chain([response.body], parts))
+        return response, filter(None, pieces)
 
     def secret(self, name: str) -> str:
         if name not in self.secrets:

@@ -137,12 +137,15 @@ def check_what_cannot_work():
     import threading
     import unittest.mock
 
+    from stead import _host
+
     assert logging.config.dictConfig and unittest.mock.Mock(return_value=1)() == 1
-    sleep = asyncio.sleep(1)
-    with raises(RuntimeError, "no event loop"):
-        asyncio.run(sleep)
-    with raises(RuntimeError, "ctx.sleep"):
-        sleep.send(None)
+    # As in an entity or a workflow.
+    with unittest.mock.patch.object(_host.current, "tasks", None):
+        with raises(RuntimeError, "only an action has an event loop"):
+            asyncio.run(asyncio.sleep(0))
+        with raises(RuntimeError, "ctx.sleep"):
+            asyncio.sleep(1).send(None)
     with raises(OSError, "use zlib or gzip"):
         bz2.decompress(b"BZh")
     with raises(OSError, "ctx.fetch"):
@@ -168,13 +171,17 @@ def check_what_sockets_send():
 
     from stead import Code, HttpResponse, Rejected, _host
 
-    with patch.object(_host.current, "fetch", return_value=HttpResponse(201, "made", {"a": "b"})) as fetch:
+    with patch.object(_host.current, "tasks") as tasks:
+        fetch = tasks.start_open
+        fetch.return_value = tasks.start_read.return_value = 1
+        tasks.wait.side_effect = [(1, part) for part in (HttpResponse(201, "", {"a": "b"}), b"ma", b"de", None)]
         request = urllib.request.Request("https://shop.test/a?b", iter([b"ket", b"tle"]), {"X-Key": "1"})
         with urllib.request.urlopen(request, timeout=2) as response:
             assert (response.status, response.reason, response.headers["A"]) == (201, "Created", "b")
             assert response.read() == b"made"
         (sent,) = fetch.call_args.args
-        assert (sent.method, sent.url, sent.body, sent.timeout_ms) == ("POST", request.full_url, b"kettle", 2000)
+        assert (sent.method, sent.url, sent.body) == ("POST", request.full_url, b"kettle")
+        assert 1000 < tasks.wait.call_args.args[0] <= 2000
         assert sent.headers["x-key"] == "1" and not {"host", "connection", "transfer-encoding"} & sent.headers.keys()
         with raises(OSError, "the header host"):
             urllib.request.urlopen(urllib.request.Request("http://shop.test", headers={"Host": "other.test"}))

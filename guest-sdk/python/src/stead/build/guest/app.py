@@ -2,12 +2,12 @@
 of this module, which has no functions yet; `describe` loads them in its first calls, during `stead build`."""
 
 # First, so that the runtime finds the SDK's classes in place of the generated ones.
-import contract  # noqa: F401
+import contract
 import entity  # noqa: F401
 import importer
 import stdlib
 from componentize_py_types import Err, Ok
-from stead import __version__, _ambient, _host, action, view
+from stead import __version__, _ambient, _host, _tasks, action, view
 from stead._contract import Command, Encoded, Outcome, StateChange
 from stead.call import whole_ms
 from stead.event_types import event_types
@@ -39,6 +39,7 @@ class Action:
         if found is None:
             # An instance that has run an action runs nothing else.
             _ambient.sleep = _sleep
+            _host.current.tasks = contract.Tasks()
             found = ACTIONS[service] = action.ActionInstance(FUNCTIONS[service])
         answer, effects = found.handle(command)
         return Conclusion(Err(answer) if isinstance(answer, Rejected) else Ok(answer), effects)
@@ -63,6 +64,7 @@ class View:
 
 
 def _sleep(seconds: float) -> None:
+    _tasks.note_blocking()
     _host.current.sleep(whole_ms(seconds))
 
 

@@ -11,7 +11,7 @@ from stead import _contract, _host
 from stead._contract import Answer, Effect, Target
 from stead.http import Headers, HttpRequest, HttpResponse
 from stead.rejection import Code, Gone, Rejected
-from wit_world.imports import calls, data, http, response, secrets, types
+from wit_world.imports import calls, data, http, requests, response, secrets, tasks, types
 
 #: The interfaces that the source of the project does not seem to use. The host is told so.
 unused: frozenset[str] = frozenset()
@@ -56,8 +56,54 @@ class Data:
         return call
 
 
+class Tasks:
+    def start_call(self, target: Target) -> int:
+        return _started(tasks.start_call, target)
+
+    def start_sleep(self, milliseconds: int) -> int:
+        return _started(tasks.start_sleep, milliseconds)
+
+    def start_receive(self) -> int:
+        return _started(tasks.start_receive)
+
+    def start_send(self, answer: Answer, effects: list[Effect]) -> int:
+        return _started(tasks.start_send, calls.Response(answer, effects))
+
+    def start_fetch(self, request: HttpRequest) -> int:
+        return _started(requests.start_fetch, _request(request))
+
+    def start_open(self, request: HttpRequest) -> int:
+        return _started(requests.start_open, _request(request))
+
+    def start_read(self, body: int) -> int:
+        return _started(requests.start_read, body)
+
+    def close(self, body: int) -> None:
+        requests.close(body)
+
+    def cancel(self, task: int) -> None:
+        tasks.cancel(task)
+
+    def wait(self, timeout_ms: int | None) -> tuple[int, object] | None:
+        if (found := tasks.wait(timeout_ms)) is None:
+            return None
+        task, finished = found
+        value = finished.value.value
+        if isinstance(finished.value, Err):
+            return task, _rejected(value) if isinstance(value, types.Rejection) else _gone(value)
+        return task, _response(value) if isinstance(finished, tasks.Finished_Responded) else value
+
+
+def _started(start: Callable[..., int], *arguments: object) -> int:
+    try:
+        return start(*arguments)
+    except Err as refused:
+        raise _rejected(refused.value) from None
+
+
 class Imports:
     data = Data()
+    tasks: Tasks | None = None
 
     def header(self, name: str, value: str) -> None:
         _add("header", name, value)
@@ -93,18 +139,10 @@ class Imports:
         return time.time_ns() // 1_000_000
 
     def fetch(self, request: HttpRequest) -> HttpResponse:
-        _must_be_seen("http", "fetch")
-        headers = [_contract.Entry(name, value) for name, value in request.headers.items()]
-        # For the host, which does not send it on.
-        headers.append(_contract.Entry("stead-decompress", "1"))
-        sent = http.Request(request.method, request.url, headers, request.body, request.timeout_ms)
         try:
-            answer = http.fetch(sent)
+            return _response(http.fetch(_request(request)))
         except Err as refused:
             raise _rejected(refused.value) from None
-        response = HttpResponse(answer.status, answer.body)
-        response.headers = Headers(answer.headers)
-        return response
 
     def secret(self, name: str) -> str:
         _must_be_seen("secrets", "secret")
@@ -112,6 +150,20 @@ class Imports:
             return secrets.get(name)
         except Err as fault:
             raise ValueError(fault.value) from None
+
+
+def _request(request: HttpRequest) -> http.Request:
+    _must_be_seen("http", "fetch")
+    headers = [_contract.Entry(name, value) for name, value in request.headers.items()]
+    # For the host, which does not send it on.
+    headers.append(_contract.Entry("stead-decompress", "1"))
+    return http.Request(request.method, request.url, headers, request.body, request.timeout_ms)
+
+
+def _response(answer: http.Response | tasks.HttpResponse) -> HttpResponse:
+    made = HttpResponse(answer.status, answer.body)
+    made.headers = Headers(answer.headers)
+    return made
 
 
 def _add(what: str, name: str, value: str) -> None:

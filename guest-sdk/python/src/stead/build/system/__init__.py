@@ -6,7 +6,7 @@ LIBRARY, SDK, PACKAGES, ZONES = "/python", "/0/stead", "/site-packages", "/usr/s
 
 #: By a module of the standard library: the module of this package that runs before it, and whose `adjust` gets it afterwards.
 ADJUSTED = {
-    "asyncio": "processes",
+    "asyncio": "events",
     "bz2": "bzip2",
     "hashlib": "hashes",
     "socket": "sockets",

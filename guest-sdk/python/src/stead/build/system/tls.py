@@ -59,7 +59,31 @@ def _refused(what: str) -> Any:
 
 
 class MemoryBIO:
-    __init__ = _refused("TLS in memory is not available")
+    def __init__(self) -> None:
+        self._bytes = bytearray()
+        self._has_ended = False
+
+    @property
+    def pending(self) -> int:
+        return len(self._bytes)
+
+    @property
+    def eof(self) -> bool:
+        return self._has_ended and not self._bytes
+
+    def read(self, size: int = -1) -> bytes:
+        taken = bytes(self._bytes if size < 0 else self._bytes[:size])
+        del self._bytes[: len(taken)]
+        return taken
+
+    def write(self, data: Any) -> int:
+        if self._has_ended:
+            raise SSLError("cannot write() after write_eof()")
+        self._bytes += data
+        return memoryview(data).nbytes
+
+    def write_eof(self) -> None:
+        self._has_ended = True
 
 
 class SSLSession:

@@ -1,0 +1,136 @@
+"""The connections of the event loop. `stead._wire` is their other end."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from typing import Any
+
+from stead._wire import Connection, network_error, unsupported
+from stead.rejection import Rejected
+
+
+class Peer:
+    """What clients ask of the socket of a transport."""
+
+    family, type, proto = socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
+
+    def __init__(self, address: tuple[str, int]) -> None:
+        self._address = address
+
+    def getpeername(self) -> tuple[str, int]:
+        return self._address
+
+    def fileno(self) -> int:
+        return -1
+
+    def setsockopt(self, *_: Any) -> None:
+        """They tune a connection, which is the host's."""
+
+    getsockname = getsockopt = unsupported
+
+
+class Transport(asyncio.Transport):
+    def __init__(self, loop: Any, protocol: Any, connection: Connection) -> None:
+        super().__init__({"socket": Peer(connection.peer), "peername": connection.peer})
+        self.connection = connection
+        self._loop = loop
+        self._protocol = protocol
+        self._has_request = self._is_paused = self._is_waiting = self._is_closing = False
+        loop.transports.add(self)
+        protocol.connection_made(self)
+
+    def write(self, data: Any) -> None:
+        if self._is_closing or not data:
+            return
+        self.connection.write(data)
+        if self.connection.has_request():
+            self._has_request = True
+            self._read()
+
+    def _read(self) -> None:
+        """Asks the host for the next part of the response, if the protocol wants it."""
+        if self._is_closing or self._is_waiting or not self._has_request:
+            return
+        self._is_waiting = True
+        try:
+            self.connection.pending().future(self._loop).add_done_callback(self._deliver)
+        except (Rejected, OSError) as error:
+            # A writer would only learn that the connection is lost, and a reader learns why.
+            self._loop.call_soon(self._end, error)
+
+    def _deliver(self, _: object) -> None:
+        self._is_waiting = False
+        if self._is_closing or self._is_paused:
+            return
+        try:
+            if data := self.connection.take():
+                self._give(data)
+            if self.connection.is_over and not self._is_closing:
+                self._protocol.eof_received()
+                self._end(None)
+        except Exception as error:
+            self._end(error)
+        self._read()
+
+    def _give(self, data: bytes) -> None:
+        if not isinstance(self._protocol, asyncio.BufferedProtocol):
+            self._protocol.data_received(data)
+            return
+        while data:
+            room = memoryview(self._protocol.get_buffer(len(data)))
+            count = min(len(room), len(data))
+            room[:count], data = data[:count], data[count:]
+            self._protocol.buffer_updated(count)
+
+    def _end(self, error: Exception | None) -> None:
+        if self._is_closing:
+            return
+        self._is_closing = True
+        self._loop.transports.discard(self)
+        self.connection.close()
+        reason = network_error(error) if isinstance(error, Rejected) else error
+        if isinstance(reason, OSError):
+            # Clients on anyio raise an error without any text.
+            self._loop.call_exception_handler({"message": f"a request to {self.connection.peer[0]} failed: {reason}"})
+        self._loop.call_soon(self._protocol.connection_lost, reason)
+
+    def close(self) -> None:
+        self._end(None)
+
+    abort = close
+
+    def is_closing(self) -> bool:
+        return self._is_closing
+
+    def pause_reading(self) -> None:
+        self._is_paused = True
+
+    def resume_reading(self) -> None:
+        self._is_paused = False
+        self._read()
+
+    def is_reading(self) -> bool:
+        return not (self._is_paused or self._is_closing)
+
+    def get_protocol(self) -> Any:
+        return self._protocol
+
+    def set_protocol(self, protocol: Any) -> None:
+        self._protocol = protocol
+
+    def can_write_eof(self) -> bool:
+        return True
+
+    def write_eof(self) -> None:
+        if not self._has_request:
+            self._end(None)
+
+    def get_write_buffer_size(self) -> int:
+        return 0
+
+    def get_write_buffer_limits(self) -> tuple[int, int]:
+        return 0, 0
+
+    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
+        """Writing never has to wait."""

@@ -1,0 +1,159 @@
+"""A stand-in for the tasks of the host. Its clock jumps to whatever comes next, so waits overlap and take no time."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import math
+import ssl
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any
+
+from stead import _tasks
+from stead._aio.loop import Loop, no_running_loop
+from stead._aio.tls import wrap_bio
+from stead._contract import Answer, Effect, Target
+from stead.call import TIMEOUT_MS
+from stead.http import HttpRequest, HttpResponse
+from stead.rejection import Code, Rejected
+from stead.testing.host import FakeHost
+
+#: As in a host, no two calls have the same.
+NUMBERS = itertools.count(1)
+
+
+@dataclass(slots=True)
+class Task:
+    #: When it began, and once it has run, when it finishes.
+    at_ms: int
+    run: Callable[[], object] | None
+    #: When it fails at the latest.
+    limit_ms: float
+    result: object = None
+
+
+class StandInLoop(Loop):
+    """For stand-ins that are async. They run one at a time, and only sleep."""
+
+    def __init__(self, host: FakeHost) -> None:
+        super().__init__()
+        self._host = host
+
+    def _wait(self, timeout: float | None) -> None:
+        if timeout is None:
+            raise RuntimeError("a stand-in can only await asyncio.sleep; a long sleep stands for no answer")
+        self._host.sleep(math.ceil(timeout * 1000 - 0.005))
+
+
+class FakeTasks:
+    def __init__(self, host: FakeHost) -> None:
+        self._host = host
+        self._tasks: dict[int, Task] = {}
+        #: The pieces of each open body, and when its time is over.
+        self._bodies: dict[int, tuple[Iterator[bytes], float]] = {}
+        self._loop: StandInLoop | None = None
+
+    def _start(self, run: Callable[[], object], limit_ms: float = math.inf) -> int:
+        number = next(NUMBERS)
+        self._tasks[number] = Task(self._host.slept_ms, run, limit_ms)
+        return number
+
+    def _limit_ms(self, timeout_ms: int | str | None) -> float:
+        return math.inf if timeout_ms is None else self._host.slept_ms + int(timeout_ms)
+
+    def start_call(self, target: Target) -> int:
+        timeout_ms = next((entry.value for entry in target.metadata if entry.name == TIMEOUT_MS), None)
+        return self._start(lambda: self._host.call(target), self._limit_ms(timeout_ms))
+
+    def start_sleep(self, milliseconds: int) -> int:
+        return self._start(lambda: self._host.sleep(milliseconds))
+
+    def start_receive(self) -> int:
+        return self._start(self._host.receive)
+
+    def start_send(self, answer: Answer, effects: list[Effect]) -> int:
+        return self._start(lambda: self._host.send(answer, effects))
+
+    def start_fetch(self, request: HttpRequest) -> int:
+        return self._start(lambda: self._host.fetch(request), self._limit_ms(request.timeout_ms))
+
+    def start_open(self, request: HttpRequest) -> int:
+        def head() -> HttpResponse:
+            response, pieces = self._host.open(request)
+            self._bodies[number] = pieces, limit_ms
+            return response
+
+        limit_ms = self._limit_ms(request.timeout_ms)
+        number = self._start(head, limit_ms)
+        return number
+
+    def start_read(self, body: int) -> int:
+        if body not in self._bodies:
+            raise Rejected(Code.FAILED_PRECONDITION, "the response is closed")
+        pieces, limit_ms = self._bodies[body]
+        return self._start(lambda: next(pieces, None), limit_ms)
+
+    def close(self, body: int) -> None:
+        self._bodies.pop(body, None)
+
+    def cancel(self, task: int) -> None:
+        self._tasks.pop(task, None)
+
+    def wait(self, timeout_ms: int | None) -> tuple[int, object] | None:
+        for task in list(self._tasks.values()):
+            self._run(task)
+        until_ms = self._limit_ms(timeout_ms)
+        number = min(self._tasks, key=lambda number: self._tasks[number].at_ms, default=None)
+        if number is None or self._tasks[number].at_ms > until_ms:
+            self._host.sleep(timeout_ms or 0)
+            return None
+        task = self._tasks.pop(number)
+        self._host.sleep(max(task.at_ms - self._host.slept_ms, 0))
+        return number, task.result
+
+    def _run(self, task: Task) -> None:
+        """Runs a stand-in at the time of its start, notes how long it has slept, and sets the clock back."""
+        run, task.run = task.run, None
+        if run is None:
+            return
+        host, now_ms = self._host, self._host.slept_ms
+        host.sleep(task.at_ms - now_ms)
+        running, _tasks.running = _tasks.running, None
+        try:
+            task.result = run()
+        except Rejected as rejected:
+            task.result = rejected
+        finally:
+            _tasks.running, task.at_ms = running, host.slept_ms
+            host.sleep(now_ms - host.slept_ms)
+        if task.at_ms > task.limit_ms:
+            late = Rejected(Code.DEADLINE_EXCEEDED, "the stand-in did not answer within the timeout")
+            task.at_ms, task.result = int(task.limit_ms), late
+
+    def run(self, answer: Awaitable[Any]) -> Any:
+        """Awaits what a stand-in has returned."""
+        self._loop = self._loop or StandInLoop(self._host)
+        with no_running_loop():
+            return self._loop.run_until_complete(answer)
+
+    @contextmanager
+    def standing_in(self) -> Iterator[None]:
+        """Also adjusts asyncio and ssl, as a component does."""
+        replaced: list[tuple[Any, str, Any]] = [
+            (self._host, "tasks", self),
+            (asyncio, "new_event_loop", Loop),
+            (asyncio.events, "new_event_loop", Loop),
+            (ssl.SSLContext, "wrap_bio", wrap_bio),
+        ]
+        originals = [(owner, name, getattr(owner, name)) for owner, name, _ in replaced]
+        try:
+            for owner, name, value in replaced:
+                setattr(owner, name, value)
+            # The test itself may be async.
+            with no_running_loop():
+                yield
+        finally:
+            for owner, name, value in originals:
+                setattr(owner, name, value)
