@@ -1,0 +1,60 @@
+import pytest
+from stead import Code
+from stead.testing import scenario
+from ticket_router import TEAMS_MAX, Router
+from ticket_router.proto.router.router import AnsweredTicket, Score, Ticket
+
+ANSWERED = [
+    ("My invoice has the wrong amount", "billing"),
+    ("The parcel has not arrived", "shipping"),
+    ("I was charged twice, please refund the amount", "billing"),
+    ("My parcel arrived damaged", "shipping"),
+]
+
+
+def learn(router, text, team):
+    return router.when(Router.learn, AnsweredTicket(text=text, team=team))
+
+
+def guesses(router, text):
+    return {guess.team: guess.probability for guess in router.when(Router.predict, Ticket(text=text)).reply.guesses}
+
+
+@pytest.fixture
+def router():
+    router = scenario(Router, "shop")
+    for text, team in ANSWERED:
+        learn(router, text, team)
+    return router
+
+
+@pytest.mark.parametrize(("text", "team"), [("Where is the PARCEL?", "shipping"), ("Refund this invoice", "billing")])
+def test_a_new_ticket_goes_to_the_team_of_similar_ones(router, text, team):
+    found = guesses(router, text)
+    assert next(iter(found)) == team and found[team] > 0.9
+    assert sum(found.values()) == pytest.approx(1)
+
+
+def test_unknown_words_favour_no_team(router):
+    assert guesses(router, "Password forgotten") == {"billing": 0.5, "shipping": 0.5}
+
+
+def test_a_correction_counts_at_once_and_the_score_shows_it(router):
+    learn(router, "Password forgotten", "accounts").then_reply(Score(tickets=5, right=2))
+    learn(router, "Reset password", "accounts").then_reply(Score(tickets=6, right=3))
+
+
+def test_an_inbox_without_tickets_predicts_nothing():
+    scenario(Router, "new").when(Router.predict, Ticket(text="Hello")).then_rejected(Code.FAILED_PRECONDITION)
+
+
+def test_a_ticket_needs_words_and_a_team(router):
+    learn(router, "?!", "billing").then_rejected(Code.INVALID_ARGUMENT)
+    learn(router, "Hello", "").then_rejected(Code.INVALID_ARGUMENT)
+
+
+def test_the_number_of_teams_is_limited():
+    router = scenario(Router, "shop")
+    for number in range(TEAMS_MAX):
+        learn(router, "Hello", f"team {number}")
+    learn(router, "Hello", "another").then_rejected(Code.RESOURCE_EXHAUSTED)
