@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
-from stead import _tasks
+from stead import _host, _tasks
 from stead._aio import tls
 from stead._aio.transport import Transport
 from stead._wire import Connection, unsupported
@@ -51,15 +51,6 @@ class Loop(Base):  # type: ignore[misc]
         self.transports: set[Transport] = set()
         self.is_in_executor = False
 
-    def run_until_complete(self, future: Any) -> Any:
-        try:
-            _tasks.host()
-        except RuntimeError:
-            if asyncio.iscoroutine(future):
-                future.close()
-            raise
-        return super().run_until_complete(future)
-
     def run_forever(self) -> None:
         _tasks.host()
         if self not in _tasks.loops:
@@ -93,6 +84,9 @@ class Loop(Base):  # type: ignore[misc]
         """There is no other thread that could wake the loop."""
 
     def create_task(self, coro: Any, **options: Any) -> Any:
+        if _host.current.tasks is None:
+            coro.close()
+            raise RuntimeError(_tasks.ONLY_ACTIONS)
         task = super().create_task(coro, **options)
         self._made.add(task)
         return task
@@ -144,6 +138,7 @@ class Loop(Base):  # type: ignore[misc]
             self.run_until_complete(asyncio.wait(tasks, timeout=left))
         for task in asyncio.all_tasks(self):
             self._report(f"a task has not ended {CLEAN_UP_SECONDS_MAX} s after it was cancelled ({_waits_at(task)})")
+            task._log_destroy_pending = False  # type: ignore[attr-defined]
             with suppress(Exception):
                 task.get_coro().close()
         # Such a task would be found again in each later call.

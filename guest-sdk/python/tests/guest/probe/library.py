@@ -162,6 +162,21 @@ def check_what_cannot_work():
         ssl.create_default_context().load_cert_chain("client.pem")
 
 
+def check_the_event_loop_waits_for_the_host():
+    import asyncio
+    from unittest.mock import patch
+
+    from stead import AsyncActionContext, _host
+
+    async def both(ctx):
+        return await asyncio.gather(ctx.fetch("http://a.test"), ctx.fetch("http://b.test"))
+
+    with patch.object(_host.current, "tasks") as tasks:
+        tasks.start_fetch.side_effect = [1, 2]
+        tasks.wait.side_effect = [(2, "second"), (1, "first")]
+        assert asyncio.run(both(AsyncActionContext("", "", None))) == ["first", "second"]
+
+
 def check_what_sockets_send():
     import http.client
     import socket
