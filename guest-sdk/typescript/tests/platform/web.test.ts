@@ -23,8 +23,14 @@ test("UTF-8 needs no library, and the console fills its places", () => {
   expect(entityWith(add)).toEqual({ result: "é", printed: 'ada has 5% URLSearchParams { "a" => "1" }\n', hasLibrary: false });
 }, 120_000);
 
-test("an entity that fetches is told what to use", () => {
-  expect(entityWith(`fetch("https://a.test");`)).toMatchObject({ result: { crashed: expect.stringContaining("only an action can use fetch") }, hasLibrary: true });
+test("an entity matches a URLPattern, logs the error of a listener, and is told that it cannot fetch", () => {
+  const { result, hasLibrary } = entityWith(`console.log(new URLPattern({ pathname: "/carts/:id" }).exec("https://a.test/carts/7").pathname.groups);
+const target = new EventTarget();
+target.addEventListener("a", () => { throw new Error("in a listener"); });
+target.dispatchEvent(new Event("a"));
+fetch("https://a.test");`);
+  expect(result).toEqual({ crashed: expect.stringMatching(/\{ id: "7" \}\nUncaught Error: in a listener.*only an action can use fetch/s) });
+  expect(hasLibrary).toBe(true);
 }, 120_000);
 
 test("reading a URL or headers leaves the picture of a state as it is, and changing them does not", () => {
