@@ -8,7 +8,7 @@ import { outcomeOf } from "./shown.js";
 
 const engine = await sameAsNode(new URL("./crypto-cases.js", import.meta.url));
 
-function inEngine(name: string, ...values: unknown[]): any {
+function inEngine(name: string, ...values: unknown[]): unknown {
   const outcome = engine().run("pairs", name, ...values);
   if ("thrown" in outcome) throw new Error(`${name}: ${outcome.thrown}: ${outcome.message}`);
   return outcome.value;
