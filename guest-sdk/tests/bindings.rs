@@ -1,4 +1,5 @@
-//! `wit/bindings.rs` is what `wit-bindgen` generates from `wit/function.wit`.
+//! `wit/bindings.rs` is what `wit-bindgen` generates from `wit/function.wit`, and
+//! `src/random/bindings.rs` from the file beside it.
 //!
 //! The SDK contains the generated file, so that a guest does not compile a parser and an encoder of
 //! WebAssembly.
@@ -12,12 +13,13 @@ use wit_bindgen_rust::Opts;
 /// Writes the bindings instead of comparing them.
 const WRITE: &str = "STEAD_WRITE_BINDINGS";
 
-fn generated(wit: &Path) -> String {
+fn generated(wit: &Path, world: &str) -> String {
     let mut resolve = Resolve::default();
     let (package, _) = resolve.push_path(wit).unwrap();
-    let world = resolve.select_world(&[package], Some("all-functions")).unwrap();
+    let world = resolve.select_world(&[package], Some(world)).unwrap();
     let options = Opts {
         format: true,
+        generate_all: true,
         pub_export_macro: true,
         export_macro_name: Some("__export_function".to_owned()),
         default_bindings_module: Some("stead_sdk::__private::bindings".to_owned()),
@@ -31,16 +33,25 @@ fn generated(wit: &Path) -> String {
     String::from_utf8(code.to_vec()).unwrap()
 }
 
-#[test]
-fn the_bindings_fit_the_contract() {
-    let wit = Path::new(env!("CARGO_MANIFEST_DIR")).join("wit");
+fn check(folder: &str, world: &str) {
+    let wit = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let bindings = wit.join("bindings.rs");
-    let generated = generated(&wit);
+    let generated = generated(&wit, world);
     if std::env::var_os(WRITE).is_some() {
         std::fs::write(&bindings, &generated).unwrap();
     }
     assert!(
         std::fs::read_to_string(&bindings).unwrap() == generated,
-        "wit/function.wit has changed; run {WRITE}=1 cargo test -p stead-sdk --test bindings"
+        "the WIT in {folder} has changed; run {WRITE}=1 cargo test -p stead-sdk --test bindings"
     );
+}
+
+#[test]
+fn the_bindings_fit_the_contract() {
+    check("wit", "all-functions");
+}
+
+#[test]
+fn the_bindings_of_random_bytes_fit_theirs() {
+    check("src/random", "secret-bytes");
 }
