@@ -43,8 +43,8 @@ const USUAL_DATES = [
 const USUAL_CLOCKS = [{ hour: "numeric", minute: "numeric", second: "numeric" }, { hour: "numeric", minute: "numeric" }, ...product({ hour, minute: ["2-digit"] })];
 
 export function dateRows(id: string, variant: { calendar: string; numberingSystem: string }, options: readonly string[]): Rows {
-  const formatOf = (components: Components | { hour12?: boolean }) => new Intl.DateTimeFormat(id, { ...variant, ...components, timeZone: "UTC" });
-  const cycleOf = (more: { hour12?: boolean }): string => formatOf({ hour: "numeric", ...more }).resolvedOptions().hourCycle!;
+  const formatOf = (components: Components | { hour12?: boolean }, tag = id) => new Intl.DateTimeFormat(tag, { ...variant, ...components, timeZone: "UTC" });
+  const cycleOf = (more: { hour12?: boolean }, tag = id): string => formatOf({ hour: "numeric", ...more }, tag).resolvedOptions().hourCycle!;
   const partOf = (format: Intl.DateTimeFormat, type: string, ms: number): string => format.formatToParts(ms).find((part) => part.type === type)!.value;
   const locale: DateLocale = {
     digits: digitsOf(id, variant.numberingSystem),
@@ -54,6 +54,8 @@ export function dateRows(id: string, variant: { calendar: string; numberingSyste
     hasPlainSpaces: !new Date(0).toLocaleTimeString("en-US").includes("\u202f"),
     utcNames: ZONE_STYLES.map((timeZoneName) => partOf(formatOf({ timeZoneName }), "timeZoneName", 0)),
   };
+  const cycles = product({ hourCycle: [...new Set(Object.values(locale.cycles))] });
+  for (const hour12 of [true, false]) for (const hc of HOUR_CYCLES) locale.cycles[`${hour12} ${hc}`] = cycleOf({ hour12 }, `${id}-u-hc-${hc}`);
   const rows: Rows = { locale };
   const reader = new DateReader(rows, variant.calendar, locale);
 
@@ -82,7 +84,6 @@ export function dateRows(id: string, variant: { calendar: string; numberingSyste
   }
 
   if (options.includes("formatRange")) {
-    const cycles = product({ hourCycle: [...new Set(Object.values(locale.cycles))] });
     const zones = product({ timeZoneName: optional(zoneStyles.slice(0, 1)) });
     const ranges = [...DATES.filter((date) => !date["era"]), ...STYLED, ...crossed(CLOCKS, zones), ...crossed(crossed(USUAL_DATES, USUAL_CLOCKS), cycles)];
     const pooled = poolIn(rows, "sections ");

@@ -134,7 +134,7 @@ class Numbers {
         const parts = partsOf(options);
         const symbol = parts.find(({ type }) => type === "currency")?.value ?? "";
         // Letters are kept apart from digits, and signs are not.
-        const likeness = [templateOf(parts, symbol), separatorsOf(parts), /^[\p{S}\p{Z}]/u.test(symbol), /[\p{S}\p{Z}]$/u.test(symbol)].join();
+        const likeness = [templateOf(parts, symbol), templateOf(partsOf({ ...options, currencySign: "accounting" }), symbol), separatorsOf(parts), /^[\p{S}\p{Z}]/u.test(symbol), /[\p{S}\p{Z}]$/u.test(symbol)].join();
         return [symbol, bodyOf(likeness, (name, currencySign) => this.addBody(name, { ...options, currencySign }, symbol))];
       };
       const named = money("name");

@@ -1,6 +1,6 @@
 // The tables of the smaller services.
 
-import type { Collation } from "../../platform/intl/collator.js";
+import type { Collation, Order } from "../../platform/intl/collator.js";
 import type { Names } from "../../platform/intl/display-names.js";
 import type { ListTexts } from "../../platform/intl/list-format.js";
 import type { RelativeUnit } from "../../platform/intl/relative-time-format.js";
@@ -48,9 +48,13 @@ export function listRows(id: string): Rows {
 
 export function collationRows(id: string): Rows {
   const collatorOf = (options: Intl.CollatorOptions, tag = id) => new Intl.Collator(withDefault(tag), options);
-  const usual = collatorOf({}).resolvedOptions();
-  const reported = Intl.supportedValuesOf("collation").map((co) => [co, collatorOf({}, `${id}-u-co-${co}`).resolvedOptions()] as const);
-  const collations = Object.fromEntries(reported.filter(([co, { locale }]) => locale.includes(`-co-${co}`)).map(([co, { collation }]) => [co, collation]));
+  const usualOf = (options: Intl.CollatorOptions): Order => {
+    const { collation, caseFirst, ignorePunctuation } = collatorOf(options).resolvedOptions();
+    const whenOff = collatorOf({ ...options, ignorePunctuation: false }).resolvedOptions().ignorePunctuation;
+    return { collation, isInTag: collatorOf(options).resolvedOptions().locale.includes("-co-"), caseFirst, ignoresPunctuation: [ignorePunctuation, whenOff] };
+  };
+  const known = Intl.supportedValuesOf("collation").filter((co) => collatorOf({}, `${id}-u-co-${co}`).resolvedOptions().locale.includes(`-co-${co}`));
+  const collations = Object.fromEntries(known.map((co) => [co, usualOf({ collation: co as "emoji" })]));
 
   const letters = [[0x20, 0x24f], [0x370, 0x52f], [0x900, 0x97f], [0x3041, 0x30ff], [0x4e00, 0x4e40]].flatMap(([first, last]) => codes(first!, last!));
   const texts = [...letters, ...pairsOf(codes(0x61, 0x7a))];
@@ -61,8 +65,7 @@ export function collationRows(id: string): Rows {
       return orderOf(collatorOf(same, tag)) === orderOf(collatorOf({ ...same, usage: "search" }));
     });
   const search = [id, "en", ...Object.keys(collations).map((co) => `${id}-u-co-${co}`)].find(isLikeSearch);
-  const ignoresPunctuation: [boolean, boolean] = [usual.ignorePunctuation, collatorOf({ ignorePunctuation: false }).resolvedOptions().ignorePunctuation];
-  return { locale: { caseFirst: usual.caseFirst, ignoresPunctuation, collations: { ...collations, default: usual.collation }, ...(search && { search }) } satisfies Collation };
+  return { locale: { usages: { sort: usualOf({}), search: usualOf({ usage: "search" }) }, collations, ...(search && { search }) } satisfies Collation };
 }
 
 function codes(first: number, last: number): string[] {

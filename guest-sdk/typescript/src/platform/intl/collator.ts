@@ -6,19 +6,27 @@ import { readMatcher, Requested, supportedLocalesOf } from "./locales.js";
 import { addCallableService, define } from "./namespace.js";
 import { choice, flag, identifier, type Options, optionsOf } from "./options.js";
 
-/** The row `locale` of a table `collation`. */
-export interface Collation {
+/** What an order does without options. */
+export interface Order {
+  /** As `resolvedOptions` reports it. */
+  collation: string;
+  /** Whether the reported locale has the keyword, if the option has chosen this order. */
+  isInTag: boolean;
   caseFirst: string;
   /** The values of `ignorePunctuation` that come of none, and of false. Old versions of Node.js cannot turn it off in Thai. */
   ignoresPunctuation: [boolean, boolean];
-  /** What `resolvedOptions` reports without a collation, and for each one that the locale has. */
-  collations: Record<string, string>;
+}
+
+/** The row `locale` of a table `collation`. */
+export interface Collation {
+  usages: { sort: Order; search: Order };
+  collations: Record<string, Order>;
   /** A locale whose order is that of searches in this one. The library has no rules for searches. */
   search?: string;
 }
 
 /** Those of the library. */
-const COLLATIONS = ["default", "compat", "dict", "emoji", "eor", "phonebk", "phonetic", "pinyin", "stroke", "trad", "unihan", "zhuyin"];
+const COLLATIONS = ["compat", "dict", "emoji", "eor", "phonebk", "phonetic", "pinyin", "stroke", "trad", "unihan", "zhuyin"];
 /** ICU's rules for searches treat these in a way of their own. */
 const SEARCHED_OTHERWISE = /[\u0590-\u06ff\u0e00-\u0eff\u1100-\u11ff\u1980-\u19df\u2260\u0338\u3130-\u318f\uaa80-\uaadf\uac00-\ud7ff\ufb1d-\ufdff\ufe70-\ufefc]/;
 
@@ -33,11 +41,12 @@ function collate(locales: unknown, given: unknown): [Compare, resolved: Options]
   readMatcher(options);
   const chosen = identifier(options, "collation");
   const co = requested.setting("co", chosen, usage === "sort" ? Object.keys(locale.collations) : []);
+  const usual = co ? locale.collations[co]! : locale.usages[usage];
   const numeric = requested.setting("kn", flag(options, "numeric")?.toString(), ["true", "false"]) === "true";
-  const caseFirst = requested.setting("kf", choice(options, "caseFirst", ["upper", "lower", "false"]), ["upper", "lower", "false"]) ?? locale.caseFirst;
+  const caseFirst = requested.setting("kf", choice(options, "caseFirst", ["upper", "lower", "false"]), ["upper", "lower", "false"]) ?? usual.caseFirst;
   const sensitivity = choice(options, "sensitivity", ["base", "accent", "case", "variant"]) ?? "variant";
   const ignores = flag(options, "ignorePunctuation");
-  const ignorePunctuation = ignores || locale.ignoresPunctuation[ignores === undefined ? 0 : 1];
+  const ignorePunctuation = ignores || usual.ignoresPunctuation[ignores === undefined ? 0 : 1];
   if (co && !COLLATIONS.includes(co)) throw new RangeError(`a function has no collation ${co}; leave it out`);
   if (usage === "search" && !locale.search) throw new RangeError(`a function has no collator with the usage search for ${id}; use "sort"`);
 
@@ -50,11 +59,10 @@ function collate(locales: unknown, given: unknown): [Compare, resolved: Options]
     }
     return call(settings, ...texts)[0]! - 1;
   };
-  const collation = locale.collations[co ?? "default"];
   // V8 reports these keywords even if an option overrides them.
   for (const key of ["kn", "kf"]) requested.setting(key, undefined, ["true", "false", "upper", "lower"]);
-  const tag = requested.resolved("Collator", co ? { co } : {});
-  return [compare, { locale: tag, usage, sensitivity, ignorePunctuation, collation, numeric, caseFirst }];
+  const tag = requested.resolved("Collator", co && usual.isInTag && !requested.keywords["kn"] && !requested.keywords["kf"] ? { co } : {});
+  return [compare, { locale: tag, usage, sensitivity, ignorePunctuation, collation: usual.collation, numeric, caseFirst }];
 }
 
 class Collator {

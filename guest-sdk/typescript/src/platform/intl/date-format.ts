@@ -31,7 +31,7 @@ export function dateFormat(locales: unknown, given: unknown, usual: Default): Da
 
   const hour12 = flag(options, "hour12");
   const chosenCycle = choice(options, "hourCycle", patterns.HOUR_CYCLES);
-  const byHour12 = hour12 === undefined ? undefined : locale.cycles[`${hour12}`];
+  const byHour12 = hour12 === undefined ? undefined : (locale.cycles[`${hour12} ${requested.keywords["hc"]}`] ?? locale.cycles[`${hour12}`]);
   const hourCycle = requested.setting("hc", byHour12 ?? chosenCycle, patterns.HOUR_CYCLES) ?? locale.cycles.usual;
   const zone = zoneOf(text(options, "timeZone") ?? "UTC");
   const wanted = readComponents(options, usual);
@@ -75,7 +75,7 @@ export function dateFormat(locales: unknown, given: unknown, usual: Default): Da
       if (components["fractionalSecondDigits"]) components["fractionalSecondDigits"] = fractionalDigits;
       const clock = { hourCycle: cycle, hour12: cycle && (cycle === "h11" || cycle === "h12") };
       const ordered = Object.keys({ ...DATE_COMPONENTS, ...TIME_COMPONENTS, dateStyle: 0, timeStyle: 0 }).map((name) => [name, components[name]]);
-      const tag = requested.resolved("DateTimeFormat");
+      const tag = requested.resolved("DateTimeFormat", !cycle && (byHour12 ?? chosenCycle) ? { hc: undefined } : {});
       return withoutUndefined({ locale: tag, calendar, numberingSystem, timeZone: zone.id, ...clock, ...Object.fromEntries(ordered) });
     },
     text: (ms) => textOf(fill(tokens, ms)),

@@ -47,8 +47,8 @@ export type PatternRow = [resolved: string, pattern: string];
 /** The row `locale` of a table `dates`. */
 export interface DateLocale {
   digits: string[];
-  /** Without the option `hour12`, and with it. Versions of Node.js disagree on the latter. */
-  cycles: { usual: string; true: string; false: string };
+  /** Without the option `hour12`, and by keys like `true` and `true h23` with it and the tag's cycle. Versions of Node.js disagree on those. */
+  cycles: { usual: string } & Record<string, string>;
   /** With `{D}` and `{T}` for the date and the time. */
   glues: string[];
   /** The calendar is the Julian one before October 1582. */

@@ -19,7 +19,7 @@ export interface Contained {
 export class Requested {
   readonly contained: Contained;
   private readonly base: string;
-  private readonly keywords: Record<string, string>;
+  readonly keywords: Record<string, string>;
   private readonly used: Record<string, string> = {};
 
   constructor(locales: unknown) {

@@ -54,9 +54,7 @@ function range(writer: NumberWriter, start: unknown, end: unknown): Part[] {
   const hasExponent = first.digits.some(({ type }) => type === "exponentSeparator");
   const dash = hasExponent || (!isShared && length > 0) ? writer.dash.replace(/^(?! )|(?<! )$/g, " ") : writer.dash;
   const [left, right] = [first, last].map(({ affixes, digits }) => (isShared ? digits : around(affixes, digits)));
-  const side = (source: string, parts: Part[]): Part[] =>
-    parts.map((part, at) => ((at === 0 || at === parts.length - 1) && /^[\s\p{Cf}]+$/u.test(part.value) ? part : { ...part, source }));
-  const both = [...side("startRange", left!), { type: "literal", value: dash }, ...side("endRange", right!)];
+  const both = [...from("startRange", left!), { type: "literal", value: dash }, ...from("endRange", right!)];
   const category = table("stead:intl/plurals", writer.id)!<string>(`${first.category} ${last.category}`) ?? "other";
   return merged(from("shared", writer.named(isShared ? around(first.affixes, both) : both, category)));
 }

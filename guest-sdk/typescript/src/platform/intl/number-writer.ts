@@ -44,11 +44,13 @@ export function numberWriter(locales: unknown, given: unknown): NumberWriter {
   const compactDisplay = choice(options, "compactDisplay", ["short", "long"]) ?? "short";
   const useGrouping = readGrouping(options, isCompact ? "min2" : "auto");
   if (isCompact) needOption("compact");
+  if (notation !== "standard" && rounding.roundingIncrement !== 1) throw new RangeError(`a function has no roundingIncrement in the notation ${notation}; leave it out`);
 
   const body = rows<Body>(`body ${style.body}`)!;
   const compact = isCompact ? rows<Compact>(`${compactDisplay} ${style.body}`)! : undefined;
   const [pluralOf] = data.plurals[requested.contained.id]!;
-  const leastGrouped = body.sizes[0] + (useGrouping === "auto" ? locale.grouping : useGrouping === "min2" ? 2 : useGrouping ? 1 : Infinity);
+  const usualGrouping = Math.max(locale.grouping, isCompact || useGrouping === "min2" ? 2 : 1);
+  const leastGrouped = body.sizes[0] + (useGrouping === "always" ? 1 : useGrouping ? usualGrouping : Infinity);
   const signs: Signs[] = [];
   const compactAt = (magnitude: number) => compact![Math.max(0, Math.min(magnitude, compact!.length - 1))]!;
 
@@ -85,6 +87,7 @@ export function numberWriter(locales: unknown, given: unknown): NumberWriter {
 
   function write(value: Decimal): Written {
     const [rounded, shift] = scaled(shifted(value, style.shift));
+    if (shift < 0 && Object.keys(style.names ?? {}).length > 1) throw new RangeError("a function cannot choose the plural of a name after a negative exponent; use a symbol");
     const isZero = rounded.units === 0n && rounded.special !== "infinity";
     const hasSign = signDisplay !== "never" && !(isZero && (signDisplay === "exceptZero" || signDisplay === "negative"));
     const sign = !hasSign ? 0 : rounded.isNegative ? 1 : signDisplay === "always" || signDisplay === "exceptZero" ? 2 : 0;

@@ -13,13 +13,13 @@ export function joined(parts: readonly Part[]): string {
   return text;
 }
 
-/** Makes one literal of those that follow each other. */
+/** Makes one literal of those that follow each other. If their sources differ, it is shared. */
 export function merged(parts: readonly Part[]): Part[] {
   const result: Part[] = [];
   for (const part of parts) {
     const last = result.at(-1);
-    if (last?.type === "literal" && part.type === "literal" && last.source === part.source) last.value += part.value;
-    else result.push({ ...part });
+    if (last?.type !== "literal" || part.type !== "literal") result.push({ ...part });
+    else Object.assign(last, { value: last.value + part.value }, last.source === part.source ? {} : { source: "shared" });
   }
   return result;
 }

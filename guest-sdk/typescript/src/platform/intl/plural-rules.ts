@@ -1,7 +1,7 @@
 // `Intl.PluralRules`
 
 import { data, table, type Table } from "./data.js";
-import { decimalOf, digitOptions, plainOf, readRounding, round, type Rounding } from "./decimal.js";
+import { decimalOf, digitOptions, magnitudeOf, plainOf, readRounding, round, type Rounding } from "./decimal.js";
 import { readMatcher, Requested, supportedLocalesOf } from "./locales.js";
 import { addService, define } from "./namespace.js";
 import { choice, type Options, optionsOf, withoutUndefined } from "./options.js";
@@ -27,6 +27,7 @@ class PluralRules {
 
   select(value: unknown): string {
     const number = decimalOf(+(value as number));
+    if (!number.special && magnitudeOf(number) >= 18) throw new RangeError("a function has no plural for a number of more than 18 digits");
     const rule = data.plurals[this.#requested.contained.id]![this.#type === "ordinal" ? 1 : 0];
     return number.special ? "other" : rule(plainOf(round(number, this.#rounding)), 0);
   }

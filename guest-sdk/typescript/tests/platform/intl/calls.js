@@ -39,9 +39,9 @@ const CALLS = {
     // Later versions of Node.js report the rounding of plural rules too.
     const entries = Object.entries(new SERVICES[service](locale, options).resolvedOptions());
     const isNew = (name) => service === "PluralRules" && /^(rounding|trailing|notation)/.test(name);
-    // V8 takes the letters of a word in a pattern, such as "um", for components, and loses the priority beside this option.
+    // V8 takes the letters of a word in a pattern, such as "um", for components, and may lose trailingZeroDisplay and the priority beside it.
     const isMisreported = (name) =>
-      (/^(year|month|day|minute|second|weekday|dayPeriod|timeZoneName|era)$/.test(name) && !options[name] && options.hour) || (name === "roundingPriority" && options.trailingZeroDisplay);
+      (/^(year|month|day|minute|second|weekday|dayPeriod|timeZoneName|era)$/.test(name) && !options[name] && options.hour) || (/^(roundingPriority|trailingZeroDisplay)$/.test(name) && options.trailingZeroDisplay);
     return entries.filter(([name]) => !isNew(name) && !isMisreported(name)).sort();
   },
 };
