@@ -164,6 +164,16 @@ impl<E: 'static> Context<E> {
         self.claims("sub").next()
     }
 
+    /// A setting of the live revision, from stead.project.toml or `stead deploy --setting`. A later deploy may
+    /// change it, so put it into an event if the state needs it.
+    ///
+    /// # Errors
+    ///
+    /// INTERNAL if there is no such setting. Return it with `?`.
+    pub fn setting(&self, name: &str) -> Result<String, Rejection> {
+        self.metadata().setting(name)
+    }
+
     /// The values of a claim in the caller's token. A list has several; fields inside are named with dots, like
     /// `realm_access.roles`.
     pub fn claims(&self, name: &str) -> impl Iterator<Item = &str> {

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use prost::Message;
 
 use super::fakes::{Fakes, target};
-use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
+use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
 use crate::action::{Action, Requests, Responses};
 use crate::call::{Call, UntypedCall};
 use crate::context::{Context, Invocation, NO_TIMERS, Outcome, Reply};
@@ -72,7 +72,13 @@ impl<A: Action> ActionScenario<A> {
     /// The metadata of the next calls; the default is none. An event has its CloudEvents
     /// attributes: `[("ce-subject", "ada"), ("ce-sequence", "1")]`.
     pub fn with_metadata<const N: usize>(mut self, entries: [(&str, &str); N]) -> Self {
-        self.invocation.metadata = metadata_of(entries);
+        self.invocation.metadata = metadata_of(entries, &self.invocation);
+        self
+    }
+
+    /// Gives the next calls a setting.
+    pub fn with_setting(mut self, name: &str, value: &str) -> Self {
+        set_setting(&mut self.invocation, name, value);
         self
     }
 

@@ -12,6 +12,7 @@ import type { Init, MessageType, Typed } from "./protobuf/types.js";
 import { Random } from "./random.js";
 import { Code, Rejection } from "./rejection.js";
 import { Forward, NOTHING, type Nothing } from "./reply.js";
+import { settingOf } from "./setting.js";
 
 /** A command keeps so many of the copies of a value's state, to see whether it has changed them in vain. */
 const COPIES_MAX = 8;
@@ -57,6 +58,14 @@ export abstract class CommandContext {
    */
   get caller(): string | undefined {
     return this.claims("sub")[0];
+  }
+
+  /**
+   * A setting of the live revision, from stead.project.toml or `stead deploy --setting`. Rejects the call with INTERNAL if
+   * there is none. A later deploy may change it, so put it into an event if the state needs it.
+   */
+  setting(name: string): string {
+    return settingOf(this.command_.metadata, name);
   }
 
   /** The values of a claim in the caller's token. Fields inside are named with dots, like `realm_access.roles`. */

@@ -97,6 +97,11 @@ class AnyContext:
         function calls by an effect or a call of its own. A forward keeps the caller."""
         return next(iter(self.claims("sub")), None)
 
+    def setting(self, name: str) -> str:
+        """A setting of the live revision, from stead.project.toml or `stead deploy --setting`. Rejects the call with
+        INTERNAL if there is none. A later deploy may change it, so put it into an event if the state needs it."""
+        return self.metadata._setting(name)
+
     def claims(self, name: str) -> list[str]:
         """The values of a claim in the caller's token. Fields inside are named with dots, like `realm_access.roles`."""
         return self.metadata.all(CLAIM + name)

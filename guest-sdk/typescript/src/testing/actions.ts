@@ -53,6 +53,12 @@ export class ActionScenario<C extends Class> {
     return this;
   }
 
+  /** Gives the next calls a setting. */
+  withSetting(name: string, value: string): this {
+    this.invocation.settings.set(name, value);
+    return this;
+  }
+
   /** The metadata of the next calls; the default is none. An event has its CloudEvents attributes: `{ "ce-subject": "ada" }`. */
   withMetadata(metadata: Record<string, string>): this {
     this.invocation.metadata = metadata;

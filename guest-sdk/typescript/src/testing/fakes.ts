@@ -2,6 +2,7 @@
 
 import { utf8 } from "#codec";
 import { installAmbientWith } from "../ambient.js";
+import { SETTING } from "../call.js";
 import type { Answer, Effect, HttpAnswer, HttpRequest, Target } from "../contract.js";
 import { type Host, useHost } from "../host.js";
 import type { Loop } from "../loop.js";
@@ -185,9 +186,11 @@ export class Invocation {
   hasTime = false;
   seed = 0n;
   metadata: Record<string, string> = {};
+  readonly settings = new Map<string, string>();
 
   command(method: string, payload: Uint8Array) {
     const metadata = Object.entries(this.metadata).map(([name, value]) => ({ name, value }));
+    for (const [name, value] of this.settings) metadata.push({ name: SETTING + name, value });
     return { method, payload, metadata, id: `test-${++commands}`, nowMs: BigInt(this.nowMs), seed: this.seed };
   }
 }
