@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use prost::Message;
 
+use crate::rejection::{Code, Rejection};
+
 /// Metadata for the host: how long one try of an effect may take. From the host: how long the caller
 /// waits.
 pub(crate) const TIMEOUT_MS: &str = "stead-timeout-ms";
@@ -16,6 +18,8 @@ pub(crate) const IDEMPOTENCY_KEY: &str = "stead-idempotency-key";
 pub(crate) const RESULT_TO: &str = "stead-result-to";
 /// Metadata from the host: a claim of the caller's token.
 pub(crate) const CLAIM: &str = "stead-claim-";
+/// Metadata from the host: a setting of the module.
+pub(crate) const SETTING: &str = "stead-setting-";
 /// Metadata from the host: which turn of a streamed command this is.
 pub(crate) const STREAM_TURN: &str = "stead-stream-turn";
 /// Metadata from the host: the name of the timer whose command this is.
@@ -124,6 +128,19 @@ impl Metadata {
     /// The first value under this name, in upper or lower case.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.iter().find(|entry| entry.0.eq_ignore_ascii_case(name)).map(|entry| entry.1)
+    }
+
+    pub(crate) fn setting(&self, name: &str) -> Result<String, Rejection> {
+        let settings =
+            || self.iter().filter_map(|(key, value)| Some((key.strip_prefix(SETTING)?, value)));
+        if let Some((_, value)) = settings().find(|(key, _)| *key == name) {
+            return Ok(value.to_owned());
+        }
+        let has = settings().map(|(key, _)| key).collect::<Vec<_>>().join(", ");
+        let has = if has.is_empty() { "none" } else { &has };
+        let advice = "Write it into stead.project.toml, and deploy again";
+        let sentence = format!("there is no setting {name}; the module has {has}. {advice}");
+        Err(Rejection::new(Code::Internal, sentence))
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {

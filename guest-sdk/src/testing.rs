@@ -17,6 +17,8 @@
 //!
 //! [`Scenario`] is for event-sourced entities, [`ValueScenario`] for value entities,
 //! [`ReplicatedScenario`] for replicated ones, [`ActionScenario`] for actions, [`WorkflowScenario`] for workflows, and [`fold_view`] for views.
+//!
+//! [`TestHost`] runs the real component instead.
 
 mod action;
 mod event_sourced;
@@ -24,6 +26,7 @@ mod expected;
 mod fakes;
 mod replicated;
 mod schedule;
+mod test_host;
 mod text_file;
 mod value;
 mod view;
@@ -33,7 +36,7 @@ use std::fmt::Debug;
 
 use prost::Message;
 
-use crate::call::{Call, Metadata};
+use crate::call::{Call, Metadata, SETTING};
 use crate::context::Invocation;
 use crate::host::{self, AddedMetadata};
 use crate::message::decode;
@@ -44,6 +47,7 @@ pub use action::ActionScenario;
 pub use event_sourced::Scenario;
 pub use expected::{ExpectedEffect, ExpectedTimer, effect, effect_sync, no_timer, timer};
 pub use replicated::ReplicatedScenario;
+pub use test_host::{Replies, StreamedCall, TestCaller, TestHost, TestHostBuilder};
 pub use value::ValueScenario;
 pub use view::fold_view;
 pub use workflow::WorkflowScenario;
@@ -182,9 +186,19 @@ fn invocation_of(entity_id: &str) -> Invocation {
     Invocation { entity_id: entity_id.into(), command_id: "test".into(), ..Invocation::default() }
 }
 
-fn metadata_of<const N: usize>(entries: [(&str, &str); N]) -> Metadata {
-    let entries = entries.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    Metadata::new(entries.into())
+/// These entries, and the settings that the scenario has.
+fn metadata_of<const N: usize>(entries: [(&str, &str); N], before: &Invocation) -> Metadata {
+    let settings = before.metadata.iter().filter(|(name, _)| name.starts_with(SETTING));
+    let entries = entries.into_iter().chain(settings);
+    Metadata::new(entries.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+}
+
+fn set_setting(invocation: &mut Invocation, name: &str, value: &str) {
+    let key = format!("{SETTING}{name}");
+    let others = invocation.metadata.iter().filter(|(other, _)| *other != key);
+    let entries = others.chain([(key.as_str(), value)]);
+    invocation.metadata =
+        Metadata::new(entries.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
 }
 
 fn reencoded<M: Message + Default>(what: &str, message: &M) -> M {

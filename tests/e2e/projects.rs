@@ -49,6 +49,7 @@ async fn a_new_rust_project_passes_its_tests_and_can_be_deployed() {
     std::fs::rename(first, &dir).expect("the project is moved");
     let mut test = Command::new("cargo");
     test.arg("test").env("CARGO_TARGET_DIR", target_dir()).current_dir(&dir);
+    test.env("STEAD_BINARY", files::binary()).env("STEAD_CACHE", files::cache());
     run(&mut test).await.ok();
 
     let host = Host::start().await;
@@ -58,6 +59,25 @@ async fn a_new_rust_project_passes_its_tests_and_can_be_deployed() {
     let tea = json!({"item": "tea", "quantity": 2});
     host.services.post("/tea-bar/ada/items", &tea).await.ok();
     assert_eq!(host.services.get("/tea-bar/ada").await.ok(), json!({"items": {"tea": 2}}));
+}
+
+async fn dev_follows_the_settings_of_the_project(dev: &mut Dev, dir: &Path) {
+    let reject = r#"if item == "?" { reject!(NotFound, "{}", ctx.setting("SHOP_NAME")?); }"#;
+    replace(&dir.join("src/lib.rs"), "= command;", &format!("= command; {reject}"));
+    let ask = async |dev: &mut Dev| {
+        dev.client().await.post("/tea-shop/ada/items", &json!({"item": "?"})).await
+    };
+    assert!(ask(dev).await.refused(500, "internal").contains("there is no setting SHOP_NAME"));
+    let save = |text: &str| {
+        std::fs::write(dir.join(".draft"), text).expect("a draft");
+        std::fs::rename(dir.join(".draft"), dir.join("stead.project.toml")).expect("the file");
+    };
+    save("[stages.dev]\nsetings.SHOP_NAME = 'Tea'");
+    dev.says("did you mean settings?").await;
+    save("[stages.dev]\nsettings.SHOP_NAME = 'Tea for two'");
+    assert_eq!(ask(dev).await.refused(404, "not_found"), "Tea for two");
+    save("");
+    assert!(ask(dev).await.refused(500, "internal").contains("the module has none"));
 }
 
 #[tokio::test]
@@ -80,6 +100,7 @@ async fn dev_serves_a_project_and_its_changes() {
     assert!(dev.says("TeaShop/Add").await.contains("invalid_argument: name an item"));
 
     let first = std::fs::read(&source).expect("the source");
+    dev_follows_the_settings_of_the_project(&mut dev, &dir).await;
     replace(&source, "quantity == 0", "quantity == oops");
     dev.says("the code from before still serves").await;
     client.get("/tea-shop/ada").await.ok();

@@ -1,3 +1,5 @@
+mod host;
+
 use std::time::Duration;
 
 use stead_sdk::testing::{

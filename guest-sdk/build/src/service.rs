@@ -207,7 +207,7 @@ fn arm(method: &Method) -> String {
     )
 }
 
-/// The client of the service, wherever it is deployed. It has no methods that stream.
+/// The client of the service, wherever it is deployed. Only tests can call its methods that stream.
 fn client(service: &Service, full_name: &str, name: &str, buf: &mut String) {
     let mut methods = String::new();
     let unary = |method: &&Method| !method.client_streaming && !method.server_streaming;
@@ -218,6 +218,22 @@ fn client(service: &Service, full_name: &str, name: &str, buf: &mut String) {
             methods,
             r#"    pub fn {name}(request: {input_type}) -> ::stead_sdk::Call<{output_type}> {{
         ::stead_sdk::Call::new({full_name:?}, {proto_name:?}, &request)
+    }}
+"#
+        );
+    }
+    for method in service.methods.iter().filter(|method| !unary(method)) {
+        let Method { name, proto_name, input_type, output_type, .. } = method;
+        let (parameter, requests) = match method.client_streaming {
+            true => (format!("requests: ::std::vec::Vec<{input_type}>"), "requests"),
+            false => (format!("request: {input_type}"), "[request]"),
+        };
+        methods.push_str(&docs(&method.comments, "    "));
+        let _ = write!(
+            methods,
+            r#"    #[cfg(not(target_arch = "wasm32"))]
+    pub fn {name}({parameter}) -> ::stead_sdk::testing::StreamedCall<{output_type}> {{
+        ::stead_sdk::testing::StreamedCall::new({full_name:?}, {proto_name:?}, {requests})
     }}
 "#
         );

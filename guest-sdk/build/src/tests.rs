@@ -121,7 +121,8 @@ fn a_streaming_method_takes_and_gives_streams() {
     let wanted = "requests: ::stead_sdk::Requests<Add>, responses: ::stead_sdk::Responses<Add>) \
                   -> ::core::result::Result<(), ::stead_sdk::Rejection>;";
     assert!(code.contains(wanted), "{code}");
-    assert!(!code.contains("pub fn add_item"), "what streams has no call: {code}");
+    assert!(!code.contains("::stead_sdk::Call<Add>"), "only a test can call what streams: {code}");
+    assert!(code.contains("::stead_sdk::testing::StreamedCall<Add>"), "{code}");
 }
 
 #[test]

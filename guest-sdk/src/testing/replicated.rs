@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use prost::Message;
 
-use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
+use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
 use crate::context::{Context, Invocation};
 use crate::instance::replicated::within_limits;
 use crate::outcome::{Handled, StateChange};
@@ -47,7 +47,13 @@ impl<E: Replicated> ReplicatedScenario<E> {
 
     /// The metadata of the next commands; the default is none.
     pub fn with_metadata<const N: usize>(mut self, entries: [(&str, &str); N]) -> Self {
-        self.invocation.metadata = metadata_of(entries);
+        self.invocation.metadata = metadata_of(entries, &self.invocation);
+        self
+    }
+
+    /// Gives the next commands a setting.
+    pub fn with_setting(mut self, name: &str, value: &str) -> Self {
+        set_setting(&mut self.invocation, name, value);
         self
     }
 

@@ -75,7 +75,7 @@ impl Schedule {
         if let Some(every) = timer.every_ms {
             self.timers.push((invocation.now_ms + every, name.clone(), timer.clone()));
         }
-        let metadata = metadata_of([(TIMER, &name)]);
+        let metadata = metadata_of([(TIMER, &name)], invocation);
         self.fired.push(name);
         Some((Invocation { metadata, ..invocation.clone() }, timer))
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use prost::Message;
 
 use super::schedule::{self, Schedule, Timed};
-use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply};
+use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
 use crate::context::{Context, Invocation, Outcome};
 use crate::instance::value::changed;
 use crate::message::EncodedMessage;
@@ -49,7 +49,13 @@ impl<V: Value> ValueScenario<V> {
 
     /// The metadata of the next commands; the default is none.
     pub fn with_metadata<const N: usize>(mut self, entries: [(&str, &str); N]) -> Self {
-        self.invocation.metadata = metadata_of(entries);
+        self.invocation.metadata = metadata_of(entries, &self.invocation);
+        self
+    }
+
+    /// Gives the next commands a setting.
+    pub fn with_setting(mut self, name: &str, value: &str) -> Self {
+        set_setting(&mut self.invocation, name, value);
         self
     }
 

@@ -9,6 +9,8 @@ export const IDEMPOTENCY_KEY = "stead-idempotency-key";
 export const RESULT_TO = "stead-result-to";
 /** Metadata from the host: a claim of the caller's token. */
 export const CLAIM = "stead-claim-";
+/** Metadata from the host: a setting of the module. */
+export const SETTING = "stead-setting-";
 /** Metadata from the host: which turn of a streamed command this is. */
 export const STREAM_TURN = "stead-stream-turn";
 /** Metadata from the host: the name of the timer whose command this is. */

@@ -9,6 +9,7 @@ from typing import Generic, TypeVar, cast
 
 from stead._contract import Entry, Target
 from stead.message import Message, decode, encode
+from stead.rejection import Code, Rejected
 
 R = TypeVar("R")
 
@@ -19,6 +20,7 @@ TIMEOUT_MS = "stead-timeout-ms"
 IDEMPOTENCY_KEY = "stead-idempotency-key"
 RESULT_TO = "stead-result-to"
 CLAIM = "stead-claim-"
+SETTING = "stead-setting-"
 TIMER = "stead-timer"
 #: Metadata from the host: which turn of a streamed command this is.
 STREAM_TURN = "stead-stream-turn"
@@ -94,6 +96,14 @@ class Metadata:
 
     def all(self, name: str) -> list[str]:
         return [entry.value for entry in self._entries if entry.name == name]
+
+    def _setting(self, name: str) -> str:
+        value = self.get(SETTING + name)
+        if value is None:
+            has = ", ".join(key.removeprefix(SETTING) for key, _ in self if key.startswith(SETTING)) or "none"
+            advice = "Write it into stead.project.toml, and deploy again"
+            raise Rejected(Code.INTERNAL, f"there is no setting {name}; the module has {has}. {advice}")
+        return value
 
     def __getitem__(self, name: str) -> str:
         value = self.get(name)

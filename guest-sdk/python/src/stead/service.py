@@ -24,6 +24,7 @@ class Rpc:
     #: In a workflow's service: `start`, `signal`, `query` or `cancel`.
     role: str
     attribute: str = ""
+    service: str = ""
 
 
 def rpc(
@@ -58,5 +59,5 @@ class Service:
         for attribute, function in vars(cls).items():
             declared = getattr(function, "__rpc__", None)
             if declared is not None:
-                declared.attribute = attribute
+                declared.attribute, declared.service = attribute, name
                 cls.__rpcs__[declared.name] = declared

@@ -59,6 +59,12 @@ export abstract class EntityScenario<C extends Class> {
     return this;
   }
 
+  /** Gives the next commands a setting. */
+  withSetting(name: string, value: string): this {
+    this.invocation.settings.set(name, value);
+    return this;
+  }
+
   /** The metadata of the next commands; the default is none. */
   withMetadata(metadata: Record<string, string>): this {
     this.invocation.metadata = metadata;

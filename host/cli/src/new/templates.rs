@@ -18,6 +18,7 @@ const RUST: Files = template!("rust":
     "build.rs" from "build.rs",
     "proto/my_sample.proto" from "../proto/my_sample.proto",
     "proto/my_sample_stored.proto" from "../proto/my_sample_stored.proto",
+    "stead.project.toml" from "../stead.project.toml",
     "src/lib.rs" from "src/lib.rs",
     "src/tests.rs" from "src/tests.rs",
 );
@@ -29,6 +30,7 @@ const TYPESCRIPT: Files = template!("typescript":
     "package.json" from "_package.json",
     "proto/my_sample.proto" from "../proto/my_sample.proto",
     "proto/my_sample_stored.proto" from "../proto/my_sample_stored.proto",
+    "stead.project.toml" from "../stead.project.toml",
     "src/index.ts" from "src/index.ts",
     "tests/my-sample.test.ts" from "tests/my-sample.test.ts",
     "tsconfig.json" from "_tsconfig.json",
@@ -39,6 +41,7 @@ const PYTHON: Files = template!("python":
     "README.md" from "README.md",
     "proto/my_sample.proto" from "../proto/my_sample.proto",
     "proto/my_sample_stored.proto" from "../proto/my_sample_stored.proto",
+    "stead.project.toml" from "../stead.project.toml",
     "pyproject.toml" from "_pyproject.toml",
     "src/my_sample/__init__.py" from "src/my_sample/__init__.py",
     "tests/conftest.py" from "tests/conftest.py",

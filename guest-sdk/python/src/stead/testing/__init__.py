@@ -12,6 +12,7 @@ events, effects and replies.
         )
 
 `fixtures(Cart, "tests/fixtures")` folds the journals of a host, which `stead fixtures SERVICE --out DIR` exports.
+`start_host()` runs the real component instead.
 
 Every scenario also checks what the host relies on: messages survive their encoding, a rejected command changes nothing, and a
 replay gives the state of the live entity.
@@ -29,6 +30,7 @@ from stead.testing.entities import EntityScenario
 from stead.testing.expected import effect, no_timer, timer
 from stead.testing.fixtures import fixtures
 from stead.testing.replicated import ReplicatedScenario
+from stead.testing.started_host import StartedHost, start_host
 from stead.testing.then import Then
 from stead.testing.values import ValueScenario
 from stead.testing.views import fold_view
@@ -40,6 +42,7 @@ __all__ = [
     "ActionScenario",
     "EntityScenario",
     "ReplicatedScenario",
+    "StartedHost",
     "Then",
     "ValueScenario",
     "WorkflowScenario",
@@ -48,6 +51,7 @@ __all__ = [
     "fold_view",
     "no_timer",
     "scenario",
+    "start_host",
     "timer",
 ]
 

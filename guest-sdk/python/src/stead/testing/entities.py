@@ -9,7 +9,7 @@ from typing import Any, Generic, Self, TypeVar
 from stead._ambient import Ambient, seed_of
 from stead._contract import NO_ANSWER, UNCHANGED, Answer, Command, Encoded, Entry, Outcome
 from stead._picture import fields
-from stead.call import TIMER, Duration, whole_ms
+from stead.call import SETTING, TIMER, Duration, whole_ms
 from stead.entity import EventSourced, EventSourcedInstance, snapshots_of
 from stead.function import Method, encoded
 from stead.message import Message, encode
@@ -36,6 +36,7 @@ class Scenario:
         self._has_time = False
         self._seed = 0
         self._metadata: list[Entry] = []
+        self._settings: dict[str, str] = {}
 
     def at_ms(self, now_ms: int) -> Self:
         """The time of the next commands, in milliseconds since 1970; the default is 0."""
@@ -47,6 +48,11 @@ class Scenario:
         self._seed = seed
         return self
 
+    def with_setting(self, name: str, value: str) -> Self:
+        """Gives the next commands a setting."""
+        self._settings[name] = value
+        return self
+
     def with_metadata(self, metadata: dict[str, str]) -> Self:
         """The metadata of the next commands; the default is none. An event has its CloudEvents attributes, such as
         `ce-subject`."""
@@ -55,7 +61,8 @@ class Scenario:
 
     def _command(self, method: str, request: Message | None) -> Command:
         payload = b"" if request is None else encode(request)
-        return Command(method, payload, self._metadata, "test", self._now_ms, self._seed)
+        settings = [Entry(SETTING + name, value) for name, value in self._settings.items()]
+        return Command(method, payload, self._metadata + settings, "test", self._now_ms, self._seed)
 
     def _run(
         self, host: FakeHost, handle: Callable[[Command], Outcome], method: Method, request: Any

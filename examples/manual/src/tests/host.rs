@@ -1,0 +1,51 @@
+//! The ticket shop as a component, on hosts of its own.
+
+use std::time::Duration;
+
+use stead_sdk::Code;
+use stead_sdk::testing::TestHost;
+
+use crate::api::*;
+
+/// The tests of this repository have built the module already.
+fn start() -> TestHost {
+    match std::env::var("STEAD_TEST_GUESTS") {
+        Ok(guests) => TestHost::builder().module(format!("{guests}/manual.wasm")).start(),
+        Err(_) => TestHost::start(),
+    }
+}
+
+#[test]
+fn a_booking_that_is_not_paid_gives_its_seats_back() {
+    let host = start();
+    let (booking, show, customer) = ("b".into(), "hamlet".into(), "ada".into());
+    // sample: host
+    let seats = || host.call(ShowsClient::get_seats(ShowId { show: "hamlet".into() }));
+    host.call(BookingsClient::place(Order { booking, show, customer, seats: 2 })).unwrap();
+    host.advance(Duration::from_secs(899));
+    assert_eq!(seats(), Ok(Seats { free: 98 }));
+    host.advance(Duration::from_secs(1));
+    assert_eq!(seats(), Ok(Seats { free: 100 }));
+    // sample: end
+}
+
+#[test]
+fn calls_have_claims_and_streams() {
+    let host = start();
+    let grant = || WalletsClient::grant(Points { customer: "ada".into(), points: 1 });
+    assert_eq!(host.call(grant()).unwrap_err().code, Code::Unauthenticated);
+    host.caller([("roles", "guest"), ("roles", "staff")]).call(grant()).unwrap();
+
+    let mut seats = host.stream(ShowsClient::watch_seats(ShowId { show: "lear".into() }));
+    assert_eq!(seats.next(), Some(Ok(Seats { free: 100 })));
+    let reserve = |seats| Reserve {
+        show: "lear".into(),
+        customer: "ada".into(),
+        seats,
+        ..Reserve::default()
+    };
+    let mut replies = host.stream(BoxOfficeClient::reserve_all(vec![reserve(10), reserve(91)]));
+    assert_eq!([replies.next(), seats.next()], [(); 2].map(|()| Some(Ok(Seats { free: 90 }))));
+    assert_eq!(replies.next().unwrap().unwrap_err().message, "sold out");
+    assert_eq!(replies.next(), None);
+}
