@@ -211,3 +211,24 @@ fn reencoded_reply<R: Message + Default>(answer: Answer<R>) -> Answer<R> {
         other => other,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_outlast_other_metadata_and_a_misspelt_one_is_named() {
+        let mut invocation = invocation_of("a");
+        for (name, value) in [("URL", "old"), ("EMPTY", ""), ("URL", "new")] {
+            set_setting(&mut invocation, name, value);
+        }
+        let metadata = metadata_of([("a", "1")], &invocation);
+        assert_eq!(metadata.setting("URL").as_deref(), Ok("new"));
+        assert_eq!(metadata.setting("EMPTY").as_deref(), Ok(""));
+        let refused = metadata.setting("url").unwrap_err().message;
+        assert!(
+            refused.starts_with("there is no setting url; the module has EMPTY, URL."),
+            "{refused}"
+        );
+    }
+}

@@ -31,6 +31,10 @@ mod reference;
 
 mod secrets;
 
+mod stages;
+
+mod test_hosts;
+
 mod traces;
 
 mod feed;
