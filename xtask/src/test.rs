@@ -170,6 +170,7 @@ pub fn build() -> Command {
 /// Tells tests and benchmarks where to find what was built for them.
 pub fn with_parts<'a>(test: &'a mut Command, stead: &Path) -> &'a mut Command {
     test.env("STEAD_TEST_BINARY", stead)
+        .env("STEAD_BINARY", stead)
         .env("STEAD_TEST_GUESTS", guests::dir())
         .env("STEAD_TEST_CLIENTS", clients::dir())
         .env("STEAD_TEST_PACKAGES", dist::dir())

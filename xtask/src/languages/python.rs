@@ -46,6 +46,10 @@ pub fn interpreter() -> Command {
 fn tool(name: &str, arguments: &[&str], dir: &Path) -> anyhow::Result<()> {
     let mut command = Command::new(environment().join("bin").join(name));
     prepare(command.args(arguments).current_dir(dir));
+    // The tests of examples start a host.
+    command.env("STEAD_BINARY", crate::cargo::host_binary("debug"));
+    command.env("STEAD_TEST_GUESTS", crate::guests::dir());
+    command.env("STEAD_CACHE", tools::target_dir().join("test-compiled"));
     tools::run(&mut command)
 }
 
