@@ -212,10 +212,6 @@ pub const STORE_PRUNE_AT_ONCE_MAX: usize = 256;
 
 // WebAssembly: modules and their compilation.
 pub const MODULE_BYTES_MAX: usize = 256 * MIB;
-/// A module without its image, which is what the validator and the compiler get.
-pub const MODULE_CODE_BYTES_MAX: usize = 32 * MIB;
-/// Modules that are being read from the store. One with more than that counts until it is loaded.
-pub const MODULES_READ_AT_ONCE_MAX: usize = 2;
 /// The interpreter of a scripting language takes a minute of processor time. On a busy machine, that
 /// may take much longer.
 pub const COMPILE_CPU_SECONDS_MAX: u64 = 300;

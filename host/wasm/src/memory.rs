@@ -30,12 +30,12 @@ pub struct MemoryLimiter {
     pub denied: bool,
     /// Why the host had no room for a growth during this call.
     pub no_room: Option<String>,
-    copies: Option<Box<Copies>>,
+    copies: Option<Box<CopiedPages>>,
 }
 
 /// The pages of its image that an instance has written to. The kernel copies them unasked, so they are counted
 /// afterwards. That takes time, but so does writing: a count is due when the guest has run for long enough.
-struct Copies {
+struct CopiedPages {
     image: Arc<Image>,
     memories: Vec<Arc<Extent>>,
     bytes: usize,
@@ -43,7 +43,7 @@ struct Copies {
     due_in: Duration,
 }
 
-impl Copies {
+impl CopiedPages {
     /// False if it is not due.
     fn count(&mut self) -> bool {
         let now = clock::now();
@@ -81,7 +81,7 @@ impl MemoryLimiter {
     pub(crate) fn begin_with(&mut self, image: Option<&Arc<Image>>) {
         self.copies = image.cloned().map(|image| {
             let (running_since, due_in) = (clock::now(), Duration::ZERO);
-            Box::new(Copies { image, memories: Vec::new(), bytes: 0, running_since, due_in })
+            Box::new(CopiedPages { image, memories: Vec::new(), bytes: 0, running_since, due_in })
         });
     }
 

@@ -12,6 +12,10 @@ pub const GUEST_FOOTPRINT_INCLUDED_BYTES: usize = 4 * KIB;
 /// An instance that holds more handles than this, beside one for each entity, counts as if it held
 /// as many as it may.
 pub const GUEST_HANDLES_FEW: usize = 64;
+/// A module without its image, which is what the validator and the compiler get.
+pub const MODULE_CODE_BYTES_MAX: usize = 32 * MIB;
+/// Modules that are being read from the store. One with more than that counts until it is loaded.
+pub const MODULES_READ_AT_ONCE_MAX: usize = 2;
 /// Initial data of a memory from this size on is an image, whose pages all instances share.
 pub const IMAGE_BYTES_MIN: usize = 4 * MIB;
 /// An image with the gaps in its data, by itself and as a multiple of that data.
