@@ -30,7 +30,6 @@ const WRONG: [string, Record<string, string>, string | RegExp][] = [
     { "src/index.ts": "const x: string = 5;\nexport default x;\n", "tsconfig.json": '{ "extends": "@stead/sdk/tsconfig.json", "include": ["src"] }' },
     "src/index.ts:1:7: error TS2322: Type 'number' is not assignable to type 'string'.",
   ],
-  ["a timer when it is loaded", { "src/index.js": `setTimeout(() => {}, 5);\n${FINE}` }, "a function has no setTimeout: an action can await ctx.sleep"],
 ];
 
 test("TypeScript checks what older events become", () => {

@@ -17,7 +17,6 @@ import _ from "lodash";
 import { LRUCache } from "lru-cache";
 import MarkdownIt from "markdown-it";
 import { marked } from "marked";
-import ms from "ms";
 import Mustache from "mustache";
 import Papa from "papaparse";
 import qs from "qs";
@@ -81,7 +80,6 @@ export const cases = {
   qs: () => [qs.parse("a[b]=1&a[c][]=%E2%82%AC&d=x+y"), qs.stringify({ a: { b: [1, "ü"] }, at: new Date(0) })],
   semver: () => [semver.satisfies("1.4.2", "^1.2"), semver.inc("1.4.2", "minor"), semver.sort(["1.10.0", "1.2.0", "1.2.0-rc.1"])],
   slugify: () => slugify("Grüße aus Köln & 東京!", { lower: true, strict: true, locale: "de" }),
-  ms: () => [ms("2.5 hours"), ms(90_000, { long: true })],
   fflate: () => [gzipSync(strToU8("grüße ".repeat(50)), { mtime: 0 }), strFromU8(gunzipSync(gzipSync(strToU8("grüße"))))],
   "lru-cache"() {
     const cache = new LRUCache({ max: 2 }).set("a", 1).set("b", 2);

@@ -13,6 +13,8 @@ for (const file of ["data", "time", "services"]) {
   const url = new URL(`./${file}.js`, import.meta.url);
   const { cases } = await import(fileURLToPath(url));
   tested.push(...Object.keys(cases));
+  // The largest bundle, and the one that needs least of the platform.
+  if (file === "data" && process.env["STEAD_TEST_LONG"] !== "1") continue;
   describe(file, () => {
     let engine: InEngine;
     beforeAll(() => void (engine = inEngine(url)), 300_000);

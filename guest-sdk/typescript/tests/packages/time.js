@@ -8,6 +8,7 @@ import timezone from "dayjs/plugin/timezone.js";
 import utc from "dayjs/plugin/utc.js";
 import { DateTime } from "luxon";
 import moment from "moment";
+import ms from "ms";
 import pLimit from "p-limit";
 import pRetry from "p-retry";
 import { firstValueFrom, interval, map, take, toArray } from "rxjs";
@@ -31,6 +32,7 @@ export const cases = {
   moment: () => [moment.utc(NOON).endOf("month").format("LLLL"), moment.utc("31.12.2024", "DD.MM.YYYY").isoWeek(), moment.duration(90, "minutes").humanize()],
   "temporal-polyfill": () => [Temporal.Instant.from(NOON).toZonedDateTimeISO("Europe/Berlin").add({ days: 1 }).toString(), Temporal.PlainDate.from("2024-01-31").add({ months: 1 }).toString()],
   "cron-parser": () => CronExpressionParser.parse("0 6 * * *", { currentDate: "2024-03-29T12:00:00Z", tz: "Europe/Berlin" }).take(2).map((date) => date.toISOString()),
+  ms: () => [ms("2.5 hours"), ms(90_000, { long: true })],
   rxjs: () => firstValueFrom(interval(1).pipe(map((count) => count * 2), take(3), toArray())),
   async "p-limit"() {
     const limit = pLimit(2);
