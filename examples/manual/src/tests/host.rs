@@ -44,8 +44,7 @@ fn calls_have_claims_and_streams() {
         seats,
         ..Reserve::default()
     };
-    let mut replies = host.stream(BoxOfficeClient::reserve_all(vec![reserve(10), reserve(91)]));
-    assert_eq!([replies.next(), seats.next()], [(); 2].map(|()| Some(Ok(Seats { free: 90 }))));
-    assert_eq!(replies.next().unwrap().unwrap_err().message, "sold out");
-    assert_eq!(replies.next(), None);
+    assert_eq!(host.call(ShowsClient::reserve_seats(reserve(10))), Ok(Seats { free: 90 }));
+    assert_eq!(seats.next(), Some(Ok(Seats { free: 90 })));
+    assert_eq!(host.call(ShowsClient::reserve_seats(reserve(91))).unwrap_err().message, "sold out");
 }

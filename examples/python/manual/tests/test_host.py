@@ -5,7 +5,6 @@ from datetime import timedelta
 
 import pytest
 from manual.proto.tickets.booking import BookingsClient, Order
-from manual.proto.tickets.office import BoxOffice
 from manual.proto.tickets.show import Reserve, Seats, ShowId, Shows, ShowsClient
 from manual.proto.tickets.wallet import Points, WalletsClient
 from stead import Code, Rejected
@@ -41,10 +40,10 @@ def test_a_caller_has_claims(host, capsys):
     assert "Wallets/Grant" in capsys.readouterr().err
 
 
-def test_requests_and_replies_stream(host):
+def test_replies_stream(host):
     seats = host.stream(Shows.watch_seats, ShowId(show="lear"))
     assert next(seats) == Seats(free=100)
-    replies = host.stream(BoxOffice.reserve_all, [Reserve(show="lear", customer="ada", seats=n) for n in (10, 91)])
-    assert next(replies) == next(seats) == Seats(free=90)
+    reply = host.call(ShowsClient.reserve_seats(Reserve(show="lear", customer="ada", seats=10)))
+    assert reply == next(seats) == Seats(free=90)
     with pytest.raises(Rejected, match="sold out"):
-        next(replies)
+        host.call(ShowsClient.reserve_seats(Reserve(show="lear", seats=91)))

@@ -5,7 +5,6 @@ import { startHost } from "@stead/sdk/testing";
 import { expect, test } from "vitest";
 import { Bookings } from "../src/gen/tickets/booking.js";
 import { Listings } from "../src/gen/tickets/listing.js";
-import { BoxOffice } from "../src/gen/tickets/office.js";
 import { Reminders } from "../src/gen/tickets/reminder.js";
 import { Reviews } from "../src/gen/tickets/review.js";
 import { Shows } from "../src/gen/tickets/show.js";
@@ -28,7 +27,9 @@ test("a booking that is not paid gives its seats back", async () => {
 
 test("each sleep ends at its own time, and an effect is tried again when its backoff has passed", async () => {
   const now = new Date("2001-02-03T00:00:00Z");
-  const host = await startHost({ dir, now });
+  // It has no route for mail.
+  const { url } = await startHost({ dir });
+  const host = await startHost({ dir, now, allow: [url], secrets: { MAIL_URL: `${url}/mail` } });
   const bookings = host.client(Bookings);
   for (const booking of ["first", "second"]) {
     await bookings.place({ booking, show: "hamlet", customer: "ada", seats: 1 });
@@ -39,7 +40,6 @@ test("each sleep ends at its own time, and an effect is tried again when its bac
   expect([await ended("first"), await ended("second")]).toEqual([900_000, 901_000]);
   expect(host.now).toEqual(new Date("2001-02-04T00:00:02Z"));
 
-  // The mailer has no secret.
   const failures = async () => (await host.log()).split("an effect failed").length - 1;
   await host.client(Reminders).schedule({ id: "r", text: "Hi", seconds: 60 });
   await host.advance(60_000);
@@ -61,9 +61,7 @@ test("calls have claims, keys and streams", async () => {
   const reserve = () => shows.reserveSeats({ show: "hamlet", customer: "ada", seats: 1 }, { idempotencyKey: "once" });
   expect([await reserve(), await reserve(), (await seats.next()).value]).toEqual([{ free: 99 }, { free: 99 }, { free: 99 }]);
 
-  const replies = host.client(BoxOffice).reserveAll([9, 91].map((seats) => ({ show: "hamlet", customer: "ada", seats })));
-  expect((await replies.next()).value).toEqual({ free: 90 });
-  await expect(replies.next()).rejects.toMatchObject({ code: Code.FailedPrecondition, message: "sold out" });
+  await expect(shows.reserveSeats({ show: "hamlet", seats: 100 })).rejects.toMatchObject({ code: Code.FailedPrecondition, message: "sold out" });
   expect((await host.stream(Reviews.join, { show: "hamlet", name: "ada" }).next()).value).toEqual({ names: ["ada"] });
 });
 
