@@ -8,6 +8,7 @@ use crate::call::Call;
 use crate::host;
 use crate::outcome::{Answer, Effects};
 use crate::rejection::{Gone, Rejection, decode_request};
+use crate::task::Task;
 
 /// A stateless function. Each instance runs one call at a time, and many instances run at once;
 /// what an instance keeps in memory, in a `RefCell` say, may be lost after any call.
@@ -36,6 +37,17 @@ impl<C: Message + Default> Requests<C> {
     pub fn next(&self) -> Result<Option<C>, Rejection> {
         let Some(payload) = host::receive()? else { return Ok(None) };
         decode_request(self.type_name, &payload).map(Some)
+    }
+
+    /// Starts what [`next`](Self::next) waits for, to race it against a timeout, say.
+    pub fn start_next(&self) -> Task<Option<C>>
+    where
+        C: 'static,
+    {
+        let type_name = self.type_name;
+        Task::new(host::start_receive(), move |received| {
+            received.bytes().map(|payload| decode_request(type_name, &payload)).transpose()
+        })
     }
 }
 

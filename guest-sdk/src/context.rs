@@ -9,11 +9,12 @@ use crate::action::Action;
 use crate::call::{CLAIM, Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, UntypedCall};
 use crate::entity::EventSourced;
 use crate::host;
-use crate::http::{HttpRequest, HttpResponse};
+use crate::http::{HttpRequest, HttpResponse, HttpStream};
 use crate::outcome::{Answer, Effect, Effects, Handled, TimerChange, whole_ms};
 use crate::random::split_mix;
 use crate::rejection::{Code, Gone, Rejection};
 use crate::replicated::{Deleted, Replicated, StreamEnded, StreamTurn};
+use crate::task::{Task, Yield};
 use crate::timer::TimerSetting;
 use crate::value::Value;
 
@@ -315,10 +316,16 @@ impl<A: Action> Context<A> {
     pub fn call<R: prost::Message + Default>(&mut self, call: Call<R>) -> Result<R, Rejection> {
         let call = call.into_untyped();
         let target = format!("{}/{}", call.service, call.method);
-        let reply = host::call(call)?;
-        R::decode(&*reply).map_err(|error| {
-            Rejection::new(Code::Internal, format!("the reply of {target} cannot be read: {error}"))
-        })
+        decode_reply(&target, &host::call(call)?)
+    }
+
+    /// Starts what [`call`](Self::call) waits for. Calls to one entity happen in the order in which
+    /// they were started.
+    pub fn start_call<R: prost::Message + Default + 'static>(&mut self, call: Call<R>) -> Task<R> {
+        let call = call.into_untyped();
+        let target = format!("{}/{}", call.service, call.method);
+        let decode = move |reply: Yield| decode_reply(&target, &reply.bytes().unwrap_or_default());
+        Task::new(host::start_call(call), decode)
     }
 
     /// Sends an HTTP request and waits for the answer: `ctx.fetch("https://api.example.com/prices")?`.
@@ -333,6 +340,26 @@ impl<A: Action> Context<A> {
     /// Why there is no answer. Return it with `?`.
     pub fn fetch(&mut self, request: impl Into<HttpRequest>) -> Result<HttpResponse, Rejection> {
         host::fetch(request.into())
+    }
+
+    /// Starts what [`fetch`](Self::fetch) waits for.
+    pub fn start_fetch(&mut self, request: impl Into<HttpRequest>) -> Task<HttpResponse> {
+        Task::new(host::start_fetch(request.into()), Yield::response)
+    }
+
+    /// As [`fetch`](Self::fetch), but returns with the head of the response. Its body is read while it
+    /// arrives, and may have any size.
+    ///
+    /// # Errors
+    ///
+    /// Why there is no answer. Return it with `?`.
+    pub fn open(&mut self, request: impl Into<HttpRequest>) -> Result<HttpStream, Rejection> {
+        self.start_open(request).wait()
+    }
+
+    /// Starts what [`open`](Self::open) waits for.
+    pub fn start_open(&mut self, request: impl Into<HttpRequest>) -> Task<HttpStream> {
+        HttpStream::start(request.into())
     }
 
     /// The present value of a secret, which an operator has stored with `stead secret set NAME` and
@@ -355,10 +382,21 @@ impl<A: Action> Context<A> {
         host::sleep(whole_ms(duration))
     }
 
+    /// Starts what [`sleep`](Self::sleep) waits for.
+    pub fn start_sleep(&mut self, duration: Duration) -> Task<()> {
+        Task::new(host::start_sleep(whole_ms(duration)), |_| Ok(()))
+    }
+
     /// Answers with the empty message.
     pub fn reply_nothing<R>(&self) -> Outcome<A, R> {
         Ok(Reply(ReplyKind::Nothing))
     }
+}
+
+fn decode_reply<R: prost::Message + Default>(target: &str, reply: &[u8]) -> Result<R, Rejection> {
+    R::decode(reply).map_err(|error| {
+        Rejection::new(Code::Internal, format!("the reply of {target} cannot be read: {error}"))
+    })
 }
 
 #[cfg(test)]

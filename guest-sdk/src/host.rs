@@ -12,13 +12,18 @@ mod imports {
     use std::cell::Cell;
 
     use crate::call::UntypedCall;
-    use crate::contract::bindings::stead::function::{calls, http, response, secrets, types};
+    use crate::contract::bindings::stead::function::{
+        calls, http, requests, response, secrets, tasks, types,
+    };
     use crate::http::{HttpRequest, HttpResponse};
     use crate::outcome::{Answer, Effect};
     use crate::rejection::{Gone, Rejection};
+    use crate::task::Finished;
 
+    pub(crate) use requests::close;
     pub(crate) use response::{header, trailer};
     pub(crate) use secrets::get as secret;
+    pub(crate) use tasks::cancel;
 
     thread_local! {
         /// Set by what only an action can call, so that other modules do not import `calls` for it.
@@ -64,17 +69,48 @@ mod imports {
         let_clock_run();
         http::fetch(&request.into()).map(Into::into).map_err(Into::into)
     }
+
+    pub(crate) fn start_receive() -> Result<u32, Rejection> {
+        Ok(tasks::start_receive()?)
+    }
+
+    pub(crate) fn start_call(call: UntypedCall) -> Result<u32, Rejection> {
+        Ok(tasks::start_call(&call.into())?)
+    }
+
+    pub(crate) fn start_sleep(milliseconds: u64) -> Result<u32, Rejection> {
+        Ok(tasks::start_sleep(milliseconds)?)
+    }
+
+    pub(crate) fn start_fetch(request: HttpRequest) -> Result<u32, Rejection> {
+        Ok(requests::start_fetch(&request.into())?)
+    }
+
+    pub(crate) fn start_open(request: HttpRequest) -> Result<u32, Rejection> {
+        Ok(requests::start_open(&request.into())?)
+    }
+
+    pub(crate) fn start_read(body: u32) -> Result<u32, Rejection> {
+        Ok(requests::start_read(body)?)
+    }
+
+    pub(crate) fn wait() -> Option<(u32, Finished)> {
+        let_clock_run();
+        tasks::wait(None).map(|(task, finished)| (task, finished.into()))
+    }
 }
 
 #[cfg(not(target_arch = "wasm32"))]
 mod native {
     use std::cell::{Cell, RefCell};
+    use std::collections::{BTreeMap, VecDeque};
     use std::rc::Rc;
 
     use crate::call::UntypedCall;
     use crate::http::{HttpRequest, HttpResponse};
-    use crate::outcome::{Answer, Effect};
+    use crate::outcome::{Answer, Effect, whole_ms};
     use crate::rejection::{Code, Gone, Rejection};
+    use crate::task::{Finished, Yield};
 
     pub(crate) trait Host {
         fn receive(&mut self) -> Result<Option<Vec<u8>>, Gone>;
@@ -83,6 +119,19 @@ mod native {
         fn sleep(&mut self, milliseconds: u64) -> Result<(), Gone>;
         fn fetch(&mut self, request: HttpRequest) -> Result<HttpResponse, Rejection>;
         fn secret(&mut self, name: &str) -> Result<String, String>;
+        /// The milliseconds that these take on the action's clock.
+        fn call_delay(&mut self, call: &UntypedCall) -> u64;
+        fn fetch_delay(&mut self, request: &HttpRequest) -> u64;
+        fn piece_bytes(&self) -> usize;
+    }
+
+    /// A stand-in answers when its task is started, and the result arrives when its time has come.
+    #[derive(Default)]
+    struct Tasks {
+        last: u32,
+        /// By time and number.
+        arriving: BTreeMap<(u64, u32), Finished>,
+        bodies: BTreeMap<u32, VecDeque<Vec<u8>>>,
     }
 
     /// The headers and trailers that the code under test has added to its answer.
@@ -95,6 +144,7 @@ mod native {
     thread_local! {
         static ADDED: RefCell<AddedMetadata> = RefCell::default();
         static SLEPT_MS: Cell<u64> = const { Cell::new(0) };
+        static TASKS: RefCell<Tasks> = RefCell::default();
         static HOST: RefCell<Option<Rc<RefCell<dyn Host>>>> = const { RefCell::new(None) };
     }
 
@@ -104,6 +154,7 @@ mod native {
         let result = f();
         HOST.set(None);
         SLEPT_MS.set(0);
+        TASKS.with_borrow_mut(|tasks| *tasks = Tasks { last: tasks.last, ..Tasks::default() });
         result
     }
 
@@ -120,8 +171,23 @@ mod native {
     }
 
     pub(crate) fn call(call: UntypedCall) -> Result<Vec<u8>, Rejection> {
-        let absent = || Rejection::new(Code::Unavailable, "there is no host to call anything");
-        current().map_or_else(|| Err(absent()), |host| host.borrow_mut().call(call))
+        after(answer_call(call))
+    }
+
+    fn answer_call(call: UntypedCall) -> (u64, Result<Vec<u8>, Rejection>) {
+        let Some(host) = current() else {
+            return (
+                0,
+                Err(Rejection::new(Code::Unavailable, "there is no host to call anything")),
+            );
+        };
+        let mut host = host.borrow_mut();
+        (host.call_delay(&call), host.call(call))
+    }
+
+    fn after<T>((milliseconds, result): (u64, T)) -> T {
+        SLEPT_MS.set(SLEPT_MS.get().saturating_add(milliseconds));
+        result
     }
 
     pub(crate) fn sleep(milliseconds: u64) -> Result<(), Gone> {
@@ -136,8 +202,82 @@ mod native {
     }
 
     pub(crate) fn fetch(request: HttpRequest) -> Result<HttpResponse, Rejection> {
-        let absent = || Rejection::new(Code::Unavailable, "there is no host to send the request");
-        current().map_or_else(|| Err(absent()), |host| host.borrow_mut().fetch(request))
+        after(answer_request(request))
+    }
+
+    fn answer_request(request: HttpRequest) -> (u64, Result<HttpResponse, Rejection>) {
+        let Some(host) = current() else {
+            let text = "there is no host to send the request";
+            return (0, Err(Rejection::new(Code::Unavailable, text)));
+        };
+        let mut host = host.borrow_mut();
+        let (delay, timeout) = (host.fetch_delay(&request), request.timeout.map(whole_ms));
+        let response = host.fetch(request);
+        match timeout.filter(|timeout| *timeout < delay) {
+            Some(timeout) => {
+                let text = format!("another service did not answer within {timeout}ms");
+                (timeout, Err(Rejection::new(Code::DeadlineExceeded, text)))
+            }
+            None => (delay, response),
+        }
+    }
+
+    fn start(milliseconds: u64, finished: Finished) -> u32 {
+        TASKS.with_borrow_mut(|tasks| {
+            tasks.last += 1;
+            let at = SLEPT_MS.get().saturating_add(milliseconds);
+            tasks.arriving.insert((at, tasks.last), finished);
+            tasks.last
+        })
+    }
+
+    pub(crate) fn start_receive() -> Result<u32, Rejection> {
+        Ok(start(0, receive().map(Yield::from).map_err(Rejection::from)))
+    }
+
+    pub(crate) fn start_call(call: UntypedCall) -> Result<u32, Rejection> {
+        let (delay, reply) = answer_call(call);
+        Ok(start(delay, reply.map(Yield::Bytes)))
+    }
+
+    pub(crate) fn start_sleep(milliseconds: u64) -> Result<u32, Rejection> {
+        Ok(start(milliseconds, Ok(Yield::Nothing)))
+    }
+
+    pub(crate) fn start_fetch(request: HttpRequest) -> Result<u32, Rejection> {
+        let (delay, response) = answer_request(request);
+        Ok(start(delay, response.map(Yield::Response)))
+    }
+
+    pub(crate) fn start_open(request: HttpRequest) -> Result<u32, Rejection> {
+        let (delay, mut response) = answer_request(request);
+        let body = response.as_mut().map(|it| std::mem::take(&mut it.body)).unwrap_or_default();
+        let bytes = current().map_or(1, |host| host.borrow().piece_bytes());
+        let task = start(delay, response.map(Yield::Response));
+        let pieces = body.chunks(bytes).map(Vec::from).collect();
+        TASKS.with_borrow_mut(|tasks| tasks.bodies.insert(task, pieces));
+        Ok(task)
+    }
+
+    pub(crate) fn start_read(body: u32) -> Result<u32, Rejection> {
+        let piece =
+            TASKS.with_borrow_mut(|tasks| tasks.bodies.get_mut(&body).map(VecDeque::pop_front));
+        let closed = || Rejection::new(Code::FailedPrecondition, "the body is not open");
+        Ok(start(0, Ok(piece.ok_or_else(closed)?.into())))
+    }
+
+    pub(crate) fn close(body: u32) {
+        TASKS.with_borrow_mut(|tasks| tasks.bodies.remove(&body));
+    }
+
+    pub(crate) fn cancel(task: u32) {
+        TASKS.with_borrow_mut(|tasks| tasks.arriving.retain(|(_, other), _| *other != task));
+    }
+
+    pub(crate) fn wait() -> Option<(u32, Finished)> {
+        let ((at, task), finished) = TASKS.with_borrow_mut(|tasks| tasks.arriving.pop_first())?;
+        SLEPT_MS.set(SLEPT_MS.get().max(at));
+        Some((task, finished))
     }
 
     pub(crate) fn secret(name: &str) -> Result<String, String> {

@@ -1,9 +1,14 @@
 //! HTTP requests of actions, and their answers.
 
+use std::cell::Cell;
+use std::io::{self, BufRead, Read};
+use std::rc::Rc;
 use std::time::Duration;
 
 use crate::call::Metadata;
+use crate::host;
 use crate::rejection::{Code, Rejection};
+use crate::task::Task;
 
 /// A request for [`Context::fetch`](crate::Context::fetch). A URL alone is a GET.
 ///
@@ -125,6 +130,99 @@ impl HttpResponse {
         std::str::from_utf8(body).map_err(|_| {
             Rejection::new(Code::Internal, "another service answered with bytes that are no text")
         })
+    }
+}
+
+/// A response whose body is read while it arrives, with [`next`](Self::next) or as a [`BufRead`]. Dropping
+/// it closes the connection.
+pub struct HttpStream {
+    pub status: u16,
+    /// Their names are in lower case.
+    pub headers: Metadata,
+    body: OpenBody,
+    has_ended: Rc<Cell<bool>>,
+    /// What is left of the last piece.
+    rest: io::Cursor<Vec<u8>>,
+}
+
+/// The host's number for a body.
+struct OpenBody(u32);
+
+impl Drop for OpenBody {
+    fn drop(&mut self) {
+        host::close(self.0);
+    }
+}
+
+impl HttpStream {
+    pub(crate) fn start(request: HttpRequest) -> Task<Self> {
+        let started = host::start_open(request);
+        let body = OpenBody(*started.as_ref().unwrap_or(&0));
+        Task::new(started, move |head| {
+            let HttpResponse { status, headers, .. } = head.response()?;
+            Ok(Self {
+                status,
+                headers,
+                body,
+                has_ended: Rc::default(),
+                rest: io::Cursor::default(),
+            })
+        })
+    }
+
+    /// Whether the status is 200 to 299.
+    pub fn is_ok(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// Waits for the next piece of the body, of up to 64 KiB; none at its end.
+    ///
+    /// # Errors
+    ///
+    /// Why the body has broken off. Return it with `?`.
+    #[allow(clippy::should_implement_trait)]
+    pub fn next(&mut self) -> Result<Option<Vec<u8>>, Rejection> {
+        let rest = std::mem::take(&mut self.rest);
+        match rest.get_ref().get(rest.position() as usize..) {
+            Some(rest) if !rest.is_empty() => Ok(Some(rest.to_vec())),
+            _ => self.start_next().wait(),
+        }
+    }
+
+    /// Starts to read the next piece from the host. It comes after what [`BufRead`] has buffered.
+    pub fn start_next(&self) -> Task<Option<Vec<u8>>> {
+        // The host forgets a body at its end.
+        if self.has_ended.get() {
+            return Task::new(host::start_sleep(0), |_| Ok(None));
+        }
+        let has_ended = self.has_ended.clone();
+        Task::new(host::start_read(self.body.0), move |piece| {
+            let piece = piece.bytes();
+            has_ended.set(piece.is_none());
+            Ok(piece)
+        })
+    }
+}
+
+impl BufRead for HttpStream {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        if self.rest.fill_buf()?.is_empty() {
+            let piece = self.next().map_err(|rejection| io::Error::other(rejection.message))?;
+            self.rest = io::Cursor::new(piece.unwrap_or_default());
+        }
+        self.rest.fill_buf()
+    }
+
+    fn consume(&mut self, bytes: usize) {
+        self.rest.consume(bytes);
+    }
+}
+
+impl Read for HttpStream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let bytes = self.fill_buf()?.read(buffer)?;
+        self.consume(bytes);
+        Ok(bytes)
     }
 }
 

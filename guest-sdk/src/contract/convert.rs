@@ -1,11 +1,12 @@
 //! Conversions between the SDK's types and the contract's.
 
-use super::bindings::stead::function::{calls, http, types};
+use super::bindings::stead::function::{calls, http, tasks, types};
 use crate::call::{Metadata, UntypedCall};
 use crate::http::{HttpRequest, HttpResponse};
 use crate::message::EncodedMessage;
 use crate::outcome::{Answer, Due, Effect, Handled, StateChange, TimerChange};
 use crate::rejection::{Code, Gone, Rejection};
+use crate::task::{Finished, Yield};
 
 impl From<types::Message> for EncodedMessage {
     fn from(message: types::Message) -> Self {
@@ -144,5 +145,21 @@ impl From<http::Response> for HttpResponse {
             headers: Metadata::new(headers.collect()),
             body: response.body,
         }
+    }
+}
+
+impl From<tasks::Finished> for Finished {
+    fn from(finished: tasks::Finished) -> Self {
+        use tasks::Finished as F;
+        Ok(match finished {
+            F::Called(reply) => Yield::Bytes(reply?),
+            F::Slept(done) | F::Sent(done) => done.map(|()| Yield::Nothing).map_err(Gone::from)?,
+            F::Received(message) => message.map_err(Gone::from)?.into(),
+            F::Read(piece) => piece?.into(),
+            F::Responded(response) => {
+                let tasks::HttpResponse { status, headers, body } = response?;
+                Yield::Response(http::Response { status, headers, body }.into())
+            }
+        })
     }
 }

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::rc::Rc;
+use std::time::Duration;
 
 use prost::Message;
 
@@ -15,7 +16,7 @@ use crate::context::{Context, Invocation, NO_TIMERS, Outcome, Reply};
 use crate::host::{self, Host};
 use crate::http::{HttpRequest, HttpResponse};
 use crate::message::decode;
-use crate::outcome::{Answer, Effect, Handled};
+use crate::outcome::{Answer, Effect, Handled, whole_ms};
 use crate::rejection::{Code, Gone, Rejection};
 use crate::service::{Handler, Streaming};
 
@@ -54,6 +55,25 @@ impl<A: Action> ActionScenario<A> {
         answer: impl FnMut(HttpRequest) -> Result<HttpResponse, Rejection> + 'static,
     ) -> Self {
         self.host.borrow_mut().fetch = Some(Box::new(answer));
+        self
+    }
+
+    /// Calls of this method take so long on the action's clock; the default is no time.
+    pub fn with_call_delay<C: Default, R>(self, client: fn(C) -> Call<R>, delay: Duration) -> Self {
+        let target = target(&client(C::default()).into_untyped());
+        self.host.borrow_mut().call_delays.insert(target, whole_ms(delay));
+        self
+    }
+
+    /// How long each HTTP request takes on the action's clock; the default is no time.
+    pub fn with_fetch_delay(self, delay: impl FnMut(&HttpRequest) -> Duration + 'static) -> Self {
+        self.host.borrow_mut().fetch_delay = Some(Box::new(delay));
+        self
+    }
+
+    /// A streamed body comes in pieces of so many bytes; the default is 64 KiB.
+    pub fn in_pieces_of(self, bytes: usize) -> Self {
+        self.host.borrow_mut().piece_bytes = Some(bytes.max(1));
         self
     }
 
@@ -198,6 +218,7 @@ fn message<R: Message + Default>(answer: Answer<Vec<u8>>) -> Answer<R> {
 
 /// Answers the HTTP requests of an action under test.
 type HttpFake = Box<dyn FnMut(HttpRequest) -> Result<HttpResponse, Rejection>>;
+type HttpDelay = Box<dyn FnMut(&HttpRequest) -> Duration>;
 
 #[derive(Default)]
 struct FakeHost {
@@ -208,6 +229,9 @@ struct FakeHost {
     /// How many more messages the caller receives before it goes away; none means it stays.
     patience: Option<usize>,
     fetch: Option<HttpFake>,
+    fetch_delay: Option<HttpDelay>,
+    call_delays: BTreeMap<String, u64>,
+    piece_bytes: Option<usize>,
     secrets: BTreeMap<String, String>,
 }
 
@@ -240,6 +264,18 @@ impl Host for FakeHost {
                 Err(Rejection::new(Code::Unavailable, text))
             }
         }
+    }
+
+    fn call_delay(&mut self, call: &UntypedCall) -> u64 {
+        self.call_delays.get(&target(call)).copied().unwrap_or_default()
+    }
+
+    fn fetch_delay(&mut self, request: &HttpRequest) -> u64 {
+        self.fetch_delay.as_mut().map_or(0, |delay| whole_ms(delay(request)))
+    }
+
+    fn piece_bytes(&self) -> usize {
+        self.piece_bytes.unwrap_or(64 * 1_024)
     }
 
     fn secret(&mut self, name: &str) -> Result<String, String> {
