@@ -4,3 +4,4 @@
 pub mod fraud;
 mod http;
 pub mod outside;
+mod tasks;
