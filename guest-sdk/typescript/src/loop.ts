@@ -155,16 +155,16 @@ export class Loop {
   }
 
   /**
-   * Rejects the calls and requests that are left, so that no later call finds a cached promise that never settles. What the code starts
+   * Rejects the calls, requests and reads that are left, so that no later call finds a cached promise that never settles. What the code starts
    * from now on never ends. Returns the names of those whose loss may be a surprise. A test runner would take the rejections for failures.
    */
   close(rejects = true): string[] {
     this.isClosed = true;
     if (this.tasks.size === 0) return [];
-    const left = [...this.tasks].filter(({ what }) => what);
+    const left = [...this.tasks].filter((task) => task !== this.deadline && !this.sleeps.has(task));
     for (const task of rejects ? left : []) task.reject(new Rejection(Code.Cancelled, "the action has ended"));
     this.tasks.clear();
-    return left.flatMap(({ what, overtaken }) => (overtaken === "by-race" ? [] : what!));
+    return left.flatMap(({ what, overtaken }) => (overtaken === "by-race" ? [] : (what ?? [])));
   }
 
   private add(task: Task): boolean {

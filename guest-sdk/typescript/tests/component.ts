@@ -9,11 +9,17 @@ export const NOW_MS = 1_798_761_600_123n;
 /** A reply, the text of a rejection, or what was printed before a crash. */
 export type Result = { reply: Uint8Array } | { rejected: string } | { crashed: string };
 
+const nameOf = (note: Uint8Array): string => new TextDecoder().decode(note.subarray(2));
+
 export class Component {
   private readonly linked: Linked;
   /** The host's clock and random numbers, which go on by one each time. */
   private hostMs = NOW_MS;
   private hostSeed = 0n;
+  private lastTask = 0;
+  private readonly running: [task: number, payload: Uint8Array][] = [];
+  /** When the calls of actions have begun and ended, each with the text of its request. */
+  readonly calls: string[] = [];
 
   constructor(component: Uint8Array) {
     const now = (at: number) => {
@@ -21,13 +27,23 @@ export class Component {
       view.setBigUint64(at, this.hostMs / 1000n, true);
       view.setUint32(at + 8, Number(this.hostMs++ % 1000n) * 1e6, true);
     };
-    // Only timers can be waited for, and that takes no time: the one sleep of the host never ends, and `wait` returns none.
-    const sleep = (_milliseconds: bigint, at: number) => new Uint32Array(this.linked.memory.buffer, at, 2).set([0, 1]);
-    const wait = (_hasTimeout: number, timeoutMs: number, at: number) => {
-      this.hostMs += BigInt(timeoutMs >>> 0);
-      new Uint8Array(this.linked.memory.buffer)[at] = 0;
+    const started = (at: number) => new Uint32Array(this.linked.memory.buffer, at, 2).set([0, ++this.lastTask]);
+    const call = (...values: number[]) => {
+      started(values[8]!);
+      const payload = new Uint8Array(this.linked.memory.buffer, values[4]!, values[5]!).slice();
+      this.running.push([this.lastTask, payload]);
+      this.calls.push(`start ${nameOf(payload)}`);
     };
-    this.linked = link(component, { now, "get-random-u64": () => this.hostSeed++, "start-sleep": sleep, wait });
+    // The newest call ends first, and replies with its request. Waiting for a timer takes no time, and the host's sleep never ends.
+    const wait = (_hasTimeout: number, timeoutMs: number, at: number) => {
+      const [task, payload] = this.running.pop() ?? [];
+      const words = payload ? [1, task!, 0, 0, ...this.linked.put(payload)] : [0];
+      new Uint32Array(this.linked.memory.buffer, at, words.length).set(words);
+      if (payload) this.calls.push(`end ${nameOf(payload)}`);
+      else this.hostMs += BigInt(timeoutMs >>> 0);
+    };
+    const sleep = (_milliseconds: bigint, at: number) => started(at);
+    this.linked = link(component, { now, "get-random-u64": () => this.hostSeed++, "start-call": call, "start-sleep": sleep, wait });
   }
 
   /** What was printed since the last call of this. */

@@ -93,6 +93,31 @@ test("an action awaits promises of every kind", () => {
   expect(acted(body)).toBe("xyz");
 });
 
+test("calls overlap, but those whose promises are dropped happen in order, before the response", () => {
+  const source = `${HEAD}const ways = {
+  all: (call) => Promise.all([call("a"), call("b")]),
+  async kept(call) { const a = call("a"); await call("b"); await a; },
+  dropped(call) { call("a"); call("b"); },
+  async caught(call) { call("a").catch(() => {}); await call("b"); },
+  chained(call) { call("a").then(() => call("b")); },
+  race: (call) => Promise.race([call("a"), call("b")]),
+};
+class Actor {
+  async add(ctx, { text }) { await ways[text]((text) => ctx.call(Notes.add({ text }))); return {}; }
+  read() { return {}; }
+}
+export default action(Actor, { service: Notes });`;
+  const component = built(source);
+  const calls = (text: string) => {
+    expect(component.act(SERVICE, "Add", Note.encode({ text }))).toHaveProperty("reply");
+    return component.calls.splice(0).join(", ");
+  };
+  for (const way of ["all", "kept"]) expect(calls(way), way).toBe("start a, start b, end b, end a");
+  for (const way of ["dropped", "caught", "chained"]) expect(calls(way), way).toBe("start a, end a, start b, end b");
+  expect(calls("race")).toBe("start a, start b, end b");
+  expect(component.printed()).toBe("");
+});
+
 test("an action that awaits what never comes is told so", () => {
   const result = acted("    await new Promise(() => {});") as { crashed: string };
   expect(result.crashed).toContain("Add awaits something that never comes: no call, request, stream or timer of it is pending");
