@@ -52,7 +52,8 @@ impl FanOut for Fan {
         responses: Responses<Text>,
     ) -> Result<(), Rejection> {
         for line in ctx.open(url)?.lines() {
-            let text = line.map_err(|error| Rejection::new(Code::Unavailable, error.to_string()))?;
+            let text =
+                line.map_err(|error| Rejection::new(Code::Unavailable, error.to_string()))?;
             responses.send(Text { text })?;
         }
         Ok(())

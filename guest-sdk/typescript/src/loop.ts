@@ -16,6 +16,8 @@ export const STUCK = -1;
 /** The host ends this sleep at the caller's deadline. */
 const FOREVER = 2n ** 63n;
 const WAIT_MS_MAX = 2 ** 31;
+/** Further calls and requests of the context wait here, far below the limit of the host, which runs fewer at once anyway. */
+const HANDED_OVER_MAX = 1024;
 
 /** The loop of the running action. `what` names the function that needs it. */
 export function loop(what: string): Loop {
@@ -32,6 +34,7 @@ export class Loop {
   /** All that have not ended, sleeps included. */
   private readonly tasks = new Set<Task>();
   private readonly byNumber = new Map<number, Task>();
+  private readonly queued = new Set<() => void>();
   private readonly sleeps = new Map<Task, Alarm>();
   /** The last call or request of the context, and the last one whose promise was dropped. */
   private last: Task | undefined;
@@ -61,9 +64,19 @@ export class Loop {
     if (this.last?.isDropped) this.dropped = this.last;
     this.last = task;
     if (!this.add(task)) return task;
-    if (this.dropped && this.tasks.has(this.dropped)) (this.dropped.followers ??= []).push(() => this.begin(task, begin));
-    else this.begin(task, begin);
+    const queue = (): void => void this.queued.add(() => this.begin(task, begin));
+    if (this.dropped && this.tasks.has(this.dropped)) (this.dropped.followers ??= []).push(queue);
+    else queue();
+    this.handOver();
     return task;
+  }
+
+  private handOver(): void {
+    for (const begin of this.queued) {
+      if (this.byNumber.size >= HANDED_OVER_MAX) return;
+      this.queued.delete(begin);
+      begin();
+    }
   }
 
   /** A call or a request of the context. `read` makes its result. */
@@ -93,6 +106,7 @@ export class Loop {
     if (!this.tasks.delete(task)) return;
     if (this.byNumber.delete(task.number)) this.host.cancelTask(task.number);
     task.reject(reason);
+    this.handOver();
   }
 
   /** The code no longer needs what it was waiting for. */
@@ -185,6 +199,7 @@ export class Loop {
   private end(task: Task, finished: Finished): void {
     this.isAside = task.overtaken !== undefined;
     this.settle(task, finished);
+    this.handOver();
   }
 
   private settle(task: Task, finished: Finished): void {

@@ -96,6 +96,11 @@ impl CallClock {
         }
     }
 
+    /// The guest has its whole deadline again. A long call stays one, so it goes on yielding.
+    pub fn extend(&mut self) {
+        self.processor_time = Duration::ZERO;
+    }
+
     pub fn watcher(&self) -> WaitWatcher {
         WaitWatcher(self.shared.clone())
     }

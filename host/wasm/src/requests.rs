@@ -32,6 +32,7 @@ fn start(mut store: Store<'_>, request: http::Request, is_streamed: bool) -> Sta
     let Some(granted) = store.data().granted.clone() else {
         return Err(wasmtime::Error::new(ONLY_ACTIONS));
     };
+    store.data_mut().clock.extend();
     let bytes =
         request.method.len() + request.url.len() + bytes_of(&request.headers, &request.body);
     started(of_action(store.data_mut())?.0.spawn(bytes, |tasks, queued| {

@@ -88,6 +88,8 @@ pub fn hold_result(room: &Room, bytes: usize) -> Result<Held, Rejection> {
 
 fn start_call(mut store: Store<'_>, (target,): (types::Call,)) -> StartResult {
     let call = convert::call(target).map_err(wasmtime::Error::new)?;
+    // As a call that blocks does: to start thousands of them takes its time.
+    store.data_mut().clock.extend();
     let (tasks, host_calls) = of_action(store.data_mut())?;
     started(tasks.spawn(bytes_of(&call), |tasks, held| {
         let (turn, room) = (take_turn(&tasks.calls), tasks.room.clone());
