@@ -7,8 +7,8 @@ import { service } from "../src/protobuf/service.js";
 import { actionScenario } from "../src/testing/index.js";
 
 const Note = message<{ text: string }, "test.Note">("test.Note", () => [[1, "text", "string"]]);
-const Notes = service<any>("test.Notes", { run: ["Run", Note, Note], stream: ["Stream", Note, Note, "out"] });
-const Other = service<any>("test.Other", { slow: ["Slow", Note, Note], fast: ["Fast", Note, Note] });
+const Notes = service("test.Notes", { run: ["Run", Note, Note], stream: ["Stream", Note, Note, "out"] });
+const Other = service("test.Other", { slow: ["Slow", Note, Note], fast: ["Fast", Note, Note] });
 const URL = "https://a.test/";
 
 function scenarioOf(run: (ctx: ActionContext) => unknown) {

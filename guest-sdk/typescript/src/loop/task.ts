@@ -10,7 +10,10 @@ import { Code, fromRecord, Rejection } from "../rejection.js";
  */
 export type Holds = "always" | "if-wanted" | "never";
 
-export class Task<T = any> {
+/** As a method, so that every task is a `Task<unknown>`. */
+type Settle<T> = { settle(value: T): void }["settle"];
+
+export class Task<T = unknown> {
   /** The host's number; 0 until the task has begun. */
   number = 0;
   isAwaited = true;
@@ -21,7 +24,7 @@ export class Task<T = any> {
   /** These begin when this one has ended. */
   followers: (() => void)[] | undefined;
   readonly promise: Promise<T>;
-  resolve!: (value: T) => void;
+  resolve!: Settle<T>;
   reject!: (reason: unknown) => void;
 
   /** `what` names a call or a request for the log. */
@@ -63,13 +66,13 @@ class Watched<T> extends Promise<T> {
     this.#result = result;
   }
 
-  override then<A = T, B = never>(fulfilled?: ((value: T) => A | PromiseLike<A>) | null, rejected?: ((reason: any) => B | PromiseLike<B>) | null): Promise<A | B> {
+  override then<A = T, B = never>(fulfilled?: ((value: T) => A | PromiseLike<A>) | null, rejected?: ((reason: unknown) => B | PromiseLike<B>) | null): Promise<A | B> {
     this.#task.isAwaited = true;
     return this.#result.then(fulfilled, rejected);
   }
 
   /** `ctx.call(..).catch(log)` does not wait for the call. */
-  override catch<B = never>(rejected?: ((reason: any) => B | PromiseLike<B>) | null): Promise<T | B> {
+  override catch<B = never>(rejected?: ((reason: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {
     return this.#task.watched(this.#result.catch(rejected));
   }
 }

@@ -8,7 +8,7 @@ import * as timers from "../platform/timers/timers.js";
 import { fetchInNode } from "./fetch.js";
 import { running } from "./tasks.js";
 
-function replace(owner: object, name: string, fake: (...values: any[]) => unknown, applies = (_first: unknown): boolean => isInAction()): void {
+function replace(owner: object, name: string, fake: (...values: never[]) => unknown, applies: (first: unknown) => boolean = isInAction): void {
   const real = Reflect.get(owner, name) as (...values: unknown[]) => unknown;
   const apply = (_: unknown, self: unknown, values: unknown[]): unknown => Reflect.apply(applies(values[0]) ? fake : real, self, values);
   Reflect.set(owner, name, new Proxy(real, { apply }));

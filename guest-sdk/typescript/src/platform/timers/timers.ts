@@ -4,7 +4,7 @@ import { hasHost } from "../../host.js";
 import { type Loop, loop } from "../../loop.js";
 import type { Alarm } from "../../loop/timers.js";
 
-type Callback = (...values: any[]) => unknown;
+type Callback = (...values: never[]) => unknown;
 
 const DELAY_MS_MAX = 2 ** 31 - 1;
 const DISPOSE: symbol = Reflect.get(Symbol, "dispose") ?? Symbol.for("nodejs.dispose");
@@ -70,7 +70,7 @@ export class Timeout extends Handle {
       else numbered.get(this.#loop!)?.delete(String(this.#id));
       // It may be a timeout for what is running.
       if (!repeats && !isShort) this.#loop!.overtake("otherwise");
-      callback.apply(this, values);
+      Reflect.apply(callback, this, values);
     };
     this.#alarm = { due: 0, ring, isShort };
     this.#arm();
@@ -115,7 +115,7 @@ export class Immediate extends Handle {
   constructor(callback: Callback, values: unknown[]) {
     super();
     this.#loop = loopFor("setImmediate", callback);
-    this.#run = () => void callback.apply(this, values);
+    this.#run = () => void Reflect.apply(callback, this, values);
     this.#loop?.immediates.add(this.#run);
   }
 
