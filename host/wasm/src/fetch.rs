@@ -1,7 +1,6 @@
-//! The host's side of `stead:function/http`: an action sends a request and waits for the whole answer.
+//! The HTTP exchanges behind `stead:function/http` and `stead:function/requests`.
 //!
-//! It is one import with whole bodies, beside `wasi:http`, so an action needs neither WASI nor a
-//! library for it.
+//! They exist beside `wasi:http`, so an action needs neither WASI nor a library for a request.
 
 mod inflate;
 mod request;
@@ -12,58 +11,16 @@ use std::time::Duration;
 use http::response::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::BodyExt;
-use wasmtime::StoreContextMut;
-use wasmtime::component::Linker;
 use wasmtime_wasi_http::{Error, WasiBody};
 
 use crate::bindings::stead::function::http as wit;
 use crate::bindings::stead::function::types;
-use crate::calls::{resume, suspend};
 use crate::contract::Rejection;
-use crate::convert;
-use crate::failure::Interrupt;
 use crate::fetch::inflate::InflateError;
 use crate::granted::Granted;
 use crate::http::{Bounds, Io, send};
-use crate::store::StoreData;
 use stead_common::budget::Reservation;
 use stead_common::{Code, Origin, clock, limits};
-
-/// The linker accepts 0.1.x for 0.1.0.
-const INTERFACE: &str = "stead:function/http@0.1.0";
-
-pub const ONLY_ACTIONS: Interrupt = Interrupt::Forbidden(
-    "the function sent an HTTP request, which only an action may; an entity lets an action do it, with \
-     an effect or a forward",
-);
-
-type FetchResult = (Result<wit::Response, types::Rejection>,);
-
-/// For entities and views.
-pub fn forbid(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
-    linker.instance(INTERFACE)?.func_wrap("fetch", |_, (_,): (wit::Request,)| {
-        Err::<FetchResult, _>(wasmtime::Error::new(ONLY_ACTIONS))
-    })
-}
-
-/// For actions.
-pub fn add_to_linker(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
-    let mut http = linker.instance(INTERFACE)?;
-    http.func_wrap_async("fetch", |store, (request,)| Box::new(fetch(store, request)))
-}
-
-async fn fetch(
-    mut store: StoreContextMut<'_, StoreData>,
-    request: wit::Request,
-) -> wasmtime::Result<FetchResult> {
-    let Some(granted) = store.data().granted.clone() else {
-        return Err(wasmtime::Error::new(ONLY_ACTIONS));
-    };
-    suspend(&mut store);
-    let answer = whole(granted, request, Bounds::WHOLE).await;
-    resume(&mut store);
-    Ok((answer.map_err(convert::lower_rejection),))
-}
 
 /// An exchange whose head has arrived.
 struct Begun {

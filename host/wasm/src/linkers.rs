@@ -15,7 +15,7 @@ use wasmtime_wasi::{WasiView, p2};
 use wasmtime_wasi_http::p2 as http;
 
 use crate::store::StoreData;
-use crate::{calls, data, fetch, output, requests, response, secrets, tasks, wasi};
+use crate::{calls, data, output, requests, response, secrets, tasks, wasi};
 
 pub struct Linkers {
     pub synchronous: Linker<StoreData>,
@@ -32,17 +32,16 @@ impl Linkers {
         data::add_to_linker(&mut closed)?;
         response::add_to_linker(&mut closed)?;
         secrets::add_to_linker(&mut closed)?;
-        requests::add_to_linker(&mut closed)?;
 
         let mut synchronous = closed.clone();
         calls::forbid(&mut synchronous)?;
-        fetch::forbid(&mut synchronous)?;
+        requests::forbid(&mut synchronous)?;
         tasks::forbid(&mut synchronous)?;
         http::add_only_http_to_linker_sync(&mut synchronous)?;
 
         let mut calling = closed;
         calls::add_to_linker(&mut calling)?;
-        fetch::add_to_linker(&mut calling)?;
+        requests::add_to_linker(&mut calling)?;
         tasks::add_to_linker(&mut calling)?;
 
         let mut sending = calling.clone();

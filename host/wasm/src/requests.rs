@@ -1,4 +1,5 @@
-//! The host's side of `stead:function/requests`: HTTP requests as tasks, with whole or streamed responses.
+//! The host's side of `stead:function/http`, which waits for a whole response, and of `stead:function/requests`,
+//! which has requests as tasks, with whole or streamed responses.
 
 use futures_util::FutureExt;
 use wasmtime::StoreContextMut;
@@ -6,29 +7,70 @@ use wasmtime::component::Linker;
 
 use crate::bindings::stead::function::tasks::{Finished, HttpResponse};
 use crate::bindings::stead::function::{http, types};
+use crate::calls::{resume, suspend};
 use crate::contract::Rejection;
 use crate::convert::lower_rejection;
-use crate::fetch::{self, ONLY_ACTIONS, streamed};
+use crate::failure::Interrupt;
+use crate::fetch::{self, streamed};
 use crate::http::Bounds;
 use crate::store::StoreData;
-use crate::tasks::table::{Ended, Task};
+use crate::tasks::table::{Ended, TaskNumber};
 use crate::tasks::{StartResult, hold_result, of_action, started};
 
 /// The linker accepts 0.1.x for 0.1.0.
-const INTERFACE: &str = "stead:function/requests@0.1.0";
+const HTTP: &str = "stead:function/http@0.1.0";
+const REQUESTS: &str = "stead:function/requests@0.1.0";
 
-type Store<'a> = StoreContextMut<'a, StoreData>;
+const ONLY_ACTIONS: Interrupt = Interrupt::Forbidden(
+    "the function sent an HTTP request, which only an action may; an entity lets an action do it, with \
+     an effect or a forward",
+);
 
-/// None of the functions waits. Outside of actions they trap.
+type FetchResult = (Result<http::Response, types::Rejection>,);
+
+/// For entities and views.
+pub fn forbid(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
+    add_tasks(linker)?;
+    linker.instance(HTTP)?.func_wrap("fetch", |_, (_,): (http::Request,)| {
+        Err::<FetchResult, _>(wasmtime::Error::new(ONLY_ACTIONS))
+    })
+}
+
+/// For actions.
 pub fn add_to_linker(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
-    let mut requests = linker.instance(INTERFACE)?;
+    add_tasks(linker)?;
+    linker
+        .instance(HTTP)?
+        .func_wrap_async("fetch", |store, (request,)| Box::new(fetch(store, request)))
+}
+
+async fn fetch(
+    mut store: StoreContextMut<'_, StoreData>,
+    request: http::Request,
+) -> wasmtime::Result<FetchResult> {
+    let Some(granted) = store.data().granted.clone() else {
+        return Err(wasmtime::Error::new(ONLY_ACTIONS));
+    };
+    suspend(&mut store);
+    let answer = fetch::whole(granted, request, Bounds::WHOLE).await;
+    resume(&mut store);
+    Ok((answer.map_err(lower_rejection),))
+}
+
+/// None of these functions waits. Outside of actions they trap.
+fn add_tasks(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
+    let mut requests = linker.instance(REQUESTS)?;
     requests.func_wrap("start-fetch", |store, (request,)| start(store, request, false))?;
     requests.func_wrap("start-open", |store, (request,)| start(store, request, true))?;
     requests.func_wrap("start-read", start_read)?;
     requests.func_wrap("close", close)
 }
 
-fn start(mut store: Store<'_>, request: http::Request, is_streamed: bool) -> StartResult {
+fn start(
+    mut store: StoreContextMut<'_, StoreData>,
+    request: http::Request,
+    is_streamed: bool,
+) -> StartResult {
     let Some(granted) = store.data().granted.clone() else {
         return Err(wasmtime::Error::new(ONLY_ACTIONS));
     };
@@ -57,11 +99,14 @@ fn start(mut store: Store<'_>, request: http::Request, is_streamed: bool) -> Sta
     }))
 }
 
-fn start_read(mut store: Store<'_>, (body,): (Task,)) -> StartResult {
+fn start_read(mut store: StoreContextMut<'_, StoreData>, (body,): (TaskNumber,)) -> StartResult {
     started(of_action(store.data_mut())?.0.read(body))
 }
 
-fn close(mut store: Store<'_>, (body,): (Task,)) -> wasmtime::Result<()> {
+fn close(
+    mut store: StoreContextMut<'_, StoreData>,
+    (body,): (TaskNumber,),
+) -> wasmtime::Result<()> {
     of_action(store.data_mut())?.0.close(body);
     Ok(())
 }

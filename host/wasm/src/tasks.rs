@@ -19,8 +19,8 @@ use crate::contract::{Answer, Call, HostCalls, Rejection};
 use crate::convert;
 use crate::failure::Interrupt;
 use crate::store::StoreData;
-use crate::tasks::room::{Held, Room};
-use crate::tasks::table::{Ended, Task, Tasks};
+use crate::tasks::room::{Held, TaskRoom};
+use crate::tasks::table::{Ended, TaskNumber, Tasks};
 use crate::tasks::turn::take_turn;
 use stead_common::Code;
 
@@ -32,10 +32,8 @@ const ONLY_ACTIONS: Interrupt = Interrupt::Forbidden(
      an effect or a forward",
 );
 
-pub type StartResult = wasmtime::Result<(Result<Task, types::Rejection>,)>;
-type WaitResult = wasmtime::Result<(Option<(Task, Finished)>,)>;
-type Store<'a> = StoreContextMut<'a, StoreData>;
-
+pub type StartResult = wasmtime::Result<(Result<TaskNumber, types::Rejection>,)>;
+type WaitResult = wasmtime::Result<(Option<(TaskNumber, Finished)>,)>;
 /// For entities and views.
 pub fn forbid(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
     link(linker, false)
@@ -72,12 +70,12 @@ pub fn of_action(data: &mut StoreData) -> wasmtime::Result<(&mut Tasks, &mut dyn
     Ok((tasks, &mut **host_calls))
 }
 
-pub fn started(task: Result<Task, Rejection>) -> StartResult {
+pub fn started(task: Result<TaskNumber, Rejection>) -> StartResult {
     Ok((task.map_err(convert::lower_rejection),))
 }
 
 /// Covers a result until the guest takes it.
-pub fn hold_result(room: &Room, bytes: usize) -> Result<Held, Rejection> {
+pub fn hold_result(room: &TaskRoom, bytes: usize) -> Result<Held, Rejection> {
     // Not RESOURCE_EXHAUSTED, which promises that nothing has happened.
     room.hold(bytes).map_err(|refusal| Rejection {
         code: Code::Unknown,
@@ -86,7 +84,7 @@ pub fn hold_result(room: &Room, bytes: usize) -> Result<Held, Rejection> {
     })
 }
 
-fn start_call(mut store: Store<'_>, (target,): (types::Call,)) -> StartResult {
+fn start_call(mut store: StoreContextMut<'_, StoreData>, (target,): (types::Call,)) -> StartResult {
     let call = convert::call(target).map_err(wasmtime::Error::new)?;
     // As a call that blocks does: to start thousands of them takes its time.
     store.data_mut().clock.extend();
@@ -115,7 +113,7 @@ fn start_call(mut store: Store<'_>, (target,): (types::Call,)) -> StartResult {
     }))
 }
 
-fn start_sleep(mut store: Store<'_>, (ms,): (u64,)) -> StartResult {
+fn start_sleep(mut store: StoreContextMut<'_, StoreData>, (ms,): (u64,)) -> StartResult {
     let (tasks, host_calls) = of_action(store.data_mut())?;
     started(tasks.spawn(0, |_, held| {
         let slept = host_calls.sleep(Duration::from_millis(ms));
@@ -123,11 +121,14 @@ fn start_sleep(mut store: Store<'_>, (ms,): (u64,)) -> StartResult {
     }))
 }
 
-fn start_receive(mut store: Store<'_>, (): ()) -> StartResult {
+fn start_receive(mut store: StoreContextMut<'_, StoreData>, (): ()) -> StartResult {
     started(of_action(store.data_mut())?.0.receive())
 }
 
-fn start_send(mut store: Store<'_>, (response,): (calls::Response,)) -> StartResult {
+fn start_send(
+    mut store: StoreContextMut<'_, StoreData>,
+    (response,): (calls::Response,),
+) -> StartResult {
     let (answer, effects) = convert::response(response).map_err(wasmtime::Error::new)?;
     let of_answer = match &answer {
         Answer::Reply(reply) => reply.len(),
@@ -144,12 +145,15 @@ fn start_send(mut store: Store<'_>, (response,): (calls::Response,)) -> StartRes
     }))
 }
 
-fn cancel(mut store: Store<'_>, (task,): (Task,)) -> wasmtime::Result<()> {
+fn cancel(
+    mut store: StoreContextMut<'_, StoreData>,
+    (task,): (TaskNumber,),
+) -> wasmtime::Result<()> {
     of_action(store.data_mut())?.0.cancel(task);
     Ok(())
 }
 
-async fn wait(mut store: Store<'_>, timeout_ms: Option<u32>) -> WaitResult {
+async fn wait(mut store: StoreContextMut<'_, StoreData>, timeout_ms: Option<u32>) -> WaitResult {
     suspend(&mut store);
     let (tasks, host_calls) = of_action(store.data_mut())?;
     // A guest that never has to wait must let its own tasks run, and the deadline of its caller ring.

@@ -48,13 +48,13 @@ impl Encoding {
 
 /// Inflates a body while it arrives.
 pub(super) enum Inflater {
-    Gzip(Box<MultiGzDecoder<Arrived>>),
-    Deflate(Box<ZlibDecoder<Arrived>>),
+    Gzip(Box<MultiGzDecoder<CompressedInput>>),
+    Deflate(Box<ZlibDecoder<CompressedInput>>),
 }
 
 /// The compressed bytes that the decoder has not taken yet. Beyond them it would block.
 #[derive(Default)]
-pub(super) struct Arrived {
+pub(super) struct CompressedInput {
     bytes: Bytes,
     has_begun: bool,
     has_ended: bool,
@@ -64,8 +64,10 @@ impl Inflater {
     /// Also corrects the headers. None for a body that stays as it is.
     pub(super) fn of(head: &mut Parts) -> Option<Self> {
         let inflater = match Encoding::of(head)? {
-            Encoding::Gzip => Self::Gzip(Box::new(MultiGzDecoder::new(Arrived::default()))),
-            Encoding::Deflate => Self::Deflate(Box::new(ZlibDecoder::new(Arrived::default()))),
+            Encoding::Gzip => Self::Gzip(Box::new(MultiGzDecoder::new(CompressedInput::default()))),
+            Encoding::Deflate => {
+                Self::Deflate(Box::new(ZlibDecoder::new(CompressedInput::default())))
+            }
         };
         head.headers.remove(CONTENT_ENCODING);
         head.headers.remove(CONTENT_LENGTH);
@@ -98,7 +100,7 @@ impl Inflater {
         }
     }
 
-    fn arrived(&mut self) -> &mut Arrived {
+    fn arrived(&mut self) -> &mut CompressedInput {
         match self {
             Self::Gzip(decoder) => decoder.get_mut(),
             Self::Deflate(decoder) => decoder.get_mut(),
@@ -106,7 +108,7 @@ impl Inflater {
     }
 }
 
-impl Read for Arrived {
+impl Read for CompressedInput {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let bytes = self.fill_buf()?.read(buffer)?;
         self.consume(bytes);
@@ -114,7 +116,7 @@ impl Read for Arrived {
     }
 }
 
-impl BufRead for Arrived {
+impl BufRead for CompressedInput {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         match self.bytes.is_empty() && !self.has_ended {
             true => Err(io::ErrorKind::WouldBlock.into()),

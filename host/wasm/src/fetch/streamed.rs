@@ -18,30 +18,30 @@ use crate::fetch::inflate::Inflater;
 use crate::fetch::{Begun, Server, begin, connected, entries, explained, rejection};
 use crate::granted::Granted;
 use crate::http::Bounds;
-use crate::tasks::room::{Held, Room};
+use crate::tasks::room::{Held, TaskRoom};
 use crate::tasks::turn::take_turn;
 use stead_common::telemetry::{Gauge, Gauged};
 use stead_common::{Code, limits};
 
 /// The requests of one call of an action.
-pub struct Requests {
+pub struct OpenRequests {
     places: Arc<Semaphore>,
     /// The bodies that wait for the action to read them.
     stalled: Gauge,
     /// How many pieces the action has read.
     pieces_read: AtomicUsize,
-    room: Room,
+    room: TaskRoom,
     open_bodies: Gauge,
 }
 
 /// The right to have one request open.
-pub struct Place {
-    requests: Arc<Requests>,
+pub struct RequestPlace {
+    requests: Arc<OpenRequests>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Requests {
-    pub fn new(room: Room, open_bodies: Gauge) -> Self {
+impl OpenRequests {
+    pub fn new(room: TaskRoom, open_bodies: Gauge) -> Self {
         Self {
             places: Arc::new(Semaphore::new(limits::ACTION_TASKS_AT_ONCE_MAX)),
             stalled: Gauge::default(),
@@ -52,7 +52,7 @@ impl Requests {
     }
 
     /// Fails if only the action itself could free a place, and does not.
-    pub fn turn(self: &Arc<Self>) -> impl Future<Output = Result<Place, Rejection>> + use<> {
+    pub fn turn(self: &Arc<Self>) -> impl Future<Output = Result<RequestPlace, Rejection>> + use<> {
         let (requests, mut turn) = (self.clone(), take_turn(&self.places));
         async move {
             let max = limits::ACTION_TASKS_AT_ONCE_MAX;
@@ -60,7 +60,7 @@ impl Requests {
                 let before = requests.pieces_read.load(Relaxed);
                 let waited = tokio::time::timeout(limits::HTTP_UNREAD_WAIT_MAX, &mut turn).await;
                 if let Ok(permit) = waited {
-                    return Ok(Place { requests, _permit: permit });
+                    return Ok(RequestPlace { requests, _permit: permit });
                 }
                 if requests.stalled.get() >= max as i64
                     && requests.pieces_read.load(Relaxed) == before
@@ -77,11 +77,11 @@ impl Requests {
 }
 
 /// The action's end of a body. Dropping it closes the connection.
-pub struct Body {
+pub struct OpenBody {
     pieces: mpsc::UnboundedReceiver<Result<Piece, Rejection>>,
     failure: Option<Rejection>,
     receiver: AbortHandle,
-    requests: Arc<Requests>,
+    requests: Arc<OpenRequests>,
     _held: Held,
 }
 
@@ -91,7 +91,7 @@ struct Piece {
     _held: Held,
 }
 
-impl Body {
+impl OpenBody {
     /// None at the end. The end and an error are repeated.
     pub fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Vec<u8>>, Rejection>> {
         match ready!(self.pieces.poll_recv(cx)) {
@@ -106,7 +106,7 @@ impl Body {
     }
 }
 
-impl Drop for Body {
+impl Drop for OpenBody {
     fn drop(&mut self) {
         self.receiver.abort();
     }
@@ -116,8 +116,8 @@ impl Drop for Body {
 pub async fn open(
     granted: Granted,
     request: wit::Request,
-    place: Place,
-) -> Result<(wit::Response, Body), Rejection> {
+    place: RequestPlace,
+) -> Result<(wit::Response, OpenBody), Rejection> {
     let requests = place.requests.clone();
     let held = requests.room.hold(0)?;
     let Begun { mut head, body, io, server, wants_inflated, reservation } =
@@ -137,7 +137,7 @@ pub async fn open(
     });
     let response = wit::Response { status: head.status.as_u16(), headers, body: Vec::new() };
     let receiver = receiver.abort_handle();
-    Ok((response, Body { pieces, failure: None, receiver, requests, _held: held }))
+    Ok((response, OpenBody { pieces, failure: None, receiver, requests, _held: held }))
 }
 
 /// The server's end of a body.
@@ -145,7 +145,7 @@ struct Receiver {
     pieces: mpsc::UnboundedSender<Result<Piece, Rejection>>,
     /// Bounds the bytes in the channel.
     ahead: Arc<Semaphore>,
-    place: Place,
+    place: RequestPlace,
 }
 
 impl Receiver {

@@ -10,7 +10,7 @@ use stead_common::{Code, limits};
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub struct Room(Arc<Mutex<Used>>);
+pub struct TaskRoom(Arc<Mutex<Used>>);
 
 struct Used {
     bytes: usize,
@@ -20,11 +20,11 @@ struct Used {
 
 /// Bytes that count until this is dropped.
 pub struct Held {
-    room: Room,
+    room: TaskRoom,
     bytes: usize,
 }
 
-impl Room {
+impl TaskRoom {
     pub fn new(of_node: Arc<Budget>) -> Self {
         Self(Arc::new(Mutex::new(Used { bytes: 0, of_node: Reservation::new(of_node) })))
     }
@@ -66,7 +66,7 @@ mod tests {
     fn bytes_count_for_the_call_and_for_the_node_until_they_are_dropped() {
         let half = limits::ACTION_TASKS_BYTES_MAX / 2;
         let node = Arc::new(Budget::new(limits::ACTION_TASKS_BYTES_MAX));
-        let (one, other) = (Room::new(node.clone()), Room::new(node));
+        let (one, other) = (TaskRoom::new(node.clone()), TaskRoom::new(node));
         let held = one.hold(half).expect("room");
         assert!(one.hold(half).err().expect("refused").message.contains("of this action"));
         assert!(other.hold(half).err().expect("refused").message.contains("for the node"));

@@ -17,20 +17,20 @@ use crate::bindings::stead::function::tasks::Finished;
 use crate::contract::{CallerGone, HostCalls, Rejection, TaskGauges};
 use crate::convert::lower_rejection;
 use crate::fetch::rejection;
-use crate::fetch::streamed::{Body, Requests};
-use crate::tasks::room::{Held, Room};
+use crate::fetch::streamed::{OpenBody, OpenRequests};
+use crate::tasks::room::{Held, TaskRoom};
 use stead_common::budget::Budget;
 use stead_common::telemetry::Gauged;
 use stead_common::{Code, limits};
 
-pub type Task = u32;
+pub type TaskNumber = u32;
 
 /// How a task of the runtime has ended.
 pub struct Ended {
     /// The error is the guest's fault, and ends its call.
     pub finished: Result<Finished, String>,
     /// Of a response that is streamed.
-    pub body: Option<Body>,
+    pub body: Option<OpenBody>,
     /// Covers the result.
     pub _held: Option<Held>,
 }
@@ -42,28 +42,28 @@ impl From<Finished> for Ended {
 }
 
 pub struct Tasks {
-    last: Task,
+    last: TaskNumber,
     /// All tasks that the guest may still wait for.
-    started: HashMap<Task, Started>,
-    running: JoinSet<(Task, Ended)>,
+    started: HashMap<TaskNumber, StartedTask>,
+    running: JoinSet<(TaskNumber, Ended)>,
     /// These get the next messages of the request.
-    receivers: VecDeque<Task>,
+    receivers: VecDeque<TaskNumber>,
     receiving: Option<BoxFuture<'static, Result<Option<Bytes>, CallerGone>>>,
-    bodies: HashMap<Task, Body>,
+    bodies: HashMap<TaskNumber, OpenBody>,
     /// For each body, the reads that wait.
-    readers: BTreeMap<Task, VecDeque<Task>>,
+    readers: BTreeMap<TaskNumber, VecDeque<TaskNumber>>,
     /// The body that had the last turn. A fast one must not keep the others waiting.
-    last_read: Task,
+    last_read: TaskNumber,
     /// Counts the polls, so that each kind of task is asked first in turn.
     round: usize,
     gauges: TaskGauges,
-    pub room: Room,
+    pub room: TaskRoom,
     /// Bounds the calls that run.
     pub calls: Arc<Semaphore>,
-    pub requests: Arc<Requests>,
+    pub requests: Arc<OpenRequests>,
 }
 
-struct Started {
+struct StartedTask {
     work: Work,
     _counted: Gauged,
 }
@@ -71,12 +71,12 @@ struct Started {
 enum Work {
     Running(AbortHandle),
     Receive,
-    Read { body: Task },
+    Read { body: TaskNumber },
 }
 
 impl Tasks {
-    pub fn new(last: Task, of_node: Arc<Budget>, gauges: TaskGauges) -> Self {
-        let room = Room::new(of_node);
+    pub fn new(last: TaskNumber, of_node: Arc<Budget>, gauges: TaskGauges) -> Self {
+        let room = TaskRoom::new(of_node);
         Self {
             last,
             started: HashMap::new(),
@@ -88,13 +88,13 @@ impl Tasks {
             last_read: 0,
             round: 0,
             calls: Arc::new(Semaphore::new(limits::ACTION_TASKS_AT_ONCE_MAX)),
-            requests: Arc::new(Requests::new(room.clone(), gauges.open_bodies.clone())),
+            requests: Arc::new(OpenRequests::new(room.clone(), gauges.open_bodies.clone())),
             room,
             gauges,
         }
     }
 
-    pub fn last(&self) -> Task {
+    pub fn last(&self) -> TaskNumber {
         self.last
     }
 
@@ -107,14 +107,14 @@ impl Tasks {
         &mut self,
         bytes: usize,
         work: impl FnOnce(&Self, Held) -> BoxFuture<'static, Ended>,
-    ) -> Result<Task, Rejection> {
+    ) -> Result<TaskNumber, Rejection> {
         let task = self.next_number()?;
         let work = work(self, self.room.hold(bytes)?);
         let running = self.running.spawn(work.map(move |ended| (task, ended)).boxed());
         Ok(self.add(task, Work::Running(running)))
     }
 
-    pub fn receive(&mut self) -> Result<Task, Rejection> {
+    pub fn receive(&mut self) -> Result<TaskNumber, Rejection> {
         let task = self.next_number()?;
         self.receivers.push_back(task);
         Ok(self.add(task, Work::Receive))
@@ -125,7 +125,7 @@ impl Tasks {
         self.receiving = None;
     }
 
-    pub fn read(&mut self, body: Task) -> Result<Task, Rejection> {
+    pub fn read(&mut self, body: TaskNumber) -> Result<TaskNumber, Rejection> {
         if !self.bodies.contains_key(&body) {
             let message = "the body of this response is not open: it has ended, or was closed";
             return Err(rejection(Code::FailedPrecondition, message.into()));
@@ -135,11 +135,11 @@ impl Tasks {
         Ok(self.add(task, Work::Read { body }))
     }
 
-    pub fn close(&mut self, body: Task) {
+    pub fn close(&mut self, body: TaskNumber) {
         self.bodies.remove(&body);
     }
 
-    pub fn cancel(&mut self, task: Task) {
+    pub fn cancel(&mut self, task: TaskNumber) {
         match self.started.remove(&task).map(|started| started.work) {
             Some(Work::Running(running)) => running.abort(),
             Some(Work::Receive) => {
@@ -164,7 +164,7 @@ impl Tasks {
         &mut self,
         host_calls: &mut dyn HostCalls,
         cx: &mut Context<'_>,
-    ) -> Poll<Result<(Task, Finished), String>> {
+    ) -> Poll<Result<(TaskNumber, Finished), String>> {
         self.round = self.round.wrapping_add(1);
         for kind in 0..3 {
             let polled = match self.round.wrapping_add(kind) % 3 {
@@ -179,7 +179,10 @@ impl Tasks {
         Poll::Pending
     }
 
-    fn poll_running(&mut self, cx: &mut Context<'_>) -> Poll<Result<(Task, Finished), String>> {
+    fn poll_running(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(TaskNumber, Finished), String>> {
         while let Some(joined) = ready!(self.running.poll_join_next(cx)) {
             match joined {
                 Ok((task, ended)) if self.started.contains_key(&task) => {
@@ -202,7 +205,7 @@ impl Tasks {
         &mut self,
         host_calls: &mut dyn HostCalls,
         cx: &mut Context<'_>,
-    ) -> Poll<(Task, Finished)> {
+    ) -> Poll<(TaskNumber, Finished)> {
         let Some(&task) = self.receivers.front() else { return Poll::Pending };
         let receiving = self.receiving.get_or_insert_with(|| host_calls.receive());
         let received = ready!(receiving.poll_unpin(cx));
@@ -211,7 +214,7 @@ impl Tasks {
         Poll::Ready((task, Finished::Received(received.map(|message| message.map(Vec::from)))))
     }
 
-    fn poll_reads(&mut self, cx: &mut Context<'_>) -> Poll<(Task, Finished)> {
+    fn poll_reads(&mut self, cx: &mut Context<'_>) -> Poll<(TaskNumber, Finished)> {
         let first = self.last_read.wrapping_add(1);
         let mut in_turn = self.readers.range(first..).chain(self.readers.range(..first));
         let found = in_turn.find_map(|(&number, _)| match self.bodies.get_mut(&number) {
@@ -235,7 +238,7 @@ impl Tasks {
         Poll::Ready((task, Finished::Read(piece.map_err(lower_rejection))))
     }
 
-    fn next_number(&mut self) -> Result<Task, Rejection> {
+    fn next_number(&mut self) -> Result<TaskNumber, Rejection> {
         let max = limits::ACTION_TASKS_MAX;
         // A cancelled task stays in the set until the next wait.
         if self.started.len() >= max || self.running.len() >= 2 * max {
@@ -253,8 +256,8 @@ impl Tasks {
         }
     }
 
-    fn add(&mut self, task: Task, work: Work) -> Task {
-        self.started.insert(task, Started { work, _counted: Gauged::new(&self.gauges.tasks) });
+    fn add(&mut self, task: TaskNumber, work: Work) -> TaskNumber {
+        self.started.insert(task, StartedTask { work, _counted: Gauged::new(&self.gauges.tasks) });
         task
     }
 }

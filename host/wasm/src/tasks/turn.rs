@@ -9,10 +9,10 @@ use tokio::task::coop::unconstrained;
 
 type Permit = Option<OwnedSemaphorePermit>;
 
-pub type Turn = Either<Ready<Permit>, BoxFuture<'static, Permit>>;
+pub type TakenTurn = Either<Ready<Permit>, BoxFuture<'static, Permit>>;
 
 /// Joins the queue now, not when the future is first polled: tasks begin to run in any order.
-pub fn take_turn(semaphore: &Arc<Semaphore>) -> Turn {
+pub fn take_turn(semaphore: &Arc<Semaphore>) -> TakenTurn {
     if let Ok(permit) = semaphore.clone().try_acquire_owned() {
         return Either::Left(ready(Some(permit)));
     }
