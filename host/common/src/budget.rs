@@ -69,6 +69,12 @@ impl<B: Deref<Target = Budget>> Reservation<B> {
         ))
     }
 
+    /// Counts more bytes, even if the budget has no room for them. False if it had none.
+    pub fn overdraw(&mut self, bytes: usize) -> bool {
+        self.bytes += bytes;
+        self.budget.bytes.fetch_add(bytes, Relaxed).saturating_add(bytes) <= self.budget.bytes_max
+    }
+
     /// Counts this many bytes instead of those before, like [`add`](Self::add).
     pub fn resize(&mut self, bytes: usize) -> Result<(), Status> {
         if bytes > self.bytes {

@@ -105,6 +105,11 @@ impl CallClock {
         WaitWatcher(self.shared.clone())
     }
 
+    /// Whether the guest has run across a tick since it last waited.
+    pub fn has_ticked(&self) -> bool {
+        self.ticks > 0
+    }
+
     /// Whether the last call was a long one.
     pub fn was_long(&self) -> bool {
         self.ticks > 1

@@ -154,12 +154,13 @@ fn cancel(
 }
 
 async fn wait(mut store: StoreContextMut<'_, StoreData>, timeout_ms: Option<u32>) -> WaitResult {
+    let must_yield = timeout_ms == Some(0) || store.data().clock.has_ticked();
     suspend(&mut store);
     let (tasks, host_calls) = of_action(store.data_mut())?;
     // A guest that never has to wait must let its own tasks run, and the deadline of its caller ring.
-    match timeout_ms {
-        Some(0) => tokio::task::yield_now().await,
-        _ => tokio::task::coop::consume_budget().await,
+    match must_yield {
+        true => tokio::task::yield_now().await,
+        false => tokio::task::coop::consume_budget().await,
     }
     let is_empty = tasks.is_empty();
     let next = poll_fn(|cx| tasks.poll(host_calls, cx));

@@ -20,6 +20,8 @@ pub const HTTP_UNREAD_WAIT_MAX: Duration = Duration::from_secs(2);
 pub const ACTION_TASKS_MAX: usize = 16_384;
 /// What the host holds for the tasks of one call: messages, request bodies, results and unread pieces.
 pub const ACTION_TASKS_BYTES_MAX: usize = 64 * 1_024 * 1_024;
+/// So much is never refused, so that the downloads of one module do not fail the calls of another.
+pub const ACTION_TASKS_BYTES_ASSURED: usize = 256 * 1024;
 /// What a task, a body or a piece counts beside its data.
 pub const ACTION_TASK_OVERHEAD_BYTES: usize = 1_024;
 /// So many calls of one call of an action run at once, and as many requests. The others wait for their turn.

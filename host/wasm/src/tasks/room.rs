@@ -38,7 +38,8 @@ impl TaskRoom {
                 "the messages, requests and unread responses of this action have more than {max} bytes; \
                  start fewer at once, and read or close each response"
             )
-        } else if used.of_node.resize(total).is_err() {
+        } else if !used.of_node.overdraw(bytes) && total > limits::ACTION_TASKS_BYTES_ASSURED {
+            used.settle();
             "what actions are sending and receiving now is too large for the node to hold; try again later"
                 .into()
         } else {
@@ -53,8 +54,15 @@ impl Drop for Held {
     fn drop(&mut self) {
         let used = &mut *self.room.0.lock();
         used.bytes -= self.bytes;
-        // This fails only after a refusal, while the node is still full.
-        let _ = used.of_node.resize(used.bytes);
+        used.settle();
+    }
+}
+
+impl Used {
+    /// Gives the node back what is not held.
+    fn settle(&mut self) {
+        // Only growth can fail.
+        let _ = self.of_node.resize(self.bytes);
     }
 }
 
@@ -72,5 +80,16 @@ mod tests {
         assert!(other.hold(half).err().expect("refused").message.contains("for the node"));
         drop(held);
         other.hold(half).expect("room again");
+    }
+
+    #[test]
+    fn a_refusal_leaves_what_is_held_in_the_budget_and_small_tasks_go_on() {
+        let node = Arc::new(Budget::new(10 * limits::MIB));
+        let room = || TaskRoom::new(node.clone());
+        let one = room();
+        let _held = one.hold(10 * limits::MIB - limits::ACTION_TASK_OVERHEAD_BYTES).expect("room");
+        assert!(one.hold(limits::MIB).is_err());
+        assert!(room().hold(limits::MIB).is_err());
+        room().hold(limits::ACTION_TASKS_BYTES_ASSURED / 2).expect("assured");
     }
 }
