@@ -34,7 +34,7 @@ export async function bundle(project: Project, expected: readonly Provided[] = [
     const tree = treeOf(code);
     const found = references(tree, (node) => sources.ownerOf(node));
     const before = chosen.size;
-    for (const part of parts) if (isNeeded(part, found, chosen)) chosen.add(part);
+    for (const part of parts) if (isNeeded(part, found)) chosen.add(part);
     if (chosen.size > before) continue;
     const positions = sources.positions();
     const all = [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found)];

@@ -19,9 +19,8 @@ export async function readParts(): Promise<Provided[]> {
   return read.flatMap(({ PROVIDED }) => PROVIDED as Provided[]);
 }
 
-export function isNeeded(part: Provided, found: References, chosen: ReadonlySet<Provided>): boolean {
+export function isNeeded(part: Provided, found: References): boolean {
   const { globals = [], members = [], words = [] } = part;
-  if (part.with && ![...chosen].some(({ module }) => module === part.with)) return false;
   if (part.constructions && [...found.constructions].some((one) => part.constructions!.test(one))) return true;
   const isGlobal = (name: string): boolean => found.globals.has(name) || found.possibleGlobals.has(name);
   return globals.some(isGlobal) || members.some((name) => found.members.has(name)) || words.some((word) => found.words.has(word));

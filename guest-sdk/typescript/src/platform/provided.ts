@@ -12,6 +12,4 @@ export interface Provided {
   readonly words?: readonly string[];
   /** It is loaded if one of `References.constructions` matches. */
   readonly constructions?: RegExp;
-  /** It is never loaded without this other module. */
-  readonly with?: string;
 }
