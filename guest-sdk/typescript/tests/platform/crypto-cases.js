@@ -160,6 +160,7 @@ export const nodeDerivations = () =>
     written: () => node.createHash("sha1").setEncoding("hex").end("a").read(),
     lengths: () => node.timingSafeEqual(bytes(3), bytes(4)),
     unknown: () => node.createHash("sha7"),
+    oddHex: () => node.createHash("md5").update("abc", "hex").digest("hex"),
     digest: () => node.pbkdf2Sync("a", "b", 1, 1, "sha7"),
     rounds: () => node.pbkdf2Sync("a", "b", 0, 1, "sha1"),
     number: () => node.createHash("md5").update(1),

@@ -14,6 +14,9 @@ export function bytes(value: unknown, name: string, encoding?: unknown): Uint8Ar
 /** What `update` takes. */
 export function chunk(value: unknown, encoding?: unknown): Uint8Array {
   if (typeof value !== "string" && !ArrayBuffer.isView(value)) throw wrongType("data", "of type string or an instance of Buffer, TypedArray, or DataView", value);
+  if (typeof value === "string" && value.length % 2 === 1 && typeof encoding === "string" && encoding.toLowerCase() === "hex") {
+    throw coded(TypeError, "ERR_INVALID_ARG_VALUE", `The argument 'encoding' is invalid for data of length ${value.length}. Received '${encoding}'`);
+  }
   return bytes(value, "data", typeof encoding === "string" && Buffer.isEncoding(encoding) ? encoding : undefined);
 }
 
