@@ -43,6 +43,9 @@ class Distributions:
     def version(self, name: str) -> str:
         return self.folders[name].rpartition("/")[2].rpartition(".")[0].partition("-")[2]
 
+    def is_from_index(self, name: str) -> bool:
+        return "direct_url.json" not in self._tree.names(self.folders[name])
+
     def owner(self, path: str) -> str | None:
         return self._owners.get(path)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import posixpath
 import sys
 from dataclasses import dataclass, field
@@ -11,7 +12,7 @@ from pathlib import Path
 from stead.build.cache import Cache
 from stead.build.distributions import Distributions, canonical
 from stead.build.fault import BuildError
-from stead.build.native import rust, source, tools
+from stead.build.native import origin, rust, source, tools
 from stead.build.project import SETTINGS, Project
 from stead.build.shipping import Shipping
 from stead.build.tree import Tree
@@ -44,7 +45,9 @@ def find(project: Project, tree: Tree, cache: Cache) -> Extensions:
     for name in sorted(names & used):
         version, modules = distributions.version(name), _modules(distributions, name)
         try:
-            found.libraries |= _libraries(name, version, modules) if modules else {}
+            if modules and not distributions.is_from_index(name):
+                raise BuildError("it was installed from a path or a URL: install it from an index that has its source")
+            found.libraries |= _libraries(name, version, modules, project.folder) if modules else {}
         except BuildError as fault:
             reason = f"{name} {version} cannot be compiled for WebAssembly: {fault}"
             print(f"note: {reason}", file=sys.stderr)
@@ -67,10 +70,17 @@ def _modules(distributions: Distributions, name: str) -> list[str]:
     return sorted(stem.replace("/", ".") for stem in stems if all(map(str.isidentifier, stem.split("/"))))
 
 
-def _libraries(name: str, version: str, modules: list[str]) -> dict[str, Path]:
+def _libraries(name: str, version: str, modules: list[str], folder: Path) -> dict[str, Path]:
+    key, private = f"{name}-{version}-{RECIPE}", None
+    if name not in TESTED:
+        # Projects share the cache, and two indexes may have different packages of one name.
+        private = origin.find(name, version, folder, is_public=False)
+        key += f"-{hashlib.sha256((private.digest or private.shown).encode()).hexdigest()[:32]}"
+
     def make(work: Path, out: Path) -> None:
         rust.linker()
-        print(f"compiling {name} {version} for WebAssembly, once: a few minutes", file=sys.stderr)
-        rust.package(source.unpacked(name, version, work), modules, work, out)
+        found = private or origin.find(name, version, folder, is_public=True)
+        print(f"compiling {name} {version} from {found.shown} for WebAssembly, once: a few minutes", file=sys.stderr)
+        rust.package(source.unpacked(found, name, version, work), modules, work, out)
 
-    return {file.stem: file for file in tools.kept(f"{name}-{version}-{RECIPE}", make).glob("*.so")}
+    return {file.stem: file for file in tools.kept(key, make).glob("*.so")}

@@ -52,7 +52,28 @@ def package(source: Path, modules: list[str], work: Path, out: Path) -> None:
     variables |= {"PYO3_CONFIG_FILE": str(configuration), "PYO3_BUILD_EXTENSION_MODULE": "1"}
     options = [f"--features={feature}" for feature in maturin.get("features", [])]
     options += ["--no-default-features"] if maturin.get("no-default-features") else []
-    crate(source / maturin.get("manifest-path", "Cargo.toml"), options, variables, work, out / f"{module}.so")
+    manifest = source / maturin.get("manifest-path", "Cargo.toml")
+    crate(manifest, [*options, *locking(source, manifest, work)], variables, work, out / f"{module}.so")
+
+
+def locking(source: Path, manifest: Path, work: Path) -> list[str]:
+    """The options that hold cargo to the package's lock file, if it has one."""
+    locks = (folder / "Cargo.lock" for folder in manifest.parents if folder.is_relative_to(source))
+    if (lock := next(filter(Path.is_file, locks), None)) is None:
+        return []
+    # A source package may lack members of its workspace but keep their entries, which `--locked` would refuse.
+    published = lock.read_bytes()
+    run(["cargo", "update", "--workspace", f"--manifest-path={manifest}"], work)
+    if added := _crates(lock.read_bytes()) - _crates(published):
+        lock.write_bytes(published)
+        raise BuildError(f"its Cargo.lock lacks {' '.join(min(added)[:2])}")
+    return ["--locked"]
+
+
+def _crates(lock: bytes) -> set[tuple[str, str, str]]:
+    """Those that cargo downloads."""
+    crates = tomllib.loads(lock.decode()).get("package", ())
+    return {(it["name"], it["version"], it["source"]) for it in crates if "source" in it}
 
 
 def crate(manifest: Path, options: list[str], variables: dict[str, str], work: Path, library: Path) -> None:

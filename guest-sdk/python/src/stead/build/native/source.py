@@ -1,16 +1,13 @@
-"""Gets a source package from the index that pip uses."""
+"""Gets a source package from an index."""
 
 from __future__ import annotations
 
 import hashlib
 import html
 import io
-import os
 import re
 import shutil
-import sys
 import tarfile
-from contextlib import suppress
 from http.client import HTTPException
 from pathlib import Path
 from urllib import request
@@ -18,14 +15,13 @@ from urllib.parse import unquote, urljoin, urlsplit
 
 from stead.build.distributions import canonical
 from stead.build.fault import BuildError
-from stead.build.native.tools import run
+from stead.build.native.origin import Origin
 
-PYPI = "https://pypi.org/simple"
-VARIABLES = ("PIP_INDEX_URL", "UV_DEFAULT_INDEX", "UV_INDEX_URL")
+ALGORITHMS = ("md5", "sha1", "sha224", "sha256", "sha384", "sha512")
 TIMEOUT_SECONDS = 120
 
 
-def unpacked(name: str, version: str, work: Path) -> Path:
+def unpacked(origin: Origin, name: str, version: str, work: Path) -> Path:
     """The folder with its pyproject.toml."""
     folder, partial = work / "source", work / "unpacking"
     if not folder.is_dir():
@@ -33,7 +29,7 @@ def unpacked(name: str, version: str, work: Path) -> Path:
             raise BuildError("this Python cannot unpack a source package safely: use 3.11.4 or later")
         shutil.rmtree(partial, ignore_errors=True)
         try:
-            with tarfile.open(fileobj=io.BytesIO(download(_index(work), name, version))) as archive:
+            with tarfile.open(fileobj=io.BytesIO(download(origin, name, version))) as archive:
                 archive.extractall(partial, filter="data")
             (top,) = partial.iterdir()
         except (tarfile.TarError, ValueError) as fault:
@@ -42,19 +38,8 @@ def unpacked(name: str, version: str, work: Path) -> Path:
     return folder
 
 
-def _index(folder: Path) -> str:
-    for name in VARIABLES:
-        if found := os.environ.get(name):
-            return found
-    with suppress(BuildError):
-        return run([sys.executable, "-m", "pip", "config", "get", "global.index-url"], folder).strip()
-    return PYPI
-
-
-def download(index: str, name: str, version: str) -> bytes:
-    parts = urlsplit(index)
-    # Errors show it, so it must not have the password.
-    index = parts._replace(netloc=parts.netloc.rpartition("@")[2]).geturl().rstrip("/")
+def download(origin: Origin, name: str, version: str) -> bytes:
+    parts, index = urlsplit(origin.index), origin.shown
     passwords = request.HTTPPasswordMgrWithDefaultRealm()
     if parts.username:
         passwords.add_password(None, urljoin(index, "/"), unquote(parts.username), unquote(parts.password or ""))
@@ -71,7 +56,10 @@ def download(index: str, name: str, version: str) -> bytes:
             content: bytes = file.read()
     except (OSError, HTTPException, ValueError) as fault:
         raise BuildError(f"its source package cannot be downloaded from {index}: {fault}") from None
-    algorithm, _, digest = link.fragment.partition("=")
-    if algorithm in hashlib.algorithms_guaranteed and hashlib.new(algorithm, content).hexdigest() != digest:
-        raise BuildError(f"its source package from {index} is damaged: it has another digest than the index says")
+    algorithm, _, digest = origin.digest.partition(":") if origin.digest else link.fragment.partition("=")
+    witness = "uv.lock" if origin.digest else "the index"
+    if algorithm not in ALGORITHMS:
+        raise BuildError(f"its source package from {index} cannot be checked: {witness} must give its SHA-256")
+    if hashlib.new(algorithm, content).hexdigest() != digest.lower():
+        raise BuildError(f"its source package from {index} is damaged: it has another digest than {witness} says")
     return content
