@@ -50,6 +50,8 @@ class Loop(Base):  # type: ignore[misc]
         self._has_blocked = False
         self.transports: set[Transport] = set()
         self.is_in_executor = False
+        #: How often no task had anything to do.
+        self.idle_turns = 0
 
     def run_forever(self) -> None:
         _tasks.host()
@@ -62,6 +64,7 @@ class Loop(Base):  # type: ignore[misc]
             _tasks.running = outer
 
     def select(self, timeout: float | None) -> None:
+        self.idle_turns += timeout != 0
         self._busy_turns = self._busy_turns + 1 if timeout == 0 else 0
         if self._busy_turns >= BUSY_TURNS_MAX and (self._scheduled or _tasks.unfinished):
             self._busy_turns, timeout = 0, 0.001
@@ -131,7 +134,7 @@ class Loop(Base):  # type: ignore[misc]
             is_reported = False
             if not tasks:
                 for transport in list(self.transports):
-                    transport.abort()
+                    transport.finish()
                 if not (self._ready or self._asyncgens):
                     return
                 tasks = {self.create_task(self.shutdown_asyncgens())}
@@ -159,7 +162,7 @@ class Loop(Base):  # type: ignore[misc]
         if not (self.is_running() or self.is_closed()):
             self._report_failures()
             for transport in list(self.transports):
-                transport.abort()
+                transport.finish()
         super().close()
 
     def __del__(self) -> None:

@@ -9,6 +9,9 @@ from typing import Any
 from stead._wire import Connection, network_error, unsupported
 from stead.rejection import Rejected
 
+#: How long a closed connection waits for the head of the response, which alone shows that its request has arrived.
+FLUSH_SECONDS_MAX = 5
+
 
 class Peer:
     """What clients ask of the socket of a transport."""
@@ -37,6 +40,10 @@ class Transport(asyncio.Transport):
         self._loop = loop
         self._protocol = protocol
         self._has_request = self._is_paused = self._is_waiting = self._is_closing = False
+        self._is_answered = self._has_ended = False
+        self._requested_in_turn = 0
+        #: Ends the wait of a closed connection.
+        self._flush: asyncio.TimerHandle | None = None
         loop.transports.add(self)
         protocol.connection_made(self)
 
@@ -45,7 +52,7 @@ class Transport(asyncio.Transport):
             return
         self.connection.write(data)
         if self.connection.has_request():
-            self._has_request = True
+            self._has_request, self._requested_in_turn = True, self._loop.idle_turns
             self._read()
 
     def _read(self) -> None:
@@ -60,7 +67,9 @@ class Transport(asyncio.Transport):
             self._loop.call_soon(self._end, error)
 
     def _deliver(self, _: object) -> None:
-        self._is_waiting = False
+        self._is_waiting, self._is_answered = False, True
+        if self._flush is not None:
+            self._end_flush()
         if self._is_closing or self._is_paused:
             return
         try:
@@ -84,9 +93,11 @@ class Transport(asyncio.Transport):
             self._protocol.buffer_updated(count)
 
     def _end(self, error: Exception | None) -> None:
-        if self._is_closing:
+        if self._has_ended:
             return
-        self._is_closing = True
+        self._is_closing = self._has_ended = True
+        if self._flush is not None:
+            self._flush.cancel()
         self._loop.transports.discard(self)
         self.connection.close()
         reason = network_error(error) if isinstance(error, Rejected) else error
@@ -96,9 +107,45 @@ class Transport(asyncio.Transport):
         self._loop.call_soon(self._protocol.connection_lost, reason)
 
     def close(self) -> None:
+        if self._is_closing:
+            return
+        if not self._has_request or self._is_answered:
+            self._end(None)
+        elif self._requested_in_turn == self._loop.idle_turns:
+            # Nobody has waited for the response, so this is no timeout.
+            self._is_closing = True
+            self._flush = self._loop.call_later(FLUSH_SECONDS_MAX, self._end_flush)
+        else:
+            self._cancel()
+
+    def _cancel(self) -> None:
+        message = f"a request to {self.connection.peer[0]} may not have arrived: it was closed before its response"
+        self._loop.call_exception_handler({"message": message})
         self._end(None)
 
-    abort = close
+    def _end_flush(self, seconds: float = 0) -> None:
+        if self._has_ended:
+            return
+        try:
+            pending = self.connection.pending()
+            if pending.is_done or (seconds > 0 and pending.block(seconds)):
+                pending.result()
+                self._end(None)
+            else:
+                self._cancel()
+        except (Rejected, OSError) as error:
+            self._end(error)
+
+    def finish(self) -> None:
+        """Closes it when the loop runs no more."""
+        self.close()
+        if self._flush is not None:
+            self._end_flush(self._flush.when() - self._loop.time())
+
+    def abort(self) -> None:
+        # Clients on anyio abort after each close. By then a real socket has sent what was written.
+        if not self._is_closing:
+            self._end(None)
 
     def is_closing(self) -> bool:
         return self._is_closing

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import io
+import sys
 from importlib import import_module
 from typing import Any, NoReturn
 
@@ -22,6 +23,7 @@ class Socket:
     #: Set by `ssl`.
     is_encrypted = False
     _connection: Connection | None = None
+    _has_read = False
 
     def __init__(
         self, family: int = native.AF_INET, type: int = native.SOCK_STREAM, proto: int = 0, fileno: Any = None
@@ -50,7 +52,7 @@ class Socket:
     def _connected(self) -> Connection:
         if self._connection is None:
             raise OSError(errno.ENOTCONN, "the socket is not connected")
-        self._connection.is_encrypted = self.is_encrypted
+        self._connection.is_encrypted |= self.is_encrypted
         return self._connection
 
     def getpeername(self) -> tuple[str, int]:
@@ -72,6 +74,7 @@ class Socket:
     def _received(self, wanted: int) -> io.BytesIO:
         connection = self._connected()
         if wanted and not connection.is_over:
+            self._has_read = True
             try:
                 if not connection.pending().block(self.timeout or None):
                     raise TimeoutError(f"timed out: {connection.peer[0]} did not answer within {self.timeout} s")
@@ -100,10 +103,24 @@ class Socket:
     def fileno(self) -> int:
         return -1
 
+    def _has_unsent_request(self) -> bool:
+        return self._connection is not None and not self._has_read and self._connection.has_request()
+
     def close(self) -> None:
-        if self._connection is not None:
-            self._connection.close()
-        self._connection = None
+        try:
+            # Only the head of the response shows that the request has arrived.
+            if self._has_unsent_request():
+                self._received(1)
+        finally:
+            if self._connection is not None:
+                self._connection.close()
+            self._connection = None
+
+    def __del__(self) -> None:
+        # It cannot send: this may be a later call.
+        if self._has_unsent_request():
+            peer = self._connected().peer[0]
+            print(f"a request to {peer} was not sent: read its response, or close its connection", file=sys.stderr)
 
     bind = listen = _accept = connect_ex = detach = getsockname = getsockopt = sendto = recvfrom = unsupported
 

@@ -1,5 +1,5 @@
 """Takes the place of `_ssl`, the part of `ssl` in C. The host speaks TLS and checks each certificate, so a context only marks a
-socket as one for HTTPS. Settings that would make the check stricter, and client certificates, are refused."""
+socket as one for HTTPS. Revocation lists, other authorities and client certificates are refused. The host chooses the ciphers."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ PROTO_MINIMUM_SUPPORTED, PROTO_MAXIMUM_SUPPORTED = -2, -1
 PROTO_SSLv3, PROTO_TLSv1, PROTO_TLSv1_1, PROTO_TLSv1_2, PROTO_TLSv1_3 = range(0x300, 0x305)
 CERT_NONE, CERT_OPTIONAL, CERT_REQUIRED = range(3)
 VERIFY_DEFAULT, VERIFY_X509_STRICT, VERIFY_X509_TRUSTED_FIRST, VERIFY_X509_PARTIAL_CHAIN = 0, 1 << 5, 1 << 15, 1 << 19
+VERIFY_CRL_CHECK_LEAF, VERIFY_CRL_CHECK_CHAIN = 1 << 2, 3 << 2
 HOSTFLAG_NEVER_CHECK_SUBJECT = 1 << 5
 OP_NO_SSLv2, OP_LEGACY_SERVER_CONNECT, OP_NO_TICKET, OP_NO_COMPRESSION = 0, 1 << 2, 1 << 14, 1 << 17
 OP_NO_SSLv3, OP_NO_TLSv1, OP_NO_TLSv1_2, OP_NO_TLSv1_1, OP_NO_TLSv1_3, OP_NO_RENEGOTIATION = (
@@ -102,7 +103,7 @@ class _SSLContext:
     protocol = _setting("_protocol", PROTOCOL_TLS)
     options = _setting("_options", OP_ALL)
     verify_mode = _setting("_verify_mode", CERT_NONE)
-    verify_flags = _setting("_verify_flags", VERIFY_DEFAULT)
+    _verify_flags = VERIFY_DEFAULT
     minimum_version = _setting("_minimum_version", PROTO_TLSv1_2)
     maximum_version = _setting("_maximum_version", PROTO_MAXIMUM_SUPPORTED)
 
@@ -112,6 +113,16 @@ class _SSLContext:
         if protocol == PROTOCOL_TLS_CLIENT:
             context.check_hostname, context.verify_mode = True, CERT_REQUIRED
         return context
+
+    @property
+    def verify_flags(self) -> int:
+        return self._verify_flags
+
+    @verify_flags.setter
+    def verify_flags(self, flags: int) -> None:
+        if flags & VERIFY_CRL_CHECK_CHAIN:
+            _refused("a function cannot check revocation lists")()
+        self._verify_flags = flags
 
     def load_verify_locations(self, cafile: Any = None, capath: Any = None, cadata: Any = None) -> None:
         """Clients bring a list of the public authorities along. Any other would be ignored, so it is refused."""

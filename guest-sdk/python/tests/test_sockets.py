@@ -1,0 +1,120 @@
+"""Connections that are closed early, and what takes the place of sockets and TLS in a module."""
+
+import _socket
+import asyncio
+import importlib
+import sys
+import time
+from types import SimpleNamespace
+
+import pytest
+from stead import Code, HttpResponse, Rejected
+from stead._wire import HANDSHAKE
+from test_asyncio import acting, call, run
+
+REQUEST = b"POST /hook HTTP/1.1\r\nContent-Length: 1\r\n\r\nx"
+
+
+@pytest.fixture
+def system(monkeypatch):
+    """Imports a module, which would change this interpreter for good."""
+    monkeypatch.setitem(sys.modules, "_socket", SimpleNamespace(**vars(_socket)))
+    monkeypatch.setitem(sys.modules, "_ssl", sys.modules["_ssl"])
+    monkeypatch.setattr("stead.build.system.files.current", None, raising=False)
+    return lambda name: importlib.import_module(f"stead.build.system.{name}")
+
+
+def server(seconds, seen):
+    def web(request):
+        time.sleep(seconds)
+        seen.append(request.url)
+        return HttpResponse()
+
+    return web
+
+
+def refuses(request):
+    raise Rejected(Code.UNAVAILABLE, "refused")
+
+
+@pytest.fixture
+def blocking(system):
+    def use(web, data, then):
+        def handler(self, ctx, request):
+            sock = system("sockets").Socket()
+            sock.connect(("a.test", 8443))
+            sock.settimeout(2)
+            sock.sendall(data)
+            then(sock)
+
+        action = acting(handler).fetching(web)
+        call(action).then_nothing()
+        return action.elapsed.total_seconds()
+
+    return use
+
+
+@pytest.mark.parametrize(("mark", "scheme"), [(b"", "http"), (HANDSHAKE, "https")])
+def test_a_socket_sends_when_it_is_closed(blocking, mark, scheme):
+    seen = []
+    assert blocking(server(1, seen), mark + REQUEST, lambda sock: sock.close()) == 1
+    assert seen == [f"{scheme}://a.test:8443/hook"]
+
+
+def test_a_socket_does_not_wait_again_after_a_timeout(blocking):
+    def then(sock):
+        with pytest.raises(TimeoutError):
+            sock.recv(1)
+        sock.close()
+
+    assert blocking(server(60, []), REQUEST, then) == pytest.approx(2, abs=0.01)
+
+
+def test_a_socket_tells_of_a_request_that_is_lost(blocking, capsys):
+    with pytest.raises(ConnectionError):
+        blocking(refuses, REQUEST, lambda sock: sock.close())
+    blocking(refuses, REQUEST, lambda sock: None)
+    assert capsys.readouterr().err.count("a request to a.test was not sent") == 1
+
+
+def posting(is_awaited=False, timeout=None):
+    async def code(ctx):
+        reader, writer = await asyncio.open_connection("a.test", 80)
+        writer.write(REQUEST)
+        await writer.drain()
+        if timeout:
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(reader.read(), timeout)
+        writer.close()
+        if is_awaited:
+            await writer.wait_closed()
+
+    return code
+
+
+@pytest.mark.parametrize("is_awaited", [False, True])
+def test_a_transport_flushes_for_a_limited_time(is_awaited, caplog):
+    seen = []
+    assert run(posting(is_awaited), server(1, seen))[1] == 1
+    assert (seen, caplog.text) == (["http://a.test/hook"], "")
+    assert run(posting(is_awaited), server(60, []))[1] == pytest.approx(5, abs=0.01)
+    assert caplog.text.count("may not have arrived") == 1
+
+
+def test_a_transport_tells_of_a_flush_that_fails(caplog):
+    run(posting(), refuses)
+    assert "a request to a.test failed: refused" in caplog.text
+
+
+def test_a_transport_cancels_after_a_timeout():
+    assert run(posting(True, timeout=2), server(60, []))[1] == 2
+
+
+def test_revocation_checks_are_refused(system):
+    tls = system("tls")
+    context = tls._SSLContext(tls.PROTOCOL_TLS_CLIENT)
+    context.verify_flags |= tls.VERIFY_X509_STRICT
+    for flag in (tls.VERIFY_CRL_CHECK_LEAF, tls.VERIFY_CRL_CHECK_CHAIN):
+        with pytest.raises(tls.SSLError, match="revocation"):
+            context.verify_flags |= flag
+    assert context.verify_flags == tls.VERIFY_X509_STRICT
