@@ -56,7 +56,7 @@ enum Task {
         /// Run only tests whose name contains this
         filter: Option<String>,
     },
-    /// Run the packages from PyPI that the manual lists on a host; takes ten minutes or more at first
+    /// Run the packages from npm and PyPI that the manual lists; takes ten minutes or more at first
     Packages,
     /// Run the benchmarks and write docs/reference/benchmarks.md
     Bench(bench::BenchArgs),
@@ -106,7 +106,9 @@ fn main() -> ExitCode {
         Task::Demo { keep, .. } => demo::run(keep),
         Task::Test { filter } => timed(test::run(filter.as_deref())),
         Task::Faults { filter } => faults::run(filter.as_deref()),
-        Task::Packages => languages::python::test_packages(),
+        Task::Packages => {
+            steps::all([languages::typescript::test_packages(), languages::python::test_packages()])
+        }
         Task::Bench(args) => bench::run(&args),
         Task::Guests => guests::run(),
         Task::Install { debug, root } => install::run(debug, root),

@@ -104,6 +104,17 @@ pub fn test() -> anyhow::Result<()> {
     })
 }
 
+/// Compares all packages of the manual's table, and many locales, with Node.js.
+pub fn test_packages() -> anyhow::Result<()> {
+    steps::title("Packages from npm in the engine");
+    tools::ensure_toolchain()?;
+    install()?;
+    let mut npm = Command::new("npm");
+    npm.args(["test", "--", "tests/packages", "tests/platform/intl"]).current_dir(sdk());
+    npm.env("STEAD_TEST_LONG", "1").env("STEAD_TEST_LOCALES", "en-GB,fr,ja");
+    steps::run("test", "vitest", "all packages work", &mut npm)
+}
+
 fn npm(arguments: &[&str]) -> anyhow::Result<()> {
     let mut npm = Command::new("npm");
     // The tests of examples start a host.
