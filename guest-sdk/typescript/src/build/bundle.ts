@@ -28,27 +28,37 @@ export interface Bundle {
 export async function bundle(project: Project, expected: readonly Provided[] = []): Promise<Bundle> {
   const parts = await readParts();
   const chosen = new Set(expected);
-  // A part of the platform may refer to further ones.
-  for (;;) {
-    const { code, sources, said } = await join(project, platform(parts, chosen));
-    const tree = treeOf(code);
-    const found = references(tree, (node) => sources.ownerOf(node));
+  /** Adds the parts to which an entry and the chosen ones refer. */
+  const pass = async (entry: string) => {
+    const joined = await join(project, entry, platform(parts, chosen));
+    const tree = treeOf(joined.code);
+    const found = references(tree, (node) => joined.sources.ownerOf(node));
     const before = chosen.size;
     for (const part of parts) if (isNeeded(part, found)) chosen.add(part);
-    if (chosen.size > before) continue;
-    const positions = sources.positions();
-    const all = [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found)];
-    return { code, tree, sources, positions, warnings: all, parts: [...chosen] };
+    return { ...joined, tree, found, isComplete: chosen.size === before };
+  };
+  for (;;) {
+    const { code, tree, sources, said, found, isComplete } = await pass(entryOf(project));
+    if (isComplete) {
+      const positions = sources.positions();
+      const all = [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found)];
+      return { code, tree, sources, positions, warnings: all, parts: [...chosen] };
+    }
+    // Parts refer to further ones. To find those needs none of the project's packages, which may be megabytes.
+    while (!(await pass(`import "${PLATFORM_MODULE}";`)).isComplete);
   }
 }
 
-/** `said` are the warnings of our plugins. */
-async function join(project: Project, platform: Plugin): Promise<{ code: string; sources: Sources; said: string[] }> {
-  const contents = `import "@stead/sdk/guest/prelude";
+function entryOf(project: Project): string {
+  return `import "@stead/sdk/guest/prelude";
 import "${PLATFORM_MODULE}";
 import { serve } from "@stead/sdk/guest";
 import * as entry from ${JSON.stringify(`./${project.entry}`)};
 serve(entry.default);`;
+}
+
+/** `said` are the warnings of our plugins. */
+async function join(project: Project, contents: string, platform: Plugin): Promise<{ code: string; sources: Sources; said: string[] }> {
   const result = await buildScript({
     stdin: { contents, resolveDir: project.dir, sourcefile: "stead:entry" },
     absWorkingDir: project.dir,

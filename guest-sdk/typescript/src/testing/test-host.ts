@@ -145,7 +145,7 @@ export class TestHost {
     await this.process.end();
   }
 
-  private replies(method: Method, request: object, { claims, metadata, idempotencyKey }: CallOptions): AsyncGenerator<any, void> {
+  private replies<O>(method: Method, request: object, { claims, metadata, idempotencyKey }: CallOptions): AsyncGenerator<O, void> {
     this.showLogAtFailure();
     const requests = method.streamsRequest ? [...(request as Iterable<object>)] : [request];
     const payloads = requests.map((message) => method.request.encode(message));
@@ -158,7 +158,7 @@ export class TestHost {
     // Who reads the replies gets the error.
     opened.catch(() => {});
     return (async function* () {
-      for await (const reply of await opened) yield method.response.decode(reply);
+      for await (const reply of await opened) yield method.response.decode(reply) as O;
     })();
   }
 

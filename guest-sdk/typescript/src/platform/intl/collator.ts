@@ -28,7 +28,7 @@ export interface Collation {
 /** Those of the library. */
 const COLLATIONS = ["compat", "dict", "emoji", "eor", "phonebk", "phonetic", "pinyin", "stroke", "trad", "unihan", "zhuyin"];
 /** ICU's rules for searches treat these in a way of their own. */
-const SEARCHED_OTHERWISE = /[\u0590-\u06ff\u0e00-\u0eff\u1100-\u11ff\u1980-\u19df\u2260\u0338\u3130-\u318f\uaa80-\uaadf\uac00-\ud7ff\ufb1d-\ufdff\ufe70-\ufefc]/;
+const SEARCHED_OTHERWISE = /[\u0590-\u06ff\u0e00-\u0eff\u1100-\u11ff\u1980-\u19df\u2260\u3130-\u318f\uaa80-\uaadf\uac00-\ud7ff\ufb1d-\ufdff\ufe70-\ufefc]|\u0338/;
 
 type Compare = (left: unknown, right: unknown) => number;
 
