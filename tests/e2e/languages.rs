@@ -86,12 +86,21 @@ async fn entities_that_arrive_together_do_not_start_an_interpreter_each() {
     let _turn = COMPILER.lock().await;
     let host = Host::with_guest(&format!("{GUEST}-py")).await;
     host.add("first", "nail", 1).await.ok();
-    let one = host.metric("stead_hot_bytes").await;
+    let before = mapped_images(&host);
+    assert!(before > 0, "the interpreter's pages are shared");
     let users: Vec<_> = (0..64).map(|number| number.to_string()).collect();
     join_all(users.iter().map(async |user| host.add(user, "nail", 1).await.ok())).await;
-    let interpreters = (host.metric("stead_hot_bytes").await / one) as usize;
+    let interpreters = mapped_images(&host) + 1 - before;
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     assert!(interpreters <= processors * SHARED_INSTANCES_PER_PROCESSOR + 1, "{interpreters}");
+}
+
+/// Each interpreter maps the module's initial memory, a file without a name, for itself.
+fn mapped_images(host: &Host) -> usize {
+    let maps = std::fs::read_to_string(format!("/proc/{}/maps", host.pid())).expect("maps");
+    maps.lines()
+        .filter(|line| line.contains(" rw-p 00000000 ") && line.ends_with("(deleted)"))
+        .count()
 }
 
 /// Sends steps to the replicated model. Returns their results, or the code of the rejection.

@@ -144,7 +144,8 @@ mod tests {
             [
                 "google.protobuf.Duration",
                 "stead.admin.v1.CanarySteps",
-                "stead.admin.v1.DeployRequest"
+                "stead.admin.v1.DeployRequest",
+                "stead.admin.v1.Grant"
             ]
         );
         let field = |name: &str| {
