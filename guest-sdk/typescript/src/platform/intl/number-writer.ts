@@ -14,7 +14,7 @@ export interface Written {
   affixes: Part[];
   /** The same with a sign that the number is approximate. */
   approximate(): Part[];
-  /** Equal for two numbers whose affixes differ in nothing but the plural. */
+  /** Equal for two numbers with the same affixes. The plural of a compact word counts. */
   kind: string;
   category: string;
 }
@@ -92,18 +92,16 @@ export function numberWriter(locales: unknown, given: unknown): NumberWriter {
     const hasSign = signDisplay !== "never" && !(isZero && (signDisplay === "exceptZero" || signDisplay === "negative"));
     const sign = !hasSign ? 0 : rounded.isNegative ? 1 : signDisplay === "always" || signDisplay === "exceptZero" ? 2 : 0;
     let row = rounded.special ? body.special : body.finite;
-    let family = row;
     if (compact && !rounded.special) {
       const [, forms] = compactAt(rounded.units === 0n ? 0 : magnitudeOf(rounded) + shift);
       row = (rounded.whole === "1" && !/[1-9]/.test(rounded.fraction) ? forms["1"] : undefined) ?? forms[pluralOf(plainOf(rounded), 0)] ?? forms.other;
-      family = forms.other;
     }
     const affixes = (place: number): Part[] => {
       const parts = partsOf((signs[row] ??= rows<Signs>(`signs ${row}`)!)[place]!, style.symbol);
       return style.isPercentUnit ? parts.map((part) => (part.type === "percentSign" ? { ...part, type: "unit" } : part)) : parts;
     };
     const category = rounded.special ? "other" : pluralOf(plainOf(shift === 0 ? rounded : digitsOf(shifted(rounded, shift))), shift);
-    return { digits: digitParts(rounded, shift), affixes: affixes(sign), approximate: () => affixes(sign + 3), kind: `${family} ${sign}`, category };
+    return { digits: digitParts(rounded, shift), affixes: affixes(sign), approximate: () => affixes(sign + 3), kind: `${row} ${sign}`, category };
   }
 
   const named = (parts: Part[], category: string): Part[] => (style.names ? around(partsOf(style.names[category] ?? style.names.other), parts) : parts);

@@ -13,6 +13,8 @@ test("each call of Intl gives what Node gives, or is refused", { timeout: 3_600_
   const stead = { locales, intl: further.length > 0 ? [...OPTIONS, "shortGeneric"] : OPTIONS };
   const engine = inEngine(new URL("./calls.js", import.meta.url), { "package.json": JSON.stringify({ type: "module", stead }) });
   const calls = matrix(locales, 1500 * locales.length, 1n);
+  // The ends of a range do not share a compact word whose plurals differ.
+  calls.push(["numberRange", "de-DE", { notation: "compact", compactDisplay: "long" }, 1e6, 2e6]);
   const different = [];
   let refused = 0;
   for (let at = 0; at < calls.length; at += BATCH) {
