@@ -48,7 +48,7 @@ export const hmacs = () =>
     const key = await raw(bytes(200), { name: "hmac", hash }, ["verify", "sign"]);
     const mac = await subtle.sign("HMAC", key, bytes(9));
     const made = await subtle.generateKey({ name: "HMAC", hash }, false, ["sign"]);
-    return [mac, await all([mac, mac.slice(1), bytes(mac.byteLength)], (it) => subtle.verify("HMAC", key, it, bytes(9))), await subtle.exportKey("jwk", key), shown(made)];
+    return [mac, await all([mac, mac.slice(1), bytes(mac.byteLength)], (it) => subtle.verify("HMAC", key, it, bytes(9))), JSON.stringify(await subtle.exportKey("jwk", key)), shown(made)];
   });
 
 export const aes = () =>
@@ -226,7 +226,7 @@ async function forms(algorithm, pair) {
       return [pem, create(`note\r\n${pem.replaceAll("\n", "\r\n")}`).equals(object), create({ key: der, type, format: "der" }).equals(object), node.createPublicKey(pem).type];
     }),
   );
-  return [keys.map(shown), jwks, again, point, written, objects.map((it) => [it.asymmetricKeyDetails, it.export({ format: "jwk" })])];
+  return [keys.map(shown), JSON.stringify(jwks), again, point, written, objects.map((it) => [it.asymmetricKeyDetails, JSON.stringify(it.export({ format: "jwk" }))])];
 }
 
 /** Signs or encrypts, with both interfaces, or agrees with itself. */

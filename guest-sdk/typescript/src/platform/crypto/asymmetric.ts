@@ -77,13 +77,15 @@ export function keyTypeOfJwk(kind: string): string {
   return kind === "RSA" ? kind : CURVE_BYTES[kind] ? "EC" : "OKP";
 }
 
+/** In the order of Node.js, which shows in JSON and in wrapped keys. */
 export function toJwk(key: AsymmetricKey): JsonWebKey {
   const [parts, kty] = [partsOf(key), keyTypeOfJwk(key.kind)];
   if (kty === "RSA") return { kty, ...Object.fromEntries(parts.map((part, at) => [RSA_PARTS[at], toBase64Url(part)])) };
   const [point, secret] = parts as [Bytes, Bytes?];
   const middle = (point.length + 1) / 2;
-  const place = kty === "EC" ? { x: toBase64Url(point.subarray(1, middle)), y: toBase64Url(point.subarray(middle)) } : { x: toBase64Url(point) };
-  return { kty, crv: key.kind, ...place, ...(secret && { d: toBase64Url(secret) }) };
+  const ofSecret = secret && { d: toBase64Url(secret) };
+  if (kty === "OKP") return { crv: key.kind, ...ofSecret, x: toBase64Url(point), kty };
+  return { kty, x: toBase64Url(point.subarray(1, middle)), y: toBase64Url(point.subarray(middle)), crv: key.kind, ...ofSecret };
 }
 
 export function fromJwk(jwk: JsonWebKey, isPrivate: boolean): AsymmetricKey {

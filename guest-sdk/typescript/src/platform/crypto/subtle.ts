@@ -79,7 +79,7 @@ function exported(format: KeyFormat, inner: Inner): Bytes | JsonWebKey {
   const written = algorithm.write!(inner, format);
   if (format !== "jwk") return written;
   const alg = algorithm.jwkNames?.(inner.algorithm)[0];
-  return { key_ops: [...inner.usages], ext: true, ...(alg && { alg }), ...(written as JsonWebKey) };
+  return { key_ops: [...inner.usages], ext: true, ...(written as JsonWebKey), ...(alg && { alg }) };
 }
 
 function parsedJwk(bytes: Bytes): JsonWebKey {
