@@ -40,7 +40,7 @@ const CONSTANTS = new Set(["constants", "METHODS", "STATUS_CODES"]);
 
 const fileOf = (name: string): string => join(FOLDER, `${(FILES[name] ?? name).replace("/", "-")}.js`);
 const adviceOn = (name: string): string | undefined => ADVICE[name.split("/")[0]!];
-const isAvailable = (name: string): boolean => existsSync(fileOf(name)) && !adviceOn(name);
+export const isAvailable = (name: string): boolean => existsSync(fileOf(name)) && !adviceOn(name);
 
 export function builtins(): Plugin {
   return {
@@ -84,11 +84,13 @@ function completion(name: string): string {
     if (key === "promises" || (value && typeof value === "object")) return [[key, `/* @__PURE__ */ missingGroup(${named})`]];
     return typeof value === "function" || (value === undefined && name !== "process") ? [[key, `/* @__PURE__ */ missing(${named})`]] : [];
   });
+  // The build's warnings know a module by the name of this variable.
+  const whole = name === "process" ? name : `$module_${name.replace("/", "_")}`;
   return `import { completed, missing, missingGroup } from "./missing.js";
 ${own ? `import own from ${JSON.stringify(file)}; export * from ${JSON.stringify(file)};` : "const own = {};"}
 ${others.map(([key, value]) => `const $${key} = ${value}; export { $${key} as ${key} };`).join("\n")}
-const ${name === "process" ? name : "whole"} = /* @__PURE__ */ completed(own, { ${others.map(([key]) => `${key}: $${key}`).join()} });
-export { ${name === "process" ? name : "whole"} as default };`;
+const ${whole} = /* @__PURE__ */ completed(own, { ${others.map(([key]) => `${key}: $${key}`).join()} });
+export { ${whole} as default };`;
 }
 
 function exportsOf(file: string): Set<string> {

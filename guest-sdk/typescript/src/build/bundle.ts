@@ -4,6 +4,7 @@ import type { AnyNode } from "acorn";
 import type { BuildFailure, Message, Plugin } from "esbuild";
 import type { Positions } from "../guest/stack.js";
 import type { Provided } from "../platform/provided.js";
+import { absenceWarnings } from "./absent.js";
 import { builtins, environmentWarnings } from "./builtins.js";
 import { classNames } from "./class-names.js";
 import { Failure } from "./failure.js";
@@ -41,7 +42,7 @@ export async function bundle(project: Project, expected: readonly Provided[] = [
     const { code, tree, sources, said, found, isComplete } = await pass(entryOf(project));
     if (isComplete) {
       const positions = sources.positions();
-      const all = [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found)];
+      const all = [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
       return { code, tree, sources, positions, warnings: all, parts: [...chosen] };
     }
     // Parts refer to further ones. To find those needs none of the project's packages, which may be megabytes.

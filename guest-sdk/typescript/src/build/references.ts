@@ -100,7 +100,7 @@ function constructionOf({ callee, arguments: [first] }: NewExpression): string {
   return `${name?.replace(/\d+$/, "")}(${argument})`;
 }
 
-function keyOf(key: AnyNode, isComputed: boolean): string | undefined {
+export function keyOf(key: AnyNode, isComputed: boolean): string | undefined {
   if (key.type === "Literal") return String(key.value);
   return key.type === "Identifier" && !isComputed ? key.name : undefined;
 }

@@ -19,6 +19,7 @@ describe("what a function does not have", () => {
     ["net.Socket", ": it has no sockets"],
     ["os.hostname", ""],
     ["util.parseArgs", ""],
+    ["zlib.brotliCompressSync", ""],
     ["process.exit", ": return, or throw"],
     ["AsyncLocalStorage.run", ": pass the value"],
     ['require("a") of createRequire', ": use `import`"],
@@ -28,6 +29,16 @@ describe("what a function does not have", () => {
 
   test("the build names the file that imports a module that cannot work", () => {
     expect([...engine.stderr.matchAll(/unavailable\.js imports (\S+),/g)].map(([, name]) => name)).toEqual(["node:child_process", "node:fs", "node:https", "node:net"]);
+  });
+
+  test("the build names the missing parts of modules and globals that work, however they are imported", () => {
+    expect([...engine.stderr.matchAll(/(unavailable\.c?js) refers to (.*), which/g)].map(([, file, names]) => `${file}: ${names}`)).toEqual([
+      "unavailable.js: WebAssembly",
+      "unavailable.cjs: os.hostname, os.uptime",
+      'unavailable.js: DecompressionStream("brotli"), async_hooks.AsyncLocalStorage, process.exit, util.parseArgs, zlib.brotliCompressSync',
+    ]);
+    expect(engine.run("brotli")).toMatchObject({ message: expect.stringContaining("brotli") });
+    expect(engine.run("webAssembly")).toEqual({ thrown: "ReferenceError", message: "WebAssembly is not defined" });
   });
 
   test("an import of a computed name is rejected with that name", () => {

@@ -4,9 +4,10 @@ import fs, { readFileSync } from "node:fs";
 import https from "node:https";
 import { createRequire } from "node:module";
 import { Socket } from "node:net";
-import os from "node:os";
 import { env } from "node:process";
 import { parseArgs } from "node:util";
+import zlib from "node:zlib";
+import { hostname } from "./unavailable.cjs";
 
 // Packages do such things while they are loaded.
 class Connection extends Socket {}
@@ -18,7 +19,8 @@ const USES = {
   "child_process.exec": () => exec("true"),
   "https.get": () => https.get({ agent }),
   "net.Socket": () => new Connection(),
-  "os.hostname": () => os.hostname(),
+  "os.hostname": hostname,
+  "zlib.brotliCompressSync": () => zlib.brotliCompressSync("a"),
   "util.parseArgs": () => parseArgs(),
   "process.exit": () => process.exit(),
   "AsyncLocalStorage.run": () => storage.run(1, () => {}),
@@ -26,5 +28,7 @@ const USES = {
 };
 
 export const use = (name) => USES[name]();
+export const brotli = () => new DecompressionStream("brotli");
+export const webAssembly = () => WebAssembly.validate(new Uint8Array());
 export const environment = () => [process.env.NODE_ENV, process.env.PAYMENT_URL, env.HOME];
 export const computedImport = (name) => import(name);

@@ -1,0 +1,65 @@
+// Warns of code that refers to a missing part of a module that otherwise works, such as Brotli in `node:zlib`.
+
+import type { AnyNode } from "acorn";
+import { isAvailable } from "./builtins.js";
+import { keyOf } from "./references.js";
+import { PLATFORM_OWNER, type Sources } from "./sources.js";
+import { within } from "./syntax.js";
+
+/** These can be made or asked for, and throw later. */
+const STORAGE = "async_hooks.AsyncLocalStorage";
+const BROTLI = /^(Dec|C)ompressionStream$/;
+
+/** esbuild numbers the variables that have the same name. */
+const plain = (node: AnyNode): string => (node.type === "Identifier" ? node.name.replace(/\d+$/, "") : "");
+
+/** One for each file or package. Variables at the top of a bundle have unique names. */
+export function absenceWarnings(tree: AnyNode, sources: Sources): string[] {
+  const nodes = within(tree);
+  /** By variable: the missing export that it holds, or the module. */
+  const [absent, modules] = [new Map<string, string>(), new Map<string, string>()];
+  // esbuild names the function for `require("os")` after the path in `builtins.ts`.
+  const moduleOf = (node: AnyNode): string | undefined => {
+    if (node.type === "CallExpression") return /^require_(\w+)_require$/.exec(plain(node.callee))?.[1];
+    return node.type === "Identifier" ? (modules.get(node.name) ?? /^(?:\$module_|(?=process$))(\w+)$/.exec(plain(node))?.[1]) : undefined;
+  };
+  for (const node of nodes) {
+    const [target, value] = assignedBy(node);
+    if (target?.type !== "Identifier" || !value) continue;
+    if (value.type === "ClassExpression" && plain(target) === "AsyncLocalStorage" && sources.ownerOf(value) === PLATFORM_OWNER) absent.set(target.name, STORAGE);
+    if (value.type !== "CallExpression") continue;
+    const [name, module] = [value.arguments[0], moduleOf(value)];
+    if (module) modules.set(target.name, module);
+    if (/^missing(Group)?$/.test(plain(value.callee)) && name?.type === "Literal" && isAvailable(String(name.value).split(".")[0]!)) absent.set(target.name, String(name.value));
+  }
+
+  const names = new Set(absent.values());
+  const byOwner = new Map<string, Set<string>>();
+  const add = (node: AnyNode, name: string): void => {
+    const owner = sources.ownerOf(node);
+    if (owner !== undefined && owner !== PLATFORM_OWNER) byOwner.set(owner, (byOwner.get(owner) ?? new Set<string>()).add(name));
+  };
+  const addProperty = (node: AnyNode, object: AnyNode, key: string | undefined): void => {
+    const name = `${moduleOf(object)}.${key}`;
+    if (names.has(name)) add(node, name);
+  };
+  const labels = new Set<AnyNode>();
+  for (const node of nodes) {
+    if (node.type === "NewExpression" && BROTLI.test(plain(node.callee)) && node.arguments[0]?.type === "Literal" && node.arguments[0].value === "brotli") {
+      add(node, `${plain(node.callee)}("brotli")`);
+    }
+    if (names.size === 0) continue;
+    if (node.type === "Identifier" && absent.has(node.name) && !labels.has(node)) add(node, absent.get(node.name)!);
+    const label = node.type === "MemberExpression" ? node.property : "key" in node ? node.key : undefined;
+    if (label?.type === "Identifier" && absent.has(label.name)) labels.add(label);
+    if (node.type === "MemberExpression") addProperty(node, node.object, keyOf(node.property, node.computed));
+    const [target, value] = assignedBy(node);
+    if (target?.type !== "ObjectPattern" || !value) continue;
+    for (const part of target.properties) if (part.type === "Property") addProperty(node, value, keyOf(part.key, part.computed));
+  }
+  return Array.from(byOwner, ([owner, found]) => `${owner} refers to ${[...found].sort().join(", ")}, which a function does not have: using it throws an error`).sort();
+}
+
+function assignedBy(node: AnyNode): [target?: AnyNode, value?: AnyNode | null | undefined] {
+  return node.type === "VariableDeclarator" ? [node.id, node.init] : node.type === "AssignmentExpression" ? [node.left, node.right] : [];
+}
