@@ -5,6 +5,7 @@ import { startHost } from "@stead/sdk/testing";
 import { expect, test } from "vitest";
 import { Bookings } from "../src/gen/tickets/booking.js";
 import { Listings } from "../src/gen/tickets/listing.js";
+import { BoxOffice } from "../src/gen/tickets/office.js";
 import { Reminders } from "../src/gen/tickets/reminder.js";
 import { Reviews } from "../src/gen/tickets/review.js";
 import { Shows } from "../src/gen/tickets/show.js";
@@ -63,6 +64,32 @@ test("calls have claims, keys and streams", async () => {
 
   await expect(shows.reserveSeats({ show: "hamlet", seats: 100 })).rejects.toMatchObject({ code: Code.FailedPrecondition, message: "sold out" });
   expect((await host.stream(Reviews.join, { show: "hamlet", name: "ada" }).next()).value).toEqual({ names: ["ada"] });
+});
+
+test("a streamed request can wait for replies", async () => {
+  const office = (await startHost({ dir })).client(BoxOffice);
+  let answered: (free: number) => void = () => {};
+  async function* requests() {
+    for (let free = 100; ; ) {
+      yield { show: "hamlet", customer: "ada", seats: free > 25 ? free / 2 : 99 };
+      free = await new Promise<number>((resolve) => (answered = resolve));
+    }
+  }
+  const seen: number[] = [];
+  const read = async (replies: AsyncIterable<{ free: number }>) => {
+    for await (const { free } of replies) {
+      seen.push(free);
+      answered(free);
+    }
+  };
+  await expect(read(office.reserveAll(requests()))).rejects.toMatchObject({ code: Code.FailedPrecondition, message: "sold out" });
+  async function* one(error?: Error) {
+    if (error) throw error;
+    yield { show: "hamlet", customer: "ada", seats: 1 };
+  }
+  await read(office.reserveAll(one()));
+  expect(seen).toEqual([50, 25, 24]);
+  await expect(read(office.reserveAll(one(new Error("no more"))))).rejects.toThrow("no more");
 });
 
 test("a mistake is named", async () => {

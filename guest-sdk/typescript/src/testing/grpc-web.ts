@@ -19,22 +19,34 @@ export function send(url: string, headers: Record<string, string>, payloads: rea
   });
   // A stream that the test never reads fails when its host ends.
   response.then((open) => open.on("error", () => {})).catch(() => {});
-  return replies(response);
+  return replies(response.then((open) => ({ body: open, status: open.statusCode, fields: new Map(Object.entries(open.headers)) })));
 }
 
-function head(length: number): Buffer {
+export function head(length: number): Buffer {
   const bytes = Buffer.alloc(HEAD_BYTES);
   bytes.writeUInt32BE(length, 1);
   return bytes;
 }
 
-async function* replies(opened: Promise<IncomingMessage>): AsyncGenerator<Uint8Array, void> {
-  const response = await opened;
-  const fields = new Map(Object.entries(response.headers).map(([name, value]) => [name, String(value)]));
+export interface Opened {
+  status: number | undefined;
+  /** The headers. Trailers are added until the body ends. */
+  fields: Map<string, unknown>;
+  body: AsyncIterable<Buffer>;
+}
+
+export function replies(opened: Promise<Opened>): AsyncGenerator<Uint8Array, void> {
+  // Who reads the replies gets the error.
+  opened.catch(() => {});
+  return read(opened);
+}
+
+async function* read(opened: Promise<Opened>): AsyncGenerator<Uint8Array, void> {
+  const { status, fields, body } = await opened;
   let bytes = Buffer.alloc(0);
-  for await (const chunk of response) {
+  for await (const chunk of body) {
     bytes = Buffer.concat([bytes, chunk]);
-    while (response.statusCode === 200 && bytes.length >= HEAD_BYTES && bytes.length >= HEAD_BYTES + bytes.readUInt32BE(1)) {
+    while (status === 200 && bytes.length >= HEAD_BYTES && bytes.length >= HEAD_BYTES + bytes.readUInt32BE(1)) {
       const [flags, data] = [bytes[0]!, bytes.subarray(HEAD_BYTES, HEAD_BYTES + bytes.readUInt32BE(1))];
       bytes = bytes.subarray(HEAD_BYTES + data.length);
       if (flags & TRAILERS) for (const [, name, value] of data.toString().matchAll(/^([^:\r\n]+): *(.*)/gm)) fields.set(name!, value!);
@@ -42,12 +54,12 @@ async function* replies(opened: Promise<IncomingMessage>): AsyncGenerator<Uint8A
     }
   }
   const code = fields.get("grpc-status");
-  if (code === undefined) throw new Error(`the test host's response has no status: HTTP ${response.statusCode} ${bytes.toString()}`);
+  if (code === undefined) throw new Error(`the test host's response has no status: HTTP ${status} ${bytes.toString()}`);
   if (code === "0") return;
-  const { details } = Status.decode(new Uint8Array(Buffer.from(fields.get("grpc-status-details-bin") ?? "", "base64")));
+  const { details } = Status.decode(new Uint8Array(Buffer.from(String(fields.get("grpc-status-details-bin") ?? ""), "base64")));
   throw fromRecord({
     code: Number(code),
-    message: decodeURIComponent(fields.get("grpc-message") ?? ""),
+    message: decodeURIComponent(String(fields.get("grpc-message") ?? "")),
     details: details.map(({ typeUrl, value }) => ({ typeName: typeUrl.slice(typeUrl.lastIndexOf("/") + 1), data: value })),
   });
 }

@@ -3,6 +3,7 @@
 import { methodsOf } from "../protobuf/service.js";
 import type { Init, Method, Service } from "../protobuf/types.js";
 import { send } from "./grpc-web.js";
+import { converse } from "./grpc.js";
 import { HostProcess } from "./host-process.js";
 
 export interface HostOptions {
@@ -29,10 +30,10 @@ export interface CallOptions {
   readonly idempotencyKey?: string;
 }
 
-type Sent<M, I> = M extends { readonly streamsRequest: true } ? Iterable<Init<I>> : Init<I>;
+type Sent<M, I> = M extends { readonly streamsRequest: true } ? Iterable<Init<I>> | AsyncIterable<Init<I>> : Init<I>;
 type Received<M, O> = M extends { readonly streamsResponse: true } ? AsyncGenerator<O, void> : Promise<O>;
 
-/** The methods of a service. A call that is rejected throws a `Rejection`. */
+/** The methods of a service. A call that is rejected throws a `Rejection`. The messages of an async iterable are sent as they come. */
 export type Client<S> = {
   readonly [K in Exclude<keyof S, "$type">]: S[K] extends Method<infer I, infer O>
     ? (request: Sent<S[K], I>, options?: CallOptions) => Received<S[K], O>
@@ -147,13 +148,15 @@ export class TestHost {
 
   private replies<O>(method: Method, request: object, { claims, metadata, idempotencyKey }: CallOptions): AsyncGenerator<O, void> {
     this.showLogAtFailure();
-    const requests = method.streamsRequest ? [...(request as Iterable<object>)] : [request];
+    const isGradual = method.streamsRequest && Symbol.asyncIterator in request;
+    const requests = isGradual ? [] : method.streamsRequest ? [...(request as Iterable<object>)] : [request];
     const payloads = requests.map((message) => method.request.encode(message));
     const opened = (async () => {
       const headers = { ...metadata };
       if (claims) headers["authorization"] = `Bearer ${await this.token(claims)}`;
       if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
-      return send(`${this.url}/${method.service}/${method.method}`, headers, payloads);
+      const url = `${this.url}/${method.service}/${method.method}`;
+      return isGradual ? converse(url, headers, encoded(method, request as AsyncIterable<object>)) : send(url, headers, payloads);
     })();
     // Who reads the replies gets the error.
     opened.catch(() => {});
@@ -171,6 +174,10 @@ export class TestHost {
       }),
     );
   }
+}
+
+async function* encoded({ request }: Method, messages: AsyncIterable<object>): AsyncGenerator<Uint8Array, void> {
+  for await (const message of messages) yield request.encode(message);
 }
 
 async function only<T>(replies: AsyncGenerator<T, void>): Promise<T> {
