@@ -46,8 +46,16 @@ export function* handleCall(running: Loop, type: ActionType, handlers: any, comm
   );
   yield;
   if (!answer || running.isBusy) yield* running.run(() => (crash ? "crashed" : !answer ? "running" : answer.tag === "ok" ? "succeeded" : "rejected"));
-  if (crash) throw crash.error;
+  if (crash) throw withHint(crash.error, running);
   return { answer: answer!, effects: CommandContext.effects(context) };
+}
+
+/** Code that takes a promise for its result fails with words like "not a function". */
+function withHint(error: unknown, { unawaited }: Loop): unknown {
+  if (unawaited && error instanceof TypeError && !error.message.includes("`await`")) {
+    Reflect.set(error, "message", `${error.message} (${unawaited} has not ended: is an \`await\` missing?)`);
+  }
+  return error;
 }
 
 /** A request of the global `fetch` that fails rejects the call as one of `ctx.fetch` does, though packages wrap its error. */

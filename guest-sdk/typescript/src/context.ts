@@ -5,6 +5,7 @@ import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange
 import { NO_BYTES, NONE } from "./contract.js";
 import { host, orRejected } from "./host.js";
 import { type FetchOptions, FetchResponse, inflated, nameOf, toRequest } from "./http.js";
+import { refuseLate } from "./instance/late.js";
 import { changedField, isAsStored } from "./instance/lost-change.js";
 import { loop } from "./loop.js";
 import type { EventTypes } from "./older.js";
@@ -98,16 +99,19 @@ export abstract class CommandContext {
    * they were added.
    */
   effect(call: Call<any>): void {
+    if (this.command_.hasEnded) refuseLate("effect");
     (this.effects_ ??= []).push({ call: targetOf(call), synchronous: false });
   }
 
   /** The same as `effect`, but the caller's answer waits for the first try. */
   effectSync(call: Call<any>): void {
+    if (this.command_.hasEnded) refuseLate("effectSync");
     (this.effects_ ??= []).push({ call: targetOf(call), synchronous: true });
   }
 
   /** Return it to let another function answer, once the change is durable. It receives the caller's metadata, and that of `call`. */
   forward<R extends object>(call: Call<R>): Forward<R> {
+    if (this.command_.hasEnded) refuseLate("forward");
     return new Forward(call);
   }
 
@@ -146,6 +150,7 @@ export abstract class EntityContext extends CommandContext {
    * `firedTimer`; the reply and the metadata of `call` are dropped.
    */
   timer(name: string, schedule: Schedule, call: Call<any>): void {
+    if (this.command_.hasEnded) refuseLate("timer");
     if (call.service !== this.service_) {
       throw new TypeError(`the timer "${name}" of a ${this.service_} cannot carry a command for ${call.service}`);
     }
@@ -160,6 +165,7 @@ export abstract class EntityContext extends CommandContext {
 
   /** Cancels the timer of this name, if there is one. */
   cancelTimer(name: string): void {
+    if (this.command_.hasEnded) refuseLate("cancelTimer");
     (this.timers_ ??= []).push({ name, timer: null });
   }
 
@@ -196,8 +202,12 @@ export class Context<E extends Typed<object> = Typed<object>> extends EntityCont
    */
   emit(event: E): void {
     const type = this.types_.events.get(event.$type) ?? this.refuse_(event.$type);
-    if (this.events_ === null) throw new TypeError("call ctx.emit(..) before the handler returns");
+    if (this.events_ === null) this.refuseLate_();
     (this.events_ ??= []).push({ typeName: event.$type, data: type.encode(event) });
+  }
+
+  private refuseLate_(): never {
+    refuseLate("emit");
   }
 
   private refuse_(type: string): never {
@@ -253,6 +263,7 @@ export class ValueContext<S extends object = object> extends EntityContext {
 
   /** Replaces the state. The last change of a command counts. */
   update(state: Init<S>): void {
+    if (this.command_.hasEnded) refuseLate("update");
     const data = this.type_.encode(state);
     if (this.copies_ && this.copies_.length > 1) this.refuseLostChange_(this.copies_, data);
     this.copies_ = undefined;
@@ -270,6 +281,7 @@ export class ValueContext<S extends object = object> extends EntityContext {
 
   /** Deletes the state: later commands find none. Timers stay, and so do earlier states, which operators can read. */
   delete(): void {
+    if (this.command_.hasEnded) refuseLate("delete");
     this.change_ = { tag: "delete" };
   }
 
@@ -307,6 +319,7 @@ export class ReplicatedContext extends CommandContext {
 
   /** Deletes the entity. Later commands are rejected, and concurrent changes of other nodes are lost. */
   deleteForever(): void {
+    if (this.command_.hasEnded) refuseLate("deleteForever");
     this.change_ = { tag: "delete" };
   }
 
@@ -318,6 +331,7 @@ export class ReplicatedContext extends CommandContext {
 
   /** Ends the stream of a streamed command after the reply of this turn. No further turn follows. */
   endStream(): void {
+    if (this.command_.hasEnded) refuseLate("endStream");
     this.change_ ??= NONE;
   }
 

@@ -32,6 +32,8 @@ export interface Command {
   id: string;
   nowMs: bigint;
   seed: bigint;
+  /** Of the SDK: the handler of an entity has returned, and callbacks of its promises may still run. */
+  hasEnded?: boolean;
 }
 
 export interface Target {

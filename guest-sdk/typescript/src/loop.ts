@@ -114,6 +114,11 @@ export class Loop {
     for (const task of this.tasks) if (task.isAwaited && task.overtaken !== "by-race") task.overtaken = how;
   }
 
+  /** The name of a call or a request that runs, and whose result the code may have taken for granted. `fetch` cannot tell. */
+  get unawaited(): string | undefined {
+    return [...this.tasks].find(({ what, isAwaited, holds, overtaken }) => what && !overtaken && (!isAwaited || holds === "if-wanted"))?.what;
+  }
+
   get isOpen(): boolean {
     return !this.isClosed;
   }

@@ -27,8 +27,8 @@ const WRONG: [string, Record<string, string>, string | RegExp][] = [
   ["a method that is missing", { "src/index.js": entity("  add() { return {}; }") }, "the class Entity has no method read, which test.Notes needs"],
   [
     "a type error",
-    { "src/index.ts": "const x: string = 5;\nexport default x;\n", "tsconfig.json": '{ "extends": "@stead/sdk/tsconfig.json", "include": ["src"] }' },
-    "src/index.ts:1:7: error TS2322: Type 'number' is not assignable to type 'string'.",
+    { "src/index.ts": "const x: string = 5;\nexport default Promise.resolve(x).length;\n", "tsconfig.json": '{ "extends": "@stead/sdk/tsconfig.json", "include": ["src"] }' },
+    /^src\/index.ts:1:7: error TS2322: Type 'number' is not assignable to type 'string'.\nsrc\/index.ts:2:35: .*'Promise<string>'. Is an `await` missing\?/,
   ],
 ];
 

@@ -181,6 +181,13 @@ describe.each([["Node", inNode], ["the engine", inEngine]] as const)("in %s", (_
     ])("%o is refused by name", (value, text) => {
       expect(() => Everything.encode(value)).toThrow(`test.Everything.${text}`);
     });
+
+    test("a promise is no message, and the error asks for an await", () => {
+      const [promise, text] = [Promise.resolve({}), "not a promise: write `await` before it"];
+      for (const use of [Everything, Everything.encode]) expect(() => use(promise)).toThrow(`a test.Everything is an object, ${text}`);
+      expect(() => Everything.encode({ inner: promise })).toThrow(`inner takes an object, ${text}`);
+      expect(() => Everything.encode({ one8: promise })).toThrow(`one8 takes a string, ${text}`);
+    });
   });
 
   test("maps keep keys of every kind", () => {

@@ -11,6 +11,7 @@ function source(value: any): string {
   if (typeof value === "bigint") return `${value}n`;
   if (typeof value !== "object" || value === null) return Object.is(value, -0) ? "-0" : String(value);
   if (value instanceof Uint8Array) return `new Uint8Array([${value}])`;
+  if (value instanceof Promise) return "Promise.resolve()";
   if (value instanceof Map) return `new Map(${source([...value])})`;
   if (Array.isArray(value)) return `[${value.map(source)}]`;
   return `{${Object.entries(value).map(([key, inner]) => `${key}: ${source(inner)}`)}}`;

@@ -81,9 +81,29 @@ test("a rejection after the events were applied is a crash", () => {
 test("an entity that returns a promise is told that it cannot", () => {
   const result = added("    return Promise.resolve({});") as { crashed: string };
   expect(result.crashed).toContain("add returned a promise: the methods of an entity are synchronous");
-  const component = built(entity("  add(ctx) { (async () => { await 0; ctx.emit(Note({})); })(); return {}; }", "  read() { return {}; }"));
-  component.handle(component.create(SERVICE, "ada"), "Add", new Uint8Array());
-  expect(component.printed()).toContain("the code after an await, or in a then, never runs");
+});
+
+test("a callback that an entity does not await runs after the handler, and crashes the command if its work would be lost", () => {
+  const ways = `const ways = {
+  log: () => console.log("late"),
+  emit: (ctx) => ctx.emit(Note({})),
+  effect: (ctx) => ctx.effect(Notes.add({})),
+  state: (_, entity) => entity.count++,
+  reject() { throw new Rejection(5, "too late"); },
+};`;
+  const add = "  add(ctx, { text }) { const late = Promise.resolve().then(() => ways[text](ctx, this)); if (text === 'effect') late.catch(() => {}); ctx.effect(Notes.add({})); return {}; }";
+  const bytes = build({ "src/index.js": entity("  count = 0;", add, "  read() { return {}; }") + ways }).component();
+  const run = (component: Component, text: string) => component.handle(component.create(SERVICE, "ada"), "Add", Note.encode({ text }));
+  const harmless = new Component(bytes);
+  expect([run(harmless, "log"), run(harmless, "log"), harmless.printed()]).toEqual([{ reply: Note.encode({}) }, { reply: Note.encode({}) }, "late\nlate\n"]);
+  for (const [way, error] of Object.entries({
+    emit: /call ctx.emit\(..\) before the handler returns, not in a `.then\(..\)`.*src\/index.js:12/s,
+    effect: /call ctx.effect\(..\) before the handler returns/,
+    state: /count was changed in a `.then\(..\)`/,
+    reject: /a promise that nobody awaits was rejected.*too late/s,
+  })) {
+    expect(run(new Component(bytes), way), way).toEqual({ crashed: expect.stringMatching(error) });
+  }
 });
 
 test("an action awaits promises of every kind", () => {

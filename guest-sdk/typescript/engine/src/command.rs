@@ -1,9 +1,8 @@
 //! The running command. Most handlers read few of its parts, so JavaScript asks for each one.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 
 use crate::ambient;
-use crate::bindings::stead::function::output;
 use crate::bindings::stead::function::types::Command;
 use crate::convert::ToJs;
 use crate::js::{self, Atom, Js, Value, atom};
@@ -11,11 +10,7 @@ use crate::js::{self, Atom, Js, Value, atom};
 thread_local! {
     static RUNNING: RefCell<Option<Command>> = const { RefCell::new(None) };
     static GETTERS: Js<Value> = getters();
-    static HAS_WARNED: Cell<bool> = const { Cell::new(false) };
 }
-
-const NEVER_RUNS: &str = "the code after an await, or in a then, never runs: entities and views are \
-                          synchronous; await things in an action or a workflow\n";
 
 /// Runs one call of the host.
 pub fn during<T>(command: Option<Command>, run: impl FnOnce() -> T) -> T {
@@ -23,10 +18,6 @@ pub fn during<T>(command: Option<Command>, run: impl FnOnce() -> T) -> T {
     RUNNING.set(command);
     let result = run();
     RUNNING.set(None);
-    // Actions and workflows leave no job. One that is left stays, so only the first is noticed.
-    if js::has_jobs() && !HAS_WARNED.replace(true) {
-        output::print_error(NEVER_RUNS);
-    }
     result
 }
 

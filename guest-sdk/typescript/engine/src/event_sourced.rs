@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use crate::bindings::stead::function::types::{Answer, Message, Outcome, StateChange};
 use crate::command;
 use crate::convert::{FromJs, ToJs};
-use crate::js::{self, Atom, Js, Thrown, Value, atom};
+use crate::js::{Atom, Js, Thrown, Value, atom};
 use crate::protobuf::{Schema, decode, encode};
 
 thread_local! {
@@ -147,7 +147,7 @@ impl EntityType {
             events.push(event);
             Some(Value::UNDEFINED)
         });
-        taken.ok_or_else(|| js::type_error("call ctx.emit(..) before the handler returns"))
+        taken.map_or_else(|| context.invoke(atom!("refuseLate_"), &[]), Ok)
     }
 }
 

@@ -51,15 +51,32 @@ fn sdk(function: Atom, values: &[Value]) -> Js<Value> {
 
 /// Runs JavaScript, and returns its result or the value that it has thrown.
 fn run<T: FromJs>(command: Option<Command>, code: impl FnOnce() -> Js<Value>) -> Result<T, Value> {
-    caught(command, || T::from_js(&code()?))
+    caught(command, &Value::UNDEFINED, || T::from_js(&code()?))
 }
 
-fn caught<T>(command: Option<Command>, code: impl FnOnce() -> Js<T>) -> Result<T, Value> {
-    let result = command::during(command, code).map_err(js::Thrown::catch);
+fn caught<T>(
+    command: Option<Command>,
+    entity: &Value,
+    code: impl FnOnce() -> Js<T>,
+) -> Result<T, Value> {
+    let result = command::during(command, || {
+        let result = code().map_err(js::Thrown::catch);
+        if js::has_jobs() {
+            run_late(entity, result.as_ref().err()).map_err(js::Thrown::catch)?;
+        }
+        result
+    });
     for (_, reason) in js::unhandled_rejections() {
         sdk(atom!("unhandled"), &[reason]).map_err(js::Thrown::catch).ok();
     }
     result
+}
+
+/// Actions and workflows run their own jobs. These are of a promise that an entity or a view has left.
+#[cold]
+fn run_late(entity: &Value, thrown: Option<&Value>) -> Js<Value> {
+    let thrown = Value::array(thrown.into_iter().cloned().collect())?;
+    sdk(atom!("late"), &[command::object()?, entity.clone(), thrown])
 }
 
 /// Prints an error and traps. The host shows the text as the reason.
@@ -103,11 +120,12 @@ impl entity::GuestInstance for Entity {
             let object = sdk(atom!("create"), &[service.to_js()?, id.to_js()?])?;
             Ok(Self { event_sourced: EventSourced::of(&object)?, object })
         };
-        caught(None, create).unwrap_or_else(crash)
+        caught(None, &Value::UNDEFINED, create).unwrap_or_else(crash)
     }
 
     fn restore(&self, state: Message) -> Result<(), String> {
-        run(None, || self.object.invoke(atom!("restore"), &[state.to_js()?])).map_err(refusal)
+        let restore = || self.object.invoke(atom!("restore"), &[state.to_js()?]).map(drop);
+        caught(None, &self.object, restore).map_err(refusal)
     }
 
     fn apply(&self, events: Vec<Message>) -> Result<(), String> {
@@ -115,7 +133,7 @@ impl entity::GuestInstance for Entity {
             Some(entity) => entity.apply(&events),
             None => self.object.invoke(atom!("apply"), &[events.to_js()?]).map(drop),
         };
-        caught(None, apply).map_err(refusal)
+        caught(None, &self.object, apply).map_err(refusal)
     }
 
     fn handle(&self, command: Command) -> Result<Outcome, Rejection> {
@@ -123,7 +141,7 @@ impl entity::GuestInstance for Entity {
             Some(handled) => handled,
             None => Outcome::from_js(&self.object.invoke(atom!("handle"), &[command::object()?])?),
         };
-        caught(Some(command), handle).map_err(rejection)
+        caught(Some(command), &self.object, handle).map_err(rejection)
     }
 
     fn snapshot(&self) -> Option<Message> {

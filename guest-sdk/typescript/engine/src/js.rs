@@ -273,6 +273,15 @@ impl Value {
         self.tag() == q::JS_TAG_OBJECT && !unsafe { q::JS_IsFunction(context(), self.0) }
     }
 
+    pub fn is_promise(&self) -> bool {
+        unsafe { q::JS_IsPromise(self.0) }
+    }
+
+    /// A promise would pass for a message without fields.
+    pub fn is_message(&self) -> bool {
+        self.is_object() && !self.is_promise()
+    }
+
     /// As `Array.isArray`, which looks through proxies.
     pub fn is_array(&self) -> bool {
         let target = || checked(unsafe { q::JS_GetProxyTarget(context(), self.0) });
@@ -358,6 +367,7 @@ impl Value {
         match self.tag() {
             _ if self.is_bigint() => text() + "n",
             _ if self.is_text() => "string".into(),
+            _ if self.is_promise() => "a promise: write `await` before it".into(),
             _ if self.is_object() => "object".into(),
             q::JS_TAG_OBJECT => "function".into(),
             q::JS_TAG_BOOL => "boolean".into(),

@@ -18,6 +18,9 @@ pub fn declare([name, fields]: &[Value; 2]) -> Js<Value> {
     let type_name = name.clone();
     Value::function(move |[init]| {
         let init = if init.is_undefined() { &Value::object()? } else { init };
+        if init.is_promise() {
+            return Err(schema.refuse_whole(init));
+        }
         create::message(schema, init, 0)?.with(atom!("$type"), type_name.clone())
     })?
     .with(atom!("$type"), name.clone())?

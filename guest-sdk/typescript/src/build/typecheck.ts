@@ -23,7 +23,7 @@ export function startTypecheck(dir: string): () => Promise<void> {
     // If the process has died, its exit status says why.
     ended.child.stdin!.on("error", () => {}).end(isTyped() ? "\n" : "");
     const text = await errors;
-    if (text) throw new Failure(withPlainPlaces(text));
+    if (text) throw new Failure(withHints(withPlainPlaces(text)));
   };
 }
 
@@ -35,6 +35,11 @@ export function compilerOf(dir: string): string | undefined {
     return undefined;
   }
 }
+
+/** The compiler's own hint is only in its coloured report. Without it, these errors do not mention `await`. */
+const TAKES_PROMISE_FOR_RESULT = /^\S.*error TS\d+: (Property '.*' does not exist on type|Type|Argument of type) 'Promise<.*$/gm;
+
+const withHints = (report: string): string => report.replace(TAKES_PROMISE_FOR_RESULT, "$& Is an `await` missing? Only actions and workflows can await.");
 
 /** The compiler's report, with places as `file:line:column`. */
 export const withPlainPlaces = (report: string): string => report.trimEnd().replace(/^(\S.*?)\((\d+),(\d+)\): /gm, "$1:$2:$3: ");

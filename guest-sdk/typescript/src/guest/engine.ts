@@ -44,6 +44,8 @@ export interface Exports {
   rejection(error: unknown): RejectionRecord | null;
   /** Prints the error of a crash. */
   report(error: unknown): void;
+  /** A call has left jobs of promises. `thrown` has its error, if there is one. Throws if the call must crash. */
+  late(command: Command, entity: Entity | undefined, thrown: [unknown?]): void;
   /** A call has ended, and left a rejected promise without a handler. */
   unhandled(reason: unknown): void;
 }

@@ -7,6 +7,8 @@ import { withEventTypes } from "../event-types.js";
 import { prepareMessages, type Registered } from "../functions.js";
 import { type Host, useHost } from "../host.js";
 import type { Entity } from "../instance/entity.js";
+import { EventSourcedEntity } from "../instance/event-sourced.js";
+import { runLate } from "../instance/late.js";
 import { Loop, STUCK, watchRaces } from "../loop.js";
 import { Rejection, toRecord } from "../rejection.js";
 import { updateRow } from "../view.js";
@@ -60,6 +62,14 @@ export function serve(functions: Registered | readonly Registered[]): void {
     view: (service, id, row, events) => updateRow(byService.get(service)!.view!, id, row, events),
     replicated: (service, id, command) => byService.get(service)!.replicated!.handle(id, command),
     rejection: (error) => (error instanceof Rejection ? toRecord(error) : null),
+    late(command, entity, thrown) {
+      // The error of a crash explains more.
+      if (thrown.some((error) => !(error instanceof Rejection))) return;
+      runLate(command, entity instanceof EventSourcedEntity ? entity.state : undefined, () => {
+        engine.runJobs();
+        return engine.takeUnhandled().map(([, reason]) => reason);
+      });
+    },
     unhandled,
     report: (error) => engine.printError(`${describe(error, built.positions)}\n`),
   };

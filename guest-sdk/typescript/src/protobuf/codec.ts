@@ -25,13 +25,13 @@ const FIELDS = new WeakMap<object, () => readonly Field[]>();
 
 /** Declares a message type. The fields are given by a function, because types may contain each other. */
 export function message<T extends object, N extends string>(name: N, fields: () => readonly Field[]): MessageType<T, N> {
-  const type: any = (init: object = {}) => ({ ...create(type, init, 0), $type: name });
+  const refuseWhole = (value: unknown): never => {
+    throw new TypeError(`a ${name} is an object, not ${description(value)}`);
+  };
+  const type: any = (init: object = {}) => (init instanceof Promise ? refuseWhole(init) : { ...create(type, init, 0), $type: name });
   type.$type = name;
   type.$fields = fields;
-  type.encode = (value: unknown) => {
-    if (!isObject(value)) throw new TypeError(`a ${name} is an object, not ${description(value)}`);
-    return encode(type, value, 0);
-  };
+  type.encode = (value: unknown) => (isObject(value) ? encode(type, value, 0) : refuseWhole(value));
   type.decode = (bytes: Uint8Array) => {
     try {
       return decode(type, bytes, 0);
@@ -67,7 +67,8 @@ interface Kind {
   zero(): unknown;
 }
 
-const isObject = (value: unknown) => typeof value === "object" && value !== null;
+/** A promise would pass for a message without fields. */
+const isObject = (value: unknown) => typeof value === "object" && value !== null && !(value instanceof Promise);
 const NUMBER: Kind = { wanted: "a number", fits: (v) => typeof v === "number", zero: () => 0 };
 const I32: Kind = { wanted: "an integer of 32 bits", fits: (v) => NUMBER.fits(v) && (v | 0) === v, zero: () => 0 };
 const U32: Kind = { wanted: "an integer of 32 bits from 0 on", fits: (v) => NUMBER.fits(v) && v >>> 0 === v, zero: () => 0 };
@@ -98,6 +99,7 @@ const propertyOf = ([, name, , label, oneof]: Field) => (label === "oneof" ? one
 const isList = ([, , , label]: Field) => label === "repeated" || label === "packed" || label === "map";
 
 function description(value: unknown): string {
+  if (value instanceof Promise) return "a promise: write `await` before it";
   return typeof value === "bigint" ? `${value}n` : typeof value === "number" || value === null ? `${value}` : typeof value;
 }
 

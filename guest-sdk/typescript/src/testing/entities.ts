@@ -3,7 +3,7 @@
 import { deepStrictEqual, fail } from "node:assert";
 import { Ambient, seedOf, within } from "../ambient.js";
 import { TIMER } from "../call.js";
-import type { Message, Outcome as Handled, StateChange } from "../contract.js";
+import type { Command, Message, Outcome as Handled, StateChange } from "../contract.js";
 import { type Registered, registeredFor } from "../functions.js";
 import type { Entity } from "../instance/entity.js";
 import type { EventSourcedEntity } from "../instance/event-sourced.js";
@@ -74,7 +74,7 @@ export abstract class EntityScenario<C extends Class> {
   protected run(entity: Pick<Entity, "handle">, method: Method, request: object): { happened: Happened; handled?: Handled } {
     const { invocation, host } = this;
     [host.headers, host.trailers] = [[], []];
-    const command = invocation.command(method.method, method.request.encode(request));
+    const command: Command = invocation.command(method.method, method.request.encode(request));
     const common = { method, nowMs: invocation.nowMs, host: { headers: host.headers, trailers: host.trailers } };
     try {
       // The entity uses the same object for each outcome.
@@ -85,6 +85,8 @@ export abstract class EntityScenario<C extends Class> {
     } catch (error) {
       if (!(error instanceof Rejection)) throw error;
       return { happened: { ...common, result: error, effects: [], timers: [] } };
+    } finally {
+      command.hasEnded = true;
     }
   }
 }

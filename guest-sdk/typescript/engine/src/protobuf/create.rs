@@ -8,7 +8,7 @@ pub fn message(schema: &Schema, init: &Value, depth: u32) -> Js<Value> {
     let mut made = Value::object()?;
     for (index, field) in schema.fields()?.iter().enumerate() {
         let copy = |value: Value| match field.kind {
-            Kind::Message(inner) if value.is_object() => message(inner, &value, depth),
+            Kind::Message(inner) if value.is_message() => message(inner, &value, depth),
             _ => Ok(value),
         };
         let given = init.get(field.property)?;

@@ -1,15 +1,14 @@
 //! Writes an object as protobuf.
 
 use super::schema::{DELIMITED, FIXED_32, FIXED_64, Field, Kind, Label, Schema};
-use crate::js::{self, Js, Value, atom};
+use crate::js::{Js, Value, atom};
 
 /// Most messages fit without growing the buffer.
 const FIRST_BYTES: usize = 224;
 
 pub fn encode(schema: &Schema, message: &Value) -> Js<Vec<u8>> {
-    if !message.is_object() {
-        let found = message.description();
-        return Err(js::type_error(&format!("a {} is an object, not {found}", schema.name)));
+    if !message.is_message() {
+        return Err(schema.refuse_whole(message));
     }
     let mut writer = Writer(Vec::with_capacity(FIRST_BYTES));
     writer.message(schema, message, 0)?;
@@ -87,7 +86,7 @@ impl Writer {
         let refuse = || schema.refuse(field, field.kind.wanted(), value);
         let zigzag = |n: i64| ((n << 1) ^ (n >> 63)) as u64;
         let bits = match field.kind {
-            Kind::Message(inner) if value.is_object() => return self.message(inner, value, depth),
+            Kind::Message(inner) if value.is_message() => return self.message(inner, value, depth),
             Kind::String if value.is_text() => {
                 return value.with_text(|text| self.0.extend(text.as_bytes()));
             }

@@ -163,6 +163,11 @@ impl Schema {
         ))
     }
 
+    #[cold]
+    pub fn refuse_whole(&self, value: &Value) -> Thrown {
+        js::type_error(&format!("a {} is an object, not {}", self.name, value.description()))
+    }
+
     /// The depth of the messages within one of this type.
     pub fn deeper(&self, depth: u32) -> Js<u32> {
         if depth > DEPTH_MAX {
