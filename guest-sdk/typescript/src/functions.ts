@@ -94,9 +94,17 @@ export function registeredFor(code: object): readonly Registered[] {
   return REGISTERED.get(code) ?? [];
 }
 
+const DESCRIPTIONS = new Map<string, EntityType>();
+
+/** For tests. Undefined if this module does not serve the service. */
+export function descriptionOf(service: string): EntityType | undefined {
+  return DESCRIPTIONS.get(service);
+}
+
 function register(registered: Registered): Registered {
   const code = registered.code as object;
   REGISTERED.set(code, [...registeredFor(code), registered]);
+  DESCRIPTIONS.set(registered.description.service, registered.description);
   return registered;
 }
 

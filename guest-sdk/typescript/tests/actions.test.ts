@@ -1,7 +1,7 @@
 // Asynchronous actions in the test kit.
 
 import { expect, test } from "vitest";
-import { action, type ActionContext, Code } from "../src/index.js";
+import { action, type ActionContext, Code, Rejection } from "../src/index.js";
 import { message } from "../src/protobuf/codec.js";
 import { service } from "../src/protobuf/service.js";
 import { actionScenario } from "../src/testing/index.js";
@@ -38,6 +38,37 @@ test("stand-ins may wait for each other", async () => {
   const released = new Promise<void>((resolve) => (release = resolve));
   const scenario = scenarioOf(async (ctx) => (await Promise.all([ctx.call(Other.slow({})), ctx.call(Other.fast({}))])).length);
   (await scenario.answering(Other.slow, () => released).answering(Other.fast, release).when("run")).thenReply({ text: "2" });
+});
+
+test("calls to one entity take turns in their order, and those to others overlap", async () => {
+  const Stock = service("test.Stock", { take: ["Take", Note, Note, "", "", "text"], count: ["Count", Note, Note, "", "", "text"] });
+  const seen: string[] = [];
+  const scenario = scenarioOf(async (ctx) => {
+    const calls = [Stock.take({ text: "a" }), Stock.count({ text: "a" }), Stock.count({ text: "b" }), Stock.take({ text: "a" })];
+    return Promise.all(calls.map((call) => ctx.call(call).then(Date.now, Date.now)));
+  });
+  const take = async ({ text }: { text: string }) => {
+    await new Promise(setImmediate);
+    seen.push(`take ${text}`);
+    throw new Rejection(Code.NotFound, "none");
+  };
+  scenario.answering(Stock.take, take, { delay: 100 }).answering(Stock.count, ({ text }) => void seen.push(`count ${text}`), { delay: 10 });
+  (await scenario.when("run")).thenReply({ text: "100,110,10,210" });
+  expect(seen).toEqual(["count b", "take a", "count a", "take a"]);
+});
+
+test("calls to an action overlap, though their requests have a key", async () => {
+  const Keyed = service("test.Keyed", { run: ["Run", Note, Note, "", "", "text"] });
+  action(class { run() {} } as never, { service: Keyed });
+  const scenario = scenarioOf((ctx) => Promise.all([1, 2].map(() => ctx.call(Keyed.run({ text: "a" })).then(Date.now))));
+  (await scenario.answering(Keyed.run, () => ({}), { delay: 10 }).when("run")).thenReply({ text: "10,10" });
+});
+
+test("a forgotten await and a misspelt secret are named", async () => {
+  const hasty = scenarioOf((ctx) => (ctx.fetch(URL) as never as Response).json()).fetching(() => ({}));
+  await expect(hasty.when("run")).rejects.toThrow(/json is not a function \(.*a\.test.* has not ended: is an `await` missing\?\)/);
+  const misspelt = await scenarioOf((ctx) => ctx.secret("API_KYE")).withSecret("API_KEY", "k").when("run");
+  expect(() => misspelt.thenReply({})).toThrow("there is no secret API_KYE; the scenario has API_KEY. Correct the name");
 });
 
 test("the loser of a race does not hold the response back, and a call that nobody awaits does", async () => {

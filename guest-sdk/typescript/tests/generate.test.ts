@@ -3,8 +3,8 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { create } from "@bufbuild/protobuf";
-import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
+import { create, fromBinary } from "@bufbuild/protobuf";
+import { FieldOptionsSchema, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 import { Duration, eventSourced } from "@stead/sdk";
 import { Struct } from "@stead/sdk/google";
 import { service } from "@stead/sdk/protobuf";
@@ -33,6 +33,20 @@ test("names that JavaScript cannot have are changed, or refused by name", () => 
   expect(files.get("a.js")!.match(/(?<=export const )\S+/g)).toEqual(["delete$", "A_B$2", "A", "A_B"]);
   expect(files.get("a.d.ts")).toContain('"2fa": boolean');
   expect(() => generated("a.proto", { name: "A", field: [flag("a_b", 1), flag("aB", 2)] })).toThrow("a_b and aB are both aB");
+});
+
+test("a method knows the key of its request, also within another message", () => {
+  // `[(stead.entity_key) = true]`
+  const options = fromBinary(FieldOptionsSchema, Uint8Array.of(0x80, 0xe7, 0x18, 1));
+  const text = (name: string, number: number, more = {}) => ({ name, number, type: 9, label: 1, ...more });
+  const messageType = [
+    { name: "Id", field: [text("order_id", 2, { options }), text("shop", 1, { options }), text("note", 3)] },
+    { name: "Outer", field: [text("again", 1, { type: 11, typeName: ".Outer" }), text("id", 2, { type: 11, typeName: ".Id" })] },
+    { name: "Plain" },
+  ];
+  const method = messageType.map(({ name }) => ({ name: `With${name}`, inputType: `.${name}`, outputType: ".Plain" }));
+  const code = generate(create(FileDescriptorSetSchema, { file: [{ name: "a.proto", syntax: "proto3", messageType, service: [{ name: "S", method }] } as never] })).get("a.js")!;
+  expect(code.match(/(?<=\["With\w+", \w+, Plain).*(?=\])/g)).toEqual([', "", "", "shop orderId"', ', "", "", "id.shop id.orderId"', ""]);
 });
 
 test("the rpc Apply of an event-sourced entity is handled by apply_", () => {

@@ -20,6 +20,7 @@ import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/proto
 import { Comments } from "./comments.js";
 import { Failure } from "./failure.js";
 import { headOf } from "./folder.js";
+import { keyPaths } from "./keys.js";
 import { nameOf, namesIn, property } from "./names.js";
 
 const SDK_MODULES: Record<string, string> = { "stead/workflow/v1/workflow": "@stead/sdk/workflow" };
@@ -199,7 +200,8 @@ class FileWriter {
       const kind = streamedCommand && getOption(method, streamedCommand) ? "unary" : method.methodKind;
       const streams = { unary: "", client_streaming: "in", server_streaming: "out", bidi_streaming: "both" }[kind];
       const [input, output] = [this.refer(method.input), this.refer(method.output)];
-      const more = role ? `, "", "${role}"` : streams && `, "${streams}"`;
+      const key = keyPaths(method.input).join(" ");
+      const more = key ? `, "${streams}", "${role ?? ""}", "${key}"` : role ? `, "", "${role}"` : streams && `, "${streams}"`;
       js.push(`  ${property(method.localName)}: ["${method.name}", ${input}, ${output}${more}],\n`);
       const traits = [
         ...(streams === "in" || streams === "both" ? ["readonly streamsRequest: true"] : []),

@@ -65,6 +65,8 @@ export interface Method<I extends object = any, O extends object = any> {
   readonly streamsRequest: boolean;
   readonly streamsResponse: boolean;
   readonly role?: Role;
+  /** The paths of the request's key fields, with spaces between them: `tenant order.id`. */
+  readonly entityKey?: string;
 }
 
 /** A protobuf service: its methods by their names in TypeScript, and `$type`, its full name. */

@@ -28,6 +28,7 @@ export class ActionScenario<C extends Class> {
   /**
    * Answers the calls of a method: `answering(Stock.reserve, (request) => ({ .. }))`. Throw a Rejection to reject a call. Calls of
    * all other methods fail with UNIMPLEMENTED. With `{ delay: 500 }`, a call takes so many milliseconds on the action's clock.
+   * As on a host, a call of an entity begins when the earlier calls of that entity have ended.
    */
   answering<I extends object, O extends object>(method: Method<I, O>, answer: (request: I) => Init<O> | void | Promise<Init<O> | void>, { delay = 0 }: { delay?: number } = {}): this {
     this.host.fakes.add(method, answer);

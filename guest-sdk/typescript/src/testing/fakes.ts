@@ -4,6 +4,7 @@ import { utf8 } from "#codec";
 import { installAmbientWith } from "../ambient.js";
 import { SETTING } from "../call.js";
 import type { Answer, Effect, HttpAnswer, HttpRequest, Target } from "../contract.js";
+import { descriptionOf } from "../functions.js";
 import { type Host, useHost } from "../host.js";
 import type { Loop } from "../loop.js";
 import { readPrivateFieldsWith } from "../picture.js";
@@ -24,8 +25,10 @@ type Fake = (payload: Uint8Array) => Promise<Uint8Array>;
 /** By service and method; the newest one counts. */
 export class Fakes {
   private readonly byTarget = new Map<string, Fake>();
+  private readonly methods = new Map<string, Method>();
 
   add<I extends object, O extends object>(method: Method<I, O>, answer: (request: I) => Init<O> | void | Promise<Init<O> | void>): void {
+    this.methods.set(`${method.service}/${method.method}`, method);
     this.byTarget.set(`${method.service}/${method.method}`, async (payload) => {
       const reply = await answer(method.request.decode(payload));
       return method.response.encode((reply ?? {}) as Init<O>);
@@ -34,6 +37,16 @@ export class Fakes {
 
   has({ service, method }: Target): boolean {
     return this.byTarget.has(`${service}/${method}`);
+  }
+
+  /** Names the entity that a call is for, if any. A service of another module counts as an entity's if its request has a key. */
+  entityOf({ service, method, payload }: Target): string | undefined {
+    const { entityKey, request } = this.methods.get(`${service}/${method}`) ?? {};
+    const described = descriptionOf(service);
+    if (!entityKey || described?.kind === "action" || described?.kind === "view") return undefined;
+    const message = request!.decode(payload);
+    const id = entityKey.split(" ").map((path) => String(path.split(".").reduce((owner, name) => owner?.[name], message)));
+    return JSON.stringify([described?.journalName ?? service, id]);
   }
 
   /** Undefined if nothing stands in for the method. */
@@ -105,7 +118,7 @@ export class FakeHost implements Host {
   startCall(target: Target): number {
     const name = `${target.service}/${target.method}`;
     const call = () => this.fakes.call(target) ?? Promise.reject(new Rejection(Code.Unimplemented, `nothing answers ${name}`));
-    return this.tasks.start(call, () => this.delays.get(name) ?? 0);
+    return this.tasks.start(call, () => this.delays.get(name) ?? 0, this.fakes.entityOf(target));
   }
 
   /** The loop sleeps in the host only to learn of the deadline, and a test has none. */
@@ -154,8 +167,10 @@ export class FakeHost implements Host {
 
   readSecret(name: string): string {
     const secret = this.secrets.get(name);
-    if (secret === undefined) throw new Rejection(Code.Internal, `there is no secret ${name}; give the scenario one with \`withSecret\``);
-    return secret;
+    if (secret !== undefined) return secret;
+    const has = [...this.secrets.keys()].join(", ");
+    const advice = has ? `the scenario has ${has}. Correct the name, or add it` : "give the scenario one";
+    throw new Rejection(Code.Internal, `there is no secret ${name}; ${advice} with \`withSecret\``);
   }
 
   addHeader(name: string, value: string): void {

@@ -23,6 +23,8 @@ export class FakeTasks {
   private arriving: { at: number; finished: Finished }[] = [];
   /** Work of Node's `crypto` on other threads. In the engine it takes no turn of the loop. */
   private readonly jobs = new Set<number>();
+  /** Tasks that take turns, in their order. Of each lane, only the first has begun. */
+  private turns: { task: number; lane: string; begin: () => void }[] = [];
   private wake: (() => void) | undefined;
 
   /** A task that never ends. */
@@ -30,9 +32,18 @@ export class FakeTasks {
     return ++this.last;
   }
 
-  /** `delayOf` says how long the result takes on the action's clock. */
-  start<T>(work: () => T | Promise<T>, delayOf: (value?: T) => number = () => 0): number {
-    const [task, began] = [++this.last, this.elapsedMs];
+  /** `delayOf` says how long the result takes on the action's clock. Tasks of one `lane` run one after the other. */
+  start<T>(work: () => T | Promise<T>, delayOf: (value?: T) => number = () => 0, lane?: string): number {
+    const task = ++this.last;
+    const begin = (): void => this.begin(task, work, delayOf);
+    const waits = this.turns.some((turn) => turn.lane === lane);
+    if (lane !== undefined) this.turns.push({ task, lane, begin });
+    if (!waits) begin();
+    return task;
+  }
+
+  private begin<T>(task: number, work: () => T | Promise<T>, delayOf: (value?: T) => number): void {
+    const began = this.elapsedMs;
     const arrive = (finished: Finished, delay: number): void => {
       if (!this.pending.delete(task)) return;
       this.arriving = [...this.arriving, { at: began + delay, finished }].sort((one, other) => one.at - other.at);
@@ -43,12 +54,20 @@ export class FakeTasks {
       (value) => arrive({ task, value }, delayOf(value)),
       (error: unknown) => arrive({ task, error }, delayOf()),
     );
-    return task;
+  }
+
+  private endTurn(task: number): void {
+    const ended = this.turns.find((turn) => turn.task === task);
+    if (!ended) return;
+    const [first, next] = this.turns.filter(({ lane }) => lane === ended.lane);
+    this.turns = this.turns.filter((turn) => turn !== ended);
+    if (first === ended) next?.begin();
   }
 
   cancel(task: number): void {
     this.pending.delete(task);
     this.arriving = this.arriving.filter(({ finished }) => finished.task !== task);
+    this.endTurn(task);
   }
 
   /** Drives the loop of one call. */
@@ -69,6 +88,7 @@ export class FakeTasks {
       this.pending.clear();
       this.jobs.clear();
       this.arriving = [];
+      this.turns = [];
     }
   }
 
@@ -83,7 +103,10 @@ export class FakeTasks {
     }
     if (ahead > 0 && this.pending.size > 0 && (await this.isWoken(Math.min(ahead, PATIENCE_MS)))) return undefined;
     this.elapsedMs += Math.max(0, ahead);
-    return (this.arriving[0]?.at ?? Infinity) <= this.elapsedMs ? this.arriving.shift()!.finished : null;
+    if ((this.arriving[0]?.at ?? Infinity) > this.elapsedMs) return null;
+    const { finished } = this.arriving.shift()!;
+    this.endTurn(finished.task);
+    return finished;
   }
 
   private isWoken(withinMs: number): Promise<boolean> {
