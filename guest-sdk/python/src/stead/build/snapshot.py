@@ -80,6 +80,8 @@ class Running:
             self.instances.append(exports)
             self.running[planned.module] = exports
         self.memory: Memory = self._exported("memory")
+        # There is one thread, so it keeps Python's lock. The runtime would take and release it for each value of a call.
+        self._exported("PyGILState_Ensure")(self.store)
 
     def _exported(self, name: str) -> Any:
         for exports in self.running.values():
