@@ -18,7 +18,7 @@ EVALUATES = COUNTER.replace("        ctx.emit(request)", "        evaluate(reque
 import traceback
 from pathlib import Path
 from stead import _contract, _host
-from .probe import library
+from .probe import decoding, library
 
 HERE = Path(__file__).parent
 KEPT = (HERE / "kept.bin").read_bytes()
@@ -86,6 +86,12 @@ def evaluate(built):
 @pytest.mark.parametrize("name", [name for name in vars(library) if name.startswith("check_")])
 def test_the_standard_library_works_in_a_call(evaluate, name):
     said = evaluate(f"library.{name}()")
+    assert said == "None", said
+
+
+@pytest.mark.parametrize("name", ["compare", "leave_to_python"])
+def test_the_decoder_in_rust_gives_the_results_of_the_one_in_python(evaluate, name):
+    said = evaluate(f"decoding.{name}()")
     assert said == "None", said
 
 

@@ -135,13 +135,14 @@ class EventSourcedInstance:
 
     def apply(self, events: list[Encoded]) -> None:
         types = events_of(self.function)
+        known, state = types.known, self.state
         for event in events:
-            kind = types.known.get(event.type_name)
+            kind = known.get(event.type_name)
             if kind is not None:
-                self.state.apply(decode(kind, event.data))
+                state.apply(decode(kind, event.data))
                 continue
             for newer in types.read(event):
-                self.state.apply(newer)
+                state.apply(newer)
 
     def handle(self, command: Command) -> Outcome:
         method = self.function._methods.get(command.method)
@@ -158,7 +159,7 @@ class EventSourcedInstance:
             for event in events:
                 # What is stored, as at a replay: a float has lost digits, and a map its order.
                 kind = events_of(self.function).known.get(event.type_name) or self._refuse(event.type_name)
-                self.state.apply(kind.__decode__(event.data, 0, len(event.data)))
+                self.state.apply(decode(kind, event.data))
             return Outcome(method.answer(reply), ctx._effects, events, UNCHANGED, ctx._timers)
         except Rejected as rejected:
             if events:

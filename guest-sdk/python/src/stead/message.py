@@ -95,6 +95,7 @@ class _MessageType(type):
             __slots__=names,
             __fields__=tuple(sorted(fields.values(), key=lambda declared: declared.number)),
             __type_name__=name,
+            __decode_usual__=None,
             __dataclass_fields__=_OfDataclass(),
             __dataclass_params__=_OfDataclass(),
         )
@@ -113,6 +114,8 @@ class Message(metaclass=_MessageType):
     __fields__: ClassVar[tuple[Field, ...]]
     __encode__: ClassVar[Callable[[Any], bytes]]
     __decode__: ClassVar[Callable[[bytes, int, int], Any]]
+    #: In a component: a faster decoder for what encoders write, which gives None for anything else.
+    __decode_usual__: ClassVar[Callable[[bytes], Any] | None]
 
     def __eq__(self, other: object) -> bool:
         if type(other) is not type(self):
@@ -154,6 +157,10 @@ def encode(message: Message) -> bytes:
 
 def decode(kind: type[M], data: bytes) -> M:
     """Reads a message from its binary encoding, or raises a `DecodeError`."""
+    usual = kind.__decode_usual__
+    message: M | None = None if usual is None else usual(data)
+    if message is not None:
+        return message
     try:
         return cast(M, kind.__decode__(data, 0, len(data)))
     except (ValueError, IndexError, RecursionError) as error:

@@ -33,8 +33,12 @@ CONTRACT = "wit/function.wit"
 WORLD = "all-functions"
 #: What the SDK needs only outside of components.
 LEFT_OUT = ("build", "testing", "__pycache__")
-#: The SDK's own extension module, and its source.
-KDF, KDF_CRATE = "_stead_kdf", HERE / "native" / "kdf"
+KDF, DECODER = "_stead_kdf", "_stead_decoder"
+#: The SDK's own extension modules: the folder of each in `native`, and what happens without it.
+OWN = {
+    KDF: ("kdf", "pbkdf2_hmac and scrypt of hashlib are left out"),
+    DECODER: ("decoder", "messages are decoded more slowly"),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,21 +74,31 @@ def find(extensions: Mapping[str, Path] | None = None) -> Interpreter:
 
 
 def _own_extensions() -> dict[str, Path]:
-    """None if Rust would have to compile them, and cannot: most projects do not need them."""
+    """None if Rust would have to compile them, and cannot: most projects can do without them."""
+    if PACKED.is_dir():
+        return {file.stem: file for file in PACKED.glob("*.so")}
+    found = {}
+    for name in OWN:
+        with suppress(BuildError):
+            found[name] = _compiled(name)
+    return found
+
+
+def _compiled(name: str) -> Path:
+    folder, loss = OWN[name]
+    crate = HERE / "native" / folder
 
     def compile_into(work: Path, out: Path) -> None:
         rust.linker()
         try:
-            rust.crate(KDF_CRATE / "Cargo.toml", ["--locked"], {}, work, out / f"{KDF}.so")
+            rust.crate(crate / "Cargo.toml", ["--locked"], {}, work, out / f"{name}.so")
         except BuildError as fault:
-            print(f"note: pbkdf2_hmac and scrypt of hashlib are left out: {fault}", file=sys.stderr)
+            print(f"note: {loss}: {fault}", file=sys.stderr)
             raise
 
-    source = b"".join((KDF_CRATE / name).read_bytes() for name in ("Cargo.toml", "Cargo.lock", "src/lib.rs"))
-    with suppress(BuildError):
-        folder = PACKED if PACKED.is_dir() else kept(f"kdf-{hashlib.sha256(source).hexdigest()[:16]}", compile_into)
-        return {file.stem: file for file in folder.glob("*.so")}
-    return {}
+    files = [crate / "Cargo.toml", crate / "Cargo.lock", *sorted(crate.glob("src/*.rs"))]
+    digest = hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
+    return kept(f"{folder}-{digest[:16]}", compile_into) / f"{name}.so"
 
 
 def _in(folder: Path, extensions: Mapping[str, Path]) -> Interpreter:

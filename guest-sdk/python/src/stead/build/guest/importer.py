@@ -23,6 +23,7 @@ from wit_world.imports import calls
 descriptors: bytes | None = None
 
 TASKS = "stead.build.system.tasks"
+DECODERS = "stead.build.system.decoders"
 
 
 def _ask(what: str, about: bytes = b"") -> bytes | None:
@@ -91,7 +92,7 @@ def _import(entry: str) -> None:
     _ambient.drawn = set()
     try:
         importlib.import_module(entry)
-        _prepare(Message)
+        importlib.import_module(DECODERS).install(_prepared(Message))
         _check()
         for warning in _ambient.warnings_of_constants(package):
             print(warning, file=sys.stderr)
@@ -100,10 +101,13 @@ def _import(entry: str) -> None:
         _ambient.constants.clear()
 
 
-def _prepare(kind: type[Message]) -> None:
+def _prepared(kind: type[Message]) -> list[type[Message]]:
+    """All types that inherit from this one."""
+    found = []
     for each in kind.__subclasses__():
         _codec.prepare(each)
-        _prepare(each)
+        found += [each, *_prepared(each)]
+    return found
 
 
 def _check() -> None:
