@@ -1,12 +1,13 @@
 import asyncio
 import math
+import os
 from datetime import timedelta
 
 import pytest
 from anomalies import Device, Gateway
-from anomalies.proto.anomalies.devices import Batch, DeviceId, DevicesClient, Reading, Summary, Verdict
+from anomalies.proto.anomalies.devices import Batch, DeviceId, DevicesClient, GatewaysClient, Reading, Summary, Verdict
 from stead import Code
-from stead.testing import scenario
+from stead.testing import scenario, start_host
 
 USUAL = [20.0, 21.0] * 10
 
@@ -71,3 +72,21 @@ def test_the_devices_of_a_batch_do_not_wait_for_each_other():
     readings = [Reading(device_id=device, value=value) for device, value in [("a", 1), ("a", 2), ("b", 3)]]
     gateway.when(Gateway.upload, Batch(readings=readings)).then_reply(Summary(anomalous=["b"]))
     assert (recorded, gateway.elapsed) == ([1, 3, 2], timedelta(seconds=2))
+
+
+def test_a_host_counts_a_repeated_batch_once_and_alerts_about_silence():
+    # The tests of this repository have built the module already.
+    guests = os.environ.get("STEAD_TEST_GUESTS")
+    with start_host(module=guests and f"{guests}/anomalies-py.wasm") as host:
+        readings = [Reading(device_id=device, value=value) for value in USUAL for device in ("fan", "pump")]
+        upload = GatewaysClient.upload(Batch(readings=[*readings, Reading(device_id="pump", value=900)]))
+        for _ in range(2):
+            assert host.call(upload.with_idempotency_key("batch")) == Summary(anomalous=["pump"])
+        began = host.now
+        host.advance(timedelta(hours=1))
+        profile = host.call(DevicesClient.get_profile(DeviceId(device_id="pump")))
+    assert profile.readings == len(USUAL)
+    assert [(alert.at - began, alert.text) for alert in profile.alerts] == [
+        (timedelta(0), "900 is far from the usual 20.5"),
+        (timedelta(minutes=10), "no reading for 0:10:00"),
+    ]

@@ -1,8 +1,11 @@
+import os
+from datetime import timedelta
+
 import pytest
 from stead import Code
-from stead.testing import scenario
+from stead.testing import scenario, start_host
 from ticket_router import TEAMS_MAX, Router
-from ticket_router.proto.router.router import AnsweredTicket, Score, Ticket
+from ticket_router.proto.router.router import AnsweredTicket, RoutersClient, Score, Ticket
 
 ANSWERED = [
     ("My invoice has the wrong amount", "billing"),
@@ -58,3 +61,17 @@ def test_the_number_of_teams_is_limited():
     for number in range(TEAMS_MAX):
         learn(router, "Hello", f"team {number}")
     learn(router, "Hello", "another").then_rejected(Code.RESOURCE_EXHAUSTED)
+
+
+def test_a_host_predicts_the_same_after_a_day(router):
+    # The tests of this repository have built the module already.
+    guests = os.environ.get("STEAD_TEST_GUESTS")
+    with start_host(module=guests and f"{guests}/ticket-router-py.wasm") as host:
+        for text, team in ANSWERED:
+            host.call(RoutersClient.learn(AnsweredTicket(inbox="shop", text=text, team=team)))
+        predict = RoutersClient.predict(Ticket(inbox="shop", text="Where is the parcel?"))
+        prediction = host.call(predict)
+        host.advance(timedelta(days=1))
+        assert host.call(predict) == prediction
+    found = {guess.team: guess.probability for guess in prediction.guesses}
+    assert found == pytest.approx(guesses(router, "Where is the parcel?"))
