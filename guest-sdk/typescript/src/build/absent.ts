@@ -4,9 +4,9 @@ import type { AnyNode } from "acorn";
 import { isAvailable } from "./builtins.js";
 import { keyOf } from "./references.js";
 import { PLATFORM_OWNER, type Sources } from "./sources.js";
-import { within } from "./syntax.js";
+import { assignedBy, ofType } from "./syntax.js";
 
-/** These can be made or asked for, and throw later. */
+/** One can be made, and throws when it is entered. */
 const STORAGE = "async_hooks.AsyncLocalStorage";
 const BROTLI = /^(Dec|C)ompressionStream$/;
 
@@ -15,7 +15,7 @@ const plain = (node: AnyNode): string => (node.type === "Identifier" ? node.name
 
 /** One for each file or package. Variables at the top of a bundle have unique names. */
 export function absenceWarnings(tree: AnyNode, sources: Sources): string[] {
-  const nodes = within(tree);
+  const assignments = ofType(tree, "VariableDeclarator", "AssignmentExpression").map(assignedBy);
   /** By variable: the missing export that it holds, or the module. */
   const [absent, modules] = [new Map<string, string>(), new Map<string, string>()];
   // esbuild names the function for `require("os")` after the path in `builtins.ts`.
@@ -23,8 +23,7 @@ export function absenceWarnings(tree: AnyNode, sources: Sources): string[] {
     if (node.type === "CallExpression") return /^require_(\w+)_require$/.exec(plain(node.callee))?.[1];
     return node.type === "Identifier" ? (modules.get(node.name) ?? /^(?:\$module_|(?=process$))(\w+)$/.exec(plain(node))?.[1]) : undefined;
   };
-  for (const node of nodes) {
-    const [target, value] = assignedBy(node);
+  for (const [target, value] of assignments) {
     if (target?.type !== "Identifier" || !value) continue;
     if (value.type === "ClassExpression" && plain(target) === "AsyncLocalStorage" && sources.ownerOf(value) === PLATFORM_OWNER) absent.set(target.name, STORAGE);
     if (value.type !== "CallExpression") continue;
@@ -34,32 +33,30 @@ export function absenceWarnings(tree: AnyNode, sources: Sources): string[] {
   }
 
   const names = new Set(absent.values());
+  const keys = new Set([...names].map((name) => name.slice(name.indexOf(".") + 1)));
   const byOwner = new Map<string, Set<string>>();
   const add = (node: AnyNode, name: string): void => {
     const owner = sources.ownerOf(node);
     if (owner !== undefined && owner !== PLATFORM_OWNER) byOwner.set(owner, (byOwner.get(owner) ?? new Set<string>()).add(name));
   };
   const addProperty = (node: AnyNode, object: AnyNode, key: string | undefined): void => {
-    const name = `${moduleOf(object)}.${key}`;
-    if (names.has(name)) add(node, name);
+    const name = key && keys.has(key) && `${moduleOf(object)}.${key}`;
+    if (name && names.has(name)) add(node, name);
   };
+  for (const node of ofType(tree, "NewExpression")) {
+    const [format] = node.arguments;
+    if (format?.type === "Literal" && format.value === "brotli" && BROTLI.test(plain(node.callee))) add(node, `${plain(node.callee)}("brotli")`);
+  }
   const labels = new Set<AnyNode>();
-  for (const node of nodes) {
-    if (node.type === "NewExpression" && BROTLI.test(plain(node.callee)) && node.arguments[0]?.type === "Literal" && node.arguments[0].value === "brotli") {
-      add(node, `${plain(node.callee)}("brotli")`);
-    }
-    if (names.size === 0) continue;
-    if (node.type === "Identifier" && absent.has(node.name) && !labels.has(node)) add(node, absent.get(node.name)!);
-    const label = node.type === "MemberExpression" ? node.property : "key" in node ? node.key : undefined;
-    if (label?.type === "Identifier" && absent.has(label.name)) labels.add(label);
-    if (node.type === "MemberExpression") addProperty(node, node.object, keyOf(node.property, node.computed));
-    const [target, value] = assignedBy(node);
+  for (const node of ofType(tree, "MemberExpression", "Property", "MethodDefinition", "PropertyDefinition")) {
+    const label = node.type === "MemberExpression" ? node.property : node.key;
+    if (label.type === "Identifier" && absent.has(label.name)) labels.add(label);
+    if (node.type === "MemberExpression") addProperty(node, node.object, keyOf(label, node.computed));
+  }
+  for (const node of ofType(tree, "Identifier")) if (absent.has(node.name) && !labels.has(node)) add(node, absent.get(node.name)!);
+  for (const [target, value] of assignments) {
     if (target?.type !== "ObjectPattern" || !value) continue;
-    for (const part of target.properties) if (part.type === "Property") addProperty(node, value, keyOf(part.key, part.computed));
+    for (const part of target.properties) if (part.type === "Property") addProperty(part, value, keyOf(part.key, part.computed));
   }
   return Array.from(byOwner, ([owner, found]) => `${owner} refers to ${[...found].sort().join(", ")}, which a function does not have: using it throws an error`).sort();
-}
-
-function assignedBy(node: AnyNode): [target?: AnyNode, value?: AnyNode | null | undefined] {
-  return node.type === "VariableDeclarator" ? [node.id, node.init] : node.type === "AssignmentExpression" ? [node.left, node.right] : [];
 }

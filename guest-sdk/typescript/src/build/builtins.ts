@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type AnyNode, parse } from "acorn";
 import type { Metafile, OnResolveArgs, PartialMessage, Plugin, PluginBuild } from "esbuild";
-import type { Positions } from "../guest/stack.js";
-import { placeOf, within } from "./syntax.js";
+import type { Sources } from "./sources.js";
+import { within } from "./syntax.js";
 
 const FOLDER = fileURLToPath(new URL("../platform/node", import.meta.url));
 const NAMESPACE = "stead-node";
@@ -55,7 +55,7 @@ export function builtins(): Plugin {
         return { path: request.kind === "require-call" ? name + BY_REQUIRE : name, namespace: NAMESPACE, sideEffects: false };
       });
       build.onLoad({ filter: /./, namespace: NAMESPACE }, ({ path }) => ({
-        contents: path.endsWith(BY_REQUIRE) ? `import whole from "node:${path.slice(0, -BY_REQUIRE.length)}"; module.exports = whole;` : completion(path),
+        contents: path.endsWith(BY_REQUIRE) ? `import whole from "node:${path.slice(0, -BY_REQUIRE.length)}"; module.exports = whole;` : completionOf(path),
         resolveDir: FOLDER,
       }));
       build.onEnd(({ metafile }) => ({ warnings: metafile ? importWarnings(metafile) : [] }));
@@ -69,6 +69,14 @@ async function isReplaced(build: PluginBuild, { path, importer, kind, resolveDir
   const found = await build.resolve(path, { importer, kind, resolveDir, namespace, pluginData: NAMESPACE });
   // What the field sets to `false` resolves to no file.
   return found.errors.length === 0 && (!isAvailable(name) || !existsSync(found.path));
+}
+
+/** Each pass of the bundler asks again. */
+const completions = new Map<string, string>();
+
+function completionOf(name: string): string {
+  if (!completions.has(name)) completions.set(name, completion(name));
+  return completions.get(name)!;
 }
 
 /** The source of a module with all the exports that Node.js has. */
@@ -119,7 +127,7 @@ function importWarnings({ inputs, outputs }: Metafile): PartialMessage[] {
 }
 
 /** Packages look for optional variables, and rightly find none. The project's own code would miss its settings. */
-export function environmentWarnings(tree: AnyNode, positions: Positions): string[] {
+export function environmentWarnings(tree: AnyNode, sources: Sources): string[] {
   // The bundler may add a number to a name. `processEnv` is the export `env` of `node:process`.
   const isNamed = (node: AnyNode, name: RegExp): boolean => {
     const last = node.type === "MemberExpression" ? node.property : node;
@@ -129,7 +137,8 @@ export function environmentWarnings(tree: AnyNode, positions: Positions): string
     node.type === "MemberExpression" ? isNamed(node, /^env$/) && isNamed(node.object, /^process\d*$/) : isNamed(node, /^processEnv\d*$/);
   const places = new Set<string | undefined>();
   const asksForMode = (node: AnyNode): boolean => node.type === "MemberExpression" && isNamed(node, /^NODE_ENV$/);
-  for (const node of within(tree, asksForMode)) if (isEnvironment(node)) places.add(placeOf(node, positions));
+  const isSkipped = (node: AnyNode): boolean => !sources.hasOwnCode(node) || asksForMode(node);
+  for (const node of within(tree, isSkipped)) if (isEnvironment(node)) places.add(sources.placeOf(node));
   places.delete(undefined);
   return [...places].sort().map((place) => `${place}: process.env has only NODE_ENV in a function; use ctx.setting("NAME") or ctx.secret("NAME")`);
 }

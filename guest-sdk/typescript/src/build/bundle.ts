@@ -6,47 +6,62 @@ import type { Positions } from "../guest/stack.js";
 import type { Provided } from "../platform/provided.js";
 import { absenceWarnings } from "./absent.js";
 import { builtins, environmentWarnings } from "./builtins.js";
-import { classNames } from "./class-names.js";
+import { classNames, withInsertions } from "./class-names.js";
 import { Failure } from "./failure.js";
 import { isNeeded, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
 import type { Project } from "./project.js";
 import { references } from "./references.js";
-import { buildScript } from "./resolution.js";
+import { ScriptBuilder } from "./resolution.js";
 import { scripts } from "./script.js";
 import { Sources } from "./sources.js";
-import { treeOf } from "./syntax.js";
+import { type Parsed, treeOf } from "./syntax.js";
 
 export interface Bundle {
   code: string;
+  /** This and `sources` are of the code before its classes got their names back. */
   tree: AnyNode;
   sources: Sources;
   positions: Positions;
   warnings: string[];
-  parts: Provided[];
 }
 
-/** `expected` parts of the platform are included in any case, which saves the passes that would find them. */
-export async function bundle(project: Project, expected: readonly Provided[] = []): Promise<Bundle> {
-  const parts = await readParts();
-  const chosen = new Set(expected);
+/** A later bundle keeps the parts of the platform that an earlier one needed, which saves the passes that would find them. */
+export class Bundler {
+  private readonly chosen = new Set<Provided>();
+  /** By project and entry. */
+  private readonly builders = new Map<string, ScriptBuilder>();
+  private last: Parsed | undefined;
+
+  async bundle(project: Project): Promise<Bundle> {
+    const parts = await readParts();
+    for (;;) {
+      const { code, tree, sources, said, found, isComplete } = await this.pass(project, parts, entryOf(project));
+      if (isComplete) {
+        this.last = { code, tree };
+        const names = classNames(tree, sources);
+        const all = [...said, ...environmentWarnings(tree, sources), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
+        return { code: withInsertions(code, names), tree, sources, positions: sources.positions(names), warnings: all };
+      }
+      // Parts refer to further ones. To find those needs none of the project's packages, which may be megabytes.
+      while (!(await this.pass(project, parts, `import "${PLATFORM_MODULE}";`)).isComplete);
+    }
+  }
+
+  async end(): Promise<void> {
+    await Promise.all(Array.from(this.builders.values(), (builder) => builder.end()));
+  }
+
   /** Adds the parts to which an entry and the chosen ones refer. */
-  const pass = async (entry: string) => {
-    const joined = await join(project, entry, platform(parts, chosen));
-    const tree = treeOf(joined.code);
+  private async pass(project: Project, parts: readonly Provided[], entry: string) {
+    const { chosen, builders } = this;
+    const key = JSON.stringify([project, entry]);
+    if (!builders.has(key)) builders.set(key, builderOf(project, entry, platform(parts, chosen)));
+    const joined = await join(project, builders.get(key)!);
+    const tree = treeOf(joined.code, this.last);
     const found = references(tree, (node) => joined.sources.ownerOf(node));
     const before = chosen.size;
     for (const part of parts) if (isNeeded(part, found)) chosen.add(part);
     return { ...joined, tree, found, isComplete: chosen.size === before };
-  };
-  for (;;) {
-    const { code, tree, sources, said, found, isComplete } = await pass(entryOf(project));
-    if (isComplete) {
-      const positions = sources.positions();
-      const all = [...said, ...environmentWarnings(tree, positions), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
-      return { code, tree, sources, positions, warnings: all, parts: [...chosen] };
-    }
-    // Parts refer to further ones. To find those needs none of the project's packages, which may be megabytes.
-    while (!(await pass(`import "${PLATFORM_MODULE}";`)).isComplete);
   }
 }
 
@@ -58,9 +73,8 @@ import * as entry from ${JSON.stringify(`./${project.entry}`)};
 serve(entry.default);`;
 }
 
-/** `said` are the warnings of our plugins. */
-async function join(project: Project, contents: string, platform: Plugin): Promise<{ code: string; sources: Sources; said: string[] }> {
-  const result = await buildScript({
+function builderOf(project: Project, contents: string, platform: Plugin): ScriptBuilder {
+  return new ScriptBuilder({
     stdin: { contents, resolveDir: project.dir, sourcefile: "stead:entry" },
     absWorkingDir: project.dir,
     bundle: true,
@@ -73,13 +87,19 @@ async function join(project: Project, contents: string, platform: Plugin): Promi
     sourcemap: "external",
     sourcesContent: false,
     logLevel: "silent",
-    plugins: [platform, scripts(project), builtins(), classNames()],
-  }).catch((error: unknown) => {
+    plugins: [platform, scripts(project), builtins()],
+  });
+}
+
+/** `said` are the warnings of our plugins. */
+async function join(project: Project, builder: ScriptBuilder): Promise<{ code: string; sources: Sources; said: string[] }> {
+  const result = await builder.build().catch((error: unknown) => {
     throw error instanceof Error && "errors" in error ? new Failure((error as BuildFailure).errors.map(sentence).join("\n")) : error;
   });
   const file = (ending: string) => result.outputFiles.find(({ path }) => path.endsWith(ending))!.text;
   const said = result.warnings.filter(({ pluginName }) => pluginName).map(sentence);
-  return { code: file(".js"), sources: new Sources(project, JSON.parse(file(".js.map"))), said };
+  const code = file(".js");
+  return { code, sources: new Sources(project, code, JSON.parse(file(".js.map"))), said };
 }
 
 function sentence({ text, location }: Message): string {

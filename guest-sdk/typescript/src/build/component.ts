@@ -76,7 +76,7 @@ export function modules(bytes: Uint8Array): Module[] {
 export function withMemory(component: Uint8Array, module: Module, memory: Uint8Array): Uint8Array {
   const data = dataOf(memory);
   const parts: Uint8Array[] = [component.subarray(module.begin, module.begin + HEADER_BYTES)];
-  const add = (id: number, content: Uint8Array) => parts.push(Uint8Array.of(id), sized(content));
+  const add = (id: number, content: Uint8Array) => parts.push(Uint8Array.of(id), ...afterLength([content]));
   for (const [id, length] of sections(component, module.begin, module.end)) {
     const content = component.subarray(length.end, length.end + length.value);
     if (id === MEMORY) add(id, Uint8Array.from([1, 0, ...toLeb(memory.length / 65536)]));
@@ -90,14 +90,14 @@ export function withMemory(component: Uint8Array, module: Module, memory: Uint8A
 /** The component with another module in the place of one. */
 export function withModule(component: Uint8Array, module: Module, other: Uint8Array): Uint8Array {
   // `changed` takes the place of the bytes from `begin` to `end`.
-  let changed = other;
+  let changed = [other];
   let { begin, end } = module;
   for (const length of module.lengths.toReversed()) {
     const sectionEnd = length.end + length.value;
-    changed = sized(component.subarray(length.end, begin), changed, component.subarray(end, sectionEnd));
+    changed = afterLength([component.subarray(length.end, begin), ...changed, component.subarray(end, sectionEnd)]);
     [begin, end] = [length.begin, sectionEnd];
   }
-  return Buffer.concat([component.subarray(0, begin), changed, component.subarray(end)]);
+  return Buffer.concat([component.subarray(0, begin), ...changed, component.subarray(end)]);
 }
 
 /** The component with a custom section at its end. */
@@ -131,8 +131,11 @@ function dataOf(memory: Uint8Array): Uint8Array[] {
   return segments;
 }
 
-/** The parts, after their length. */
+/** It copies none of them, since they may be megabytes. */
+function afterLength(parts: Uint8Array[]): Uint8Array[] {
+  return [Uint8Array.from(toLeb(parts.reduce((sum, part) => sum + part.length, 0))), ...parts];
+}
+
 function sized(...parts: Uint8Array[]): Uint8Array {
-  const length = parts.reduce((sum, part) => sum + part.length, 0);
-  return Buffer.concat([Uint8Array.from(toLeb(length)), ...parts]);
+  return Buffer.concat(afterLength(parts));
 }

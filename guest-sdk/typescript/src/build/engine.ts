@@ -4,7 +4,7 @@
 // The component that is written differs from engine.wasm only in the contents of its memory, and in the libraries that it uses. So
 // all components of one version of the SDK have the same code, which a host has to compile only once.
 
-import { readFileSync, writeSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import type { Positions } from "../guest/stack.js";
 import { framesOf } from "../guest/stack.js";
 import { type Module, modules, withMemory, withModule, withSection } from "./component.js";
@@ -17,7 +17,7 @@ const STACK_BYTES = 512 * 1024;
 /** Their modules follow that of the engine, in the order of engine/build.rs. */
 const LIBRARIES = ["text", "crypto", "intl", "zones", "collator"].map((name) => `stead:library/${name}`);
 
-export function evaluate(script: string, positions: Positions, unused: readonly string[], sdk: string): Uint8Array {
+export function evaluate(script: string, positions: Positions, unused: readonly string[], sdk: string): { component: Uint8Array; printed: string } {
   const component = withLibraries(readFileSync(new URL("../engine.wasm", import.meta.url)), script);
   const { exports, memory, heapBase, printed, put } = link(component);
   let isLoaded: unknown;
@@ -30,12 +30,11 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
     const [message, stack] = printed.splice(-2);
     throw new Failure(`${printed.join("")}the code throws when it is loaded: ${message}${framesOf(stack!, positions).join("")}`);
   }
-  writeSync(2, printed.join(""));
   const contents = new Uint8Array(memory.buffer).fill(0, 0, STACK_BYTES);
   clearFree(contents, heapBase);
   const interfaces = unused.map((name) => `stead:function/${name}@${CONTRACT}`);
   const built = withMemory(component, modules(component)[0]!, contents);
-  return withSection(withSection(built, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk);
+  return { component: withSection(withSection(built, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk), printed: printed.join("") };
 }
 
 /** Puts the libraries that a script names in their places. */
@@ -61,8 +60,21 @@ export interface Linked {
   put(bytes: Uint8Array): [number, number];
 }
 
+/** The last ones, with the machine code that V8 has made for them so far. */
+const COMPILED: [bytes: Buffer, module: WebAssembly.Module][] = [];
+
+function compiled(bytes: Uint8Array): WebAssembly.Module {
+  let found = COMPILED.find(([known]) => known.equals(bytes));
+  if (!found) {
+    const copy = Buffer.from(bytes);
+    COMPILED.unshift((found = [copy, new WebAssembly.Module(copy)]));
+    COMPILED.splice(LIBRARIES.length + 1);
+  }
+  return found[1];
+}
+
 export function link(component: Uint8Array, given: Record<string, (...values: never[]) => unknown> = {}): Linked {
-  const compile = ({ begin, end }: Module) => new WebAssembly.Module(component.slice(begin, end));
+  const compile = ({ begin, end }: Module) => compiled(component.subarray(begin, end));
   const module = compile(modules(component)[0]!);
   const printed: string[] = [];
   const imports: WebAssembly.Imports = {};

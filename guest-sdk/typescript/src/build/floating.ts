@@ -4,14 +4,14 @@
 import type { AnyNode } from "acorn";
 import type { Bundle } from "./bundle.js";
 import { Failure } from "./failure.js";
-import { discardedBy, ends, placeOf, within } from "./syntax.js";
+import { discardedBy, ends, FUNCTIONS, ofType, within } from "./syntax.js";
 
 /** Looks only at the user's own files, and at parameters on which their function also calls `step`. */
-export function refuseFloatingWaits({ code, positions }: Bundle, tree: AnyNode): void {
+export function refuseFloatingWaits({ code, sources }: Bundle, tree: AnyNode): void {
   if (!code.includes(".step(") || !/\.(sleep|signal)\(/.test(code)) return;
   const faults = new Set<string>();
-  for (const owner of within(tree)) {
-    if (!("params" in owner) || !owner.async || !placeOf(owner.body, positions)) continue;
+  for (const owner of ofType(tree, ...FUNCTIONS)) {
+    if (!owner.async || !sources.placeOf(owner.body)) continue;
     for (const parameter of owner.params) {
       if (parameter.type !== "Identifier") continue;
       const isParameter = (node: AnyNode) => node.type === "Identifier" && node.name === parameter.name;
@@ -26,7 +26,7 @@ export function refuseFloatingWaits({ code, positions }: Bundle, tree: AnyNode):
         const node = (use.type === "Identifier" && constants.get(use.name)) || use;
         const method = methodOf(node);
         if (method !== "sleep" && method !== "signal") continue;
-        faults.add(`${placeOf(node, positions)}: nobody awaits this \`ctx.${method}(..)\`, so the workflow would not wait; write \`await\` before it`);
+        faults.add(`${sources.placeOf(node)}: nobody awaits this \`ctx.${method}(..)\`, so the workflow would not wait; write \`await\` before it`);
       }
     }
   }

@@ -6,16 +6,32 @@ import { Failure } from "./failure.js";
 
 /** Generous: this takes a fraction of a second on an idle machine. */
 const LOAD_MS_MAX = 60_000;
+const REHEARSAL_MS_MAX = 5_000;
 
 /** What the thread is given, and what it answers. */
 export type Task = [script: string, positions: Positions, unused: readonly string[], sdk: string];
+export type Asked = { task: Task; isRehearsal: boolean };
 export type Done = { component: Uint8Array } | { failure: string };
 
 /** Starts the thread, which waits for its task. */
 export const startLoader = () => new Worker(new URL("./worker.js", import.meta.url));
 
+/** Has the thread load a script in vain, so that V8 compiles the engine. The result gives a thread that is free: this script may never end. */
+export function rehearseLoad(worker: Worker, task: Task): () => Worker {
+  let isFree = false;
+  worker.once("message", () => (isFree = true)).once("error", () => {});
+  worker.postMessage({ task, isRehearsal: true } satisfies Asked);
+  const timer = setTimeout(() => isFree || worker.terminate(), REHEARSAL_MS_MAX);
+  return () => {
+    clearTimeout(timer);
+    if (isFree && worker.threadId >= 0) return worker;
+    void worker.terminate();
+    return startLoader();
+  };
+}
+
 export async function load(worker: Worker, task: Task, limitMs = LOAD_MS_MAX): Promise<Uint8Array> {
-  worker.postMessage(task);
+  worker.postMessage({ task, isRehearsal: false } satisfies Asked);
   let timer: NodeJS.Timeout | undefined;
   try {
     return await new Promise((resolve, reject) => {

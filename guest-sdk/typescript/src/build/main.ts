@@ -6,14 +6,14 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { toBinary } from "@bufbuild/protobuf";
 import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
-import { type Bundle, bundle } from "./bundle.js";
+import { type Bundle, Bundler } from "./bundle.js";
 import { withSection } from "./component.js";
 import { Failure } from "./failure.js";
 import { refuseFloatingWaits } from "./floating.js";
 import { generate, readDescriptors, write } from "./generate.js";
-import { load, startLoader, type Task } from "./loading.js";
-import { readProject } from "./project.js";
-import { startTypecheck } from "./typecheck.js";
+import { load, rehearseLoad, startLoader, type Task } from "./loading.js";
+import { type Project, readProject } from "./project.js";
+import { rehearseTypecheck, startTypecheck } from "./typecheck.js";
 import { refuseUnsentCalls } from "./unsent.js";
 import { uses } from "./uses.js";
 
@@ -31,34 +31,31 @@ async function main(): Promise<void> {
 
   if (task === "generate") return void writeTypes(descriptors);
 
-  const [typecheck, loader] = [startTypecheck(process.cwd()), startLoader()];
-  let before: Bundle | undefined;
+  const [typecheck, bundler] = [(standby ? rehearseTypecheck : startTypecheck)(process.cwd()), new Bundler()];
+  let loader = startLoader();
   if (standby) {
     // This warms the tools up, and finds what the code has needed so far. The build itself reports every error.
     const rehearse = async () => {
-      generate(readDescriptors(descriptors));
-      return bundle(readProject(process.cwd()));
+      const [project, set] = [readProject(process.cwd()), readDescriptors(descriptors)];
+      generate(set);
+      return rehearseLoad(loader, (await prepared(project, await bundler.bundle(project), set)).task);
     };
-    before = await rehearse().catch(() => undefined);
+    const freeLoader = await rehearse().catch(() => undefined);
     await import("./standby.js");
+    loader = freeLoader?.() ?? loader;
   }
   const { project, set } = writeTypes(descriptors);
-  const bundled = bundle(project, before?.parts);
-  const component = bundled.then(async (parts) => {
-    const { tree } = parts;
-    for (const warning of parts.warnings) console.error(`warning: ${warning}`);
-    refuseFloatingWaits(parts, tree);
-    refuseUnsentCalls(parts, tree);
-    const methods = set.file.flatMap((file) => file.service.flatMap((service) => service.method.map(({ name }) => name)));
-    const { unused, optional } = uses(tree, methods);
-    const intl = parts.code.includes("stead:intl/") ? (await import("./locales.js")).localeData(project, parts) : "undefined";
-    const loaded = await load(loader, taskOf(parts, unused, set, intl));
-    return withSection(loaded, "stead:optional", optional.map((name) => `stead:function/${name}@0.1.0`).join(" "));
+  const bundled = bundler.bundle(project);
+  const component = bundled.then(async (bundle) => {
+    for (const warning of bundle.warnings) console.error(`warning: ${warning}`);
+    const { task, optional } = await prepared(project, bundle, set);
+    return withSection(await load(loader, task), "stead:optional", optional.map((name) => `stead:function/${name}@0.1.0`).join(" "));
   });
   // An error in the types explains more than the failure to load that follows from it.
   component.catch(() => {});
   await Promise.all([bundled, typecheck()]);
   writeFileSync(out!, await component);
+  await bundler.end();
 }
 
 function writeTypes(descriptors: string) {
@@ -66,6 +63,17 @@ function writeTypes(descriptors: string) {
   const set = readDescriptors(descriptors);
   write(join(project.dir, project.generated), generate(set));
   return { project, set };
+}
+
+/** Checks a bundle, and makes the script of it. */
+async function prepared(project: Project, bundle: Bundle, set: FileDescriptorSet): Promise<{ task: Task; optional: string[] }> {
+  const { code, tree } = bundle;
+  refuseFloatingWaits(bundle, tree);
+  refuseUnsentCalls(bundle, tree);
+  const methods = set.file.flatMap((file) => file.service.flatMap((service) => service.method.map(({ name }) => name)));
+  const { unused, optional } = uses(tree, methods);
+  const intl = code.includes("stead:intl/") ? (await import("./locales.js")).localeData(project, bundle) : "undefined";
+  return { task: taskOf(bundle, unused, set, intl), optional };
 }
 
 function taskOf({ code, positions }: Bundle, unused: string[], set: FileDescriptorSet, intl: string): Task {

@@ -26,19 +26,22 @@ export function isNeeded(part: Provided, found: References): boolean {
   return globals.some(isGlobal) || members.some((name) => found.members.has(name)) || words.some((word) => found.words.has(word));
 }
 
-/** Makes `PLATFORM_MODULE`. */
-export function platform(all: readonly Provided[], chosen: ReadonlySet<Provided>): Plugin {
+function sourceOf(all: readonly Provided[], chosen: ReadonlySet<Provided>): string {
   const parts = all.filter((part) => chosen.has(part));
   const loaders = parts.map(({ module, globals = [] }) => `[${JSON.stringify(globals)}, () => require(${JSON.stringify(`./${module}`)})]`);
   const others = all.flatMap((part) => (chosen.has(part) ? [] : (part.globals ?? [])));
-  const contents = `import { provide, withhold } from "../guest/globals.js";
+  return `import { provide, withhold } from "../guest/globals.js";
 withhold("${others.join(" ")}");
 ${parts.length > 0 ? `provide([${loaders.join()}]);` : ""}`;
+}
+
+/** Makes `PLATFORM_MODULE`, of the parts that are chosen when it is loaded. */
+export function platform(all: readonly Provided[], chosen: ReadonlySet<Provided>): Plugin {
   return {
     name: "platform",
     setup(build) {
       build.onResolve({ filter: /^stead:platform$/ }, () => ({ path: "platform", namespace: "stead" }));
-      build.onLoad({ filter: /^platform$/, namespace: "stead" }, () => ({ contents, resolveDir: PLATFORM }));
+      build.onLoad({ filter: /^platform$/, namespace: "stead" }, () => ({ contents: sourceOf(all, chosen), resolveDir: PLATFORM }));
     },
   };
 }

@@ -1,6 +1,6 @@
 // Which files of a package a bundle gets, and what they see in place of their surroundings in Node.js.
 
-import { build, type BuildFailure, type BuildOptions, type BuildResult } from "esbuild";
+import { type BuildContext, type BuildFailure, type BuildOptions, type BuildResult, context } from "esbuild";
 
 const RESOLUTION: BuildOptions = {
   // The files for browsers use `fetch` and `crypto.subtle`, where those for Node.js use sockets and files.
@@ -30,11 +30,29 @@ if($ended.length)throw $ended[0]}`,
   },
 };
 
-export async function buildScript(options: BuildOptions): Promise<BuildResult<{ write: false }>> {
-  try {
-    return await build({ ...options, ...RESOLUTION, format: "iife", write: false });
-  } catch (error) {
-    if (!(error as Partial<BuildFailure>).errors?.some(({ text }) => text.startsWith("Top-level await"))) throw error;
-    return build({ ...options, ...RESOLUTION, ...AWAITING, write: false });
+/** Bundles one entry, as often as it is asked. It parses only the files that have changed. */
+export class ScriptBuilder {
+  private context: Promise<BuildContext<{ write: false }>>;
+  private awaits = false;
+
+  constructor(private readonly options: BuildOptions) {
+    this.context = context({ ...options, ...RESOLUTION, format: "iife", write: false });
+  }
+
+  async build(): Promise<BuildResult<{ write: false }>> {
+    try {
+      return await (await this.context).rebuild();
+    } catch (error) {
+      if (this.awaits || !(error as Partial<BuildFailure>).errors?.some(({ text }) => text.startsWith("Top-level await"))) throw error;
+      await this.end();
+      this.awaits = true;
+      this.context = context({ ...this.options, ...RESOLUTION, ...AWAITING, write: false });
+      return this.build();
+    }
+  }
+
+  /** Until then, Node.js does not exit. */
+  async end(): Promise<void> {
+    await (await this.context).dispose();
   }
 }

@@ -2,7 +2,7 @@
 
 import { join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
-import { decode, type SourceMapSegment } from "@jridgewell/sourcemap-codec";
+import { decode } from "@jridgewell/sourcemap-codec";
 import type { AnyNode } from "acorn";
 import type { Positions } from "../guest/stack.js";
 import type { Project } from "./project.js";
@@ -21,44 +21,95 @@ interface Source {
   owner: string | undefined;
 }
 
+/** Text that is added to the bundle, without a line break. */
+export interface Insertion {
+  offset: number;
+  text: string;
+}
+
+/** Code from one file, or from one line of a file that the user has written. Lines count from 1; all other code has line 0. */
+interface Run {
+  offset: number;
+  source: Source;
+  line: number;
+}
+
 export class Sources {
-  private readonly sources: Source[];
-  private readonly lines: SourceMapSegment[][];
+  private readonly runs: Run[] = [];
+  /** By offset, the names that the bundler has changed. */
+  private readonly originalNames = new Map<number, string>();
+  private readonly lineOffsets = [0];
 
-  constructor(project: Project, map: { sources: string[]; mappings: string }) {
-    this.sources = map.sources.map((source) => sourceAt(project, join(project.dir, "out", source)));
-    this.lines = decode(map.mappings);
-  }
-
-  ownerOf({ loc }: AnyNode): string | undefined {
-    const segments = this.lines[loc!.start.line - 1] ?? [];
-    let [low, high] = [0, segments.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (segments[middle]![0] <= loc!.start.column) low = middle + 1;
-      else high = middle;
+  constructor(project: Project, code: string, map: { sources: string[]; names: string[]; mappings: string }) {
+    const sources = map.sources.map((source) => sourceAt(project, join(project.dir, "out", source)));
+    for (const { index } of code.matchAll(/\n/g)) this.lineOffsets.push(index + 1);
+    let last: Run | undefined;
+    for (const [number, segments] of decode(map.mappings).entries()) {
+      for (const segment of segments) {
+        const [offset, source] = [this.lineOffsets[number]! + segment[0], sources[segment[1] ?? 0]!];
+        const line = source.isOwn ? (segment[2] ?? 0) + 1 : 0;
+        if (last?.source !== source || last.line !== line) this.runs.push((last = { offset, source, line }));
+        if (segment.length === 5) this.originalNames.set(offset, map.names[segment[4]]!);
+      }
     }
-    return this.sources[segments[low - 1]?.[1] ?? -1]?.owner;
   }
 
-  /** The lines of the user's own files. Lines count from 1, and the bundle begins in the second one. */
-  positions(): Positions {
+  ownerOf(node: AnyNode): string | undefined {
+    return this.runAt(node.start)?.source.owner;
+  }
+
+  /** Undefined outside of the user's files. */
+  placeOf(node: AnyNode): string | undefined {
+    const run = this.runAt(node.start);
+    return run?.line ? `${run.source.name}:${run.line}` : undefined;
+  }
+
+  /** Whether the user has written any part of a node. */
+  hasOwnCode({ start, end }: AnyNode): boolean {
+    for (let at = Math.max(0, lastUpTo(this.runs, start)); at < this.runs.length && this.runs[at]!.offset < end; at++) {
+      if (this.runs[at]!.source.isOwn) return true;
+    }
+    return false;
+  }
+
+  originalNameOf(node: AnyNode): string | undefined {
+    return this.originalNames.get(node.start);
+  }
+
+  /** The lines of the user's own files in the bundle with these insertions. Lines count from 1, and the bundle begins in the second one. */
+  positions(insertions: readonly Insertion[]): Positions {
+    const files: string[] = [];
     const entries: [number, number, number, number][] = [];
-    this.lines.forEach((segments, line) => {
-      for (const [column, source = 0, sourceLine = 0] of segments) {
-        const place: [number, number] = this.sources[source]!.isOwn ? [source, sourceLine + 1] : [0, 0];
+    this.lineOffsets.forEach((begin, number) => {
+      const end = this.lineOffsets[number + 1] ?? Infinity;
+      for (let at = Math.max(0, lastUpTo(this.runs, begin)); at < this.runs.length && this.runs[at]!.offset < end; at++) {
+        const { offset, source, line } = this.runs[at]!;
         const last = entries.at(-1);
-        if (last && last[0] === line + 2 && last[2] === place[0] && last[3] === place[1]) continue;
-        entries.push([line + 2, column, ...place]);
+        if (line === 0 && !(last?.[0] === number + 2 && last[3] > 0)) continue;
+        if (line > 0 && !files.includes(source.name)) files.push(source.name);
+        const added = insertions.slice(lastUpTo(insertions, begin) + 1, lastUpTo(insertions, offset) + 1);
+        const column = added.reduce((sum, { text }) => sum + text.length, Math.max(0, offset - begin));
+        entries.push([number + 2, column, line > 0 ? files.indexOf(source.name) : 0, line]);
       }
     });
-    // Only the names that are used.
-    const used = [...new Set(entries.filter((entry) => entry[3] > 0).map((entry) => entry[2]))];
-    return {
-      files: used.map((source) => this.sources[source]!.name),
-      entries: entries.map(([line, column, source, sourceLine]) => [line, column, Math.max(0, used.indexOf(source)), sourceLine]),
-    };
+    return { files, entries };
   }
+
+  private runAt(offset: number): Run | undefined {
+    return this.runs[lastUpTo(this.runs, offset)];
+  }
+}
+
+/** The index of the last one that does not begin after the offset, or -1. */
+function lastUpTo(sorted: readonly { offset: number }[], offset: number): number {
+  let low = 0;
+  let high = sorted.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (sorted[middle]!.offset <= offset) low = middle + 1;
+    else high = middle;
+  }
+  return low - 1;
 }
 
 function sourceAt(project: Project, path: string): Source {

@@ -7,8 +7,15 @@ import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { Failure } from "./failure.js";
+import { warmTypes } from "./warm-types.js";
 
 const STANDBY = new URL("./standby.js", import.meta.url).href;
+
+/** As `startTypecheck`, for a build that has time before it begins. */
+export function rehearseTypecheck(dir: string): () => Promise<void> {
+  const ready = warmTypes(dir).then((isClean) => (isClean ? async () => ((await isClean()) ? undefined : startTypecheck(dir)()) : startTypecheck(dir)));
+  return async () => (await ready)();
+}
 
 /** Starts the compiler's process. It reads the project when the returned function is called. */
 export function startTypecheck(dir: string): () => Promise<void> {

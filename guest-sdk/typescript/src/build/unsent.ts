@@ -3,16 +3,15 @@
 import type { AnyNode } from "acorn";
 import type { Bundle } from "./bundle.js";
 import { Failure } from "./failure.js";
-import { discardedBy, placeOf, within } from "./syntax.js";
+import { discardedBy, ofType, within } from "./syntax.js";
 
 const UNSENT = "this call is never sent; give it to `ctx.effect`, `ctx.step`, `ctx.call`, `ctx.timer` or `ctx.forward`";
 const UNRETURNED = "this forward is never sent; write `return` before it, or `yield` in a stream";
 const UNTHROWN = "this rejection rejects nothing; write `throw` before it";
 
 /** Looks only at the user's own files. The bundler numbers names that would hide one of the top level, so those are unique. */
-export function refuseUnsentCalls({ positions }: Bundle, tree: AnyNode): void {
-  const nodes = [...within(tree)];
-  const services = new Set(nodes.flatMap(serviceDeclaredBy));
+export function refuseUnsentCalls({ sources }: Bundle, tree: AnyNode): void {
+  const services = new Set(ofType(tree, "VariableDeclarator").flatMap(serviceDeclaredBy));
   const isCall = (node: AnyNode | undefined): boolean => {
     const [owner, method] = methodOf(node);
     if (owner?.type === "Identifier") return services.has(owner.name) && !(method in Object.prototype);
@@ -29,9 +28,10 @@ export function refuseUnsentCalls({ positions }: Bundle, tree: AnyNode): void {
     if (method === "withDetail") return owner && faultOf(owner);
     return method === "forEach" && first?.type === "ArrowFunctionExpression" ? faultOf(first.body) : undefined;
   };
-  const faults = nodes.flatMap(discardedBy).sort((one, other) => one.start - other.start).flatMap((node) => {
+  const own = within(tree, (node) => !sources.hasOwnCode(node));
+  const faults = own.flatMap(discardedBy).sort((one, other) => one.start - other.start).flatMap((node) => {
     const fault = faultOf(node);
-    const place = fault && placeOf(node, positions);
+    const place = fault && sources.placeOf(node);
     return place ? [`${place}: ${fault}`] : [];
   });
   if (faults.length > 0) throw new Failure(faults.join("\n"));

@@ -5,7 +5,7 @@
 // accepts a grant, but does not demand one.
 
 import type { AnyNode, Function as FunctionNode } from "acorn";
-import { within } from "./syntax.js";
+import { ofType, within } from "./syntax.js";
 
 /** The methods of a context that use an interface of the contract, and the host's function behind the global `fetch`. */
 const METHODS = { http: ["fetch", "startOpen"], response: ["header", "trailer"], secrets: ["secret"] };
@@ -19,8 +19,8 @@ export interface Uses {
 export function uses(tree: AnyNode, methods: readonly string[]): Uses {
   const read = new Set<string | undefined>();
   const functions = new Map<string | undefined, FunctionNode[]>();
-  for (const node of within(tree)) {
-    for (const name of propertiesRead(node)) read.add(name);
+  for (const node of ofType(tree, "MemberExpression", "ObjectPattern")) for (const name of propertiesRead(node)) read.add(name);
+  for (const node of ofType(tree, "FunctionDeclaration", "VariableDeclarator", "MethodDefinition", "PropertyDefinition", "Property")) {
     const [name, value] = definition(node);
     if (!name || !isFunction(value)) continue;
     if (!functions.has(name)) functions.set(name, []);
