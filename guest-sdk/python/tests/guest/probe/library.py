@@ -136,6 +136,7 @@ def check_what_cannot_work():
     import subprocess
     import threading
     import unittest.mock
+    from concurrent import interpreters
 
     from stead import _host
 
@@ -152,6 +153,8 @@ def check_what_cannot_work():
         subprocess.run(["true"])
     with raises(RuntimeError, "ctx.effect"):
         threading.Thread().start()
+    with raises(interpreters.InterpreterError, "one interpreter"):
+        interpreters.create()
     with raises(OSError, "only send HTTP"):
         socket.socket(type=socket.SOCK_DGRAM)
     with raises(OSError, "only send HTTP"):

@@ -1,4 +1,5 @@
-"""A check for each package that the manual lists. Each imports it late, which is the harder way."""
+"""A check for each package that the manual lists. Each imports it late, which is the harder way, unless the
+module has it already."""
 
 from datetime import datetime
 
@@ -98,6 +99,8 @@ def check_networkx(origin):
 
 
 def check_openai(origin):
+    import asyncio
+
     import openai
     import pydantic
 
@@ -107,6 +110,13 @@ def check_openai(origin):
     assert chat.parse(**asked, response_format=city).choices[0].message.parsed == city(name="Oslo")
     with chat.stream(**asked, response_format=city) as stream:
         assert stream.get_final_completion().choices[0].message.parsed == city(name="Oslo")
+
+    async def streamed():
+        async with openai.AsyncOpenAI(base_url=origin, api_key="key", max_retries=0) as client:
+            chunks = await client.chat.completions.create(**asked, stream=True)
+            return [chunk.choices[0].delta.content async for chunk in chunks]
+
+    assert asyncio.run(streamed()) == ['{"name": "Oslo"}']
 
 
 def check_packaging(origin):

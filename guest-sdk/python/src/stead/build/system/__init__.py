@@ -8,6 +8,7 @@ LIBRARY, SDK, PACKAGES, ZONES = "/python", "/0/stead", "/site-packages", "/usr/s
 ADJUSTED = {
     "asyncio": "events",
     "bz2": "bzip2",
+    "concurrent.interpreters": "interpreters",
     "hashlib": "hashes",
     "socket": "sockets",
     "ssl": "tls",
