@@ -2,17 +2,14 @@
 
 import io
 import json
-import os
-import ssl
 import subprocess
 import threading
-import time
 import urllib.request
 from collections import defaultdict
-from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 
 import pytest
+from hosting import hosting, serving, write_project
 
 SOURCE = """
 import asyncio, traceback, urllib.request
@@ -144,70 +141,34 @@ class Model(BaseHTTPRequestHandler):
     do_GET = do_POST = answer
 
 
-@contextmanager
-def serving(keys=None):
-    with ThreadingHTTPServer(("127.0.0.1", 0), Model) as server:
-        if keys is not None:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(keys / "cert.pem", keys / "key.pem")
-            server.socket = context.wrap_socket(server.socket, server_side=True)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield f"{'https' if keys else 'http'}://127.0.0.1:{server.server_port}"
-        server.shutdown()
-
-
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("clients")
-    for name, text in FILES.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_text(text)
-    command = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=test"
-    extensions = ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"]
-    subprocess.run([*command.split(), *extensions], cwd=folder, check=True, capture_output=True)
-    return folder
+    return write_project(tmp_path_factory.mktemp("clients"), FILES)
 
 
 @pytest.fixture(scope="module")
 def origins(folder):
-    with serving() as plain, serving(folder) as encrypted:
+    with serving(Model) as plain, serving(Model, folder) as encrypted:
         yield {"http": plain, "https": encrypted}
 
 
 @pytest.fixture(scope="module")
-def post(folder, origins):
-    stead, ports = os.environ["STEAD_TEST_BINARY"], folder / "ports.json"
-    subprocess.run([stead, "build", "--no-check", "--out", "shop.wasm"], cwd=folder, check=True)
-    serve = "serve --listen 127.0.0.1:0 --admin 127.0.0.1:0 --ports-file ports.json --outgoing-ca cert.pem"
-    with subprocess.Popen([stead, *serve.split()], cwd=folder) as host:
-        try:
-            while not ports.exists():
-                assert host.poll() is None
-                time.sleep(0.1)
-            addresses = json.loads(ports.read_text())
-            deploy = [stead, "deploy", "shop.wasm", "--admin-url", addresses["admin"]]
-            subprocess.run([*deploy, *(f"--allow={origin}" for origin in origins.values())], cwd=folder, check=True)
-            yield lambda method, body, kind="json": urllib.request.urlopen(
-                urllib.request.Request(
-                    f"{addresses['services']}/Probe/{method}", body, {"content-type": f"application/{kind}"}
-                )
-            )
-        finally:
-            host.terminate()
+def host(folder, origins):
+    with hosting(folder) as host:
+        host.deploy(origins.values())
+        yield host
+
+
+@pytest.fixture
+def post(host):
+    return lambda method, body, kind="json": urllib.request.urlopen(
+        urllib.request.Request(f"{host.url}/Probe/{method}", body, {"content-type": f"application/{kind}"})
+    )
 
 
 def check(post, method, name, origin):
     with post(method, json.dumps({"text": f"{name} {origin}/{name}"}).encode()) as response:
         return json.load(response)["text"]
-
-
-def address(folder, name):
-    return json.loads((folder / "ports.json").read_text())[name]
-
-
-def logs(folder):
-    command = [os.environ["STEAD_TEST_BINARY"], "logs", "--admin-url", address(folder, "admin")]
-    return subprocess.check_output(command, text=True, timeout=60)
 
 
 def framed(text):
@@ -240,7 +201,7 @@ def test_a_response_passes_through_word_by_word(post, origins):
         assert unframed(response) == {}
 
 
-def test_a_streamed_request_is_read_with_async_for(post, folder):
+def test_a_streamed_request_is_read_with_async_for(host):
     curl = [
         "curl",
         "-s",
@@ -250,19 +211,17 @@ def test_a_streamed_request_is_read_with_async_for(post, folder):
         "--data-binary",
         "@-",
     ]
-    said = subprocess.check_output(
-        [*curl, f"{address(folder, 'services')}/Probe/Join"], input=framed("a") + framed("b")
-    )
+    said = subprocess.check_output([*curl, f"{host.url}/Probe/Join"], input=framed("a") + framed("b"))
     assert unframed(io.BytesIO(said)) == {"text": "ab"}
 
 
-def test_an_async_client_needs_a_grant(post, folder):
-    with serving() as other:
+def test_an_async_client_needs_a_grant(post, host):
+    with serving(Model) as other:
         assert "httpx.ReadError" in check(post, "CheckAsync", "async_httpx", other)
-    assert f"--allow {other}" in logs(folder)
+    assert f"--allow {other}" in host.run("logs").stdout
 
 
-def test_a_call_without_await_fails_the_action(post, origins, folder):
+def test_a_call_without_await_fails_the_action(post, origins, host):
     with pytest.raises(urllib.error.HTTPError, match="500"):
         check(post, "CheckAsync", "forgets", origins["http"])
-    assert "ctx.sleep(..) in src/shop/__init__.py, line" in logs(folder)
+    assert "ctx.sleep(..) in src/shop/__init__.py, line" in host.run("logs").stdout

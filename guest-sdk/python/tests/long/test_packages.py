@@ -3,22 +3,18 @@
 import gzip
 import hashlib
 import json
-import os
 import random
 import re
 import shutil
-import ssl
-import subprocess
 import threading
-import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 import pytest
 from guest.probe import library, packages
+from hosting import hosting, serving, write_project
 
 MANUAL = Path(__file__).parents[4] / "docs/build/python-packages.md"
 PACKAGES = [name.removeprefix("check_") for name in vars(packages) if name.startswith("check_")]
@@ -42,17 +38,19 @@ service Probe { rpc Evaluate(Text) returns (Text); rpc Arrive(Trip) returns (Tri
 """,
     "src/shop/__init__.py": """
 import hashlib
-import time
 import traceback
 from pathlib import Path
+import openai
 from stead import Action
-from .probe import library, packages
+from .probe import decoding, library, packages
 from .proto import shop
+
+WEIGHTS = memoryview(Path("model.bin").read_bytes()).cast("f")
 
 class Model(Action, shop.Model, deadline_ms=60_000, memory_max_mib=16):
     def score(self, ctx, request):
-        digest = hashlib.sha1(memoryview(Path("model.bin").read_bytes()).cast("f")[::512].tobytes()).hexdigest()
-        time.sleep(float(request.text))
+        digest = hashlib.sha1(WEIGHTS[::512].tobytes()).hexdigest()
+        ctx.fetch(request.text)
         return shop.Text(text=digest)
 
 class Probe(Action, shop.Probe, deadline_ms=60_000, memory_max_mib=256):
@@ -69,12 +67,17 @@ class Probe(Action, shop.Probe, deadline_ms=60_000, memory_max_mib=256):
 
 
 class Echo(BaseHTTPRequestHandler):
+    #: Holds the requests for /meet.
+    meeting = None
+
     def answer(self):
         body = self.rfile.read(int(self.headers.get("content-length", 0))).decode()
         if self.path == "/silent":
             # Until the client gives up.
             self.rfile.read(1)
             return
+        if self.path == "/meet":
+            self.meeting.wait()
         if self.path == "/chat/completions":
             return self.chat(json.loads(body))
         body = json.dumps({"method": self.command, "body": body, "cookie": self.headers["cookie"]}).encode()
@@ -103,65 +106,36 @@ class Echo(BaseHTTPRequestHandler):
     do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = answer
 
 
-@contextmanager
-def serving(keys=None):
-    with ThreadingHTTPServer(("127.0.0.1", 0), Echo) as server:
-        if keys is not None:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(keys / "cert.pem", keys / "key.pem")
-            server.socket = context.wrap_socket(server.socket, server_side=True)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield f"{'https' if keys else 'http'}://127.0.0.1:{server.server_port}"
-        server.shutdown()
-
-
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("packages")
+    folder = write_project(tmp_path_factory.mktemp("packages"), FILES)
     shutil.copytree(Path(library.__file__).parent, folder / "src/shop/probe")
-    for name, text in FILES.items():
-        (folder / name).parent.mkdir(exist_ok=True)
-        (folder / name).write_text(text)
     (folder / "model.bin").write_bytes(random.Random(1).randbytes(100_000_000))
-    command = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=test"
-    extensions = ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"]
-    subprocess.run([*command.split(), *extensions], cwd=folder, check=True, capture_output=True)
     return folder
 
 
 @pytest.fixture(scope="module")
 def origins(folder):
-    with serving() as plain, serving(folder) as encrypted:
+    with serving(Echo) as plain, serving(Echo, folder) as encrypted:
         yield {"http": plain, "https": encrypted}
 
 
 @pytest.fixture(scope="module")
-def call(folder, origins):
-    stead, ports = os.environ["STEAD_TEST_BINARY"], folder / "ports.json"
-    subprocess.run([stead, "build", "--no-check", "--out", "shop.wasm"], cwd=folder, check=True)
-    serve = "serve --listen 127.0.0.1:0 --admin 127.0.0.1:0 --ports-file ports.json --outgoing-ca cert.pem"
-    with subprocess.Popen([stead, *serve.split()], cwd=folder) as host:
-        try:
-            while not ports.exists():
-                assert host.poll() is None
-                time.sleep(0.1)
-            addresses = json.loads(ports.read_text())
-            deploy = [stead, "deploy", "shop.wasm", "--admin-url", addresses["admin"]]
-            refused = subprocess.run(deploy, cwd=folder, capture_output=True, text=True)
-            assert "grant-missing" in refused.stderr
-            subprocess.run([*deploy, *(f"--allow={origin}" for origin in origins.values())], cwd=folder, check=True)
+def host(folder, origins):
+    with hosting(folder) as host:
+        assert "grant-missing" in host.run("deploy", "shop.wasm").stderr
+        host.deploy(origins.values())
+        yield host
 
-            def run(method, request, service="Probe"):
-                url, body = f"{addresses['services']}/{service}/{method}", json.dumps(request).encode()
-                with urllib.request.urlopen(
-                    urllib.request.Request(url, body, {"content-type": "application/json"})
-                ) as it:
-                    return json.load(it)
 
-            run.host = host.pid
-            yield run
-        finally:
-            host.terminate()
+@pytest.fixture
+def call(host):
+    def run(method, request, service="Probe"):
+        url, body = f"{host.url}/{service}/{method}", json.dumps(request).encode()
+        with urllib.request.urlopen(urllib.request.Request(url, body, {"content-type": "application/json"})) as it:
+            return json.load(it)
+
+    return run
 
 
 @pytest.fixture
@@ -180,6 +154,11 @@ def test_the_standard_library_works(evaluate, name):
     assert said == "None", said
 
 
+def test_both_decoders_give_the_same(evaluate):
+    said = evaluate("decoding.compare()")
+    assert said == "None", said
+
+
 @pytest.mark.parametrize("name", PACKAGES)
 def test_a_package_works(evaluate, origins, name):
     said = evaluate(f"packages.check_{name}({origins['http']!r})")
@@ -190,7 +169,7 @@ def test_a_package_works(evaluate, origins, name):
 def test_a_client_speaks_https_and_needs_a_grant(evaluate, origins, check):
     said = evaluate(f"packages.{check.format(origins['https'])}")
     assert said == "None", said
-    with serving() as other:
+    with serving(Echo) as other:
         assert f"deploy it with --allow {other}" in evaluate(f"packages.{check.format(other)}")
 
 
@@ -207,19 +186,25 @@ def test_keys_are_those_of_openssl(evaluate, name):
         assert evaluate(text) == repr(eval(text))
 
 
-def test_instances_share_a_model_that_is_larger_than_their_limit(call, folder):
-    def private_mib():
-        """Only Linux tells."""
-        status = Path(f"/proc/{call.host}/status")
-        return int(re.search(r"RssAnon:\s*(\d+)", status.read_text())[1]) >> 10 if status.exists() else 0
+def test_instances_share_a_model_that_is_larger_than_their_limit(call, host, folder, origins, monkeypatch):
+    def measure():
+        """Only Linux tells. Rss counts a page for each instance that has read it, and Pss once."""
+        file = Path(f"/proc/{host.pid}/smaps_rollup")
+        found = re.findall(r"^(Rss|Pss): *(\d+)", file.read_text(), re.M) if file.exists() else []
+        measured.append({name: int(kib) >> 10 for name, kib in found})
 
+    count, measured = 50, []
+    measure()
+    monkeypatch.setattr(Echo, "meeting", threading.Barrier(count, measure, timeout=60))
+    with ThreadPoolExecutor(count) as pool:
+        scores = set(
+            pool.map(lambda _: call("Score", {"text": f"{origins['http']}/meet"}, "Model")["text"], range(count))
+        )
     weights = memoryview((folder / "model.bin").read_bytes()).cast("f")
-    before = private_mib()
-    with ThreadPoolExecutor(50) as pool:
-        scores = set(pool.map(lambda _: call("Score", {"text": "5"}, "Model")["text"], range(50)))
     assert scores == {hashlib.sha1(weights[::512].tobytes()).hexdigest()}
-    print(f"the host had {before} MiB, and has {private_mib()} with 50 more instances")
-    assert private_mib() - before < 50 * 8
+    before, during = measured
+    print(f"MiB of the host: {before}, and while {count} instances have read each page of the model: {during}")
+    assert during.get("Pss", 0) - before.get("Pss", 0) < (weights.nbytes >> 20) + count * 8
 
 
 def test_the_manual_lists_these_packages():
