@@ -2,6 +2,7 @@ use std::path::PathBuf;
 
 const FILES: &[&str] = &[
     "stead/options.proto",
+    "stead/deleted.proto",
     "stead/admin/v1/admin.proto",
     "stead/history/v1/history.proto",
     "stead/replicated/v1/replicated.proto",
