@@ -10,7 +10,8 @@ use crate::call::{CLAIM, Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, Untyped
 use crate::entity::EventSourced;
 use crate::host;
 use crate::http::{HttpRequest, HttpResponse, HttpStream};
-use crate::outcome::{Answer, Effect, Effects, Handled, TimerChange, whole_ms};
+use crate::lifetime::{Ending, Expiry, Lifetime, checked_ms};
+use crate::outcome::{Answer, Effect, Effects, Handled, StateChange, TimerChange, whole_ms};
 use crate::random::split_mix;
 use crate::rejection::{Code, Gone, Rejection};
 use crate::replicated::{Deleted, Replicated, StreamEnded, StreamTurn};
@@ -24,6 +25,8 @@ pub type Outcome<E, R> = Result<Reply<E, R>, Rejection>;
 
 pub(crate) const NO_TIMERS: &str =
     "an action has no timers: wait with ctx.sleep, or call an entity that sets one";
+
+pub(crate) const NO_ENTITY: &str = "an action has no entity, so call one that does this";
 
 /// The answer to a command that was accepted.
 pub struct Reply<E, R>(ReplyKind<E, R>);
@@ -66,10 +69,11 @@ pub struct Context<E> {
     invocation: Invocation,
     random: u64,
     /// The events of an event-sourced entity (`Vec<E::Event>`), or the new state of a value entity
-    /// (`Option<E::State>`). Untyped, because a service's trait is the same for every kind.
+    /// (`E::State`). Untyped, because a service's trait is the same for every kind.
     changes: Option<Box<dyn Any>>,
     effects: Effects,
     timers: Vec<TimerChange>,
+    lifetime: Lifetime,
     entity: PhantomData<fn(&E)>,
 }
 
@@ -95,15 +99,18 @@ impl<E: 'static> Context<E> {
             changes: None,
             effects: Effects::default(),
             timers: Vec::new(),
+            lifetime: Lifetime::default(),
             entity: PhantomData,
         }
     }
 
-    /// The changes of the command, and an outcome with its effects and timers. The kind of the
-    /// entity decides what becomes of the changes.
+    /// The changes of the command, and an outcome with its effects, timers and deletion. The kind of
+    /// the entity decides what becomes of the changes.
     pub(crate) fn finish(self) -> (Option<Box<dyn Any>>, Handled) {
         let effects = self.effects.take();
-        (self.changes, Handled { effects, timers: self.timers, ..Handled::default() })
+        let Self { changes, timers, lifetime, .. } = self;
+        let state = if lifetime.ending.is_some() { StateChange::Delete } else { StateChange::None };
+        (changes, Handled { effects, state, timers, lifetime, ..Handled::default() })
     }
 
     pub(crate) fn effects(&self) -> Effects {
@@ -236,23 +243,91 @@ impl<E: 'static> Context<E> {
     ///
     /// # Panics
     ///
-    /// In an action, which has no timers.
+    /// If the name is empty, and in an action, which has no timers.
+    #[track_caller]
     pub fn timer(&mut self, name: impl Into<String>) -> TimerSetting<'_> {
         let Invocation { service, entity_id, .. } = &self.invocation;
         assert!(service.is_empty() || !entity_id.is_empty(), "{NO_TIMERS}");
-        TimerSetting::new(self.invocation.service, &mut self.timers, name.into())
+        TimerSetting::new(self.invocation.service, &mut self.timers, timer_name(name.into()))
     }
 
     /// Cancels the timer of this name, if there is one.
+    ///
+    /// # Panics
+    ///
+    /// If the name is empty.
+    #[track_caller]
     pub fn cancel_timer(&mut self, name: impl Into<String>) {
-        self.timers.push(TimerChange { name: name.into(), timer: None });
+        self.timers.push(TimerChange { name: timer_name(name.into()), timer: None });
+    }
+}
+
+/// The host would take a timer without a name for an order about the entity's expiry.
+#[track_caller]
+fn timer_name(name: String) -> String {
+    assert!(!name.is_empty(), "the timer's name is empty; it must have 1 to 256 bytes");
+    name
+}
+
+/// For event-sourced and value entities. A call of an action or of a replicated entity that uses
+/// one of these crashes.
+// One block for all types: Rust refuses two methods of one name, because a type may be of both kinds.
+impl<E: 'static> Context<E> {
+    /// Deletes the entity when the handler has returned: later commands find a new one. Its earlier
+    /// timers and its expiry end; the effects and timers of this command stay. An operator can restore
+    /// it until its data is purged, after [`purge_after`](crate::EntityType::purge_after).
+    ///
+    /// An event-sourced entity stores the events of this command first, so consumers get them, and
+    /// [`reply_with`](Self::reply_with) sees the state after them. For a value entity it sees no state.
+    pub fn delete(&mut self) {
+        self.lifetime.ending.get_or_insert(Ending::Deleted);
+    }
+
+    /// Deletes the entity, and removes its data from every place that the host controls before the
+    /// reply leaves. Nothing brings it back. The events and timers of this command are not stored. Its
+    /// effects are delivered, and its reply is kept for a repeated request: put no personal data into
+    /// them.
+    ///
+    /// If the entity has forks, or a node of an earlier release runs, the caller gets
+    /// FAILED_PRECONDITION and nothing changes.
+    pub fn erase(&mut self) {
+        self.lifetime.ending = Some(Ending::Erased);
+    }
+
+    /// From now on, the entity is deleted after so long without a write. That replaces the type's
+    /// [`expire_after`](crate::EntityType::expire_after) until a command changes it or the entity is
+    /// deleted.
+    ///
+    /// A write is a command that stores an event or a state, or that calls this method. Calling it in
+    /// every command costs nothing.
+    ///
+    /// # Panics
+    ///
+    /// Unless the time is 1 ms to 100 years.
+    #[track_caller]
+    pub fn expire_after(&mut self, idle: Duration) {
+        self.lifetime.expiry = Some(Expiry::AfterMs(checked_ms("expire_after", idle, 1)));
+    }
+
+    /// From now on, the entity does not expire, whatever its type or an earlier command says.
+    pub fn never_expire(&mut self) {
+        self.lifetime.expiry = Some(Expiry::Never);
     }
 }
 
 impl<E: EventSourced> Context<E> {
     /// Adds an event, at most 1,000 in a command. When the handler has returned, the events are
     /// applied in this order; all or none of them are stored, before the caller gets its answer.
+    ///
+    /// # Panics
+    ///
+    /// After [`delete`](Self::delete) or [`erase`](Self::erase) in the same command.
+    #[track_caller]
     pub fn emit(&mut self, event: impl Into<E::Event>) {
+        assert!(
+            self.lifetime.ending.is_none(),
+            "the command emits an event after it has deleted or erased its entity; emit it before"
+        );
         let changes = self.changes.get_or_insert_with(|| Box::new(Vec::<E::Event>::new()));
         if let Some(events) = changes.downcast_mut::<Vec<E::Event>>() {
             events.push(event.into());
@@ -261,15 +336,20 @@ impl<E: EventSourced> Context<E> {
 }
 
 impl<V: Value> Context<V> {
-    /// Replaces the state when the handler has returned. The last change of a command counts.
+    /// Replaces the state when the handler has returned. Of the updates and
+    /// [deletions](Self::delete) of a command, the last one counts.
+    ///
+    /// # Panics
+    ///
+    /// After [`erase`](Self::erase) in the same command.
+    #[track_caller]
     pub fn update(&mut self, state: V::State) {
-        self.changes = Some(Box::new(Some(state)));
-    }
-
-    /// Deletes the state when the handler has returned: later commands find none. Timers stay, and
-    /// so do earlier states, which operators can read.
-    pub fn delete(&mut self) {
-        self.changes = Some(Box::new(None::<V::State>));
+        assert!(
+            self.lifetime.ending != Some(Ending::Erased),
+            "the command updates the state after it has erased its entity; store it with another command"
+        );
+        self.lifetime.ending = None;
+        self.changes = Some(Box::new(state));
     }
 
     /// Whether the entity has a state.

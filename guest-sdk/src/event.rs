@@ -48,7 +48,8 @@ pub trait Events: Sized {
     }
 
     /// Decodes a `google.protobuf.Any`, which a consumer of all types receives. That is one event,
-    /// unless an older one has become several, or none.
+    /// unless an older one has become several, or none. Such a consumer also receives each
+    /// [`Deletion`](crate::Deletion), so look for that first.
     ///
     /// # Errors
     ///
@@ -181,6 +182,11 @@ impl IntoEvents<NoEvents> for NoEvents {
 
 #[doc(hidden)]
 pub fn unknown_event(type_name: &str) -> String {
+    if type_name == "stead.Deleted" {
+        return "the code does not know stead.Deleted, which says that the entity was deleted; \
+                look for it first, with `any.to_msg::<stead_sdk::Deletion>()`"
+            .into();
+    }
     format!(
         "the code does not know the event type {type_name}; keep it, or declare it as an older event"
     )

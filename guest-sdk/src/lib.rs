@@ -18,6 +18,7 @@ mod call;
 mod context;
 #[cfg(target_arch = "wasm32")]
 mod contract;
+mod deletion;
 #[cfg(any(target_arch = "wasm32", test))]
 mod descriptors;
 pub mod durable_stream;
@@ -26,6 +27,7 @@ mod event;
 mod host;
 mod http;
 mod instance;
+mod lifetime;
 mod message;
 mod module;
 mod outcome;
@@ -54,6 +56,7 @@ mod allocator;
 pub use action::{Action, Requests, Responses};
 pub use call::{Call, Metadata};
 pub use context::{Context, Outcome, Reply};
+pub use deletion::{Deletion, DeletionReason};
 pub use entity::EventSourced;
 pub use event::{Events, IntoEvents, NoEvents};
 pub use http::{HttpRequest, HttpResponse, HttpStream};
@@ -120,6 +123,7 @@ macro_rules! reject {
 ///     Cart: ShoppingCart, journal = "shopping-cart";
 ///     Account: Ledger, journal = "account", snapshot_every = 50, memory_max_mib = 16;
 ///     value Profile: Profiles, journal = "profile", history = 10;
+///     value Session: Sessions, journal = "session", expire_after = Duration::from_mins(30);
 ///     replicated Article: Articles, journal = "article", durability = "memory";
 ///     workflow Purchase: Checkout, journal = "checkout";
 ///     action Mailer: Mail;

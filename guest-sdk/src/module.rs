@@ -4,13 +4,15 @@
 #![cfg_attr(not(target_arch = "wasm32"), allow(dead_code))]
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use crate::action::Action;
-use crate::context::Context;
+use crate::context::{Context, NO_ENTITY};
 use crate::entity::EventSourced;
 use crate::instance::event_sourced::EventSourcedInstance;
 use crate::instance::value::ValueInstance;
 use crate::instance::{Command, Entity, replicated};
+use crate::lifetime::checked_ms;
 use crate::message::EncodedMessage;
 use crate::outcome::{Conclusion, Handled, StateChange};
 use crate::rejection::Rejection;
@@ -178,6 +180,92 @@ impl EntityType {
         self.setting("history", states)
     }
 
+    /// For event-sourced and value entities: deletes an entity after so long without a write, which is
+    /// a command that stores an event or a state. A command can choose another time with
+    /// [`Context::expire_after`]. By default nothing expires.
+    ///
+    /// # Panics
+    ///
+    /// For another kind, and unless the time is 1 ms to 100 years.
+    #[track_caller]
+    pub fn expire_after(self, idle: Duration) -> Self {
+        self.only_for(&["event-sourced", "value"], "expire_after")
+            .setting("expire-after-ms", checked_ms("expire_after", idle, 1))
+    }
+
+    /// For workflows: deletes a workflow so long after its end. By default it stays.
+    ///
+    /// # Panics
+    ///
+    /// For another kind, and unless the time is 1 ms to 100 years.
+    #[track_caller]
+    pub fn retention(self, time: Duration) -> Self {
+        self.only_for(&["workflow"], "retention")
+            .setting("expire-after-ms", checked_ms("retention", time, 1))
+    }
+
+    /// For event-sourced entities, value entities and workflows: purges the data of a deleted one after
+    /// this time, which may be zero. Until then an operator can restore it. The default is the node's
+    /// `--purge-after`, 7 days.
+    ///
+    /// # Panics
+    ///
+    /// For another kind, and if the time is more than 100 years.
+    #[track_caller]
+    pub fn purge_after(self, grace: Duration) -> Self {
+        self.only_for(&["event-sourced", "value", "workflow"], "purge_after")
+            .setting("purge-after-ms", checked_ms("purge_after", grace, 0))
+    }
+
+    /// For event-sourced entities with [`snapshot`](EventSourced::snapshot) and
+    /// [`restore`](EventSourced::restore): keeps at least so many of the newest events, and a state in
+    /// place of the older ones. By default all events stay.
+    ///
+    /// # Panics
+    ///
+    /// For another kind, for 0, and together with [`keep_for`](Self::keep_for).
+    #[track_caller]
+    pub fn keep_events(self, events: u64) -> Self {
+        assert!(events > 0, "keep_events is 0; it must be 1 or more");
+        self.only_for(&["event-sourced"], "keep_events")
+            .not_trimmed_by("keep-for-ms")
+            .setting("keep-events", events)
+    }
+
+    /// As [`keep_events`](Self::keep_events), but keeps the events that are younger than this, and
+    /// always the newest.
+    ///
+    /// # Panics
+    ///
+    /// For another kind, together with `keep_events`, and unless the age is 1 ms to 100 years.
+    #[track_caller]
+    pub fn keep_for(self, age: Duration) -> Self {
+        self.only_for(&["event-sourced"], "keep_for")
+            .not_trimmed_by("keep-events")
+            .setting("keep-for-ms", checked_ms("keep_for", age, 1))
+    }
+
+    #[track_caller]
+    fn only_for(self, kinds: &[&str], setting: &str) -> Self {
+        let Self { service, kind, .. } = self;
+        assert!(
+            kinds.contains(&kind),
+            "{service} is of the kind {kind}, and {setting} is only for: {}",
+            kinds.join(", ")
+        );
+        self
+    }
+
+    #[track_caller]
+    fn not_trimmed_by(self, setting: &str) -> Self {
+        assert!(
+            self.settings.iter().all(|(name, _)| *name != setting),
+            "{} has both keep_events and keep_for; choose one",
+            self.service
+        );
+        self
+    }
+
     /// For replicated entities: `durable`, the default, or `memory`. Data of the latter are gone when all nodes have
     /// stopped.
     pub fn durability(self, durability: &str) -> Self {
@@ -201,7 +289,8 @@ fn run_action<A: Action>(
     let mut ctx = Context::new(command.invocation);
     let answer = dispatch(action, &mut ctx, &command.method, &command.payload)
         .map(|reply| reply.answer(action));
-    let (_, Handled { effects, .. }) = ctx.finish();
+    let (_, Handled { effects, lifetime, .. }) = ctx.finish();
+    lifetime.assert_unused(NO_ENTITY);
     Conclusion { answer, effects }
 }
 

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::call::UntypedCall;
+use crate::lifetime::Lifetime;
 use crate::message::EncodedMessage;
 use crate::rejection::Rejection;
 
@@ -21,6 +22,7 @@ pub(crate) struct Handled {
     pub events: Vec<EncodedMessage>,
     pub state: StateChange,
     pub timers: Vec<TimerChange>,
+    pub lifetime: Lifetime,
 }
 
 /// The outcome of a call of an action. Its effects are called even if it failed.
@@ -49,7 +51,7 @@ pub(crate) struct Effect {
 /// takes those that were added before it.
 pub(crate) type Effects = Rc<RefCell<Vec<Effect>>>;
 
-/// A change to the state of a value entity, or to a row of a view.
+/// A change to the state of a value entity or to a row of a view, or the deletion of any entity.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum StateChange {
     #[default]

@@ -33,14 +33,16 @@ mod view;
 mod workflow;
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use prost::Message;
 
 use crate::call::{Call, Metadata, SETTING};
 use crate::context::Invocation;
 use crate::host::{self, AddedMetadata};
+use crate::lifetime::{Ending, Expiry, Lifetime};
 use crate::message::decode;
-use crate::outcome::{Answer, Handled};
+use crate::outcome::{Answer, Handled, whole_ms};
 use crate::rejection::{Code, Rejection};
 
 pub use action::ActionScenario;
@@ -125,6 +127,35 @@ impl<S, R: PartialEq + Debug> Then<S, R> {
         let found: Vec<_> = changes.map(|change| ExpectedTimer::of(change, self.now_ms)).collect();
         let expected: Vec<_> = timers.into_iter().collect();
         assert_eq!(found, expected, "the command changed other timers");
+        self
+    }
+
+    /// The command calls [`expire_after`](crate::Context::expire_after) with this time.
+    #[track_caller]
+    pub fn then_expires_after(self, idle: Duration) -> Self {
+        self.then_expiry(Expiry::AfterMs(whole_ms(idle)))
+    }
+
+    /// The command calls [`never_expire`](crate::Context::never_expire).
+    #[track_caller]
+    pub fn then_never_expires(self) -> Self {
+        self.then_expiry(Expiry::Never)
+    }
+
+    #[track_caller]
+    fn then_expiry(self, expected: Expiry) -> Self {
+        self.accepted();
+        let Lifetime { ending, expiry } = self.handled.lifetime;
+        assert_eq!(ending, None, "the command ended its entity");
+        assert_eq!(expiry, Some(expected), "the command set another expiry");
+        self
+    }
+
+    #[track_caller]
+    fn then_ending(self, expected: Ending) -> Self {
+        self.accepted();
+        let found = self.handled.lifetime.ending;
+        assert_eq!(found, Some(expected), "the command did not end its entity in this way");
         self
     }
 

@@ -34,6 +34,7 @@ pub enum Change<R> {
 }
 
 /// The event of a value entity that was deleted. If a view's events do not have it, the host deletes the row.
+/// A view of event-sourced entities never gets it. [`Deletion`](crate::Deletion) is the same message with its reason.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Deleted {}
 

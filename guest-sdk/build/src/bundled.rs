@@ -11,6 +11,7 @@ macro_rules! import {
 }
 
 pub const FILES: &[(&str, &str)] = &[
+    ("stead/deleted.proto", include_str!("../proto/stead/deleted.proto")),
     ("stead/options.proto", include_str!("../proto/stead/options.proto")),
     ("stead/stream/v1/stream.proto", include_str!("../proto/stead/stream/v1/stream.proto")),
     ("stead/workflow/v1/workflow.proto", include_str!("../proto/stead/workflow/v1/workflow.proto")),

@@ -20,7 +20,7 @@
 //!
 //! The file descriptor set, with all imports and all options, is embedded beside the services.
 //!
-//! A .proto can import `stead/options.proto`, `stead/workflow/v1/workflow.proto`,
+//! A .proto can import `stead/options.proto`, `stead/deleted.proto`, `stead/workflow/v1/workflow.proto`,
 //! `stead/stream/v1/stream.proto`, `cloudstate/*.proto` and Google's common files without a copy.
 
 mod bundled;
@@ -158,6 +158,8 @@ impl Config {
             self.prost
                 .prost_path("::stead_sdk::prost")
                 .prost_types_path("::stead_sdk::prost_types")
+                .extern_path(".stead.Deleted", "::stead_sdk::Deletion")
+                .extern_path(".stead.Deleted.Reason", "::stead_sdk::DeletionReason")
                 .extern_path(".stead.stream.v1", "::stead_sdk::durable_stream")
                 .extern_path(".stead.workflow.v1", "::stead_sdk::workflow::v1")
                 .service_generator(Box::new(service::Generator {

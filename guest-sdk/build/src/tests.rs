@@ -76,6 +76,20 @@ fn the_comments_are_apart_from_the_descriptors() {
 }
 
 #[test]
+fn a_deletion_is_the_type_of_the_sdk() {
+    let (folder, result) = compiled(
+        "syntax = 'proto3'; package shop; import 'stead/deleted.proto';
+         message Gone { stead.Deleted.Reason reason = 1; }
+         service Mailing { rpc Forget(stead.Deleted) returns (Gone); }",
+        false,
+    );
+    result.unwrap();
+    let code = fs::read_to_string(folder.path().join("shop.rs")).unwrap();
+    assert!(code.contains(": ::stead_sdk::Deletion"), "{code}");
+    assert!(code.contains(r#""::stead_sdk::DeletionReason""#), "{code}");
+}
+
+#[test]
 fn a_service_becomes_a_trait_with_empty_as_unit() {
     let (folder, result) = compiled(CART, false);
     result.unwrap();

@@ -22,12 +22,13 @@ impl From<EncodedMessage> for types::Message {
 
 impl From<Handled> for types::Outcome {
     fn from(handled: Handled) -> Self {
+        let timers = handled.timers.into_iter().chain(handled.lifetime.order());
         Self {
             answer: handled.answer.into(),
             effects: handled.effects.into_iter().map(Into::into).collect(),
             events: handled.events.into_iter().map(Into::into).collect(),
             state_change: handled.state.into(),
-            timers: handled.timers.into_iter().map(Into::into).collect(),
+            timers: timers.map(Into::into).collect(),
         }
     }
 }

@@ -12,6 +12,8 @@ use crate::service::Dispatch;
 /// The state by which a streamed command keeps its stream open.
 const OPEN_STREAM: &str = "stead.replicated.v1.OpenStream";
 
+pub(crate) const ONLY_FOREVER: &str = "a replicated entity has delete_forever";
+
 pub(crate) fn handle<R: Replicated>(
     entity: &R,
     service: &'static str,
@@ -26,6 +28,7 @@ pub(crate) fn handle<R: Replicated>(
     within_limits()?;
     let streams = ctx.metadata().get(STREAM_TURN).is_some();
     let (changes, handled) = ctx.finish();
+    handled.lifetime.assert_unused(ONLY_FOREVER);
     let state = match changes {
         Some(changes) if changes.is::<Deleted>() => StateChange::Delete,
         None if streams => {

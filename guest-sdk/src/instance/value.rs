@@ -1,7 +1,5 @@
 //! A value entity in memory.
 
-use std::any::Any;
-
 use crate::context::Context;
 use crate::instance::{Command, Entity};
 use crate::message::EncodedMessage;
@@ -39,9 +37,8 @@ impl<V: Value> Entity for ValueInstance<V> {
         command.invocation.exists = self.exists;
         let mut ctx = Context::new(command.invocation);
         let reply = (self.dispatch)(&self.state, &mut ctx, &command.method, &command.payload)?;
-        let (changes, handled) = ctx.finish();
-        let change = changed::<V>(changes);
-        match &change {
+        let handled = finish(ctx);
+        match &handled.state {
             StateChange::None => {}
             StateChange::Update(state) => {
                 if let Err(fault) = self.restore(state) {
@@ -53,7 +50,7 @@ impl<V: Value> Entity for ValueInstance<V> {
                 self.exists = false;
             }
         }
-        Ok(Handled { answer: reply.answer(&self.state), state: change, ..handled })
+        Ok(Handled { answer: reply.answer(&self.state), ..handled })
     }
 
     fn snapshot(&self) -> Option<EncodedMessage> {
@@ -61,13 +58,13 @@ impl<V: Value> Entity for ValueInstance<V> {
     }
 }
 
-/// The change that the handler asked for.
-pub(crate) fn changed<V: Value>(changes: Option<Box<dyn Any>>) -> StateChange {
-    match changes.and_then(|changes| changes.downcast::<Option<V::State>>().ok()) {
-        None => StateChange::None,
-        Some(change) => match *change {
-            Some(state) => StateChange::Update(EncodedMessage::of(&state)),
-            None => StateChange::Delete,
-        },
+/// The outcome with the change that the handler asked for.
+pub(crate) fn finish<V: Value>(ctx: Context<V>) -> Handled {
+    let (changes, handled) = ctx.finish();
+    match changes.and_then(|changes| changes.downcast::<V::State>().ok()) {
+        Some(state) if handled.lifetime.ending.is_none() => {
+            Handled { state: StateChange::Update(EncodedMessage::of(&*state)), ..handled }
+        }
+        _ => handled,
     }
 }

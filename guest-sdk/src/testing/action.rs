@@ -12,7 +12,7 @@ use super::fakes::{Fakes, target};
 use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
 use crate::action::{Action, Requests, Responses};
 use crate::call::{Call, UntypedCall};
-use crate::context::{Context, Invocation, NO_TIMERS, Outcome, Reply};
+use crate::context::{Context, Invocation, NO_ENTITY, NO_TIMERS, Outcome, Reply};
 use crate::host::{self, Host};
 use crate::http::{HttpRequest, HttpResponse};
 use crate::message::decode;
@@ -178,6 +178,7 @@ impl<A: Action> ActionScenario<A> {
         let mut host = self.host.borrow_mut();
         let mut effects = std::mem::take(&mut host.effects);
         let (_, finished) = ctx.finish();
+        finished.lifetime.assert_unused(NO_ENTITY);
         assert!(finished.timers.iter().all(|change| change.timer.is_none()), "{NO_TIMERS}");
         effects.extend(finished.effects);
         let sent = std::mem::take(&mut host.sent).into_iter().map(message).collect();

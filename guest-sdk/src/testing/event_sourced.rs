@@ -13,6 +13,7 @@ use crate::context::{Context, Invocation, Outcome};
 use crate::entity::EventSourced;
 use crate::event::{Events, IntoEvents};
 use crate::instance::event_sourced::events;
+use crate::lifetime::Ending;
 use crate::message::EncodedMessage;
 use crate::outcome::{Answer, Handled};
 use crate::rejection::Rejection;
@@ -41,6 +42,9 @@ impl<E: EventSourced> Scenario<E> {
             event.for_each(&mut |event: E::Event| self.journal.push(event.encode()));
         }
         apply_own(&mut self.state, &self.journal[first..]);
+        if self.journal.len() > first {
+            self.schedule.given();
+        }
         self
     }
 
@@ -68,6 +72,15 @@ impl<E: EventSourced> Scenario<E> {
         self
     }
 
+    /// Gives the entity's type the setting [`expire_after`](crate::EntityType::expire_after), which a
+    /// scenario cannot read from `export!`. Given events count as written when the next command or
+    /// [`advance`](Self::advance) begins.
+    #[track_caller]
+    pub fn with_expire_after(mut self, idle: Duration) -> Self {
+        self.schedule.expire_after(idle);
+        self
+    }
+
     /// Runs one command: `when(Cart::add_item, AddLineItem { .. })`.
     pub fn when<C, R>(mut self, handler: Handler<E, C, R>, command: C) -> Then<Self, R>
     where
@@ -81,7 +94,7 @@ impl<E: EventSourced> Scenario<E> {
     }
 
     /// Lets time pass: `advance(Shows::<Show>(), duration)`. Each timer that becomes due sends its
-    /// command, at its time.
+    /// command, at its time. If the entity expires, its timers end, and later commands find a new one.
     pub fn advance(mut self, service: Service<E>, duration: Duration) -> Self {
         schedule::advance(&mut self, &service, duration);
         self
@@ -90,6 +103,16 @@ impl<E: EventSourced> Scenario<E> {
     /// The names of the timers that the last [`advance`](Self::advance) has fired, in order.
     pub fn fired(&self) -> &[String] {
         &self.schedule.fired
+    }
+
+    /// Whether the entity expired during the last [`advance`](Self::advance).
+    pub fn expired(&self) -> bool {
+        self.schedule.has_expired
+    }
+
+    /// When the entity expires unless it is written to before, in milliseconds since 1970.
+    pub fn expires_at_ms(&self) -> Option<u64> {
+        self.schedule.expiry_ms(self.invocation.now_ms)
     }
 
     /// The entity's state.
@@ -129,6 +152,11 @@ impl<E: EventSourced> Timed<E> for Scenario<E> {
         (&mut self.schedule, &mut self.invocation)
     }
 
+    fn forget(&mut self) {
+        self.journal.clear();
+        self.state = E::default();
+    }
+
     fn run<R: 'static>(
         &mut self,
         invocation: Invocation,
@@ -145,7 +173,10 @@ impl<E: EventSourced> Timed<E> for Scenario<E> {
         });
         self.journal.extend_from_slice(&handled.events);
         self.check_replay(before, &handled.events);
-        self.schedule.change(&handled.timers, self.invocation.now_ms);
+        if handled.lifetime.ending.is_some() {
+            self.forget();
+        }
+        self.schedule.store(&handled, self.invocation.now_ms);
         (handled, result)
     }
 }
@@ -163,6 +194,18 @@ impl<E: EventSourced, R: PartialEq + Debug> Then<Scenario<E>, R> {
     #[track_caller]
     pub fn then_no_events(self) -> Self {
         self.then_events(Vec::<E::Event>::new())
+    }
+
+    /// The command deletes the entity, and does not erase it.
+    #[track_caller]
+    pub fn then_deleted(self) -> Self {
+        self.then_ending(Ending::Deleted)
+    }
+
+    /// The command erases the entity.
+    #[track_caller]
+    pub fn then_erased(self) -> Self {
+        self.then_ending(Ending::Erased)
     }
 
     /// Checks events and reply.

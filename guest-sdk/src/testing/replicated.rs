@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
 use crate::context::{Context, Invocation};
-use crate::instance::replicated::within_limits;
+use crate::instance::replicated::{ONLY_FOREVER, within_limits};
 use crate::outcome::{Handled, StateChange};
 use crate::replicated::fake::{FakeData, exchange};
 use crate::replicated::{Deleted, Place, Replicated, take_refusal};
@@ -75,6 +75,7 @@ impl<E: Replicated> ReplicatedScenario<E> {
         if result.is_ok() {
             let changes;
             (changes, handled) = ctx.finish();
+            handled.lifetime.assert_unused(ONLY_FOREVER);
             if changes.is_some_and(|changes| changes.is::<Deleted>()) {
                 (handled.state, self.data) = (StateChange::Delete, FakeData::default());
             }

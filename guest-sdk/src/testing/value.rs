@@ -8,7 +8,8 @@ use prost::Message;
 use super::schedule::{self, Schedule, Timed};
 use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
 use crate::context::{Context, Invocation, Outcome};
-use crate::instance::value::changed;
+use crate::instance::value::finish;
+use crate::lifetime::Ending;
 use crate::message::EncodedMessage;
 use crate::outcome::{Answer, Handled, StateChange};
 use crate::rejection::Rejection;
@@ -32,6 +33,7 @@ impl<V: Value> ValueScenario<V> {
     /// Loads a state that was stored earlier.
     pub fn given(mut self, state: V::State) -> Self {
         self.store(StateChange::Update(EncodedMessage::of(&state)));
+        self.schedule.given();
         self
     }
 
@@ -59,6 +61,15 @@ impl<V: Value> ValueScenario<V> {
         self
     }
 
+    /// Gives the entity's type the setting [`expire_after`](crate::EntityType::expire_after), which a
+    /// scenario cannot read from `export!`. A given state counts as written when the next command or
+    /// [`advance`](Self::advance) begins.
+    #[track_caller]
+    pub fn with_expire_after(mut self, idle: Duration) -> Self {
+        self.schedule.expire_after(idle);
+        self
+    }
+
     /// Runs one command: `when(Cart::add_item, AddLineItem { .. })`.
     pub fn when<C, R>(mut self, handler: Handler<V, C, R>, command: C) -> Then<Self, R>
     where
@@ -72,7 +83,7 @@ impl<V: Value> ValueScenario<V> {
     }
 
     /// Lets time pass: `advance(Shows::<Show>(), duration)`. Each timer that becomes due sends its
-    /// command, at its time.
+    /// command, at its time. If the entity expires, its timers end, and later commands find a new one.
     pub fn advance(mut self, service: Service<V>, duration: Duration) -> Self {
         schedule::advance(&mut self, &service, duration);
         self
@@ -81,6 +92,16 @@ impl<V: Value> ValueScenario<V> {
     /// The names of the timers that the last [`advance`](Self::advance) has fired, in order.
     pub fn fired(&self) -> &[String] {
         &self.schedule.fired
+    }
+
+    /// Whether the entity expired during the last [`advance`](Self::advance).
+    pub fn expired(&self) -> bool {
+        self.schedule.has_expired
+    }
+
+    /// When the entity expires unless it is written to before, in milliseconds since 1970.
+    pub fn expires_at_ms(&self) -> Option<u64> {
+        self.schedule.expiry_ms(self.invocation.now_ms)
     }
 
     /// The entity's state.
@@ -109,6 +130,10 @@ impl<V: Value> Timed<V> for ValueScenario<V> {
         (&mut self.schedule, &mut self.invocation)
     }
 
+    fn forget(&mut self) {
+        self.store(StateChange::Delete);
+    }
+
     fn run<R: 'static>(
         &mut self,
         invocation: Invocation,
@@ -117,12 +142,11 @@ impl<V: Value> Timed<V> for ValueScenario<V> {
         let mut ctx = Context::new(invocation);
         let mut handled = Handled::default();
         let result = handle(&self.state, &mut ctx).map(|reply| {
-            let (changes, finished) = ctx.finish();
-            handled = Handled { state: changed::<V>(changes), ..finished };
+            handled = finish(ctx);
             self.store(handled.state.clone());
             reply.answer(&self.state)
         });
-        self.schedule.change(&handled.timers, self.invocation.now_ms);
+        self.schedule.store(&handled, self.invocation.now_ms);
         (handled, result)
     }
 }
@@ -134,10 +158,16 @@ impl<V: Value, R: PartialEq + Debug> Then<ValueScenario<V>, R> {
         self.then_change(&StateChange::Update(EncodedMessage::of(&state)))
     }
 
-    /// The command deletes the state.
+    /// The command deletes the entity, and does not erase it.
     #[track_caller]
     pub fn then_deleted(self) -> Self {
-        self.then_change(&StateChange::Delete)
+        self.then_ending(Ending::Deleted)
+    }
+
+    /// The command erases the entity.
+    #[track_caller]
+    pub fn then_erased(self) -> Self {
+        self.then_ending(Ending::Erased)
     }
 
     /// The command leaves the stored state unchanged.

@@ -10,6 +10,7 @@ use super::invocation_of;
 use crate::call::{Call, Metadata, RESULT_TO, TIMER, UntypedCall};
 use crate::context::Invocation;
 use crate::instance::{Command, Entity};
+use crate::lifetime::checked_ms;
 use crate::message::{EncodedMessage, decode};
 use crate::outcome::{Answer, Due, Effect, TimerChange, whole_ms};
 use crate::rejection::{Code, Rejection};
@@ -41,6 +42,8 @@ pub struct WorkflowScenario<W: Workflow> {
     /// By name: when they are due, and which method they call.
     timers: BTreeMap<String, (u64, String)>,
     calls: Vec<String>,
+    retention_ms: Option<u64>,
+    has_expired: bool,
 }
 
 impl<W: Workflow> WorkflowScenario<W> {
@@ -56,7 +59,18 @@ impl<W: Workflow> WorkflowScenario<W> {
             pending: VecDeque::new(),
             timers: BTreeMap::new(),
             calls: Vec::new(),
+            retention_ms: None,
+            has_expired: false,
         }
+    }
+
+    /// Gives the workflow's type the setting [`retention`](crate::EntityType::retention), which a
+    /// scenario cannot read from `export!`. So long after its end, [`advance`](Self::advance) deletes
+    /// the workflow, and it can be started again.
+    #[track_caller]
+    pub fn with_retention(mut self, time: Duration) -> Self {
+        self.retention_ms = Some(checked_ms("retention", time, 1));
+        self
     }
 
     /// Answers the calls of a method: `answering(StockClient::reserve, |request| ..)`. Calls of all
@@ -103,6 +117,22 @@ impl<W: Workflow> WorkflowScenario<W> {
             self.settle();
         }
         self.now_ms = until_ms;
+        self.has_expired = self.retention_ms.is_some_and(|retention_ms| {
+            let status = self.status();
+            matches!(status.state(), State::Completed | State::Failed)
+                && until_ms.saturating_sub(status.ended_ms) >= retention_ms
+        });
+        if self.has_expired {
+            self.live = WorkflowInstance::new(self.service, &self.id);
+            self.journal.clear();
+            self.pending.clear();
+            self.timers.clear();
+        }
+    }
+
+    /// Whether the workflow was deleted during the last [`advance`](Self::advance).
+    pub fn expired(&self) -> bool {
+        self.has_expired
     }
 
     /// The workflow's status.

@@ -120,6 +120,23 @@ fn code_that_waits_goes_on_to_its_result() {
 }
 
 #[test]
+fn a_workflow_is_deleted_its_retention_time_after_its_end() {
+    let hour = Duration::from_hours(1);
+    let declared = crate::EntityType::workflow(service::<Long>(), "flow").retention(hour);
+    assert_eq!(declared.settings, [("expire-after-ms", "3600000".to_owned())]);
+    let mut flow = long().with_retention(hour);
+    flow.send(begin()).unwrap();
+    flow.advance(2 * hour);
+    flow.send(tell("t")).unwrap();
+    flow.advance(hour - Duration::from_millis(1));
+    assert_eq!((flow.expired(), flow.status().state()), (false, State::Completed));
+    flow.advance(Duration::from_millis(1));
+    assert!(flow.expired());
+    assert_eq!(flow.send(get()).unwrap_err().code, Code::NotFound);
+    assert_eq!(flow.send(begin()).unwrap().state(), State::Running);
+}
+
+#[test]
 fn a_workflow_starts_once() {
     let mut flow = long();
     flow.send(begin()).unwrap();

@@ -181,6 +181,7 @@ fn entity<E: EventSourced<Snapshot: Debug>>(
     let mut scenario = Scenario::new(&id);
     scenario.journal = events.into_iter().map(|event| event.message).collect();
     scenario.state = whole;
+    scenario.schedule.given();
     Ok(scenario)
 }
 
