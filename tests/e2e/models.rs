@@ -6,6 +6,7 @@ mod actions;
 mod consumers;
 mod event_sourced;
 mod forwards;
+mod lifetimes;
 mod rows;
 mod traps;
 mod value_entities;

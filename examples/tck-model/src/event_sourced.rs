@@ -61,6 +61,10 @@ impl Model {
                 }
                 Action::SetTimer(timer) => set(ctx, timer, wake),
                 Action::CancelTimer(timer) => ctx.cancel_timer(timer.name),
+                Action::Delete(_) => ctx.delete(),
+                Action::Erase(_) => ctx.erase(),
+                Action::ExpireAfter(idle) => ctx.expire_after(Duration::from_millis(idle.ms)),
+                Action::NeverExpire(_) => ctx.never_expire(),
                 Action::Crash(Crash { unless }) => {
                     assert!(!unless.is_empty() && self.text.contains(&unless), "as told");
                 }

@@ -1,5 +1,7 @@
 //! The value model: its state is a string.
 
+use std::time::Duration;
+
 use stead_sdk::{Call, Context, Outcome, Value, reject};
 
 use crate::api::value_request_action::Action;
@@ -19,6 +21,9 @@ impl Text {
             match action {
                 Action::Update(update) => ctx.update(ValueState { value: update.value }),
                 Action::Delete(_) => ctx.delete(),
+                Action::Erase(_) => ctx.erase(),
+                Action::ExpireAfter(idle) => ctx.expire_after(Duration::from_millis(idle.ms)),
+                Action::NeverExpire(_) => ctx.never_expire(),
                 Action::Fail(fail) => reject!(FailedPrecondition, "{}", fail.message),
                 Action::Forward(to) => forward = Some(two(to.id, to.actions)),
                 Action::Effect(effect) if effect.synchronous => {

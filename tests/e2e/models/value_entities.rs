@@ -14,6 +14,11 @@ async fn state(model: &Model, id: &str) -> Value {
     model.host.state(VALUE.model, id, None).await["json"].clone()
 }
 
+async fn has_no_state(model: &Model, id: &str) {
+    let path = format!("/v1/entities/{}/{id}/state", VALUE.model);
+    model.host.admin.get(&path).await.refused(404, "not_found");
+}
+
 crate::models::rows::rows! {
     VALUE;
     initial_empty_state
@@ -49,7 +54,7 @@ async fn delete_leaves_no_state() {
     let model = model().await;
     model.state("e1", &[update("A")]).await;
     assert_eq!(model.state("e1", &[delete()]).await, "");
-    assert_eq!(state(&model, "e1").await, Value::Null);
+    has_no_state(&model, "e1").await;
     let model = model.kill_and_restart().await;
     assert_eq!(model.state("e1", &[]).await, "");
     assert_eq!(model.state("e1", &[update("B")]).await, "B", "there can be a new one");
@@ -76,9 +81,11 @@ async fn updates_then_deletes() {
     assert!(model.stored("e1").await.is_empty(), "there was nothing, and there is nothing");
     model.state("e1", &[update("C")]).await;
     assert_eq!(model.state("e1", &[update("D"), delete(), delete()]).await, "");
-    assert_eq!(state(&model, "e1").await, Value::Null);
-    assert_eq!(model.stored("e1").await, [Some("C".to_owned()), None]);
-    assert_eq!(model.host.passivate(VALUE.model, "e1").await["wasHot"], true);
+    has_no_state(&model, "e1").await;
+    let path = format!("/v1/entities/{}/e1/events?showDeleted=true", VALUE.model);
+    let left = model.host.admin.get(&path).await.ok();
+    assert_eq!(left["events"][0]["json"], json!({"value": "C"}));
+    assert_eq!(left["events"].as_array().map(Vec::len), Some(2), "and one tombstone: {left}");
     assert_eq!(model.state("e1", &[]).await, "");
 }
 
