@@ -84,6 +84,7 @@ pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
         (TCK, "tck-every-kind", Some("every-kind")),
         ("examples/chat", "chat", None),
         ("examples/checkout", "checkout", None),
+        ("examples/sessions", "sessions", None),
         ("examples/votes", "votes", None),
         (REPLICATED_MODEL, "replicated-model", None),
         (MISBEHAVING, "misbehaving", None),
