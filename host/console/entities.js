@@ -1,14 +1,16 @@
 // Entities: a list of them, and the history of one.
 import { ask, useData, watch } from './api.js';
+import { Delete, DeleteMany, Erase, Erased, Restore } from './deletion.js';
 import { difference } from './difference.js';
 import { EventItem, NothingDeployed, Output, hasEntities } from './functions.js';
-import { Choice, Copy, Decoded, Empty, Head, Lines, Loaded, PAGE_SIZE, Pages, Select, Table, Time, act, bytes, count, linesOf, number, right, secondsOf, shortName, span, to } from './parts.js';
+import { Choice, Copy, Decoded, Empty, Fault, Head, Lines, Loaded, PAGE_SIZE, Pages, Select, Table, Time, act, bytes, count, linesOf, number, right, secondsOf, shortName, span, to } from './parts.js';
 import { html, useEffect, useRef, useState } from './preact.js';
 
-const STATES = [['', 'All'], ['HOT', 'In memory'], ['COLD', 'On disk'], ['CRASHED', 'Crashed']];
+const STATES = [['', 'All'], ['HOT', 'In memory'], ['COLD', 'On disk'], ['CRASHED', 'Crashed'], ['DELETED', 'Deleted']];
 
 // The state of an entity in a few words.
 function Heat({ entity }) {
+  if (entity.deleteTime) return html`deleted <${Time} at=${entity.deleteTime} />`;
   return html`<span class=${entity.hot ? 'heat is-hot' : 'heat'}>${entity.hot ? 'in memory' : 'on disk'}</span>`;
 }
 
@@ -37,25 +39,29 @@ export function Entities({ query }) {
   const page = useData((signal) => ask('ListEntities', request, signal), [type, prefix, state, after], 5000);
   const types = (services.data?.services ?? []).filter(hasEntities);
   const isFiltered = type || prefix || state;
+  const isReplicated = types.some(({ name, journal, kind }) => [name, journal].includes(type) && kind === 'replicated');
   return html`<${Head} title="Entities" />
     <div class="filters">
       <${TypeChoice} types=${types} type=${type} onChange=${(type) => go({ type })} />
       <input type="search" aria-label="Id begins with" placeholder="Id begins with" value=${typed} onInput=${(event) => setTyped(event.target.value)} />
       <${Choice} label="State" options=${STATES} value=${state} onChange=${(state) => go({ state })} />
+      ${type && !state && !isReplicated && html`<${DeleteMany} type=${type} prefix=${prefix} isTyping=${typed !== prefix} after=${page.reload} />`}
     </div>
     <${Loaded} ...${page}>${({ entities, nextPageToken }) => {
       if (!entities.length && !isFiltered && !after) {
         return types.length ? html`<${Empty} title="No entities yet"><p>The first command for an id begins its entity. <a href=${to('functions')}>Call a function</a></p><//>` : html`<${NothingDeployed} />`;
       }
       if (!entities.length) return html`<${Empty} title="No entity matches"><p><a href=${to('entities')}>Show all</a></p><//>`;
-      return html`<${Table} label="Entities" columns=${['Id', 'Type', right('Events'), 'State', right('Memory'), right('Last command')]}>
+      return html`<${Table} label="Entities" columns=${['Id', 'Type', right('Events'), 'State', ...(state === 'DELETED' ? [''] : [right('Memory'), right('Last command')])]}>
           ${entities.map((entity) => html`<tr key=${`${entity.journal}/${entity.id}`}>
             <td><${EntityLink} ...${entity} /></td>
             <td title=${entity.service}>${entity.service ? shortName(entity.service) : `${entity.journal} (not live)`}</td>
             <td class="number">${number(entity.seq)}</td>
             <td><${Heat} entity=${entity} />${entity.crashTime && html` <span class="is-fault">crashed <${Time} at=${entity.crashTime} /></span>`}</td>
-            <td class="number">${entity.hot && bytes(entity.memoryBytes)}</td>
-            <td class="number quiet">${entity.hot && `${span(secondsOf(entity.idle))} ago`}</td>
+            ${entity.deleteTime
+              ? html`<td class="actions">${entity.restorable && html`<${Restore} type=${entity.journal} id=${entity.id} after=${page.reload} />`}</td>`
+              : html`<td class="number">${entity.hot && bytes(entity.memoryBytes)}</td>
+                <td class="number quiet">${entity.hot && `${span(secondsOf(entity.idle))} ago`}</td>`}
           </tr>`)}
         <//>
         <${Pages} after=${after} next=${nextPageToken} address=${(after) => to('entities', { type, prefix, state, after })} />`;
@@ -77,8 +83,8 @@ function useStates(journal, id, at) {
     // While the slider moves, only the last position counts.
     if (!known.current.has(at)) await new Promise((resolve) => setTimeout(resolve, 60));
     signal.throwIfAborted();
-    // A replicated entity has no state before its first event.
-    const earlier = load(at - 1, signal).catch((error) => (error.code === 'not_found' ? undefined : Promise.reject(error)));
+    // A replicated entity has no state before its first event, and a trimmed one none before its oldest.
+    const earlier = load(at - 1, signal).catch((error) => (['not_found', 'out_of_range'].includes(error.code) ? undefined : Promise.reject(error)));
     const [before, after] = await Promise.all([earlier, load(at, signal)]);
     return { at, before, after };
   }, [at]);
@@ -109,8 +115,9 @@ export function gist(json) {
 }
 
 // The events around one, newest first, as many as a page has.
-function Journal({ journal, id, newest, at, onPick }) {
-  const from = Math.floor((Math.max(at, 1) - 1) / PAGE_SIZE) * PAGE_SIZE + 1;
+function Journal({ journal, id, oldest, newest, at, onPick }) {
+  const first = Math.max(oldest, 1);
+  const from = Math.floor((Math.max(at, first) - first) / PAGE_SIZE) * PAGE_SIZE + first;
   const page = useData((signal) => ask('ListEvents', { entityType: journal, id, from, pageSize: PAGE_SIZE }, signal), [from, Math.min(newest, from + PAGE_SIZE)]);
   const list = useRef();
   useEffect(() => {
@@ -130,34 +137,34 @@ function Journal({ journal, id, newest, at, onPick }) {
             </button></li>`;
           })}
         </ol>
-        ${(from > 1 || newest >= from + PAGE_SIZE) && html`<p class="pages">
+        ${(from > first || newest >= from + PAGE_SIZE) && html`<p class="pages">
           ${newest >= from + PAGE_SIZE && html`<button type="button" onClick=${() => onPick(Math.min(newest, from + 2 * PAGE_SIZE - 1))}>Newer</button>`}
-          ${from > 1 && html`<button type="button" onClick=${() => onPick(from - 1)}>Older</button>`}
+          ${from > first && html`<button type="button" onClick=${() => onPick(from - 1)}>Older</button>`}
         </p>`}
         ${picked && html`<ol class="events picked"><${EventItem} event=${picked} /></ol>`}`;
     }}<//>
   </section>`;
 }
 
-function Past({ entity, at, onPick }) {
+function Past({ entity, oldest, at, onPick }) {
   const newest = Number(entity.seq);
   const onKeyDown = (event) => {
     const step = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 }[event.key];
     if (!step || event.target.matches('input, textarea, select, pre') || event.altKey || event.ctrlKey || event.metaKey) return;
     event.preventDefault();
-    onPick(Math.min(newest, Math.max(0, at + step)));
+    onPick(Math.min(newest, Math.max(oldest, at + step)));
   };
   return html`<div class="past" onKeyDown=${onKeyDown}>
     <div class="slider">
-      <button type="button" aria-label="Event before" disabled=${at <= 0} onClick=${() => onPick(at - 1)}>‹</button>
-      <input type="range" min="0" max=${newest} value=${at} aria-label="Event" aria-valuetext=${`Event ${at} of ${newest}`}
+      <button type="button" aria-label="Event before" disabled=${at <= oldest} onClick=${() => onPick(at - 1)}>‹</button>
+      <input type="range" min=${oldest} max=${newest} value=${at} aria-label="Event" aria-valuetext=${`Event ${at} of ${newest}`}
         onInput=${(event) => onPick(Number(event.target.value))} />
       <button type="button" aria-label="Next event" disabled=${at >= newest} onClick=${() => onPick(at + 1)}>›</button>
       <output>${number(at)} <span class="quiet">of ${number(newest)}</span></output>
       <button type="button" disabled=${at === newest} onClick=${() => onPick(newest)}>Now</button>
     </div>
     <div class="halves">
-      <${Journal} journal=${entity.journal} id=${entity.id} newest=${newest} at=${at} onPick=${onPick} />
+      <${Journal} journal=${entity.journal} id=${entity.id} oldest=${oldest} newest=${newest} at=${at} onPick=${onPick} />
       <${State} journal=${entity.journal} id=${entity.id} at=${at} />
     </div>
   </div>`;
@@ -212,8 +219,10 @@ export function Entity({ parts: [type, id], query }) {
   const services = useData((signal) => ask('ListServices', {}, signal), []);
   const kind = services.data?.services.find(({ name }) => name === entity.data?.service)?.kind;
   const newest = Number(entity.data?.seq ?? 0);
+  const oldest = entity.data?.firstSeq > 1 ? Number(entity.data.firstSeq) : 0;
+  const [report, setReport] = useState();
   // Without a choice, the page follows the entity.
-  const at = query.at === undefined ? newest : Math.min(newest, Number(query.at) || 0);
+  const at = query.at === undefined ? newest : Math.min(newest, Math.max(oldest, Number(query.at) || 0));
   const pick = (seq) => {
     // Not a step of its own for the browser's back button.
     history.replaceState(null, '', to('entities', type, id, seq === newest ? {} : { at: seq }));
@@ -224,22 +233,34 @@ export function Entity({ parts: [type, id], query }) {
     entity.reload();
     return wasHot ? `${id} is no longer in memory; its next command loads it again` : `${id} was not in memory`;
   });
-  return html`
-    <${Head} title=${id} copied="id" before=${html`<a href=${to('entities')}>Entities</a> / <a href=${to('entities', { type })}>${shortName(type)}</a>`} />
+  const head = html`<${Head} title=${id} copied="id" before=${html`<a href=${to('entities')}>Entities</a> / <a href=${to('entities', { type })}>${shortName(type)}</a>`} />`;
+  const target = { type, id, after: entity.reload };
+  const erase = html`<${Erase} ...${target} onErased=${setReport} />`;
+  // Neither shows what the entity had before.
+  if (report) return html`${head}<${Erased} report=${report} />`;
+  if (entity.error?.code === 'not_found') {
+    return html`${head}<${Fault} error=${entity.error} />
+      <div class="facts"><a href=${to('entities', { type, prefix: id, state: 'DELETED' })}>Deleted entities</a>${erase}</div>`;
+  }
+  return html`${head}
     <${Loaded} ...${entity}>${(entity) => html`
       <div class="facts">
         <${Heat} entity=${entity} />
         ${entity.hot && html`<span>${bytes(entity.memoryBytes)}</span><span>last command ${span(secondsOf(entity.idle))} ago</span>`}
         ${entity.queued > 0 && html`<span>${count(entity.queued, 'command')} waiting</span>`}
         <span>${count(entity.seq, 'event')}</span>
+        ${oldest > 0 && html`<span>kept from ${number(oldest)}</span>`}
+        ${entity.expireTime && html`<span>expires <${Time} at=${entity.expireTime} /></span>`}
         ${Number(entity.snapshotSeq) > 0 && html`<span>snapshot after ${number(entity.snapshotSeq)}</span>`}
         <span>${entity.service ? html`<a href=${to('functions', entity.service, { entity: id })}>Call ${shortName(entity.service)}</a>` : `${entity.journal}, not live`}</span>
         ${kind === 'workflow' && html`<a href=${to('workflows', entity.journal, id)}>Steps</a>`}
         ${entity.hot && kind !== 'replicated' && html`<button type="button" onClick=${passivate}>Remove from memory</button>`}
+        ${kind !== 'replicated' && html`<${Delete} ...${target} />`}
+        ${erase}
       </div>
       ${entity.lastCrash && html`<${Crashed} crash=${entity.lastCrash} />`}
       ${kind === 'replicated' && html`<${Replica} journal=${entity.journal} id=${id} />`}
-      ${newest > 0 && html`<${Past} entity=${entity} at=${at} onPick=${pick} />`}
+      ${newest > 0 && html`<${Past} entity=${entity} oldest=${oldest} at=${at} onPick=${pick} />`}
       <${Pending} entity=${entity} />
       ${entity.service && html`<${Printed} service=${entity.service} id=${id} />`}`}<//>`;
 }

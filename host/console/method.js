@@ -1,7 +1,7 @@
 // A form that calls a method.
 import { ask, callFunction, useData, watch } from './api.js';
 import { EventItem, KINDS, Output, hasEntities, reachable } from './functions.js';
-import { Command, Comment, Decoded, Empty, Fault, Head, Loaded, Name, bytes, secondsOf, shortName, span, to } from './parts.js';
+import { Command, Comment, Decoded, Empty, Fault, Head, Loaded, Name, bytes, count, secondsOf, shortName, span, to } from './parts.js';
 import { html, useState } from './preact.js';
 import { Message } from './request_form.js';
 import { Replies, useStreamedCall } from './streamed_call.js';
@@ -178,6 +178,16 @@ function CallForm({ service, services, method, types, servicesUrl, entity }) {
   </div>`;
 }
 
+function lifetime({ kind, expireAfter, purgeAfter, keepEvents, keepFor }) {
+  const long = (duration) => span(secondsOf(duration));
+  return [
+    expireAfter && `deleted ${long(expireAfter)} after its ${kind === 'workflow' ? 'end' : 'last write'}`,
+    purgeAfter && `purged ${long(purgeAfter)} after deletion`,
+    Number(keepEvents) && `keeps ${count(keepEvents, 'event')}`,
+    keepFor && `keeps events for ${long(keepFor)}`,
+  ].filter(Boolean).map((setting) => ` · ${setting}`);
+}
+
 // `#/functions/SERVICE` leads to its first method.
 export function Method({ parts: [serviceName, methodName], query }) {
   const found = useData(async (signal) => {
@@ -202,7 +212,7 @@ export function Method({ parts: [serviceName, methodName], query }) {
     const method = service.methods.find((method) => method.name === methodName) ?? service.methods[0];
     const comment = types.methodComments[method.name];
     return html`<${Head} title=${method.name} before=${html`${trail} / <${Name} of=${service.name} />`}>
-        <p class="quiet">${KINDS[service.kind]} · ${service.moduleName} · at most ${span(secondsOf(service.deadline))} and ${bytes(service.memoryBytesMax)}
+        <p class="quiet">${KINDS[service.kind]} · ${service.moduleName} · at most ${span(secondsOf(service.deadline))} and ${bytes(service.memoryBytesMax)}${lifetime(service)}
           ${hasEntities(service) && html` · <a href=${to('entities', { type: service.name })}>Entities</a>`}</p>
         ${types.comment && html`<p class="quiet"><${Comment} text=${types.comment} /></p>`}
         <nav class="tabs" aria-label="Methods">${service.methods.map((other) => html`<a href=${to('functions', service.name, other.name, { entity: query.entity })}

@@ -274,12 +274,44 @@ async function deadLetters(page) {
   await text(page, 'There are no dead letters');
 }
 
+async function deletion(page) {
+  const marked = 'gone<i>';
+  for (const user of [marked, 'gone2']) await add(encodeURIComponent(user), 'locket', 1);
+  const click = (name) => page.getByRole('button', { name, exact: true }).click();
+  const agree = (name) => page.getByRole('dialog').getByRole('button', { name }).click();
+  const cart = `${admin}/#/entities/shopping-cart/${encodeURIComponent(marked)}`;
+  await page.goto(cart);
+  await click('Delete');
+  await agree('Delete');
+  await page.getByRole('button', { name: `Restore ${marked}` }).waitFor();
+  await shoot(page, 'deleted');
+  await click(`Restore ${marked}`);
+  await text(page, 'No entity matches');
+
+  await page.goto(cart);
+  await page.getByText('locket').first().waitFor();
+  await click('Erase');
+  await agree('Erase for ever');
+  await page.getByRole('row', { name: /^gone<i> [1-9]/ }).waitFor();
+  assert.equal(await page.getByText('locket').count(), 0, 'the page still shows what was erased');
+  await shoot(page, 'erased');
+
+  await page.goto(`${admin}/#/entities?type=com.example.shoppingcart.ShoppingCart&prefix=gone`);
+  await click('Delete these');
+  await text(page, 'Delete 1 entity?');
+  await agree('Delete');
+  await text(page, '1 entity deleted');
+  await follow(page, 'Store');
+  await page.getByRole('row', { name: /^shopping-cart 3 [1-9]/ }).waitFor();
+  await shoot(page, 'store');
+}
+
 async function alone(page) {
   await follow(page, 'Cluster');
   await text(page, 'A single node');
 }
 
-const pages = { functions, entities, workflows, now, live, deployments, consumers, deadLetters, alone };
+const pages = { functions, entities, workflows, now, live, deployments, consumers, deadLetters, deletion, alone };
 
 async function useAll(page, pages) {
   for (const [name, use] of Object.entries(pages)) {
