@@ -5,6 +5,8 @@ pub mod time;
 /// A `google.protobuf.FileDescriptorSet` of everything in this crate but [`peer`].
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
+tonic::include_proto!("stead");
+
 pub mod admin {
     pub mod v1 {
         tonic::include_proto!("stead.admin.v1");

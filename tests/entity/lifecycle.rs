@@ -40,7 +40,7 @@ async fn hot_entities_are_listed_in_order_page_by_page() {
     }
     let hot = |id_prefix: &str, after, limit| {
         let id_prefix = id_prefix.into();
-        node.entities.hot(&EntityFilter { journal: None, id_prefix, after, limit })
+        node.entities.hot(&EntityFilter { id_prefix, after, limit, ..Default::default() })
     };
     let first = hot("", None, 2);
     let ids: Vec<_> = first.iter().map(|hot| hot.address.id.as_str().to_owned()).collect();

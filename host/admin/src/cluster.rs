@@ -212,7 +212,9 @@ impl Admin {
         use api::list_entities_request::Temperature;
         self.check_entity_type(&request.entity_type).await?;
         // Only the owner knows that an entity is cold, so a list of cold ones cannot be merged.
-        if self.membership.is_none() || request.temperature == i32::from(Temperature::Cold) {
+        let is_of_store =
+            [Temperature::Cold, Temperature::Deleted].contains(&request.temperature());
+        if self.membership.is_none() || is_of_store {
             return self.list_entities(request).await;
         }
         let limit = page::size(request.page_size)?;

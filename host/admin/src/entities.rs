@@ -11,14 +11,18 @@ use crate::errors::{from_deploy, from_store};
 use crate::modules::digest;
 use crate::page::{self, EntityRow, MergedPage};
 use crate::{Admin, json, workflow_events};
-use stead_common::{Address, EntityId, JournalName, Message, Seq, Status, limits};
-use stead_journal::{EntityFilter, EntityPage, LoadedEntity, StoredEvent};
+use stead_common::{Address, Code, EntityId, JournalName, Message, Seq, Status, limits};
+use stead_journal::{
+    Deleted, EntityFilter, EntityPage, LoadedEntity, RetentionTask, StoredEvent, TaskKind,
+};
 use stead_runtime::entity::{CrashReport, HotEntity, StateAt, WorkflowEnd};
 use stead_runtime::history;
+use stead_runtime::kind::ending::{self, VisibleEvents};
 use stead_runtime::registry::descriptor::HOST_POOL;
 use stead_runtime::registry::{Kind, Live, Service};
 use stead_runtime::replicated::Knowledge;
 use stead_runtime::request::CallError;
+use stead_runtime::retention;
 
 impl Admin {
     pub(crate) async fn list_entities(
@@ -26,7 +30,7 @@ impl Admin {
         request: api::ListEntitiesRequest,
     ) -> Result<api::ListEntitiesResponse, Status> {
         let temperature = Temperature::try_from(request.temperature).map_err(|_| {
-            Status::invalid_argument("temperature must be ANY, HOT, COLD or CRASHED")
+            Status::invalid_argument("temperature must be ANY, HOT, COLD, CRASHED or DELETED")
         })?;
         let live = self.registry.live();
         let entity_type = Some(request.entity_type.as_str()).filter(|name| !name.is_empty());
@@ -35,6 +39,7 @@ impl Admin {
             id_prefix: request.id_prefix,
             after: page::parse_token(&request.page_token)?,
             limit: page::size(request.page_size)?,
+            deleted: Deleted::Without,
         };
         let page = match temperature {
             Temperature::Any => {
@@ -44,6 +49,7 @@ impl Admin {
             Temperature::Hot => page::merge(EntityPage::default(), self.hot(&filter), filter.limit),
             Temperature::Cold => self.cold(filter).await?,
             Temperature::Crashed => self.crashed(filter).await?,
+            Temperature::Deleted => return self.deleted(&live, filter).await,
         };
         let described = |row: EntityRow| {
             let crash = self.entities.crash(&row.address);
@@ -60,10 +66,16 @@ impl Admin {
     pub(crate) async fn check_entity_type(&self, name: &str) -> Result<(), Status> {
         let live = self.registry.live();
         let journal = journal_of(&live, name);
+        let any_one = EntityFilter {
+            journal: Some(journal.clone()),
+            limit: 1,
+            deleted: Deleted::With,
+            ..Default::default()
+        };
         if name.is_empty()
             || live.services.contains_key(name)
             || live.by_journal(&journal).is_some()
-            || self.journal.count_entities(&journal, 1).await.map_err(from_store)? > 0
+            || !self.journal.entities(&any_one).await.map_err(from_store)?.entities.is_empty()
         {
             return Ok(());
         }
@@ -125,6 +137,32 @@ impl Admin {
         Ok(MergedPage { rows, next: filter.after })
     }
 
+    async fn deleted(
+        &self,
+        live: &Live,
+        filter: EntityFilter,
+    ) -> Result<api::ListEntitiesResponse, Status> {
+        let filter = EntityFilter { deleted: Deleted::Only, ..filter };
+        let found = self.journal.entities(&filter).await.map_err(from_store)?;
+        let addresses: Vec<Address> = found.entities.iter().map(|it| it.address.clone()).collect();
+        let newest = self.journal.newest_events(&addresses).await.map_err(from_store)?;
+        let remains = self.journal.remains(&addresses).await.map_err(from_store)?;
+        let rows = found.entities.into_iter().zip(newest).zip(remains).map(
+            |((entity, newest), remains)| {
+                let reason = newest.as_ref().and_then(|it| ending::reason(&it.event));
+                api::EntitySummary {
+                    delete_time: newest.map(|it| time::timestamp(it.at_ms)),
+                    restorable: remains.first < entity.seq
+                        && reason != Some(ending::Reason::Erased),
+                    ..summary(live, entity.into())
+                }
+            },
+        );
+        let next_page_token =
+            addresses.last().filter(|_| found.more).map(page::token).unwrap_or_default();
+        Ok(api::ListEntitiesResponse { entities: rows.collect(), next_page_token })
+    }
+
     async fn crashed(&self, filter: EntityFilter) -> Result<MergedPage, Status> {
         let mut found = self.entities.crashed();
         found.retain(|address| filter.matches(address));
@@ -151,6 +189,7 @@ impl Admin {
             id_prefix: address.id.to_string(),
             after: None,
             limit: 1,
+            deleted: Deleted::With,
         };
         // An id comes before all others that begin with it.
         let page = self.journal.entities(&filter).await.map_err(from_store)?;
@@ -186,7 +225,7 @@ impl Admin {
         let crash = self.entities.crash(&found.address);
         let hot = self.hot_one(&found.address);
         let (effects, timers) = self.pending(&found.address).await?;
-        let is_unknown = found.loaded.seq == Seq::ZERO
+        let is_unknown = found.loaded.seq == found.visible.tombstone
             && crash.is_none()
             && hot.is_none()
             && effects.is_empty()
@@ -194,7 +233,10 @@ impl Admin {
         if is_unknown {
             return Err(found.missing());
         }
-        Ok(api::Entity { effects, timers, ..entity(found, hot, crash) })
+        let live = self.registry.live();
+        let expiry = retention::expiry_of(&self.journal, &live, &found.address, &found.tasks).await;
+        let expire_time = expiry.map_err(from_store)?.map(time::timestamp);
+        Ok(api::Entity { effects, timers, expire_time, ..entity(found, hot, crash) })
     }
 
     pub(crate) async fn list_events(
@@ -202,11 +244,9 @@ impl Admin {
         request: api::ListEventsRequest,
     ) -> Result<api::ListEventsResponse, Status> {
         let limit = page::size(request.page_size)?;
-        let from = Seq(request.from.max(1));
         let found = self.find(&request.entity_type, &request.id).await?;
-        if found.loaded.seq == Seq::ZERO {
-            return Err(found.missing());
-        }
+        let hidden = found.hidden(request.show_deleted)?;
+        let from = Seq(request.from).max(hidden.plus(1));
         let page = self
             .journal
             .events(&found.address, from, limit, limits::EVENTS_LISTED_BYTES_MAX)
@@ -228,8 +268,14 @@ impl Admin {
         if found.service.as_ref().is_some_and(|service| service.kind == Kind::Replicated) {
             return self.replicated_state(&found, request.at.map(Seq)).await;
         }
-        if found.loaded.seq == Seq::ZERO {
-            return Err(found.missing());
+        let hidden = found.hidden(request.show_deleted)?;
+        if request.at.is_some_and(|at| (1..hidden.0).contains(&at)) {
+            return Err(Status::new(
+                Code::OutOfRange,
+                format!(
+                    "that state is from before the entity was deleted, by event {hidden}; --show-deleted shows it until it is purged"
+                ),
+            ));
         }
         if !request.module.is_empty() {
             found.service = Some(self.uploaded(&request.module, &found.address.journal).await?);
@@ -321,7 +367,10 @@ impl Admin {
         let address = address(&live, entity_type, id)?;
         let service = live.of_entity(&address).cloned();
         let loaded = self.journal.load(&address, None).await.map_err(from_store)?;
-        Ok(FoundEntity { address, service, loaded })
+        let tasks = self.journal.tasks_of(&address).await.map_err(from_store)?;
+        let visible =
+            VisibleEvents::of(&self.journal, &address, &tasks).await.map_err(from_store)?;
+        Ok(FoundEntity { address, service, loaded, tasks, visible })
     }
 }
 
@@ -329,11 +378,31 @@ struct FoundEntity {
     address: Address,
     service: Option<Arc<Service>>,
     loaded: LoadedEntity,
+    tasks: Vec<RetentionTask>,
+    visible: VisibleEvents,
 }
 
 impl FoundEntity {
+    /// The newest of the events that are not shown. Fails if no other follows.
+    fn hidden(&self, show_deleted: bool) -> Result<Seq, Status> {
+        let erased = self
+            .tasks
+            .iter()
+            .filter(|it| it.key.kind == TaskKind::Erase)
+            .map(|it| it.key.seq)
+            .max();
+        let hidden = if show_deleted { erased.unwrap_or_default() } else { self.visible.tombstone };
+        if self.loaded.seq > hidden { Ok(hidden) } else { Err(self.missing()) }
+    }
+
     fn missing(&self) -> Status {
         let Address { journal, id } = &self.address;
+        if self.loaded.seq > Seq::ZERO {
+            return Status::not_found(format!(
+                "{} was deleted; until its data is purged, `stead entity restore` brings it back, and --show-deleted shows it",
+                self.address
+            ));
+        }
         Status::not_found(match &self.service {
             Some(service) => format!("{} has no entity {id:?}", service.name),
             None => format!(
@@ -375,6 +444,8 @@ fn summary(live: &Live, row: EntityRow) -> api::EntitySummary {
         journal: row.address.journal.to_string(),
         id: row.address.id.to_string(),
         crash_time: None,
+        delete_time: None,
+        restorable: false,
     }
 }
 
@@ -403,8 +474,8 @@ fn entity(found: FoundEntity, hot: Option<HotEntity>, crash: Option<CrashReport>
         idle: hot.map(|hot| time::duration(hot.idle)),
         queued: hot.map_or(0, |hot| hot.queued.try_into().unwrap_or(u32::MAX)),
         last_crash: crash.map(crash_report),
-        effects: Vec::new(),
-        timers: Vec::new(),
+        first_seq: found.visible.first.0,
+        ..Default::default()
     }
 }
 

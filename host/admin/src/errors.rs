@@ -47,6 +47,7 @@ pub fn from_store(error: StoreError) -> Status {
         StoreError::Poisoned { .. } | StoreError::Unavailable { .. } | StoreError::Read { .. } => {
             Status::unavailable(text)
         }
+        StoreError::Purged { .. } => Status::new(Code::OutOfRange, text),
         StoreError::InDoubt { .. } => Status::new(Code::Unknown, text),
         StoreError::Corrupt { .. } => Status::data_loss(text),
     }

@@ -16,6 +16,7 @@ use stead_runtime::action::Output;
 use stead_runtime::action::Replies;
 use stead_runtime::entity::StateAt;
 use stead_runtime::history;
+use stead_runtime::kind::ending;
 use stead_runtime::registry::Service;
 
 /// Exports entities of one type to one client.
@@ -114,6 +115,14 @@ impl Export<'_> {
         let journal = &self.admin.journal;
         let unreadable = |error: StoreError| Stop::LeaveOut(error.to_string());
         let loaded = journal.load(address, None).await.map_err(unreadable)?;
+        if journal.beginning(address).await.map_err(unreadable)?.state.is_some() {
+            return Err(Stop::LeaveOut("it is trimmed, so its first events are gone".into()));
+        }
+        let newest =
+            journal.newest_events(std::slice::from_ref(address)).await.map_err(unreadable)?;
+        if newest.iter().flatten().any(|it| ending::reason(&it.event).is_some()) {
+            return Err(Stop::LeaveOut("it is deleted".into()));
+        }
         let (mut next, mut bytes, mut folded) = (Seq(1), 0, Vec::new());
         while next <= loaded.seq {
             let (limit, bytes_max) = (limits::LIST_PAGE_MAX, limits::EVENTS_LISTED_BYTES_MAX);
@@ -158,7 +167,7 @@ impl Export<'_> {
 
     fn blank_event(&self, stored: StoredEvent) -> Result<StoredEvent, Stop> {
         if history::is_of_host(&stored.event) {
-            let reason = "an operator has restored or forked it, so not all of its events count";
+            let reason = "it was deleted, restored or forked, so not all of its events count";
             return Err(Stop::LeaveOut(reason.into()));
         }
         Ok(StoredEvent { event: self.blank(stored.event)?, ..stored })

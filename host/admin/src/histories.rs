@@ -28,10 +28,7 @@ impl Admin {
         request: api::RestoreEntityRequest,
     ) -> Result<api::RestoreEntityResponse, Status> {
         let address = self.address_of(&request.entity_type, &request.id)?;
-        let Some(at) = request.at else {
-            return Err(Status::invalid_argument("at is missing; name the event to go back to"));
-        };
-        let restored = self.entities.restore(&address, Seq(at)).await;
+        let restored = self.entities.restore(&address, request.at.map(Seq)).await;
         let seq = restored.map_err(CallError::into_status)?.0;
         let (effects, timers) = self.pending(&address).await?;
         Ok(api::RestoreEntityResponse { seq, effects, timers })

@@ -4,6 +4,7 @@
 mod canary;
 mod cluster;
 mod descriptors;
+mod endings;
 mod entities;
 mod errors;
 mod export;
@@ -23,6 +24,7 @@ mod pseudonyms;
 pub mod reflection;
 mod secrets;
 mod shadow;
+mod store_usage;
 mod trial;
 mod upload;
 mod usage;

@@ -134,6 +134,14 @@ static METHODS: &[AdminMethod] = &[
         .logged(),
     owner("RestoreEntity", Everything, entity!(RestoreEntityRequest.id), unary!(restore_entity))
         .logged(),
+    owner("DeleteEntity", Everything, entity!(DeleteEntityRequest.id), unary!(delete_entity))
+        .logged(),
+    any("DeleteEntities", Everything, unary!(delete_entities)).logged(),
+    any("EraseEntity", Everything, unary!(erase_entity)).logged(),
+    method("EraseOwnEntity", Everything, AnsweredBy::ForNodes(unary!(erase_own_entity))),
+    method("ForgetErased", Everything, AnsweredBy::ForNodes(unary!(forget_erased))),
+    any("ListErasures", Read, unary!(list_erasures)),
+    any("GetStoreUsage", Read, unary!(get_store_usage())),
     method("ExportHistories", Read, streamed!(export_histories)).logged(),
     owner("Passivate", Everything, entity!(PassivateRequest.id), unary!(passivate)),
     owner(

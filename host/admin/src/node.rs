@@ -22,6 +22,7 @@ use stead_runtime::consumer::Consumers;
 use stead_runtime::entity::Entities;
 use stead_runtime::registry::Registry;
 use stead_runtime::replicated::Replicated;
+use stead_runtime::retention::Retention;
 use stead_runtime::router::Peers;
 use stead_runtime::secrets::Secrets;
 use stead_runtime::verification::Verifier;
@@ -40,6 +41,7 @@ pub struct Admin {
     pub replicated: Replicated,
     pub secrets: Secrets,
     pub consumers: Consumers,
+    pub retention: Retention,
     pub journal: Journal,
     pub metrics: Metrics,
     pub usage: Arc<UsageHistory>,

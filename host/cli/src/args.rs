@@ -93,7 +93,10 @@ pub enum CliCommand {
     /// Show the nodes of a cluster, or drain one.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Back up, restore, detach or copy a store.
+    /// Export the erasure log, or repeat its erasures in a restored store.
+    #[command(subcommand)]
+    Erasures(ErasuresCommand),
+    /// Back up, restore, detach, copy or compact a store, or show what takes its space.
     #[command(subcommand)]
     Store(StoreCommand),
     /// Check this machine and the host, and suggest fixes.
@@ -193,6 +196,14 @@ pub struct ServeArgs {
     #[arg(long, value_name = "TIME", help_heading = "Limits")]
     pub live_every: Option<String>,
 
+    /// How long a deleted entity can be restored before its data is purged, unless its type says otherwise [env: STEAD_PURGE_AFTER] [default: 7d]
+    #[arg(long, value_name = "TIME", help_heading = "Limits")]
+    pub purge_after: Option<String>,
+
+    /// File to which the node adds its erasures, for `stead store restore`; best on another disk [env: STEAD_ERASURE_LOG] [default: erasures.jsonl in the data directory of a single node]
+    #[arg(long, value_name = "FILE", help_heading = "Limits")]
+    pub erasure_log: Option<String>,
+
     /// Database that the nodes of a cluster share: postgres://user@host/database. If it has a password, use
     /// the environment [env: STEAD_STORE]
     #[arg(long, value_name = "URL", help_heading = "Cluster")]
@@ -269,7 +280,7 @@ pub struct ServeArgs {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "JSON: {file, digest, bytes, sdk, services: [{name, kind, journal, module_digest, module_name, snapshot_every, passivate_after_ms, memory_bytes_max, deadline_ms, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, methods: [{name, input, output, http: [{method, path, body}]}]}]}"
+    after_help = "JSON: {file, digest, bytes, sdk, services: [{name, kind, journal, module_digest, module_name, snapshot_every, passivate_after_ms, memory_bytes_max, deadline_ms, expire_after_ms, purge_after_ms, keep_events, keep_for_ms, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, methods: [{name, input, output, http: [{method, path, body}]}]}]}"
 )]
 pub struct CheckArgs {
     /// The component.
@@ -278,7 +289,7 @@ pub struct CheckArgs {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Example:\n  stead services --proto proto && buf generate proto\n\nJSON: {revision, services: [{name, kind, journal, module_digest, module_name, snapshot_every, passivate_after_ms, memory_bytes_max, deadline_ms, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, methods: [{name, input, output, http: [{method, path, body}]}]}], broken_modules: [{digest, name, reason}]}; with --proto: {dir, files}"
+    after_help = "Example:\n  stead services --proto proto && buf generate proto\n\nJSON: {revision, services: [{name, kind, journal, module_digest, module_name, snapshot_every, passivate_after_ms, memory_bytes_max, deadline_ms, expire_after_ms, purge_after_ms, keep_events, keep_for_ms, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, methods: [{name, input, output, http: [{method, path, body}]}]}], broken_modules: [{digest, name, reason}]}; with --proto: {dir, files}"
 )]
 pub struct ServicesArgs {
     /// Show the methods of each service and their HTTP paths.
@@ -388,6 +399,7 @@ pub struct ClusterDrainArgs {
 mod access;
 mod deploy;
 mod entity;
+mod erasures;
 mod functions;
 mod host;
 mod logs;
@@ -401,9 +413,11 @@ mod verify;
 pub use access::AccessArgs;
 pub use deploy::{DeployArgs, RevisionsArgs, RollbackArgs, ShadowLength};
 pub use entity::{
-    EndWorkflowArgs, EntityArgs, EntityBisectArgs, EntityCommand, EntityDiffArgs, EntityEventsArgs,
-    EntityForkArgs, EntityListArgs, EntityName, EntityRestoreArgs, EntityStateArgs,
+    EndWorkflowArgs, EntityArgs, EntityBisectArgs, EntityCommand, EntityDeleteArgs, EntityDiffArgs,
+    EntityEraseArgs, EntityEventsArgs, EntityForkArgs, EntityListArgs, EntityName,
+    EntityRestoreArgs, EntityStateArgs,
 };
+pub use erasures::{ErasuresApplyArgs, ErasuresCommand, ErasuresExportArgs};
 pub use functions::{
     ConsumeFrom, ConsumersCommand, ConsumersDeleteArgs, ConsumersResetArgs, ConsumersSkipArgs,
     DeadLetterArgs, DeadLettersCommand, DeadLettersListArgs,
@@ -412,7 +426,9 @@ pub use host::{AdminPort, ServicesPort, ServicesUrl};
 pub use logs::LogsArgs;
 pub use project::{BuildArgs, DevArgs, GenerateArgs, NewArgs, StageArgs};
 pub use secret::{SecretCommand, SecretDeleteArgs, SecretSetArgs};
-pub use store::{StoreArgs, StoreBackupArgs, StoreCommand, StoreCopyArgs, StoreRestoreArgs};
+pub use store::{
+    StoreArgs, StoreBackupArgs, StoreCommand, StoreCompactArgs, StoreCopyArgs, StoreRestoreArgs,
+};
 pub use top::{TopArgs, TopOrder};
 pub use trial::{FixturesArgs, TryArgs};
 pub use verify::{Verify, VerifyArgs};

@@ -2,6 +2,7 @@
 
 mod bisect;
 mod diff;
+mod end;
 mod name;
 mod past;
 mod states;
@@ -30,6 +31,8 @@ pub async fn run(command: EntityCommand, out: &Printer) -> Result<(), Failed> {
         EntityCommand::Bisect(args) => bisect::run(args, out).await,
         EntityCommand::Fork(args) => past::fork(args, out).await,
         EntityCommand::Restore(args) => past::restore(args, out).await,
+        EntityCommand::Delete(args) => end::delete(args, out).await,
+        EntityCommand::Erase(args) => end::erase(args, out).await,
         EntityCommand::Passivate(args) => passivate(args, out).await,
         EntityCommand::Cancel(args) => cancel(args, out).await,
         EntityCommand::Terminate(args) => terminate(args, out).await,
@@ -44,6 +47,7 @@ async fn list(args: EntityListArgs, out: &Printer) -> Result<(), Failed> {
         None => String::new(),
     };
     let temperature = match (args.hot, args.cold, args.crashed) {
+        _ if args.deleted => Temperature::Deleted,
         (true, _, _) => Temperature::Hot,
         (_, true, _) => Temperature::Cold,
         (_, _, true) => Temperature::Crashed,
@@ -66,12 +70,32 @@ async fn list(args: EntityListArgs, out: &Printer) -> Result<(), Failed> {
     let is_filtered =
         args.entity_type.is_some() || !args.prefix.is_empty() || temperature != Temperature::Any;
     let none = if is_filtered { "no entity matches" } else { "no entities yet" };
-    let rows = entities.iter().map(summary_row);
-    out.list(["JOURNAL", "ID", "EVENTS", "HOT", "MEMORY", "IDLE"], rows, none);
+    match args.deleted {
+        true => out.list(
+            ["JOURNAL", "ID", "DELETED", "RESTORABLE"],
+            entities.iter().map(deleted_row),
+            none,
+        ),
+        false => out.list(
+            ["JOURNAL", "ID", "EVENTS", "HOT", "MEMORY", "IDLE"],
+            entities.iter().map(summary_row),
+            none,
+        ),
+    }
     if !page_token.is_empty() {
         out.say(&format!("there are more; continue with --page-token {page_token}"));
     }
     Ok(())
+}
+
+fn deleted_row(entity: &api::EntitySummary) -> [String; 4] {
+    let time = render::time(entity.delete_time.as_ref()).unwrap_or_default();
+    [
+        entity.journal.clone(),
+        entity.id.clone(),
+        time,
+        if entity.restorable { "yes" } else { "no" }.into(),
+    ]
 }
 
 fn summary_row(entity: &api::EntitySummary) -> [String; 6] {
@@ -101,6 +125,10 @@ fn described(entity: &api::Entity, out: &Printer) -> String {
         ("service", if_any(&entity.service, "no live service has this journal")),
         ("events", entity.seq.to_string()),
     ];
+    if entity.first_seq > 1 {
+        lines.push(("", format!("from number {} on", entity.first_seq)));
+    }
+    lines.extend(render::time(entity.expire_time.as_ref()).map(|time| ("expires", time)));
     if entity.snapshot_seq > 0 {
         lines.push(("snapshot", format!("after event {}", entity.snapshot_seq)));
     }
@@ -178,6 +206,7 @@ async fn events(args: EntityEventsArgs, out: &Printer) -> Result<(), Failed> {
             entity_type: entity_type.clone(),
             id: id.clone(),
             from,
+            show_deleted: args.show_deleted,
             page_size: (limit - events.len()).min(limits::LIST_PAGE_MAX) as i32,
         };
         let page = admin.call(AdminApi::list_events, request).await?;
@@ -199,7 +228,13 @@ async fn events(args: EntityEventsArgs, out: &Printer) -> Result<(), Failed> {
 
 async fn state(args: EntityStateArgs, out: &Printer) -> Result<(), Failed> {
     let (mut admin, entity_type, id) = connect(args.entity).await?;
-    let request = api::GetStateRequest { entity_type, id, at: args.at, ..Default::default() };
+    let request = api::GetStateRequest {
+        entity_type,
+        id,
+        at: args.at,
+        show_deleted: args.show_deleted,
+        ..Default::default()
+    };
     let state = admin.call(AdminApi::get_state, request).await?;
     if out.is_json() {
         out.json(&render::state(&state));

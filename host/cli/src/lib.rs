@@ -140,6 +140,7 @@ fn run(
         CliCommand::DeadLetters(command) => on_runtime(dead_letters::run(command, out)),
         CliCommand::Secret(command) => on_runtime(secret::run(command, out)),
         CliCommand::Cluster(command) => on_runtime(cluster::run(command, out)),
+        CliCommand::Erasures(command) => on_runtime(store::erasures::run(command, out)),
         CliCommand::Store(command) => on_runtime(store::run(command, out)),
         CliCommand::Doctor(args) => on_runtime(doctor::run(args, out)),
         CliCommand::Completions { shell } => {

@@ -97,6 +97,10 @@ pub fn service(service: &api::Service) -> Value {
         "module_digest": service.module_digest,
         "module_name": service.module_name,
         "snapshot_every": service.snapshot_every,
+        "expire_after_ms": millis(service.expire_after.as_ref()),
+        "purge_after_ms": millis(service.purge_after.as_ref()),
+        "keep_events": service.keep_events,
+        "keep_for_ms": millis(service.keep_for.as_ref()),
         "passivate_after_ms": millis(service.passivate_after.as_ref()),
         "memory_bytes_max": service.memory_bytes_max,
         "deadline_ms": millis(service.deadline.as_ref()),
@@ -129,6 +133,8 @@ pub fn entity_summary(entity: &api::EntitySummary) -> Value {
         "memory_bytes": entity.memory_bytes,
         "idle_ms": millis(entity.idle.as_ref()),
         "crash_time": time(entity.crash_time.as_ref()),
+        "delete_time": time(entity.delete_time.as_ref()),
+        "restorable": entity.restorable,
     })
 }
 
@@ -205,6 +211,8 @@ pub fn entity(entity: &api::Entity) -> Value {
         "journal": entity.journal,
         "id": entity.id,
         "seq": entity.seq,
+        "first_seq": entity.first_seq,
+        "expire_time": time(entity.expire_time.as_ref()),
         "snapshot_seq": entity.snapshot_seq,
         "hot": entity.hot,
         "memory_bytes": entity.memory_bytes,

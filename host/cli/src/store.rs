@@ -1,9 +1,12 @@
-//! `stead store ..`: the commands that work on a store itself, without a node.
+//! `stead store ..`: the commands that work on a store itself, most of them without a node.
 
 mod backup;
+mod claimed;
 mod copy;
 mod detach;
+pub mod erasures;
 mod location;
+mod usage;
 
 use crate::args::StoreCommand;
 use crate::failed::Failed;
@@ -16,5 +19,7 @@ pub async fn run(command: StoreCommand, out: &Printer) -> Result<(), Failed> {
         StoreCommand::Detach(args) => detach::detach(args, out).await,
         StoreCommand::Resume(args) => detach::resume(args, out).await,
         StoreCommand::Copy(args) => copy::copy(args, out).await,
+        StoreCommand::Usage(port) => usage::usage(port, out).await,
+        StoreCommand::Compact(args) => usage::compact(args, out).await,
     }
 }

@@ -25,6 +25,8 @@
 //! | `--hot-memory`           | `STEAD_HOT_MEMORY`         | `hot.memory`           |
 //! | `--effect-tries`         | `STEAD_EFFECT_TRIES`       | `effect_tries`         |
 //! | `--live-every`           | `STEAD_LIVE_EVERY`         | `live_every`           |
+//! | `--purge-after`          | `STEAD_PURGE_AFTER`        | `purge_after`          |
+//! | `--erasure-log`          | `STEAD_ERASURE_LOG`        | `erasure_log`          |
 //! | `--store`                | `STEAD_STORE`              | `store`                |
 //! | `--peer`                 | `STEAD_PEER`               | `peer`                 |
 //! | `--advertise`            | `STEAD_ADVERTISE`          | `advertise`            |
@@ -112,6 +114,10 @@ pub struct Config {
     pub effect_tries_max: u32,
     /// A live method is evaluated once in this time at most.
     pub live_every: Duration,
+    /// For types that do not say when the data of their deleted entities is purged.
+    pub purge_after: Duration,
+    /// None: a single node has the file in its data directory, and a member of a cluster has none.
+    pub erasure_log: Option<PathBuf>,
     pub log_json: bool,
     /// A `tracing` filter.
     pub log_filter: String,
@@ -199,6 +205,8 @@ impl Default for Config {
             hot_bytes_max: limits::HOT_BYTES_DEFAULT,
             effect_tries_max: limits::EFFECT_TRIES_DEFAULT,
             live_every: limits::LIVE_EVERY_DEFAULT,
+            purge_after: limits::PURGE_AFTER_DEFAULT,
+            erasure_log: None,
             log_json: false,
             log_filter: "info".into(),
             otlp: OtlpConfig::default(),
@@ -278,6 +286,10 @@ impl Config {
             live_every: layers
                 .get("live_every", value::duration(limits::LIVE_EVERY_MAX))?
                 .unwrap_or(default.live_every),
+            purge_after: layers
+                .get("purge_after", value::duration(limits::RETENTION_MAX))?
+                .unwrap_or(default.purge_after),
+            erasure_log: layers.get("erasure_log", value::path)?,
             log_json: layers.get("log.format", value::log_format)?.unwrap_or(default.log_json),
             log_filter: layers.get("log.filter", value::log_filter)?.unwrap_or(default.log_filter),
             otlp: OtlpConfig::default(),

@@ -39,6 +39,12 @@ pub struct TypeLabels {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct DeletionLabels {
+    pub service: Arc<str>,
+    pub reason: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct CrashLabels {
     pub service: Arc<str>,
     pub what: &'static str,
@@ -136,6 +142,10 @@ metrics! {
     crashes: Family<CrashLabels, Counter>,
     /// Times that the code of a workflow crashed when it was to continue, or could not replay its history.
     workflow_crashes: Family<TypeLabels, Counter>,
+    /// Entities that were `deleted`, `expired` or `erased`.
+    deletions: Family<DeletionLabels, Counter>,
+    /// Entities whose events were `purged`, `trimmed` or `erased`, tombstones that were `removed`, and attempts that were `postponed` or `failed`.
+    purges: Family<ResultLabels, Counter>,
     /// Events applied by activations.
     replayed_events: Family<TypeLabels, Counter>,
     /// Snapshots stored.

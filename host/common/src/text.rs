@@ -67,6 +67,15 @@ pub fn is_protobuf_name(name: &str) -> bool {
     })
 }
 
+/// In the largest unit that says it exactly: `90 s`, `7 d`.
+pub fn duration(duration: std::time::Duration) -> String {
+    let ms = duration.as_millis();
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000)];
+    let (unit, size) =
+        units.into_iter().find(|(_, size)| ms.is_multiple_of(*size)).unwrap_or(("ms", 1));
+    format!("{} {unit}", ms / size)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -108,6 +108,10 @@ impl ChangeWatchers {
 }
 
 impl ChangeWatch {
+    pub fn address(&self) -> &Address {
+        &self.address
+    }
+
     /// The changes so far.
     pub fn count(&self) -> u64 {
         self.watched.changes.load(Ordering::SeqCst)

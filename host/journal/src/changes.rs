@@ -9,9 +9,9 @@ use std::collections::{HashMap, HashSet};
 use crate::error::StoreError;
 use crate::store::{
     Checkpoint, EffectId, EntityWrite, Fence, Laggard, NewEffect, RowChange, ShardChange,
-    ShardWrite, TimerUpdate,
+    ShardWrite, TaskUpdate, TimerUpdate,
 };
-use stead_common::{Address, Seq, Shard};
+use stead_common::{Address, Message, Seq, Shard};
 
 #[derive(Default)]
 pub struct Changes<'a> {
@@ -20,12 +20,25 @@ pub struct Changes<'a> {
     pub effects_changed: Vec<(Fence, EffectChange<'a>)>,
     pub timers: Vec<(&'a EntityWrite, &'a TimerUpdate)>,
     pub timers_later: Vec<(Fence, TimerLater<'a>)>,
-    /// Events before this number may be dropped.
-    pub forgotten: Vec<(&'a EntityWrite, Seq)>,
+    pub forgotten: Vec<ForgottenEvents<'a>>,
+    /// Entities that lose all timers but those in `timers`.
+    pub timers_ended: Vec<&'a EntityWrite>,
+    pub tasks: Vec<(&'a EntityWrite, &'a TaskUpdate)>,
     pub steps: Vec<PositionChange<'a>>,
     /// None if the entity has caught up.
     pub laggards: Vec<(GroupShard<'a>, &'a Address, Option<&'a Laggard>)>,
     pub rows: Vec<(Fence, &'a RowChange)>,
+}
+
+/// Events before this number may be dropped.
+#[derive(Clone, Copy, Debug)]
+pub struct ForgottenEvents<'a> {
+    pub fence: Fence,
+    pub address: &'a Address,
+    pub before: Seq,
+    pub state: Option<&'a Message>,
+    /// No purge follows, so the store drops them by itself.
+    pub is_of_write: bool,
 }
 
 /// The new state of an effect.
@@ -81,6 +94,8 @@ impl<'a> Changes<'a> {
                 || write.result_of.is_some()
                 || !write.timers.is_empty()
                 || write.forget_before.is_some()
+                || write.ends_timers
+                || !write.tasks.is_empty()
         };
         !shard_writes.is_empty() || writes.iter().any(has_more)
     }
@@ -95,6 +110,8 @@ impl<'a> Changes<'a> {
             return Ok(changes);
         }
         changes.writes(writes);
+        changes.tasks(writes);
+        changes.forget(writes, shard_writes);
         changes.effects(shard_writes);
         changes.timers(shard_writes);
         changes.steps(shard_writes)?;
@@ -102,24 +119,64 @@ impl<'a> Changes<'a> {
     }
 
     fn writes(&mut self, writes: &'a [EntityWrite]) {
-        let (mut named, mut forgotten) = (HashSet::new(), HashSet::new());
+        let (mut named, mut ended) = (HashSet::new(), HashSet::new());
         for write in writes {
             self.effects.extend(write.effects.iter().map(|effect| (write, effect)));
             self.effects_done.extend(write.result_of.map(|id| (write.fence, id)));
         }
         for write in writes.iter().rev() {
+            if !ended.is_empty() && ended.contains(&(write.fence, &write.address)) {
+                continue;
+            }
             for change in write.timers.iter().rev() {
                 if named.insert((write.fence, &write.address, &change.name)) {
                     self.timers.push((write, change));
                 }
             }
-            // A later write never forgets less.
-            if let Some(before) = write.forgotten_before()
-                && forgotten.insert((write.fence, &write.address))
-            {
-                self.forgotten.push((write, before));
+            if write.ends_timers {
+                ended.insert((write.fence, &write.address));
+                self.timers_ended.push(write);
             }
         }
+    }
+
+    fn tasks(&mut self, writes: &'a [EntityWrite]) {
+        let mut places = HashMap::new();
+        for write in writes {
+            for update in &write.tasks {
+                let place = *places
+                    .entry((write.fence, &write.address, update.key))
+                    .or_insert(self.tasks.len());
+                let is_weaker = |old: &TaskUpdate| {
+                    update.due_ms.is_some() && update.detail.is_empty() && !old.detail.is_empty()
+                };
+                match self.tasks.get_mut(place) {
+                    Some((_, old)) if is_weaker(old) => {}
+                    Some(old) => *old = (write, update),
+                    None => self.tasks.push((write, update)),
+                }
+            }
+        }
+    }
+
+    fn forget(&mut self, writes: &'a [EntityWrite], shard_writes: &'a [ShardWrite]) {
+        let of_writes = writes.iter().filter_map(|write| {
+            let (fence, address, before) = (write.fence, &write.address, write.forgotten_before()?);
+            Some(ForgottenEvents { fence, address, before, state: None, is_of_write: true })
+        });
+        let of_shards = shard_writes.iter().filter_map(|ShardWrite { fence, change }| {
+            let ShardChange::Forget { address, before, state } = change else { return None };
+            let (fence, before, state) = (*fence, *before, state.as_ref());
+            Some(ForgottenEvents { fence, address, before, state, is_of_write: false })
+        });
+        let mut most = HashMap::new();
+        for new in of_writes.chain(of_shards) {
+            let old: &mut ForgottenEvents = most.entry((new.fence, new.address)).or_insert(new);
+            if new.before > old.before {
+                *old = new;
+            }
+        }
+        self.forgotten = most.into_values().collect();
     }
 
     fn effects(&mut self, shard_writes: &'a [ShardWrite]) {
@@ -148,7 +205,8 @@ impl<'a> Changes<'a> {
                 ShardChange::EffectDone(_)
                 | ShardChange::TimerLater { .. }
                 | ShardChange::Checkpoint(_)
-                | ShardChange::ViewRows(_) => continue,
+                | ShardChange::ViewRows(_)
+                | ShardChange::Forget { .. } => continue,
             };
             if done.insert((*fence, change.id)) {
                 self.effects_changed.push((*fence, change));
@@ -161,6 +219,7 @@ impl<'a> Changes<'a> {
         let mut named: HashSet<_> = set.collect();
         for ShardWrite { fence, change } in shard_writes.iter().rev() {
             if let ShardChange::TimerLater { address, name, token, due_ms, tries, error } = change
+                && !self.timers_ended.iter().any(|write| write.address == *address)
                 && named.insert((*fence, address, name))
             {
                 let (due_ms, tries) = (*due_ms, *tries);
@@ -185,7 +244,8 @@ impl<'a> Changes<'a> {
                 | ShardChange::EffectLater { .. }
                 | ShardChange::EffectDeadLetter { .. }
                 | ShardChange::EffectRetry(_)
-                | ShardChange::TimerLater { .. } => continue,
+                | ShardChange::TimerLater { .. }
+                | ShardChange::Forget { .. } => continue,
             };
             let Checkpoint { group, shard, expected_offset, offset, .. } = checkpoint;
             let place = GroupShard { fence: *fence, group, shard: *shard };

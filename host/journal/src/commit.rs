@@ -438,6 +438,10 @@ impl Committer {
                     batch.complete(Err(AppendError::Conflict));
                     return Ok(());
                 }
+                StoreError::Purged { .. } => {
+                    batch.complete(Err(AppendError::Conflict));
+                    return Ok(());
+                }
                 StoreError::Full { reason } => {
                     tracing::error!(%reason, writes = batch.len(), "no space for a commit");
                     batch.complete(Err(AppendError::Full));

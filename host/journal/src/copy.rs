@@ -7,12 +7,15 @@
 //! of a consumer group has a meaning in the copy only if it is behind all events. If a group has
 //! events left to consume, nothing is copied.
 
+mod retention;
 mod side_tables;
 #[cfg(test)]
 mod tests;
 
 use crate::error::StoreError;
-use crate::store::{EntityFilter, EntityWrite, Fence, Receipt, ShardChange, ShardWrite, Store};
+use crate::store::{
+    Beginning, Deleted, EntityFilter, EntityWrite, Fence, Receipt, ShardChange, ShardWrite, Store,
+};
 use stead_common::limits::{
     COMMIT_BYTES_MAX, COMMIT_ROWS_MAX, LIST_PAGE_MAX, REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS,
 };
@@ -63,7 +66,7 @@ pub enum CopyError {
 
 /// Whether a store has no data at all.
 pub async fn is_empty(store: &dyn Store) -> Result<bool, StoreError> {
-    let first = EntityFilter { limit: 1, ..EntityFilter::default() };
+    let first = EntityFilter { limit: 1, ..all_entities() };
     let shards: Vec<Shard> = (0..store.shards()).map(Shard).collect();
     Ok(store.entities(&first).await?.entities.is_empty()
         && store.outbox(&shards, None, 1).await?.is_empty()
@@ -80,7 +83,7 @@ pub async fn is_empty(store: &dyn Store) -> Result<bool, StoreError> {
 /// The number of entities in a store.
 pub async fn count_entities(store: &dyn Store) -> Result<u64, StoreError> {
     let mut count = 0;
-    let mut filter = EntityFilter { limit: LIST_PAGE_MAX, ..EntityFilter::default() };
+    let mut filter = all_entities();
     loop {
         let page = store.entities(&filter).await?;
         count += page.entities.len() as u64;
@@ -119,6 +122,7 @@ pub async fn copy(
     copy.timers().await?;
     copy.flush_all().await?;
     copy.tries().await?;
+    copy.retention().await?;
     if consumers {
         copy.view_rows().await?;
     }
@@ -133,6 +137,7 @@ pub async fn copy(
     copy.compare_receipts(now_ms).await?;
     copy.compare_effects().await?;
     copy.compare_timers().await?;
+    copy.compare_retention().await?;
     if consumers {
         copy.compare_groups().await?;
         copy.compare_views().await?;
@@ -181,15 +186,20 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
 
     async fn entity(&mut self, address: &Address) -> Result<(), CopyError> {
         let loaded = self.source.load(address, None).await.map_err(CopyError::Source)?;
-        let mut from = Seq(1);
+        let Beginning { first, state } =
+            self.source.beginning(address).await.map_err(CopyError::Source)?;
+        let (mut from, mut is_first) = (Seq(1), true);
         loop {
             let page = self.source.events(address, from, REPLAY_BATCH_EVENTS, REPLAY_BATCH_BYTES);
             let page = page.await.map_err(CopyError::Source)?;
             for stored in page.events {
-                let after = Seq(stored.seq.0 - 1);
-                // Events before the first one of the first page were forgotten.
-                let forgotten = from == Seq(1) && after > Seq::ZERO;
                 from = stored.seq.plus(1);
+                // A purge that was interrupted leaves forgotten events, with gaps.
+                if stored.seq < first {
+                    continue;
+                }
+                let after = Seq(stored.seq.0 - 1);
+                let forgotten = std::mem::take(&mut is_first) && after > Seq::ZERO;
                 let snapshot = loaded.snapshot.as_ref().filter(|kept| kept.seq == stored.seq);
                 self.counts.events += 1;
                 self.counts.snapshots += u64::from(snapshot.is_some());
@@ -200,9 +210,14 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
                 self.queue(write).await?;
             }
             if !page.more {
-                return Ok(());
+                break;
             }
         }
+        if state.is_some() {
+            let trimmed = ShardChange::Forget { address: address.clone(), before: first, state };
+            self.shard_write(self.fence_of(address), trimmed).await?;
+        }
+        Ok(())
     }
 
     async fn receipts(&mut self, now_ms: u64) -> Result<(), CopyError> {
@@ -281,10 +296,17 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
     async fn compare(&self, address: &Address) -> Result<(), CopyError> {
         let source = self.source.load(address, None).await.map_err(CopyError::Source)?;
         let target = self.target.load(address, None).await.map_err(CopyError::Target)?;
-        if (source.seq, source.snapshot) != (target.seq, target.snapshot) {
+        let beginning = self.source.beginning(address).await.map_err(CopyError::Source)?;
+        let snapshot = source.snapshot.filter(|kept| kept.seq >= beginning.first);
+        if (source.seq, snapshot) != (target.seq, target.snapshot) {
             return Err(different(&format!("the newest event or snapshot of {address}")));
         }
-        let mut from = Seq(1);
+        same(
+            &format!("the beginning of {address}"),
+            &beginning,
+            self.target.beginning(address).await,
+        )?;
+        let mut from = beginning.first;
         loop {
             let page = self.source.events(address, from, REPLAY_BATCH_EVENTS, REPLAY_BATCH_BYTES);
             let page = page.await.map_err(CopyError::Source)?;
@@ -367,8 +389,12 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
     }
 }
 
+fn all_entities() -> EntityFilter {
+    EntityFilter { limit: LIST_PAGE_MAX, deleted: Deleted::With, ..EntityFilter::default() }
+}
+
 async fn addresses(store: &dyn Store, after: Option<&Address>) -> Result<Vec<Address>, StoreError> {
-    let filter = EntityFilter { after: after.cloned(), limit: LIST_PAGE_MAX, ..Default::default() };
+    let filter = EntityFilter { after: after.cloned(), ..all_entities() };
     Ok(store.entities(&filter).await?.entities.into_iter().map(|entity| entity.address).collect())
 }
 

@@ -80,6 +80,9 @@ pub enum StoreError {
     /// A read found bytes that cannot be right.
     #[error("the journal is damaged: {reason}")]
     Corrupt { reason: Arc<str> },
+    /// No store returns it, but a reader of histories does: events that it needs were purged or trimmed.
+    #[error("the events before number {first} are no longer kept")]
+    Purged { first: Seq },
 }
 
 pub(crate) fn conflict(address: &Address, expected: Seq) -> StoreError {

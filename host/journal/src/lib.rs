@@ -30,10 +30,12 @@ pub use feed_notifier::FeedNotifier;
 pub use owned_shards::{OwnedShards, ShardEvent, ShardEvents};
 pub use pause::WorkPause;
 pub use store::{
-    CatalogueStore, Checkpoint, DueTimer, EffectId, EntityFilter, EntityPage, EntityStore,
-    EntitySummary, EntityWrite, EventPage, FeedEntry, FeedPage, FeedStore, Fence, GroupPosition,
-    Laggard, LoadedEntity, ModuleRecord, NewEffect, NewRow, OutboxRow, OutboxStore, Receipt,
+    Beginning, CatalogueStore, Checkpoint, Deleted, DueTimer, EffectId, EntityFilter, EntityPage,
+    EntityStore, EntitySummary, EntityWrite, Erasure, EventPage, FeedEntry, FeedPage, FeedStore,
+    Fence, Fork, GroupPosition, JournalUsage, Laggard, LoadedEntity, ModuleRecord, NewEffect,
+    NewRow, OutboxRow, OutboxStore, Receipt, Remains, Removal, RetentionStore, RetentionTask,
     RevisionRecord, RowChange, SecretRecord, SecretStore, ShardChange, ShardStore, ShardWrite,
-    Snapshot, Store, StoreTables, StoredCall, StoredEvent, StoredTimer, TimerOrigin, TimerRow,
-    TimerStore, TimerUpdate, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore, WritersPage,
+    Snapshot, Store, StoreTables, StoreUsage, StoredCall, StoredEvent, StoredTimer, TaskAgain,
+    TaskKey, TaskKind, TaskOutcome, TaskUpdate, TimerOrigin, TimerRow, TimerStore, TimerUpdate,
+    UsageStore, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore, WritersPage,
 };

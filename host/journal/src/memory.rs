@@ -1,5 +1,6 @@
 //! A store in memory, for tests. It keeps the contract of [`Store`] except durability.
 
+mod retention;
 mod secrets;
 mod side_tables;
 
@@ -17,11 +18,11 @@ use crate::error::{StoreError, conflict};
 use crate::memory::side_tables::SideTables;
 use crate::store::{
     CatalogueStore, EntityFilter, EntityPage, EntityStore, EntitySummary, EntityWrite, EventPage,
-    Fence, LoadedEntity, ModuleRecord, Receipt, RevisionRecord, SecretRecord, ShardStore,
-    ShardWrite, Snapshot, Store, StoreTables, StoredEvent, revision_conflict,
+    Fence, LoadedEntity, ModuleRecord, Receipt, RevisionRecord, SecretRecord, ShardChange,
+    ShardStore, ShardWrite, Snapshot, Store, StoreTables, StoredEvent, revision_conflict,
 };
 use stead_common::limits::SNAPSHOTS_KEPT;
-use stead_common::{Address, Digest, EntityId, Epoch, JournalName, Revision, Seq, Shard};
+use stead_common::{Address, Digest, EntityId, Epoch, JournalName, Message, Revision, Seq, Shard};
 
 /// Cheap to clone; clones share the data.
 #[derive(Clone, Default)]
@@ -42,6 +43,7 @@ struct State {
     /// The event at each offset, beginning with offset 1.
     feed: Vec<(Address, Seq)>,
     side_tables: SideTables,
+    retention: retention::RetentionTables,
     modules: BTreeMap<Digest, (ModuleRecord, Bytes)>,
     revisions: Vec<RevisionRecord>,
     secrets: BTreeMap<String, SecretRecord>,
@@ -63,6 +65,8 @@ struct Entity {
     /// The event with the number n is at n - 1 - dropped.
     events: Vec<StoredEvent>,
     snapshots: Vec<Snapshot>,
+    /// The state after the dropped events.
+    base: Option<Message>,
     receipts: BTreeMap<String, Receipt>,
 }
 
@@ -120,6 +124,15 @@ impl Entity {
         self.snapshots.drain(..excess);
     }
 
+    fn forget(&mut self, before: Seq, state: Option<&Message>) {
+        let gone = self.events.len() - self.from(before).len();
+        self.events.drain(..gone);
+        self.dropped += gone;
+        if gone > 0 || state.is_some() && before.0 == self.dropped as u64 + 1 {
+            self.base = state.cloned();
+        }
+    }
+
     /// The events from a number on.
     fn from(&self, seq: Seq) -> &[StoredEvent] {
         let first = usize::try_from(seq.0.max(1) - 1).unwrap_or(usize::MAX);
@@ -168,11 +181,9 @@ impl State {
             entity.receipts.insert(receipt.key.clone(), receipt.clone());
         }
         if let Some(before) = write.forgotten_before() {
-            let kept = entity.from(before).len();
-            let gone = entity.events.len() - kept;
-            entity.events.drain(..gone);
-            entity.dropped += gone;
+            entity.forget(before, None);
         }
+        write.tasks.iter().for_each(|update| self.update_task(&write.address, update));
         self.side_tables.write(write);
     }
 }
@@ -205,13 +216,23 @@ impl Store for MemoryStore {
         state.check(&batch)?;
         state.side_tables.check(&shard_writes)?;
         batch.into_iter().for_each(|write| state.apply(write));
-        shard_writes.into_iter().for_each(|shard_write| state.side_tables.shard_write(shard_write));
+        for shard_write in shard_writes {
+            if let ShardChange::Forget { address, before, state: base } = &shard_write.change
+                && let Some(entity) = state.entities.get_mut(address)
+            {
+                entity.forget(*before, base.as_ref());
+            }
+            state.side_tables.shard_write(shard_write);
+        }
         Ok(fenced)
     }
 
     async fn put_snapshot(&self, address: &Address, snapshot: &Snapshot) -> Result<(), StoreError> {
         let mut state = self.state()?;
-        state.entities.entry(address.clone()).or_default().put_snapshot(snapshot.clone());
+        let has_event = |entity: &&mut Entity| snapshot.seq.0 > entity.dropped as u64;
+        if let Some(entity) = state.entities.get_mut(address).filter(has_event) {
+            entity.put_snapshot(snapshot.clone());
+        }
         Ok(())
     }
 
@@ -314,7 +335,10 @@ impl EntityStore for MemoryStore {
         };
         let mut page = EntityPage::default();
         for (address, entity) in state.entities.range((start, Bound::Unbounded)) {
-            if entity.events.is_empty() || !filter.matches(address) {
+            if entity.events.is_empty()
+                || !filter.matches(address)
+                || !filter.deleted.takes(state.is_deleted(address))
+            {
                 continue;
             }
             if page.entities.len() == filter.limit {
@@ -333,7 +357,7 @@ impl EntityStore for MemoryStore {
     ) -> Result<usize, StoreError> {
         let state = self.state()?;
         let with_events = |(address, entity): &(&Address, &Entity)| {
-            address.journal == *journal && !entity.events.is_empty()
+            address.journal == *journal && !entity.events.is_empty() && !state.is_deleted(address)
         };
         Ok(state.entities.iter().filter(with_events).take(limit).count())
     }

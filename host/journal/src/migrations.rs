@@ -18,6 +18,7 @@ const SQLITE: &[MigrationSource] = &[
     (4, "secrets", include_str!("../migrations/sqlite/0004_secrets.sql")),
     (5, "rollout", include_str!("../migrations/sqlite/0005_rollout.sql")),
     (6, "settings", include_str!("../migrations/sqlite/0006_settings.sql")),
+    (7, "retention", include_str!("../migrations/sqlite/0007_retention.sql")),
 ];
 
 const POSTGRES: &[MigrationSource] = &[
@@ -30,7 +31,11 @@ const POSTGRES: &[MigrationSource] = &[
     (7, "rollout", include_str!("../migrations/postgres/0007_rollout.sql")),
     (8, "home", include_str!("../migrations/postgres/0008_home.sql")),
     (9, "settings", include_str!("../migrations/postgres/0009_settings.sql")),
+    (10, "retention", include_str!("../migrations/postgres/0010_retention.sql")),
 ];
+
+/// The number of the newest migration of PostgreSQL.
+pub const POSTGRES_SCHEMA: i64 = POSTGRES[POSTGRES.len() - 1].0;
 
 pub fn sqlite() -> Migrator {
     migrator(SQLITE)

@@ -24,12 +24,14 @@ mod outbox;
 mod pool;
 mod query;
 mod reconcile;
+mod retention;
 mod secrets;
 mod side_tables;
 mod slot;
 mod statement;
 mod sweep;
 mod timers;
+mod usage;
 mod views;
 
 #[cfg(test)]
@@ -57,6 +59,7 @@ use stead_common::limits::{
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Shard};
 
+pub use crate::migrations::POSTGRES_SCHEMA as SCHEMA;
 pub use claim::Claim;
 pub use database::Database;
 pub use detach::{DETACHED, Detachment};

@@ -4,10 +4,12 @@ mod catalogue;
 mod entities;
 mod feed;
 mod outbox;
+mod retention;
 mod secrets;
 mod shard_write;
 mod shards;
 mod timers;
+mod usage;
 pub(crate) mod views;
 mod write;
 
@@ -19,16 +21,22 @@ use stead_common::Address;
 pub(crate) use catalogue::revision_conflict;
 pub use catalogue::{CatalogueStore, ModuleRecord, RevisionRecord};
 pub use entities::{
-    EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity, Snapshot,
-    StoredEvent,
+    Deleted, EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity,
+    Snapshot, StoredEvent,
 };
 pub use feed::{Checkpoint, FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
 pub use outbox::{EffectId, NewEffect, OutboxRow, OutboxStore, StoredCall};
+pub use retention::{
+    Beginning, Erasure, Fork, Remains, Removal, RetentionStore, RetentionTask, TaskAgain, TaskKey,
+    TaskKind, TaskOutcome, TaskUpdate,
+};
 pub use secrets::{SecretRecord, SecretStore};
 pub use shard_write::{ShardChange, ShardWrite};
 pub use shards::ShardStore;
 pub use stead_common::Fence;
 pub use timers::{DueTimer, StoredTimer, TimerOrigin, TimerRow, TimerStore, TimerUpdate};
+pub(crate) use usage::UsageField;
+pub use usage::{JournalUsage, StoreUsage, UsageStore};
 pub use views::{NewRow, RowChange, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore};
 pub use write::{EntityWrite, Receipt};
 
@@ -43,7 +51,7 @@ pub use write::{EntityWrite, Receipt};
 /// - A write whose fence is not the shard's present owner and epoch MUST NOT be stored. `commit`
 ///   returns its fence and stores the other writes. A store that only one process can open returns
 ///   no fences.
-/// - The effects and timers of a write MUST be stored with its events, or not at all. Shard writes
+/// - The effects, timers and tasks of a write MUST be stored with its events, or not at all. Shard writes
 ///   are stored in the same transaction as the writes of their batch, each under its own fence, and
 ///   applied in their order. A shard write is sent only after the write whose rows it changes is
 ///   durable.
@@ -91,7 +99,7 @@ pub trait Store: StoreTables {
     ) -> Result<Vec<Fence>, StoreError>;
 
     /// Stores a snapshot that is too large for a commit, without delaying commits. Its events are
-    /// durable. The snapshots before it stay until it is complete.
+    /// durable. The snapshots before it stay until it is complete. It is dropped if its event has been purged.
     async fn put_snapshot(&self, address: &Address, snapshot: &Snapshot) -> Result<(), StoreError>;
 
     /// As `commit`, for copies: an entity that the store does not have may begin at any number, if
@@ -110,6 +118,8 @@ pub trait StoreTables:
     + TimerStore
     + FeedStore
     + ViewStore
+    + RetentionStore
+    + UsageStore
     + CatalogueStore
     + SecretStore
     + Send

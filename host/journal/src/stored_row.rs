@@ -6,8 +6,9 @@ use sqlx::{Decode, Postgres, Sqlite, Type};
 
 use crate::error::{StoreError, damaged};
 use crate::store::{
-    DueTimer, EffectId, GroupPosition, Laggard, ModuleRecord, OutboxRow, RevisionRecord,
-    SecretRecord, StoredCall, StoredTimer, TimerRow, WritersPage,
+    DueTimer, EffectId, Erasure, Fork, GroupPosition, Laggard, ModuleRecord, OutboxRow,
+    RetentionTask, RevisionRecord, SecretRecord, StoredCall, StoredTimer, TaskKey, TaskKind,
+    TimerRow, WritersPage,
 };
 use stead_common::{Address, Digest, Grants, Revision, Rollout, Seq, Shard};
 
@@ -194,6 +195,33 @@ pub fn laggard(row: &impl StoredRow) -> Result<Laggard, StoreError> {
     })
 }
 
+pub fn task(row: &impl StoredRow) -> Result<RetentionTask, StoreError> {
+    let kind = TaskKind::of(row.value(2)?).ok_or_else(|| damaged("a task of an unknown kind"))?;
+    Ok(RetentionTask {
+        address: row.address(0)?,
+        key: TaskKey { kind, seq: Seq(row.value::<i64>(3)? as u64) },
+        due_ms: row.value::<i64>(4)? as u64,
+        offset: row.value::<i64>(5)? as u64,
+        detail: row.value::<Vec<u8>>(6)?.into(),
+        tries: row.small_number(7)?,
+        reason: row.guest_text(8)?,
+    })
+}
+
+pub fn fork(row: &impl StoredRow) -> Result<Fork, StoreError> {
+    let id = String::from_utf8(row.value(2)?).map_err(|_| damaged("an id is not UTF-8"))?;
+    Ok(Fork { source: row.address(0)?, id: id.into(), at_ms: row.value::<i64>(3)? as u64 })
+}
+
+pub fn erasure(row: &impl StoredRow) -> Result<Erasure, StoreError> {
+    let wrong = |_| damaged("an entry of the erasure log");
+    Ok(Erasure {
+        at_ms: row.value::<i64>(0)? as u64,
+        hash: row.value::<&[u8]>(1)?.try_into().map_err(wrong)?,
+        salt: row.value::<&[u8]>(2)?.try_into().map_err(wrong)?,
+    })
+}
+
 /// Each row has an entity, its oldest offset and the number of its events.
 pub fn writers_page(
     rows: &[impl StoredRow],
@@ -205,7 +233,10 @@ pub fn writers_page(
     let mut events = 0;
     let mut oldest = below;
     for row in rows {
-        page.writers.push(row.address(0)?);
+        // The entity may have been removed.
+        if row.value::<Option<&[u8]>>(1)?.is_some() {
+            page.writers.push(row.address(0)?);
+        }
         oldest = oldest.min(row.value::<i64>(2)? as u64);
         events += row.value::<i64>(3)? as usize;
     }

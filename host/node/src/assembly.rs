@@ -27,6 +27,7 @@ use stead_runtime::live_query::LiveQueries;
 use stead_runtime::registry::Registry;
 use stead_runtime::replicated::Replicated;
 use stead_runtime::request::Caller;
+use stead_runtime::retention::{self, Retention};
 use stead_runtime::rollout;
 use stead_runtime::router::{Callers, Router};
 use stead_runtime::secrets::keys::SecretKeys;
@@ -115,6 +116,7 @@ impl RunningNode {
                 pools,
                 effect_tries_max: config.effect_tries_max,
                 live_every: config.live_every,
+                purge_after: config.purge_after,
                 shadow: shadow.clone(),
                 ..EntitiesConfig::default()
             },
@@ -160,6 +162,16 @@ impl RunningNode {
         let cluster = member.as_ref().map(|member| member.cluster.clone());
         let nodes = move || cluster.as_ref().map_or(1, |it| it.status().members.len());
         let rollout = stead_common::spawn(rollout::run(registry.clone(), verifier.clone(), nodes));
+        let own_log = member.is_none().then(|| data_dir.join(retention::log::FILE));
+        let given_log = config.erasure_log.as_deref().map(std::path::absolute).transpose()?;
+        let retention = Retention::start(
+            registry.clone(),
+            journal.clone(),
+            entities.clone(),
+            consumers.clone(),
+            replicated.clone(),
+            given_log.or(own_log),
+        );
         let admin = Admin {
             registry: registry.clone(),
             verifier,
@@ -168,6 +180,7 @@ impl RunningNode {
             replicated,
             secrets: secrets.clone(),
             consumers,
+            retention,
             journal,
             metrics: metrics.clone(),
             usage: Arc::default(),
@@ -228,6 +241,7 @@ impl RunningNode {
         let Self { admin, live_queries, member, ports, otlp, .. } = self;
         admin.readiness.drain();
         live_queries.stop();
+        admin.retention.stop();
         admin.replicated.prepare_stop().await;
         if let Some(member) = &member {
             member.drain().await;
@@ -259,6 +273,7 @@ impl RunningNode {
         let Self { admin, live_queries, member, ports, .. } = self;
         admin.readiness.drain();
         live_queries.stop();
+        admin.retention.stop();
         admin.actions.stop();
         admin.consumers.stop();
         if let Some(member) = &member {

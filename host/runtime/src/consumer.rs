@@ -25,6 +25,7 @@ mod query;
 mod rebuild;
 mod record;
 
+mod all_groups;
 mod delete;
 mod feed;
 mod status;
@@ -46,6 +47,7 @@ use stead_common::telemetry::Metrics;
 use stead_common::{Address, JournalName, Revision, Seq, Shard, Status, limits};
 use stead_journal::{Journal, StoreError};
 
+pub use all_groups::{JournalGroup, all_groups};
 pub use feed::{FedEvent, Feed, FeedFilter, FeedStart};
 pub use query::Views;
 pub use status::GroupStatus;
@@ -150,6 +152,12 @@ impl Consumers {
             work.extend(due_ms.map(|due_ms| (status.group, due_ms)));
         }
         Ok(work)
+    }
+
+    /// Returns once the steps have ended that a group is taking on this node.
+    pub(crate) async fn steps_ended(&self, group: &str) {
+        // A group that does not run takes none.
+        let _ = self.request(group, |done| OperatorRequest::NextWork { done }).await;
     }
 
     async fn request<T>(

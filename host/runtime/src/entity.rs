@@ -37,7 +37,9 @@ mod sharing;
 
 mod receipts;
 
+pub mod endings;
 mod instance;
+mod life;
 
 mod load;
 
@@ -71,6 +73,8 @@ mod entities;
 
 mod handoff;
 
+pub(crate) mod delete;
+pub(crate) mod hold;
 mod inspect;
 
 mod operate;
@@ -82,6 +86,7 @@ mod live_read;
 mod stale;
 
 mod trial;
+mod trimmed_state;
 
 use std::time::Duration;
 
@@ -111,6 +116,8 @@ pub struct EntitiesConfig {
     pub timers_in_memory_max: usize,
     /// A live method is evaluated once in this time at most.
     pub live_every: Duration,
+    /// For types that do not say when the data of their deleted entities is purged.
+    pub purge_after: Duration,
     /// Where turns look for newer code that gets the same commands.
     pub shadow: ShadowSlot,
 }
@@ -125,6 +132,7 @@ impl Default for EntitiesConfig {
             effects_in_memory_max: limits::EFFECTS_IN_MEMORY_MAX,
             timers_in_memory_max: limits::TIMERS_IN_MEMORY_MAX,
             live_every: limits::LIVE_EVERY_DEFAULT,
+            purge_after: limits::PURGE_AFTER_DEFAULT,
             shadow: ShadowSlot::default(),
         }
     }

@@ -2,19 +2,22 @@
 //!
 //! An operator can bring an entity back to an earlier state, or begin one with the history of another. The journal then
 //! gets an event of the host, which functions never see. It lists the events that count from then on. So nothing that is
-//! stored is rewritten or copied, and no reader has to look further back.
+//! stored is rewritten or copied, and no reader has to look further back. A deletion is such an event, which lists none.
+//!
+//! Events that are purged lie before one of these. For events that are trimmed, the store has the state after them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use prost::Message as _;
+use stead_proto::Deleted;
 use stead_proto::history::v1::{EventRange, Forked, Restored};
 
 use stead_common::limits::{REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS};
 use stead_common::{Address, EntityId, JournalName, Message, Seq};
-use stead_journal::{Journal, StoreError, StoredEvent};
+use stead_journal::{Beginning, Journal, Snapshot, StoreError, StoredEvent};
 
 const PACKAGE: &str = "stead.history.v1.";
-const RESTORED: &str = "stead.history.v1.Restored";
+pub(crate) const RESTORED: &str = "stead.history.v1.Restored";
 const FORKED: &str = "stead.history.v1.Forked";
 
 /// Reads the events that count, in order. Leaves out the host's own.
@@ -24,12 +27,14 @@ pub struct History<'a> {
     of: JournalName,
     /// The events that are still to be read. Only the last range can have events of the host.
     ranges: VecDeque<EventRange>,
+    /// The last event of the host that was passed, if it is a tombstone.
+    tombstone: Option<(Seq, Deleted)>,
 }
 
 pub enum HistoryStep {
     Events(Vec<StoredEvent>),
-    /// The events before do not count: begin again with an entity without events.
-    StartAgain,
+    /// The events before do not count: begin again, with this state or with an entity without events.
+    StartAgain(Option<Snapshot>),
 }
 
 /// Whether an event is the host's own.
@@ -39,7 +44,7 @@ pub fn is_of_host(event: &Message) -> bool {
 
 /// The event by which an entity goes back to its state after event `seq`, which these events make up.
 pub fn restored(seq: Seq, events: Vec<EventRange>) -> Message {
-    Message::new(RESTORED, Restored { seq: seq.0, events }.encode_to_vec())
+    Message::new(RESTORED, Restored { seq: seq.0, events, deleted: None }.encode_to_vec())
 }
 
 /// The event by which an entity begins as `source` was after event `seq`.
@@ -48,12 +53,33 @@ pub fn forked(source: &EntityId, seq: Seq, events: Vec<EventRange>) -> Message {
     Message::new(FORKED, event.encode_to_vec())
 }
 
+/// None unless the event is a tombstone of the host.
+pub fn deletion(event: &Message) -> Option<Deleted> {
+    (&*event.type_name == RESTORED).then(|| Restored::decode(event.data.clone()).ok()?.deleted)?
+}
+
+/// None unless the event is the first of a fork.
+pub fn fork(event: &Message) -> Option<Forked> {
+    (&*event.type_name == FORKED).then(|| Forked::decode(event.data.clone()).ok())?
+}
+
+/// The entities whose data a fork has.
+pub fn sources(forked: &Forked) -> BTreeSet<&str> {
+    forked
+        .events
+        .iter()
+        .map(|it| &it.entity_id)
+        .chain([&forked.entity_id])
+        .map(String::as_str)
+        .collect()
+}
+
 /// The error for an event that is not there.
 pub fn missing(seq: Seq) -> StoreError {
     StoreError::Corrupt { reason: format!("event {seq} is missing").into() }
 }
 
-/// The events that make up the state after event `until`.
+/// The events that make up the state after event `until`. Fails with [`StoreError::Purged`] if some may go or are gone.
 pub async fn ranges(
     journal: &Journal,
     address: &Address,
@@ -62,15 +88,27 @@ pub async fn ranges(
     let mut history = History::new(journal, address, Seq::ZERO, until);
     history.start_again().await?;
     history.ranges.retain(|range| range.first <= range.last);
+    if let Some((place, Snapshot { seq, .. })) = history.trimmed_range().await? {
+        history.ranges.drain(..place);
+        history.ranges[0] =
+            EventRange { first: seq.0, is_trimmed: true, ..history.ranges[0].clone() };
+    } else if let Some(first) = history.purged_range().await? {
+        return Err(StoreError::Purged { first });
+    }
     Ok(history.ranges.into())
 }
 
 impl<'a> History<'a> {
     /// The events after `after`, whose state the reader has, up to `until` or the newest one.
     pub fn new(journal: &'a Journal, address: &Address, after: Seq, until: Seq) -> Self {
-        let (first, last) = (after.0 + 1, until.0);
-        let range = EventRange { entity_id: address.id.to_string(), first, last };
-        Self { journal, of: address.journal.clone(), ranges: [range].into() }
+        let (entity_id, first, last) = (address.id.to_string(), after.0 + 1, until.0);
+        let range = EventRange { entity_id, first, last, is_trimmed: false };
+        Self { journal, of: address.journal.clone(), ranges: [range].into(), tombstone: None }
+    }
+
+    /// The number and the reason of the deletion after which the events began again, if the reader has passed one.
+    pub fn tombstone(&self) -> Option<(Seq, Deleted)> {
+        self.tombstone
     }
 
     /// The events that count after an event of the host.
@@ -91,16 +129,21 @@ impl<'a> History<'a> {
         let events = events.map_err(|error| StoreError::Corrupt {
             reason: format!("an event of the host cannot be read: {error}").into(),
         })?;
-        Ok(Self { journal, of: of.clone(), ranges: events.into() })
+        Ok(Self { journal, of: of.clone(), ranges: events.into(), tombstone: None })
     }
 
     pub async fn next(&mut self) -> Result<Option<HistoryStep>, StoreError> {
         while let Some(range) = self.ranges.front() {
             let mut range = range.clone();
-            let events = self.take(&mut range).await?;
+            let Some(events) = self.take(&mut range).await? else {
+                return self.recover(range).await.map(Some);
+            };
             if events.iter().any(|stored| is_of_host(&stored.event)) {
-                self.start_again().await?;
-                return Ok(Some(HistoryStep::StartAgain));
+                // A trim may have passed that event since.
+                return match self.start_again().await? {
+                    true => Ok(Some(HistoryStep::StartAgain(None))),
+                    false => self.recover(range).await.map(Some),
+                };
             }
             self.ranges.pop_front();
             if range.first <= range.last {
@@ -119,25 +162,100 @@ impl<'a> History<'a> {
         let Some(mut ahead) = self.ranges.back().cloned() else { return Ok(false) };
         let mut changed = None;
         while ahead.first <= ahead.last {
-            let events = self.take(&mut ahead).await?.into_iter();
-            changed = events.filter(|stored| is_of_host(&stored.event)).last().or(changed);
+            let Some(events) = self.take(&mut ahead).await? else {
+                let first = self.beginning(&ahead).await?.first.0;
+                match ahead.is_trimmed || first > ahead.first {
+                    true => (ahead.first, ahead.is_trimmed) = (first.max(ahead.first), false),
+                    false if self.is_removed(&ahead).await? => break,
+                    false => return Err(missing(Seq(ahead.first))),
+                }
+                continue;
+            };
+            changed =
+                events.into_iter().filter(|stored| is_of_host(&stored.event)).last().or(changed);
         }
         let Some(StoredEvent { seq, event, .. }) = changed else { return Ok(false) };
         self.ranges = Self::after(self.journal, &self.of, &event)?.ranges;
         self.ranges.push_back(EventRange { first: seq.0 + 1, ..ahead });
+        self.tombstone = deletion(&event).map(|deleted| (seq, deleted));
         Ok(true)
     }
 
-    /// Takes the first events out of a range.
-    async fn take(&self, range: &mut EventRange) -> Result<Vec<StoredEvent>, StoreError> {
-        if range.first > range.last {
-            return Ok(Vec::new());
+    /// Goes on although the first event of a range cannot be read.
+    async fn recover(&mut self, range: EventRange) -> Result<HistoryStep, StoreError> {
+        if let Some((place, state)) = self.trimmed_range().await? {
+            self.ranges.drain(..place);
+            (self.ranges[0].first, self.ranges[0].is_trimmed) = (state.seq.0 + 1, false);
+            return Ok(HistoryStep::StartAgain(Some(state)));
         }
-        let address = Address { journal: self.of.clone(), id: range.entity_id.as_str().into() };
+        if self.start_again().await? {
+            return Ok(HistoryStep::StartAgain(None));
+        }
+        if let Some(first) = self.purged_range().await? {
+            return Err(StoreError::Purged { first });
+        }
+        match self.ranges.back() {
+            Some(own) if self.is_removed(own).await? => {
+                self.ranges.clear();
+                Ok(HistoryStep::StartAgain(None))
+            }
+            _ => Err(missing(Seq(range.first))),
+        }
+    }
+
+    /// The last range that leads through a state which is stored in place of trimmed events, and that state. Whatever
+    /// comes before it is part of the state.
+    async fn trimmed_range(&self) -> Result<Option<(usize, Snapshot)>, StoreError> {
+        for (place, range) in self.ranges.iter().enumerate().rev() {
+            if let Beginning { first, state: Some(state) } = self.beginning(range).await?
+                && (range.first..=range.last).contains(&(first.0 - 1))
+            {
+                return Ok(Some((place, Snapshot { seq: Seq(first.0 - 1), state })));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The first event that is kept of an entity, if a range begins before it.
+    async fn purged_range(&self) -> Result<Option<Seq>, StoreError> {
+        for range in self.ranges.iter().filter(|range| range.first <= range.last) {
+            let first = self.beginning(range).await?.first;
+            if range.first < first.0 {
+                return Ok(Some(first));
+            }
+        }
+        Ok(None)
+    }
+
+    fn address(&self, range: &EventRange) -> Address {
+        Address { journal: self.of.clone(), id: range.entity_id.as_str().into() }
+    }
+
+    async fn beginning(&self, range: &EventRange) -> Result<Beginning, StoreError> {
+        self.journal.beginning(&self.address(range)).await
+    }
+
+    /// A deleted entity may go altogether while it is read.
+    async fn is_removed(&self, range: &EventRange) -> Result<bool, StoreError> {
+        Ok(self.journal.load(&self.address(range), None).await?.seq == Seq::ZERO)
+    }
+
+    /// Takes the first events out of a range. None if its first one is not there.
+    async fn take(&self, range: &mut EventRange) -> Result<Option<Vec<StoredEvent>>, StoreError> {
+        if range.is_trimmed {
+            return Ok(None);
+        }
+        if range.first > range.last {
+            return Ok(Some(Vec::new()));
+        }
+        let address = self.address(range);
         let (from, limit) = (Seq(range.first), REPLAY_BATCH_EVENTS);
         let page = self.journal.events(&address, from, limit, REPLAY_BATCH_BYTES).await?;
         let mut events = page.events;
         events.retain(|stored| stored.seq.0 <= range.last);
+        if events.first().is_some_and(|stored| stored.seq.0 != range.first) {
+            return Ok(None);
+        }
         for stored in &events {
             if stored.seq.0 != range.first {
                 return Err(missing(Seq(range.first)));
@@ -147,10 +265,7 @@ impl<'a> History<'a> {
         if !page.more && range.last == u64::MAX {
             range.last = range.first - 1;
         }
-        match events.is_empty() && range.first <= range.last {
-            true => Err(missing(Seq(range.first))),
-            false => Ok(events),
-        }
+        Ok((!events.is_empty() || range.first > range.last).then_some(events))
     }
 }
 
@@ -192,7 +307,10 @@ mod tests {
         let mut read = String::new();
         while let Some(step) = history.next().await.expect("readable") {
             match step {
-                HistoryStep::StartAgain => read.clear(),
+                HistoryStep::StartAgain(state) => {
+                    let state = state.map(|it| it.state.data).unwrap_or_default();
+                    read = String::from_utf8_lossy(&state).into();
+                }
                 HistoryStep::Events(events) => {
                     let texts = events.iter().map(|stored| &stored.event.data[..]);
                     texts.for_each(|text| read.push_str(&String::from_utf8_lossy(text)));

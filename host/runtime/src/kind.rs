@@ -1,10 +1,11 @@
-//! The rules of each kind of function: pure code from what a guest answered to what it leads to.
+//! The rules of each kind of function: from what a guest answered to what it leads to.
 //!
 //! Kinds differ in what a command may leave in the journal. Everything else is the same for all
 //! entities: an answer or a forward, effects, and timers.
 
 pub mod call;
 mod decision;
+pub mod ending;
 pub mod event_sourced;
 pub mod timer;
 pub mod value;
@@ -14,14 +15,22 @@ pub mod workflow;
 mod tests;
 
 use crate::registry::Kind;
-use stead_wasm::{Answer, Outcome};
+use stead_wasm::{Answer, Outcome, StateChange};
 
 pub use decision::{Before, Decision, PlannedEffect, Violation};
 
 /// Decides about what a guest answered to a command.
 pub fn decide(outcome: Outcome, before: &Before<'_>) -> Result<Decision, Violation> {
-    let Outcome { answer, effects, events, state_change, timers } = outcome;
+    let Outcome { answer, effects, events, state_change, mut timers } = outcome;
     let kind = before.kind;
+    let orders = ending::take_orders(&mut timers)?;
+    let deletes = state_change == StateChange::Delete;
+    if orders.erases && !deletes {
+        return Err(Violation::Erasure);
+    }
+    if kind == Kind::Workflow && orders.expire_after_ms.is_some() {
+        return Err(Violation::NamelessTimer);
+    }
     let journaled = match kind {
         Kind::EventSourced | Kind::Workflow => {
             event_sourced::journaled(events, state_change, before)?
@@ -41,6 +50,8 @@ pub fn decide(outcome: Outcome, before: &Before<'_>) -> Result<Decision, Violati
         events: journaled.events,
         snapshot_due: journaled.snapshot_due,
         forget_before: journaled.forget_before,
+        deletes,
+        orders,
         effects: effects.collect::<Result<_, _>>()?,
         timers: timer::changes(timers, before)?,
     })

@@ -27,6 +27,8 @@ pub mod cluster;
 
 pub mod consumer;
 
+pub mod retention;
+
 pub mod router;
 
 pub mod live_query;

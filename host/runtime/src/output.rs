@@ -1,6 +1,6 @@
 //! What the functions of this node printed lately, and why they crashed. Kept in memory only.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -91,6 +91,33 @@ impl OutputLog {
             *newest = number.max(*newest);
             is_newer
         });
+    }
+
+    /// Each service with each entity that it has printed something for.
+    pub fn entities(&self) -> BTreeSet<(Arc<str>, Arc<str>)> {
+        let kept = self.0.kept.lock();
+        let entries = kept.by_service.values().flat_map(|output| &output.entries);
+        let of_entities = entries.filter(|entry| !entry.entity_id.is_empty());
+        of_entities.map(|entry| (entry.service.clone(), entry.entity_id.clone())).collect()
+    }
+
+    /// Drops some entries, and returns their number.
+    pub fn forget(&self, is_meant: impl Fn(&OutputEntry) -> bool) -> u64 {
+        let KeptOutput { bytes, by_service, .. } = &mut *self.0.kept.lock();
+        let mut count = 0;
+        by_service.retain(|_, output| {
+            output.entries.retain(|entry| {
+                let goes = is_meant(entry);
+                if goes {
+                    output.bytes -= entry.bytes();
+                    *bytes -= entry.bytes();
+                    count += 1;
+                }
+                !goes
+            });
+            !output.entries.is_empty()
+        });
+        count
     }
 
     /// The newest entries, at most so many, and with so many bytes.

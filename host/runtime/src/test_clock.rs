@@ -1,6 +1,6 @@
 //! The clock of a test host. It stands still, and moves from one due time to the next.
 //!
-//! At each time it waits until the node is at rest: no timer, effect or consumer has work. All of that work is in the
+//! At each time it waits until the node is at rest: no timer, effect, consumer or purge has work. All of that work is in the
 //! store, so the clock reads it there, between two commits.
 
 use std::time::Duration;
@@ -87,6 +87,12 @@ impl TestClock {
         let mut work = Vec::new();
         for timer in journal.timers(&shards, limits::TEST_CLOCK_MS_MAX, 1).await? {
             work.push((timer.due_ms, format!("the timer {:?} of {}", timer.name, timer.address)));
+        }
+        for task in journal.due_tasks(&shards, limits::TEST_CLOCK_MS_MAX, 1).await? {
+            if task.due_ms <= now_ms {
+                entities.endings().look.notify_one();
+            }
+            work.push((task.due_ms, format!("the expiry or purge of {}", task.address)));
         }
         let mut after = None;
         loop {

@@ -19,7 +19,7 @@ mod rest;
 pub mod rows;
 mod same;
 pub mod shadow;
-mod snapshots;
+pub(crate) mod snapshots;
 mod workflows;
 
 use std::collections::VecDeque;
@@ -443,6 +443,11 @@ impl Verifier {
                         old.view.as_ref().is_some_and(|old| old.journal == view.journal)
                     };
                     let old = live.services.get(&service.name).filter(is_like).cloned();
+                    if let Some(old) = old.clone()
+                        && self.0.journal.has_trimmed(&view.journal).await?
+                    {
+                        code.checks.push(JournalCheck::SameRows { new: service.clone(), old });
+                    }
                     code.checks.push(JournalCheck::View { new: service.clone(), old });
                 }
             }

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 use stead_codec::transcode;
 use stead_common::{
-    Address, FairBudget, FairPermits, JournalName, Message, PoolSizes, Seq, Status, limits,
+    Address, Code, FairBudget, FairPermits, JournalName, Message, PoolSizes, Seq, Status, limits,
 };
 use stead_journal::{Journal, StoredEvent};
 use stead_runtime::registry::Registry;
@@ -184,6 +184,11 @@ impl Inner {
             Status::unavailable("the journal cannot be read at the moment; read again")
         })?;
         if page.events.first().is_none_or(|first| first.seq != from) {
+            let beginning = self.journal.beginning(address).await;
+            if page.events.is_empty() || beginning.is_ok_and(|it| it.first > from) {
+                let sentence = "these events are no longer kept; begin again with offset=-1";
+                return Err(Status::new(Code::OutOfRange, sentence).with_http(410));
+            }
             return Err(Status::data_loss(format!("the journal has no event {from}")));
         }
         let live = self.registry.live();

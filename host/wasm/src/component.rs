@@ -115,6 +115,10 @@ impl Component {
         self.inner.info.imports_wasi
     }
 
+    pub fn imports_tasks(&self) -> bool {
+        self.inner.info.imports_tasks
+    }
+
     pub fn twins(&self) -> &Twins {
         &self.inner.twins
     }

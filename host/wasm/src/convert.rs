@@ -154,7 +154,8 @@ pub fn state_change(change: types::StateChange) -> Result<StateChange, Failure> 
 
 fn timer_change(change: types::TimerChange) -> Result<TimerChange, Failure> {
     let types::TimerChange { name, timer } = change;
-    if name.is_empty() || name.len() > limits::TIMER_NAME_BYTES_MAX {
+    // One without a name is an order to the host.
+    if name.len() > limits::TIMER_NAME_BYTES_MAX {
         return Err(malformed(format!(
             "the timer's name {:?} has {} bytes; it must have 1 to {}",
             text::printable(&name, 64),
@@ -315,7 +316,6 @@ mod tests {
         assert_eq!(accepted.timers[0].timer.as_ref().expect("set").every_ms, Some(100));
         let cancel = types::TimerChange { name: "n".into(), timer: None };
         assert_eq!(with(cancel).expect("accepted").timers[0].timer, None);
-        assert!(reason(with(change("", None, 1))).contains("has 0 bytes"));
         assert!(reason(with(change(&format!("{longest}n"), None, 1))).contains("has 257 bytes"));
         assert!(reason(with(change("n", Some(99), 1))).contains("every 99 ms"));
         let large = change("n", None, limits::EVENT_BYTES_MAX + 1);

@@ -48,6 +48,8 @@ pub struct ModuleInfo {
     pub imports_http: bool,
     pub imports_wasi_http: bool,
     pub imports_secrets: bool,
+    /// `tasks` or `requests`, used or not.
+    pub imports_tasks: bool,
     /// What each instance takes beside its linear memories and its tables.
     pub footprint_bytes: usize,
 }
@@ -69,6 +71,7 @@ impl ModuleInfo {
             self.imports_wasi_http,
             self.imports_secrets,
             replicated,
+            self.imports_tasks,
         ];
         let flags = flags.into_iter().rev().fold(0, |all, flag| all << 1 | u64::from(flag));
         ((self.footprint_bytes as u64) << 16 | flags).to_le_bytes()
@@ -90,6 +93,7 @@ impl ModuleInfo {
             imports_http: flag(6),
             imports_wasi_http: flag(7),
             imports_secrets: flag(8),
+            imports_tasks: flag(10),
             footprint_bytes: (flags >> 16) as usize,
         }
     }
@@ -320,6 +324,7 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
     let is_used = |import: &str| !names.unused.split_whitespace().any(|unused| import == unused);
     for import in &names.imports {
         let (import, is_used) = (&**import, is_used(import));
+        info.imports_tasks |= is(import, TASKS) || is(import, REQUESTS);
         if wasi::is_granted(import) {
             info.imports_wasi = true;
         } else if http::is_http(import) {

@@ -47,6 +47,7 @@ const LAYERS: &[(&str, u32)] = &[
     ("replicated", 2),
     ("cluster", 3),
     ("consumer", 3),
+    ("retention", 4),
     ("router", 4),
     ("live_query", 5),
     ("document", 5),

@@ -12,7 +12,7 @@ pub enum EntityCommand {
     List(EntityListArgs),
     /// Show an entity: journal, memory, timers, pending effects, last crash.
     #[command(
-        after_help = "JSON: {service, journal, id, seq, snapshot_seq, hot, memory_bytes, idle_ms, queued, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, effects: [{id, journal, entity_id, service, method, payload_bytes, create_time, tries, error, next_try_time, dead_letter}], timers: [{name, due_time, every_ms, method, tries, error}]}"
+        after_help = "JSON: {service, journal, id, seq, first_seq, expire_time, snapshot_seq, hot, memory_bytes, idle_ms, queued, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, effects: [{id, journal, entity_id, service, method, payload_bytes, create_time, tries, error, next_try_time, dead_letter}], timers: [{name, due_time, every_ms, method, tries, error}]}"
     )]
     Get(EntityArgs),
     /// Print the events of an entity, oldest first.
@@ -25,8 +25,12 @@ pub enum EntityCommand {
     Bisect(EntityBisectArgs),
     /// Begin a new entity with the state of another, now or after any of its events.
     Fork(EntityForkArgs),
-    /// Bring an entity back to an earlier state, by an event that says so.
+    /// Bring a deleted entity back, or an entity to an earlier state, by an event that says so.
     Restore(EntityRestoreArgs),
+    /// Delete an entity, or all whose ids have a prefix. It can be restored until its data is purged.
+    Delete(EntityDeleteArgs),
+    /// Remove an entity at once and for good from every place that the host controls.
+    Erase(EntityEraseArgs),
     /// Remove an entity from memory; its next command loads it again.
     #[command(after_help = "JSON: {was_hot}")]
     Passivate(EntityArgs),
@@ -50,7 +54,7 @@ pub struct EndWorkflowArgs {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "JSON: {entities: [{service, journal, id, seq, hot, memory_bytes, idle_ms, crash_time}], next_page_token}"
+    after_help = "JSON: {entities: [{service, journal, id, seq, hot, memory_bytes, idle_ms, crash_time, delete_time, restorable}], next_page_token}"
 )]
 pub struct EntityListArgs {
     /// Only entities of this type: a service, without its package if that is unique, or a journal.
@@ -72,6 +76,10 @@ pub struct EntityListArgs {
     /// Only entities that crashed since their node started, of the newest 1,000 crashes.
     #[arg(long, conflicts_with_all = ["hot", "cold"])]
     pub crashed: bool,
+
+    /// Only deleted entities, as long as their tombstones are stored.
+    #[arg(long, conflicts_with_all = ["hot", "cold", "crashed"])]
+    pub deleted: bool,
 
     /// Maximum number of entities to list.
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
@@ -123,6 +131,10 @@ pub struct EntityEventsArgs {
     #[arg(long, value_name = "SEQ", default_value_t = 1)]
     pub from: u64,
 
+    /// Also the events from before the entity was deleted, unless they are purged.
+    #[arg(long)]
+    pub show_deleted: bool,
+
     /// Maximum number of events to print.
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     pub limit: u32,
@@ -144,6 +156,10 @@ pub struct EntityStateArgs {
     /// Show the state after the event with this number; 0 is the state before the first event.
     #[arg(long, value_name = "SEQ")]
     pub at: Option<u64>,
+
+    /// Also a state from before the entity was deleted, unless its events are purged.
+    #[arg(long)]
+    pub show_deleted: bool,
 }
 
 const DIFF_HELP: &str = "\
@@ -210,11 +226,13 @@ pub struct EntityForkArgs {
 
 const RESTORE_HELP: &str = "\
 No event is deleted or changed, so the entity can go back to its present state too. Pending timers and effects stay; the \
-command says how many there are. Workflows cannot go back.
+command says how many there are. Workflows cannot go back. A deleted entity comes back without its timers, and with the \
+expiry of its type.
 
 JSON: {seq, effects, timers}, the last two as in `stead entity get`
 
-Example:
+Examples:
+  stead entity restore ShoppingCart ada              undo its deletion
   stead entity restore ShoppingCart ada --at 12";
 
 #[derive(Debug, Args)]
@@ -223,9 +241,59 @@ pub struct EntityRestoreArgs {
     #[command(flatten)]
     pub entity: EntityArgs,
 
-    /// Go back to the state after the event with this number; 0 is the state before the first event.
+    /// Go back to the state after the event with this number; 0 is the state before the first event [default: the state before its deletion].
     #[arg(long, value_name = "SEQ")]
-    pub at: u64,
+    pub at: Option<u64>,
+}
+
+const DELETE_HELP: &str = "\
+The entity then behaves as if it had never existed. Its timers end and its rows leave the views; its pending effects are \
+still delivered. A workflow must have ended.
+
+JSON: {seq, purge_time}; with --prefix: {deleted, undeleted: [{id, reason}]}
+
+Examples:
+  stead entity delete ShoppingCart ada
+  stead entity delete ShoppingCart --prefix test-      count them, ask, and delete them";
+
+#[derive(Debug, Args)]
+#[command(after_help = DELETE_HELP)]
+pub struct EntityDeleteArgs {
+    #[command(flatten)]
+    pub entity: EntityArgs,
+
+    /// Delete all entities of the type whose ids start with this; "" means all.
+    #[arg(long, value_name = "TEXT")]
+    pub prefix: Option<String>,
+
+    /// With --prefix, do not ask.
+    #[arg(long)]
+    pub yes: bool,
+}
+
+const ERASE_HELP: &str = "\
+It removes events, snapshots, the replies in receipts, effects, dead letters, timers, rows of views, printed output and \
+crash reports, and says what is beyond its reach. Consumers lose the events that they have not read yet. The id stays in \
+a tombstone for a while.
+
+JSON: {entities: [{id, events, snapshots, receipts, effects, dead_letters, timers, view_rows, output_entries}], beyond_reach}
+
+Example:
+  stead entity erase Customer c-1042 --yes";
+
+#[derive(Debug, Args)]
+#[command(after_help = ERASE_HELP)]
+pub struct EntityEraseArgs {
+    #[command(flatten)]
+    pub entity: EntityArgs,
+
+    /// Also erase the entities that were forked from it.
+    #[arg(long)]
+    pub with_forks: bool,
+
+    /// Do not ask.
+    #[arg(long)]
+    pub yes: bool,
 }
 
 const BISECT_HELP: &str = "\

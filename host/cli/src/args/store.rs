@@ -6,6 +6,8 @@ use clap::{Args, Subcommand};
 
 use stead_common::limits::{SHARDS_DEFAULT, SHARDS_MAX};
 
+use crate::args::AdminPort;
+
 #[derive(Debug, Subcommand)]
 pub enum StoreCommand {
     /// Write the data of a single node to a file, and check it. The node may be running.
@@ -20,6 +22,31 @@ pub enum StoreCommand {
     Resume(StoreArgs),
     /// Copy the data of a stopped node into the database of a new cluster, or back, and compare both.
     Copy(StoreCopyArgs),
+    /// Show the bytes of a running host's store by entity type and purpose, and what waits to be purged.
+    #[command(after_help = USAGE_HELP)]
+    Usage(AdminPort),
+    /// Shrink the file of a stopped single node, and drop what its unused parts still hold.
+    Compact(StoreCompactArgs),
+}
+
+const USAGE_HELP: &str = "\
+The host reads the whole store for it. The parts count the data alone, without the database's own structures.
+
+JSON: {store, disk_bytes, free_bytes, module_bytes, journals: [{journal, service, entities, deleted_entities, event_bytes, \
+snapshot_bytes, receipt_bytes, effect_bytes, timer_bytes}], views: [{group, rows, bytes}], waiting: [{journal, reason, count}]}";
+
+const COMPACT_HELP: &str = "\
+A running node uses free pages again, so this is only needed to give space back. It needs free space of twice the size of \
+the data.
+
+JSON: {bytes_before, bytes}";
+
+#[derive(Debug, Args)]
+#[command(after_help = COMPACT_HELP)]
+pub struct StoreCompactArgs {
+    /// Data directory of the node [default: stead-data].
+    #[arg(long, value_name = "DIR", env = "STEAD_DATA")]
+    pub data: Option<PathBuf>,
 }
 
 const BACKUP_HELP: &str = "\
@@ -45,10 +72,13 @@ pub struct StoreBackupArgs {
 const RESTORE_HELP: &str = "\
 Run it as the user of the node. To replace the data of a node, stop it and move its directory away first.
 
+It repeats the erasures since the backup. It finds them in the erasure log where the node wrote it, also if its \
+directory was renamed; in the data directory; and in the files of --erasures.
+
 Example:
   stead store restore /backups/monday.stead --data drill --paused
 
-JSON: {data, entities, events, modules, revision, secrets, unreadable_secrets, paused}";
+JSON: {data, entities, events, modules, revision, secrets, unreadable_secrets, paused, erasure_logs, erased}";
 
 #[derive(Debug, Args)]
 #[command(after_help = RESTORE_HELP)]
@@ -67,6 +97,10 @@ pub struct StoreRestoreArgs {
     /// The node's secrets.key, to copy into the directory. Without it, functions cannot read their secrets.
     #[arg(long, value_name = "FILE")]
     pub secrets_key: Option<PathBuf>,
+
+    /// An erasure log, or the old data directory that has it. May be given several times.
+    #[arg(long, value_name = "FILE")]
+    pub erasures: Vec<PathBuf>,
 }
 
 const DETACH_HELP: &str = "\

@@ -82,7 +82,13 @@ async fn has_ended(
     entity: &api::EntitySummary,
 ) -> Result<bool, Failed> {
     let (entity_type, id) = (entity.journal.clone(), entity.id.clone());
-    let request = api::ListEventsRequest { entity_type, id, from: entity.seq, page_size: 1 };
+    let request = api::ListEventsRequest {
+        entity_type,
+        id,
+        from: entity.seq,
+        page_size: 1,
+        show_deleted: false,
+    };
     let last = admin.call(AdminApi::list_events, request).await?.events.pop();
     Ok(last.is_some_and(|event| workflow::is_end(&Message::new(&*event.r#type, event.data))))
 }
@@ -101,7 +107,8 @@ async fn stored(
         return Ok(state.into_iter().collect());
     }
     let page_size = limits::LIST_PAGE_MAX as i32;
-    let request = api::ListEventsRequest { entity_type, id, from: 0, page_size };
+    let request =
+        api::ListEventsRequest { entity_type, id, from: 0, page_size, show_deleted: false };
     let events = admin.call(AdminApi::list_events, request).await?.events;
     Ok(events.into_iter().map(|event| Message::new(&*event.r#type, event.data)).collect())
 }

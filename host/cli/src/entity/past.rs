@@ -27,19 +27,21 @@ pub async fn fork(args: EntityForkArgs, out: &Printer) -> Result<(), Failed> {
 
 pub async fn restore(args: EntityRestoreArgs, out: &Printer) -> Result<(), Failed> {
     let (mut admin, entity_type, id) = connect(args.entity).await?;
-    let request = api::RestoreEntityRequest { entity_type, id, at: Some(args.at) };
+    let request = api::RestoreEntityRequest { entity_type, id, at: args.at };
     let restored = admin.call(AdminApi::restore_entity, request).await?;
     out.json(&json!({
         "seq": restored.seq,
         "effects": restored.effects.iter().map(render::effect).collect::<Value>(),
         "timers": restored.timers.iter().map(render::timer).collect::<Value>(),
     }));
-    out.say(&format!(
-        "event {} brings the entity back to its state after event {}; to undo that, go back to event {}",
-        restored.seq,
-        args.at,
-        restored.seq - 1
-    ));
+    out.say(&match args.at {
+        Some(at) => format!(
+            "event {} brings the entity back to its state after event {at}; to undo that, go back to event {}",
+            restored.seq,
+            restored.seq - 1
+        ),
+        None => format!("event {} brings the entity back, without the timers that it had", restored.seq),
+    });
     if !(restored.effects.is_empty() && restored.timers.is_empty()) {
         let effects = counted(restored.effects.len() as u64, "effect");
         let timers = counted(restored.timers.len() as u64, "timer");

@@ -42,7 +42,8 @@ impl EntityStates<'_> {
     /// The first event with this number or a higher one. Of a value entity, old ones are dropped.
     pub async fn event(&mut self, from: u64) -> Result<api::Event, Failed> {
         let (entity_type, id) = (self.entity_type.clone(), self.id.clone());
-        let request = api::ListEventsRequest { entity_type, id, from, page_size: 1 };
+        let request =
+            api::ListEventsRequest { entity_type, id, from, page_size: 1, show_deleted: false };
         let page = self.admin.call(AdminApi::list_events, request).await?;
         let found = page.events.into_iter().next();
         found.ok_or_else(|| Failed::refused(format!("the entity has no event {from}")))

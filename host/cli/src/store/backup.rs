@@ -12,6 +12,7 @@ use crate::args::{StoreBackupArgs, StoreRestoreArgs};
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
 use crate::store::detach::PAUSED;
+use crate::store::erasures::{self, FoundLogs};
 use crate::store::location::{default_directory, not_opened, pause_failed, require_database};
 use crate::units::{self, counted};
 use stead_common::signals::Signals;
@@ -49,6 +50,11 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     let dir = args.data.map_or_else(default_directory, Ok)?;
     refuse_cluster(&dir)?;
     let mut pending = until_a_signal(PendingRestore::prepare(&args.file, &dir)).await?;
+    let logs = FoundLogs::read(&args.erasures, &dir, pending.dir()).await?;
+    let (repeated, erased) = match logs.entries.is_empty() {
+        true => (0, 0),
+        false => erasures::apply_in(pending.dir(), &logs.entries).await?,
+    };
     // The database comes last, so a node never finds it without its pause or its key.
     let mut added = AddedFiles::default();
     let key_file = dir.join(SECRETS_KEY_FILE);
@@ -67,9 +73,19 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     let contents = &pending.contents;
 
     let (data, paused) = (dir.display().to_string(), args.paused || was_paused);
-    let facts = json!({ "data": data, "unreadable_secrets": unreadable, "paused": paused });
+    let facts = json!({ "data": data, "unreadable_secrets": unreadable, "paused": paused, "erasure_logs": logs.files, "erased": erased });
     out.json(&with_counts(facts, contents));
     out.text(&printable(&format!("checked and restored into {data}: {}", summary(contents))));
+    if repeated > 0 {
+        out.text(&erasures::summary(repeated, erased));
+    }
+    if let Some(missing) = &logs.missing {
+        out.warn(&format!(
+            "the erasure log {} is not there, so no erasure since the backup was repeated; before a node starts, run \
+             `stead erasures apply` with that file from where it is now",
+            missing.display()
+        ));
+    }
     if paused {
         out.text(PAUSED);
     }
@@ -90,7 +106,7 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
 }
 
 /// The directory of a cluster's node may still have the database from before its move, which is out of date.
-fn refuse_cluster(data: &Path) -> Result<(), Failed> {
+pub fn refuse_cluster(data: &Path) -> Result<(), Failed> {
     let cause = if data.to_string_lossy().contains("://") {
         "--data is a URL"
     } else if std::env::var("STEAD_STORE").is_ok_and(|store| store.starts_with("postgres")) {

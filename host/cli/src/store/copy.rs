@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::args::StoreCopyArgs;
 use crate::failed::Failed;
 use crate::output::Printer;
+use crate::store::claimed::ClaimedCluster;
 use crate::store::detach::PAUSED;
 use crate::store::location::{StoreLocation, not_opened, require_database};
 use stead_common::config::Secret;
@@ -34,7 +35,7 @@ pub async fn copy(args: StoreCopyArgs, out: &Printer) -> Result<(), Failed> {
             done?
         }
         StoreLocation::Database(url) => {
-            let cluster = EmptyCluster::open(url, args.shards).await?;
+            let cluster = ClaimedCluster::open(url, args.shards).await?;
             let done = copy_to(&cluster.store, &to, &args, out).await;
             cluster.close(done).await?
         }
@@ -100,7 +101,7 @@ async fn copy_to(
             done
         }
         StoreLocation::Database(url) => {
-            let cluster = EmptyCluster::open(url, args.shards).await?;
+            let cluster = ClaimedCluster::open(url, args.shards).await?;
             let owned_shards = cluster.owned_shards.clone();
             let fence = |shard| {
                 // An owned shard never has the epoch 0, so such a write is refused.
@@ -108,43 +109,6 @@ async fn copy_to(
             };
             let done = run(source, &cluster.store, fence, !args.without_consumers, out).await;
             cluster.close(done).await
-        }
-    }
-}
-
-/// A cluster's database without nodes. This command owns all its shards.
-struct EmptyCluster {
-    store: PgStore,
-    owned_shards: OwnedShards,
-    claim: Claim,
-}
-
-impl EmptyCluster {
-    async fn open(url: &Secret, shards: u32) -> Result<Self, Failed> {
-        let record = postgres::prepare(url, shards).await.map_err(not_opened)?;
-        let owned_shards = OwnedShards::of_member(record.shards);
-        let claim = Claim::take(url).await.map_err(not_opened)?;
-        for (shard, epoch) in claim.shards() {
-            owned_shards.grant(*shard, *epoch);
-        }
-        let store = PgStore::open(url, owned_shards.clone(), Metrics::default()).await;
-        match store {
-            Ok(store) => Ok(Self { store, owned_shards, claim }),
-            Err(error) => {
-                // Reports the first error.
-                let _ = claim.release().await;
-                Err(not_opened(error))
-            }
-        }
-    }
-
-    async fn close(self, done: Result<CopyCounts, Failed>) -> Result<CopyCounts, Failed> {
-        self.store.close().await;
-        let released = self.claim.release().await;
-        let counts = done?;
-        match released.map_err(not_opened)? {
-            true => Ok(counts),
-            false => Err(taken(self.store.name())),
         }
     }
 }
@@ -184,13 +148,6 @@ async fn run(
     })
 }
 
-fn taken(store: &str) -> Failed {
-    Failed::refused(format!(
-        "a node took shards of the database {store} during the copy, and may have written to it: \
-         the copy is not complete; stop every node, and copy again into an empty store"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -201,7 +158,7 @@ mod tests {
     async fn closed_after(meanwhile: &str) -> Result<CopyCounts, Failed> {
         let server = Server::shared();
         let url = server.database();
-        let cluster = EmptyCluster::open(&Secret::new(url.as_str()), 4).await?;
+        let cluster = ClaimedCluster::open(&Secret::new(url.as_str()), 4).await?;
         server.sql(url.rsplit('/').next().unwrap(), meanwhile);
         cluster.close(Ok(CopyCounts { entities: 1, ..CopyCounts::default() })).await
     }

@@ -17,7 +17,7 @@ pub(super) struct RawSetting {
 }
 
 /// The keys of all settings in `stead.toml`. The names of flag and variable follow from the key.
-pub const SETTING_KEYS: [&str; 40] = [
+pub const SETTING_KEYS: [&str; 42] = [
     "data",
     "cache",
     "listen",
@@ -41,6 +41,8 @@ pub const SETTING_KEYS: [&str; 40] = [
     "hot.memory",
     "effect_tries",
     "live_every",
+    "purge_after",
+    "erasure_log",
     "store",
     "peer",
     "advertise",

@@ -177,8 +177,8 @@ pub(super) fn bytes(min: usize) -> impl Fn(&RawSetting) -> Result<usize, String>
 
 /// A bare number means seconds.
 pub(super) fn duration(max: Duration) -> impl Fn(&RawSetting) -> Result<Duration, String> {
-    const UNITS_MS: [(&str, u64); 5] =
-        [("", 1_000), ("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+    const UNITS_MS: [(&str, u64); 6] =
+        [("", 1_000), ("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
     move |setting| {
         let ms = match &setting.value {
             Value::Integer(number) => {

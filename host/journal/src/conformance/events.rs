@@ -172,6 +172,7 @@ pub async fn lists_entities_in_order_and_in_pages(mut fixture: impl Fixture) {
             id_prefix: id_prefix.into(),
             after,
             limit,
+            ..EntityFilter::default()
         };
         let page = store.entities(&filter).await.unwrap();
         let names: Vec<String> =

@@ -65,6 +65,9 @@ impl SideTables {
         if let Some(id) = &write.result_of {
             self.outbox.remove(id);
         }
+        if write.ends_timers {
+            self.timers.retain(|(of, _), _| *of != write.address);
+        }
         for change in &write.timers {
             let key = (write.address.clone(), change.name.clone());
             let Some(timer) = &change.set else {
@@ -103,7 +106,13 @@ impl SideTables {
             }
             ShardChange::Checkpoint(step) => self.checkpoint(step),
             ShardChange::ViewRows(rows) => self.change_view(rows),
+            ShardChange::Forget { .. } => {}
         }
+    }
+
+    pub fn drop_errors(&mut self, address: &Address) {
+        let laggards = self.laggards.values_mut().filter(|it| it.address == *address);
+        laggards.for_each(|laggard| laggard.error.clear());
     }
 
     fn change_effect(

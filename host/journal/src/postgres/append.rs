@@ -30,8 +30,13 @@ impl Inner {
         shard_writes: &[ShardWrite],
         is_import: bool,
     ) -> Result<Vec<Fence>, StoreError> {
-        self.refuse_if_closed()?;
         let batch = PgBatch::of(writes, shard_writes, is_import)?;
+        self.send(&batch).await
+    }
+
+    /// Returns the fences that did not hold.
+    pub async fn send(&self, batch: &PgBatch<'_>) -> Result<Vec<Fence>, StoreError> {
+        self.refuse_if_closed()?;
         let Some(first) = batch.parts.first() else { return Ok(Vec::new()) };
         let mut lane = self.lane(first.fence.shard).lock().await;
         let mut attempt = 0;
@@ -41,20 +46,20 @@ impl Inner {
                 |error| StoreError::Unavailable { reason: fault::problem(&error).into() };
             let mut connection = lane.take().await.map_err(unavailable)?;
             let (deadline, statement) =
-                (clock::now() + STORE_COMMIT_MAX, append(&mut connection, &lane, &batch));
+                (clock::now() + STORE_COMMIT_MAX, append(&mut connection, &lane, batch));
             let Some(result) = lane.slot().answered(deadline, statement).await else {
                 drop(connection);
-                return self.reconcile(&mut lane, &batch, "the database did not answer").await;
+                return self.reconcile(&mut lane, batch, "the database did not answer").await;
             };
             let error = match result {
-                Ok(reply) => return self.settle(&mut lane, connection, &batch, reply).await,
+                Ok(reply) => return self.settle(&mut lane, connection, batch, reply).await,
                 Err(error) => error,
             };
             let reason = fault::reason(&error);
             match fault::of(&error) {
                 PgFault::Unknown => {
                     drop(connection);
-                    return self.reconcile(&mut lane, &batch, &reason).await;
+                    return self.reconcile(&mut lane, batch, &reason).await;
                 }
                 PgFault::Retry if attempt < STORE_RETRIES_MAX => {
                     tracing::debug!(reason, "the database ended a commit, sending it again");
@@ -62,7 +67,7 @@ impl Inner {
                     tokio::time::sleep(pause(attempt)).await;
                     attempt += 1;
                 }
-                PgFault::Duplicate => return self.duplicate(&mut lane, connection, &batch).await,
+                PgFault::Duplicate => return self.duplicate(&mut lane, connection, batch).await,
                 PgFault::Full => {
                     lane.put_back(connection);
                     return Err(StoreError::Full { reason: reason.into() });

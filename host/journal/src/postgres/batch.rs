@@ -7,7 +7,7 @@ use crate::changes::Changes;
 use crate::error::{StoreError, conflict};
 use crate::postgres::side_tables::{add_changes, address};
 use crate::postgres::statement::{BatchPart, StatementRows};
-use crate::store::{EffectId, EntityWrite, Fence, Receipt, ShardWrite, TimerUpdate};
+use crate::store::{EffectId, EntityWrite, Fence, Receipt, Removal, ShardWrite, TimerUpdate};
 use stead_common::limits::SNAPSHOTS_KEPT;
 use stead_common::{Address, Seq};
 
@@ -30,7 +30,7 @@ pub enum Evidence<'a> {
     Effect(EffectId),
     /// The timer with this name and token.
     Timer(&'a Address, &'a str, &'a [u8; 16]),
-    /// Timers were only cancelled. A missing timer may never have existed.
+    /// Timers were only cancelled, or tasks changed. A missing timer may never have existed.
     Cancelled,
     /// Shard writes store nothing that differs from other shard writes.
     ShardWrites,
@@ -50,7 +50,7 @@ impl<'a> Evidence<'a> {
             Evidence::Receipt(address, receipt)
         } else if let Some(effect) = write.effects.first() {
             Evidence::Effect(effect.id)
-        } else if !write.timers.is_empty() {
+        } else if !write.timers.is_empty() || write.ends_timers || !write.tasks.is_empty() {
             Evidence::Cancelled
         } else {
             Evidence::Nothing
@@ -132,6 +132,21 @@ impl<'a> PgBatch<'a> {
             }
         }
         Ok(batch)
+    }
+
+    /// The shards must belong to one lane.
+    pub fn removing(removals: impl Iterator<Item = &'a Removal>) -> Self {
+        let (mut batch, mut parts) = (Self::default(), HashMap::new());
+        for removal in removals {
+            batch.part(&mut parts, removal.fence, Evidence::ShardWrites);
+            let [journal, id] = address(&removal.address);
+            batch.rows.push(
+                BatchPart::Removals,
+                removal.fence,
+                [journal, id, removal.seq.0.into()],
+            );
+        }
+        batch
     }
 
     /// The index of a shard's part, which now has this evidence too.

@@ -73,12 +73,13 @@ async fn take(
     let mut transaction = connection.begin().await?;
     sqlx::query(
         "INSERT INTO node (node_id, incarnation, hb, state, process, place, peer_addr, zone, \
-            capacity, version, revision, broken, started_at_ms) \
-         VALUES ($1, 1, 0, 'active', $1, $1, '', '', 0, $2, 0, 'copies a store', $3)",
+            capacity, version, revision, broken, started_at_ms, schema_version) \
+         VALUES ($1, 1, 0, 'active', $1, $1, '', '', 0, $2, 0, 'works on the store', $3, $4)",
     )
     .bind(node)
     .bind(env!("CARGO_PKG_VERSION"))
     .bind(clock::unix_ms() as i64)
+    .bind(crate::migrations::POSTGRES_SCHEMA)
     .execute(&mut *transaction)
     .await?;
     let rows: Vec<(i32, i64)> = sqlx::query_as(

@@ -6,7 +6,7 @@ use sqlx::postgres::PgRow;
 
 use crate::error::{StoreError, damaged};
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{get, message, rows, text};
+use crate::postgres::query::{get, is_deleted, message, rows, slow_rows, text};
 use crate::store::{
     EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity, Receipt,
     Snapshot, StoredEvent,
@@ -172,8 +172,9 @@ impl EntityStore for PgStore {
                 sqlx::query(concat!(
                     "SELECT e.journal, e.id, ",
                     head!(),
-                    " FROM entity e WHERE e.journal = $1 AND e.id >= $2 AND e.id < $3 \
-                     ORDER BY e.journal, e.id LIMIT $4"
+                    " FROM entity e WHERE e.journal = $1 AND e.id >= $2 AND e.id < $3 AND ",
+                    is_deleted!(),
+                    " = ANY($5) ORDER BY e.journal, e.id LIMIT $4"
                 ))
                 .bind(journal.as_str().as_bytes())
                 .bind(if &from[..] > prefix { from } else { prefix.to_vec() })
@@ -184,7 +185,9 @@ impl EntityStore for PgStore {
                 "SELECT e.journal, e.id, ",
                 head!(),
                 " FROM entity e WHERE (e.journal, e.id) >= ($1, $2) \
-                 AND ($3 = 0 OR substring(e.id, 1, $3) = $4) ORDER BY e.journal, e.id LIMIT $5"
+                 AND ($3 = 0 OR substring(e.id, 1, $3) = $4) AND ",
+                is_deleted!(),
+                " = ANY($6) ORDER BY e.journal, e.id LIMIT $5"
             ))
             .bind(filter.after.as_ref().map_or("", |after| after.journal.as_str()).as_bytes())
             .bind(from)
@@ -192,7 +195,9 @@ impl EntityStore for PgStore {
             .bind(prefix)
             .bind(limit),
         };
-        let rows = rows(&self.0.listers, query).await?;
+        let taken: Vec<bool> =
+            [false, true].into_iter().filter(|it| filter.deleted.takes(*it)).collect();
+        let rows = slow_rows(&self.0.listers, query.bind(taken)).await?;
         let more = rows.len() > filter.limit;
         let entities = rows.iter().take(filter.limit).map(summary).collect::<Result<_, _>>()?;
         Ok(EntityPage { entities, more })
@@ -203,12 +208,14 @@ impl EntityStore for PgStore {
         journal: &JournalName,
         limit: usize,
     ) -> Result<usize, StoreError> {
-        let query = sqlx::query(
-            "SELECT count(*) FROM (SELECT 1 FROM entity WHERE journal = $1 LIMIT $2) AS counted",
-        )
+        let query = sqlx::query(concat!(
+            "SELECT count(*) FROM (SELECT 1 FROM entity e WHERE journal = $1 AND NOT ",
+            is_deleted!(),
+            " LIMIT $2) AS counted"
+        ))
         .bind(journal.as_str().as_bytes())
         .bind(number(limit as u64));
-        let rows = rows(&self.0.listers, query).await?;
+        let rows = slow_rows(&self.0.listers, query).await?;
         rows.first().map_or(Ok(0), |row| Ok(get::<i64>(row, 0)? as usize))
     }
 }

@@ -61,8 +61,8 @@ impl Inner {
     pub fn prune(&self, batch: &PgBatch<'_>) {
         let snapshots =
             batch.snapshots.iter().map(|address| Superfluous::Snapshots((*address).clone()));
-        let forgotten = &batch.changes.forgotten;
-        let events = forgotten.iter().map(|(write, _)| Superfluous::Events(write.address.clone()));
+        let forgotten = batch.changes.forgotten.iter().filter(|it| it.is_of_write);
+        let events = forgotten.map(|it| Superfluous::Events(it.address.clone()));
         for superfluous in snapshots.chain(events) {
             // If the queue is full, the entity's next snapshot or forgotten event causes the
             // deletion.

@@ -8,7 +8,7 @@ use crate::error::{StoreError, damaged};
 use crate::postgres::fault;
 use crate::postgres::pool::{ConnectionPool, PgQuery};
 use crate::stored_row::{ColumnValue, StoredRow};
-use stead_common::limits::STORE_READ_MAX;
+use stead_common::limits::{STORE_READ_MAX, STORE_STATEMENT_MAX};
 use stead_common::{Address, Message, Shard};
 
 /// The type's name in this column and the data in the next one.
@@ -58,6 +58,25 @@ pub fn shard_numbers(shards: &[Shard]) -> Vec<i32> {
 pub async fn rows(pool: &ConnectionPool, query: PgQuery<'_>) -> Result<Vec<PgRow>, StoreError> {
     pool.fetch(query, STORE_READ_MAX).await.map_err(fault::read)
 }
+
+/// The same for a query that may have to read much.
+pub async fn slow_rows(
+    pool: &ConnectionPool,
+    query: PgQuery<'_>,
+) -> Result<Vec<PgRow>, StoreError> {
+    pool.fetch(query, STORE_STATEMENT_MAX).await.map_err(fault::read)
+}
+
+/// Whether the entity `e` is deleted: its newest event has a purge.
+macro_rules! is_deleted {
+    () => {
+        "coalesce((SELECT r.seq = (SELECT j.seq FROM journal j WHERE j.shard_id = e.shard_id \
+           AND j.journal = e.journal AND j.id = e.id ORDER BY j.seq DESC LIMIT 1) \
+         FROM retention r WHERE r.journal = e.journal AND r.id = e.id AND r.kind = 3 \
+         ORDER BY r.seq DESC LIMIT 1), FALSE)"
+    };
+}
+pub(super) use is_deleted;
 
 /// The number of rows that a statement changes, which must be safe to repeat.
 pub async fn changed(pool: &ConnectionPool, query: PgQuery<'_>) -> Result<u64, StoreError> {

@@ -10,7 +10,7 @@
 //!
 //! If another node may have owned a shard since, a missing row proves nothing: that node may have
 //! delivered the effect or fired the timer, and deleted the row. Only a missing event is a proof,
-//! if none was forgotten there. Without any proof the outcome for the shard stays unknown.
+//! if none was forgotten or removed there. Without any proof the outcome for the shard stays unknown.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -282,7 +282,7 @@ pub async fn find(
             "SELECT CASE WHEN (SELECT epoch FROM journal WHERE shard_id = $1 AND journal = $2 \
                 AND id = $3 AND seq BETWEEN $4 AND $4 ORDER BY seq LIMIT 1) = $5 THEN TRUE \
              WHEN EXISTS (SELECT 1 FROM forgotten WHERE shard_id = $1 AND journal = $2 AND id = $3 \
-                AND before > $4) THEN NULL ELSE FALSE END",
+                AND before > $4) OR (SELECT epoch FROM removal WHERE shard_id = $1) > $5 THEN NULL ELSE FALSE END",
         )
         .bind(fence.shard.0 as i32)
         .bind(address.journal.as_str().as_bytes())

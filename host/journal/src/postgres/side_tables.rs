@@ -1,6 +1,6 @@
-//! Turns effects, timers, groups and views of a batch into rows of its statement.
+//! Turns effects, timers, tasks, groups and views of a batch into rows of its statement.
 
-use crate::changes::Changes;
+use crate::changes::{Changes, ForgottenEvents};
 use crate::postgres::statement::{BatchPart, PgValue, StatementRows};
 use crate::store::NewRow;
 use crate::store::views::indexed;
@@ -9,12 +9,45 @@ use stead_common::Address;
 pub fn add_changes<'a>(rows: &mut StatementRows<'a>, changes: &Changes<'a>) {
     add_effects(rows, changes);
     add_timers(rows, changes);
-    for &(write, before) in &changes.forgotten {
-        let [journal, id] = address(&write.address);
-        rows.push(BatchPart::ForgottenEvents, write.fence, [journal, id, before.0.into()]);
-    }
+    add_retention(rows, changes);
     add_groups(rows, changes);
     add_view_rows(rows, changes);
+}
+
+fn add_retention<'a>(rows: &mut StatementRows<'a>, changes: &Changes<'a>) {
+    for &ForgottenEvents { fence, address: of, before, state, .. } in &changes.forgotten {
+        let [journal, id] = address(of);
+        rows.push(BatchPart::ForgottenEvents, fence, [journal, id, before.0.into()]);
+        if let Some(state) = state {
+            let [journal, id] = address(of);
+            let row = [
+                journal,
+                id,
+                (before.0 - 1).into(),
+                (*state.type_name).into(),
+                state.data[..].into(),
+            ];
+            rows.push(BatchPart::Bases, fence, row);
+        }
+    }
+    for &write in &changes.timers_ended {
+        let set = changes.timers.iter().filter(|(of, _)| of.address == write.address);
+        let kept: String =
+            set.map(|(_, timer)| format!(",{},", hex::encode(&timer.name))).collect();
+        let [journal, id] = address(&write.address);
+        rows.push(BatchPart::TimersEnded, write.fence, [journal, id, kept.into_bytes().into()]);
+    }
+    for &(write, update) in &changes.tasks {
+        let [journal, id] = address(&write.address);
+        let (kind, seq) = ((update.key.kind as u64).into(), update.key.seq.0.into());
+        match update.due_ms {
+            Some(due_ms) => {
+                let row = [journal, id, kind, seq, due_ms.into(), update.detail[..].into()];
+                rows.push(BatchPart::Tasks, write.fence, row);
+            }
+            None => rows.push(BatchPart::TasksGone, write.fence, [journal, id, kind, seq]),
+        }
+    }
 }
 
 fn add_effects<'a>(rows: &mut StatementRows<'a>, changes: &Changes<'a>) {

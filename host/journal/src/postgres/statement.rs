@@ -74,6 +74,16 @@ const TIMER: &str = "\
 LATERAL (SELECT k.ctid FROM timer k WHERE k.shard_id = e.shard_id AND k.journal = e.journal
     AND k.id = e.id AND k.name BETWEEN e.name AND e.name ORDER BY k.name LIMIT 1) found";
 
+/// Deletes the rows of the entities that the part `Removals` has found.
+const REMOVE: &str = "\
+, tombstones AS (DELETE FROM journal WHERE ctid = ANY(ARRAY(SELECT place FROM Removals)))
+, entities AS (DELETE FROM entity o USING Removals e WHERE o.journal = ANY(ARRAY[e.journal]) AND o.id = e.id)
+, their_tasks AS (DELETE FROM retention o USING Removals e WHERE o.journal = ANY(ARRAY[e.journal]) AND o.id = e.id)
+, beginnings AS (DELETE FROM forgotten o USING Removals e
+  WHERE o.shard_id = ANY(ARRAY[e.shard_id]) AND o.journal = e.journal AND o.id = e.id)
+, epochs AS (INSERT INTO removal (shard_id, epoch) SELECT shard_id, epoch FROM fence
+  ON CONFLICT (shard_id) DO UPDATE SET epoch = excluded.epoch WHERE removal.epoch < excluded.epoch)";
+
 /// A kind of row in a batch, and what the statement does with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchPart {
@@ -96,6 +106,11 @@ pub enum BatchPart {
     ViewRowsGone,
     ViewValuesGone,
     ViewValues,
+    TimersEnded,
+    Tasks,
+    TasksGone,
+    Bases,
+    Removals,
 }
 
 /// In the text of a part `{ROWS}` stands for its rows whose fences hold, as `e`, joined with
@@ -115,10 +130,12 @@ const EFFECTS: usize = 1;
 const TIMERS: usize = 2;
 const GROUPS: usize = 4;
 const VIEWS: usize = 8;
-const SECTION_COMBINATIONS: usize = 16;
+const RETENTION: usize = 16;
+const REMOVALS: usize = 32;
+const SECTION_COMBINATIONS: usize = 64;
 
 impl BatchPart {
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 23] = [
         Self::Events,
         Self::NewEntities,
         Self::Snapshots,
@@ -137,6 +154,11 @@ impl BatchPart {
         Self::ViewRowsGone,
         Self::ViewValuesGone,
         Self::ViewValues,
+        Self::TimersEnded,
+        Self::Tasks,
+        Self::TasksGone,
+        Self::Bases,
+        Self::Removals,
     ];
 
     fn text(self) -> PartText {
@@ -272,6 +294,44 @@ impl BatchPart {
                  SELECT e.view, e.key, e.field, e.value FROM {ROWS} \
                  ON CONFLICT (view, key, field) DO UPDATE SET value = excluded.value",
             ),
+            Self::TimersEnded => (
+                RETENTION,
+                // `kept` has the names of the timers that the batch changes, in hex and between commas.
+                "bytea journal, bytea id, bytea kept",
+                "DELETE FROM timer t USING {ROWS}, LATERAL (SELECT k.ctid FROM timer k \
+                 WHERE k.shard_id = e.shard_id AND k.journal = e.journal AND k.id = e.id ORDER BY k.name) found \
+                 WHERE t.ctid = found.ctid \
+                 AND position(',' || encode(t.name, 'hex') || ',' IN encode(e.kept, 'escape')) = 0",
+            ),
+            Self::Tasks => (
+                RETENTION,
+                "bytea journal, bytea id, bigint kind, bigint seq, bigint due_ms, bytea detail",
+                "INSERT INTO retention AS o (shard_id, journal, id, kind, seq, due_ms, off, detail, tries, reason) \
+                 SELECT e.shard_id, e.journal, e.id, e.kind, e.seq, e.due_ms, f.next_off, e.detail, 0, '' FROM {ROWS} \
+                 ON CONFLICT (journal, id, kind, seq) DO UPDATE SET due_ms = excluded.due_ms, off = excluded.off, \
+                 detail = excluded.detail, tries = 0, reason = '' WHERE excluded.detail <> '' OR o.detail = ''",
+            ),
+            Self::TasksGone => (
+                RETENTION,
+                "bytea journal, bytea id, bigint kind, bigint seq",
+                "DELETE FROM retention r USING {ROWS} WHERE r.journal = ANY(ARRAY[e.journal]) AND r.id = e.id \
+                 AND r.kind = e.kind AND r.seq = e.seq",
+            ),
+            Self::Bases => (
+                RETENTION,
+                "bytea journal, bytea id, bigint seq, bytea type, bytea data",
+                "INSERT INTO base AS o (shard_id, journal, id, seq, type, data) \
+                 SELECT e.shard_id, e.journal, e.id, e.seq, e.type, e.data FROM {ROWS} \
+                 ON CONFLICT (journal, id) DO UPDATE SET seq = excluded.seq, type = excluded.type, \
+                 data = excluded.data WHERE excluded.seq > o.seq",
+            ),
+            Self::Removals => (
+                REMOVALS,
+                "bytea journal, bytea id, bigint seq",
+                "SELECT e.*, j.place FROM {ROWS}, LATERAL (SELECT k.seq, k.ctid AS place FROM journal k \
+                 WHERE k.shard_id = e.shard_id AND k.journal = e.journal AND k.id = e.id \
+                 ORDER BY k.seq DESC LIMIT 1) j WHERE j.seq = e.seq",
+            ),
         };
         PartText { section, columns, text }
     }
@@ -307,6 +367,9 @@ fn statement(sections: usize) -> &'static str {
             );
             let text = text.replace("{ROWS}", &rows).replace("{TIMER}", TIMER);
             parts += &format!(", {part:?} AS ({text})");
+            if part == BatchPart::Removals {
+                parts += REMOVE;
+            }
         }
         let (unless_moved, or_moved) = match moved {
             Some(_) => (

@@ -104,7 +104,7 @@ async fn prune(
     pool.execute(delete, STORE_STATEMENT_MAX).await.map(drop)
 }
 
-/// Stores one snapshot, on a connection that no commit needs.
+/// Stores one snapshot, on a connection that no commit needs. A purge of its event waits for it, or has come first.
 pub async fn put_snapshot(
     inner: &Inner,
     address: &Address,
@@ -112,7 +112,9 @@ pub async fn put_snapshot(
 ) -> Result<(), sqlx::Error> {
     let insert = inner.about(
         address,
-        "INSERT INTO snapshot (shard_id, journal, id, seq, type, data) VALUES ($1, $2, $3, $4, $5, $6) \
+        "INSERT INTO snapshot (shard_id, journal, id, seq, type, data) SELECT $1, $2, $3, $4, $5, $6 FROM ( \
+           SELECT 1 FROM journal WHERE shard_id = $1 AND journal = $2 AND id = $3 AND seq BETWEEN $4 AND $4 \
+           ORDER BY seq LIMIT 1 FOR KEY SHARE) event \
          ON CONFLICT (shard_id, journal, id, seq) \
             DO UPDATE SET type = excluded.type, data = excluded.data",
     );

@@ -116,8 +116,19 @@ impl PendingRestore {
         Ok(Self { contents, had_checksum, target, staged, _lock: lock, created })
     }
 
+    /// A data directory with the backup's database, which may be changed until it is finished.
+    pub fn dir(&self) -> &Path {
+        self.staged.dir.path()
+    }
+
     /// Makes the backup the database of the directory.
     pub fn finish(&mut self) -> Result<(), BackupError> {
+        if fs::metadata(self.dir().join(LOG)).is_ok_and(|log| log.len() > 0) {
+            return Err(not_written(
+                &self.target,
+                &"the changes to the backup could not be completed",
+            ));
+        }
         self.staged.publish(&self.target)?;
         self.created.0.clear();
         Ok(())
@@ -283,7 +294,11 @@ async fn embed(
 /// The store checks what it reads.
 async fn read_all(store: &dyn Store) -> Result<BackupContents, StoreError> {
     let mut contents = BackupContents::default();
-    let mut filter = EntityFilter { limit: LIST_PAGE_MAX, ..EntityFilter::default() };
+    let mut filter = EntityFilter {
+        limit: LIST_PAGE_MAX,
+        deleted: crate::Deleted::With,
+        ..EntityFilter::default()
+    };
     loop {
         let page = store.entities(&filter).await?;
         for entity in &page.entities {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::changes::Changes;
+use crate::changes::{Changes, ForgottenEvents};
 use crate::sqlite::index::{EntityHead, TailRow, type_and_data};
 use crate::sqlite::inner::{Inner, Writer};
+use crate::sqlite::retention::{task_key, task_row};
 use crate::sqlite::rows::{RowStatement, SqlValue, TableRows};
 use crate::sqlite::segment::{id_key, seal};
 use crate::store::views::indexed;
@@ -129,8 +130,8 @@ impl BatchRows {
         self.heads.get(address).map_or(0, |head| head.no)
     }
 
-    /// Adds the rows of effects, timers, groups and views.
-    pub fn changes(&mut self, changes: &Changes) {
+    /// Adds the rows of effects, timers, tasks, groups and views. The feed ends at `next_offset`.
+    pub fn changes(&mut self, changes: &Changes, next_offset: i64) {
         for (write, effect) in &changes.effects {
             let no = self.number(&write.address);
             let key = id_key(&effect.id.0);
@@ -154,15 +155,45 @@ impl BatchRows {
             self.table(RowStatement::OutboxGone).push([SqlValue::Blob(id.0.to_vec())]);
         }
         self.timers(changes);
-        for (write, before) in &changes.forgotten {
-            let no = self.number(&write.address);
-            self.table(RowStatement::Forgotten).push([SqlValue::Int(no), SqlValue::from(before.0)]);
-        }
+        self.retention(changes, next_offset as u64);
         self.steps(changes);
         self.view_rows(changes);
     }
 
+    fn retention(&mut self, changes: &Changes, next_offset: u64) {
+        for &ForgottenEvents { address, before, state, .. } in &changes.forgotten {
+            // The newest event stays.
+            let Some(head) = self.heads.get(address).filter(|head| before.0 <= head.seq) else {
+                continue;
+            };
+            let no = head.no;
+            self.table(RowStatement::Forgotten).push([SqlValue::Int(no), before.0.into()]);
+            if let Some(Message { type_name, data }) = state {
+                let (seq, name) = (before.0 - 1, SqlValue::Text(type_name.clone()));
+                let row = [SqlValue::Int(no), seq.into(), name, SqlValue::Blob(seal(&[seq], data))];
+                self.table(RowStatement::Base).push(row);
+            }
+        }
+        for (EntityWrite { address, .. }, update) in &changes.tasks {
+            match update.due_ms {
+                Some(due_ms) => {
+                    self.table(RowStatement::Task).push(task_row(
+                        address,
+                        update,
+                        due_ms,
+                        next_offset,
+                    ));
+                }
+                None => self.table(RowStatement::TaskGone).push(task_key(address, update.key)),
+            }
+        }
+    }
+
     fn timers(&mut self, changes: &Changes) {
+        for write in &changes.timers_ended {
+            let no = self.number(&write.address);
+            self.table(RowStatement::TimersEnded).push([SqlValue::Int(no)]);
+        }
         for (write, change) in &changes.timers {
             let no = self.number(&write.address);
             let name = SqlValue::from(change.name.as_str());

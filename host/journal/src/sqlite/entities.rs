@@ -150,6 +150,9 @@ impl EntityStore for SqliteStore {
                     return Ok(EventPage { events: page.events, more: true });
                 }
                 Some(kept) => from = kept,
+                None if is_removed(&self.0, known.no).await? => {
+                    return Ok(EventPage { events: Vec::new(), more: false });
+                }
                 None if version == self.0.index().version() => {
                     return Err(damaged(format!("event {missing} of {address} is missing")));
                 }
@@ -210,13 +213,15 @@ impl EntityStore for SqliteStore {
         let mut page = EntityPage::default();
         let mut after = filter.after.clone();
         loop {
-            let wanted = filter.limit - page.entities.len() + 1;
+            // Once entities have been left out, there may be many of them.
+            let least = if after == filter.after { 0 } else { LIST_PAGE_MAX };
+            let wanted = (filter.limit - page.entities.len() + 1).max(least);
             let found = entity_rows(&self.0, filter, after.as_ref(), wanted).await?;
             let last = found.len() < wanted;
-            for entity in found {
+            for (entity, is_deleted) in found {
                 after = Some(entity.address.clone());
                 // The entity may have receipts, but it has no events.
-                if entity.seq == Seq::ZERO {
+                if entity.seq == Seq::ZERO || !filter.deleted.takes(is_deleted) {
                     continue;
                 }
                 if page.entities.len() == filter.limit {
@@ -280,6 +285,11 @@ async fn first_kept(inner: &Inner, no: i64, missing: u64) -> Result<Option<u64>,
     let unpacked = inner.index().tail_first(no).filter(|first| *first > missing);
     let kept = packed.into_iter().chain(unpacked).min();
     Ok(kept.filter(|kept| *kept <= before))
+}
+
+async fn is_removed(inner: &Inner, no: i64) -> Result<bool, StoreError> {
+    let query = sqlx::query("SELECT 1 FROM entity WHERE no = ?").bind(no);
+    Ok(inner.readers.optional(query).await?.is_none())
 }
 
 fn more_segments(no: i64, from: i64) -> SqliteQuery<'static> {
@@ -426,16 +436,18 @@ fn receipt_row(
     Ok(Receipt { key: key.into(), request_hash, reply, expires_at_ms })
 }
 
+/// Each entity with whether it is deleted.
 async fn entity_rows(
     inner: &Inner,
     filter: &EntityFilter,
     after: Option<&Address>,
     limit: usize,
-) -> Result<Vec<EntitySummary>, StoreError> {
+) -> Result<Vec<(EntitySummary, bool)>, StoreError> {
     let prefix = filter.id_prefix.as_bytes();
     let mut from = after.map_or(Vec::new(), |after| successor(after.id.as_str().as_bytes()));
     let select = "SELECT no, journal, id, coalesce((SELECT seq_last FROM segment \
-         WHERE entity = no ORDER BY seq_first DESC LIMIT 1), 0) FROM entity ";
+         WHERE entity = no ORDER BY seq_first DESC LIMIT 1), 0), (SELECT max(r.seq) FROM retention r \
+                  WHERE r.journal = entity.journal AND r.id = entity.id AND r.kind = 3) FROM entity ";
     loop {
         let version = inner.index().version();
         let query = match &filter.journal {
@@ -475,7 +487,9 @@ async fn entity_rows(
         let summary = |row: &SqliteRow| {
             let head = index.tail_head(get(row, 0)?).unwrap_or(0);
             let address = row.address(1)?;
-            Ok(EntitySummary { address, seq: Seq(head.max(get::<i64>(row, 3)? as u64)) })
+            let seq = head.max(get::<i64>(row, 3)? as u64);
+            let is_deleted = get::<Option<i64>>(row, 4)? == Some(seq as i64);
+            Ok((EntitySummary { address, seq: Seq(seq) }, is_deleted))
         };
         return rows.iter().map(summary).collect();
     }

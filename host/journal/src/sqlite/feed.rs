@@ -24,7 +24,7 @@ SELECT u.off, u.entity, u.seq, e.journal, e.id, j.at_ms, j.type, j.data FROM (
     UNION ALL
     SELECT off, entity, seq FROM journal WHERE off >= ?1
     ORDER BY off LIMIT ?2 + 0
-) u CROSS JOIN entity e ON e.no = u.entity LEFT JOIN journal j ON j.off = u.off";
+) u LEFT JOIN entity e ON e.no = u.entity LEFT JOIN journal j ON j.off = u.off";
 
 const WRITERS: &str = "\
 SELECT e.journal, e.id, min(u.off), count(*) FROM (
@@ -32,13 +32,14 @@ SELECT e.journal, e.id, min(u.off), count(*) FROM (
     UNION ALL
     SELECT off, entity FROM journal WHERE off >= ?1 AND off < ?2
     ORDER BY off DESC LIMIT ?3 + 0
-) u JOIN entity e ON e.no = u.entity GROUP BY u.entity ORDER BY max(u.off) DESC";
+) u LEFT JOIN entity e ON e.no = u.entity GROUP BY u.entity ORDER BY max(u.off) DESC";
 
 struct FeedRow {
     offset: u64,
     no: i64,
     seq: u64,
-    address: Address,
+    /// None if the entity was removed.
+    address: Option<Address>,
     /// None if the event is packed.
     event: Option<PackedEvent>,
 }
@@ -66,12 +67,12 @@ impl FeedStore for SqliteStore {
                 }
                 page.next_offset = found.offset + 1;
                 let event = found.event.or_else(|| packed.remove(&(found.no, found.seq)));
-                let Some(event) = event else { continue };
+                let Some((event, address)) = event.zip(found.address) else { continue };
                 let message = self.0.message(event.type_no, event.data)?;
                 bytes += message.size();
                 page.entries.push(FeedEntry {
                     offset: found.offset,
-                    address: found.address,
+                    address,
                     seq: Seq(found.seq),
                     at_ms: event.at_ms,
                     event: message,
@@ -174,7 +175,8 @@ fn entry(row: &SqliteRow) -> Result<FeedRow, StoreError> {
         None => None,
     };
     let offset = get::<i64>(row, 0)? as u64;
-    Ok(FeedRow { offset, no, seq: seq as u64, address: row.address(3)?, event })
+    let address = get::<Option<&str>>(row, 3)?.map(|_| row.address(3)).transpose()?;
+    Ok(FeedRow { offset, no, seq: seq as u64, address, event })
 }
 
 /// The packed events among these, by entity and number.

@@ -170,6 +170,16 @@ impl TailIndex {
         }
     }
 
+    /// Drops the rows of an entity before a number: they are purged.
+    pub fn drop_before(&mut self, no: i64, before: u64) {
+        if self.set_aside.contains(&no) {
+            // Its rows are not counted.
+            let rows = self.tail.get(&no).map_or(&[][..], Vec::as_slice);
+            self.rows += rows.partition_point(|row| row.seq < before);
+        }
+        self.packed(no, before - 1);
+    }
+
     /// Excludes an entity from packing.
     pub fn set_aside(&mut self, no: i64) {
         if !self.set_aside.insert(no) {

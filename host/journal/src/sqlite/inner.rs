@@ -71,6 +71,8 @@ pub struct Inner {
     /// None if nothing is written.
     pub files: Option<DatabaseFiles>,
     pub snapshot_files: SnapshotFiles,
+    /// Held while a large snapshot is written.
+    pub snapshot_writing: Mutex<()>,
     pub lock: SyncMutex<Option<DirectoryLock>>,
 }
 

@@ -51,6 +51,8 @@ pub async fn open(data_dir: &Path, options: SqliteOptions) -> Result<Inner, Open
         // On macOS only F_FULLFSYNC empties the cache of the disk. Other systems ignore this.
         .pragma("fullfsync", "on")
         .foreign_keys(false)
+        // Else an erased entity stays in the free pages, also in those that its events left when they were packed.
+        .pragma("secure_delete", "on")
         .pragma("wal_autocheckpoint", WAL_CHECKPOINT_PAGES.to_string())
         .statement_cache_capacity(JOURNAL_STATEMENTS_KEPT)
         .busy_timeout(JOURNAL_BUSY_WAIT_MAX)
@@ -78,10 +80,12 @@ pub(super) async fn read_in(
     let failed = |error| open_error(path, error);
     let types = read_types(&mut connection).await.map_err(failed)?;
     let (index, next_offset) = scan_tail(&mut connection, &options, path).await?;
-    let newest: i64 = sqlx::query_scalar("SELECT coalesce(max(no), 0) FROM entity")
-        .fetch_one(&mut connection)
-        .await
-        .map_err(failed)?;
+    let newest: i64 = sqlx::query_scalar(
+        "SELECT max(coalesce(max(no), 0), (SELECT removed_entity FROM file_state)) FROM entity",
+    )
+    .fetch_one(&mut connection)
+    .await
+    .map_err(failed)?;
     let readers = Arc::new(Readers::new(settings.clone(), JOURNAL_READERS));
     // Opens one connection now, so that an error shows at the start.
     give_back(readers.take().await.map_err(failed)?);
@@ -105,6 +109,7 @@ pub(super) async fn read_in(
         wake: Arc::default(),
         files,
         snapshot_files,
+        snapshot_writing: ().into(),
         lock: Some(lock).into(),
     })
 }

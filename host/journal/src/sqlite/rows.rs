@@ -7,6 +7,7 @@ use std::sync::Arc;
 use sqlx::sqlite::SqliteArguments;
 use sqlx::{Arguments, AssertSqlSafe, SqliteConnection};
 
+use crate::sqlite::segment::EventSegment;
 use crate::stored_row::number;
 use stead_common::limits::{
     JOURNAL_INSERT_ROWS_LARGE as LARGE, JOURNAL_INSERT_ROWS_SMALL as SMALL,
@@ -21,15 +22,26 @@ pub enum RowStatement {
     Segment,
     /// Deletes segments. A row has an entity and the number before which its events go.
     SegmentGone,
+    /// Deletes segments. A row has an entity and the number of the first event.
+    SegmentPurged,
     Snapshot,
     Receipt,
     Outbox,
     OutboxChanged,
     OutboxGone,
+    /// Deletes all timers of entities, which may get new ones by the next statement.
+    TimersEnded,
     Timer,
     TimerGone,
     TimerLater,
     Forgotten,
+    Base,
+    Task,
+    TaskIfNew,
+    TaskGone,
+    /// These two change a task only if it is due at the time in the row.
+    TaskLater,
+    TaskDone,
     Position,
     Laggard,
     LaggardGone,
@@ -40,25 +52,44 @@ pub enum RowStatement {
     ViewValue,
 }
 
+const INSERT_TASKS: &str = "INSERT INTO retention (journal, id, kind, seq, due_ms, off, detail, tries, reason) \
+                            SELECT *, 0, '' FROM (VALUES ";
+const DELETE_TASKS: &str = "DELETE FROM retention WHERE (journal, id, kind, seq) IN \
+                            (SELECT r.journal, r.id, r.kind, r.seq FROM (VALUES ";
+
+macro_rules! is_task {
+    () => {
+        "r.journal = v.column1 AND r.id = v.column2 AND r.kind = v.column3 AND r.seq = v.column4"
+    };
+}
+
 /// The text before the rows of a statement, the number of their columns, and the text after them.
 type StatementParts = (&'static str, usize, &'static str);
 
 impl RowStatement {
-    pub const ALL: [RowStatement; 21] = [
+    pub const ALL: [RowStatement; 29] = [
         RowStatement::MessageType,
         RowStatement::Entity,
         RowStatement::Journal,
         RowStatement::Segment,
         RowStatement::SegmentGone,
+        RowStatement::SegmentPurged,
         RowStatement::Snapshot,
         RowStatement::Receipt,
         RowStatement::Outbox,
         RowStatement::OutboxChanged,
         RowStatement::OutboxGone,
+        RowStatement::TimersEnded,
         RowStatement::Timer,
         RowStatement::TimerGone,
         RowStatement::TimerLater,
         RowStatement::Forgotten,
+        RowStatement::Base,
+        RowStatement::Task,
+        RowStatement::TaskIfNew,
+        RowStatement::TaskGone,
+        RowStatement::TaskLater,
+        RowStatement::TaskDone,
         RowStatement::Position,
         RowStatement::Laggard,
         RowStatement::LaggardGone,
@@ -132,6 +163,44 @@ impl RowStatement {
                 2,
                 " ON CONFLICT (entity) DO UPDATE SET before = max(before, excluded.before)",
             ),
+            RowStatement::SegmentPurged => (
+                "DELETE FROM segment WHERE (entity, seq_first) IN (SELECT s.entity, s.seq_first FROM (VALUES ",
+                2,
+                ") v CROSS JOIN segment s ON s.entity = v.column1 AND s.seq_first = v.column2)",
+            ),
+            RowStatement::TimersEnded => ("DELETE FROM timer WHERE entity IN (VALUES ", 1, ")"),
+            RowStatement::Base => (
+                "INSERT INTO base (entity, seq, type, data) VALUES ",
+                4,
+                " ON CONFLICT (entity) DO UPDATE SET seq = excluded.seq, type = excluded.type, \
+                 data = excluded.data WHERE excluded.seq > seq",
+            ),
+            RowStatement::Task => (
+                INSERT_TASKS,
+                7,
+                ") WHERE true ON CONFLICT DO UPDATE SET due_ms = excluded.due_ms, off = excluded.off, \
+                 detail = excluded.detail, tries = 0, reason = '' \
+                 WHERE length(excluded.detail) > 0 OR length(detail) = 0",
+            ),
+            RowStatement::TaskIfNew => (INSERT_TASKS, 7, ") WHERE true ON CONFLICT DO NOTHING"),
+            RowStatement::TaskGone => {
+                (DELETE_TASKS, 4, concat!(") v CROSS JOIN retention r ON ", is_task!(), ")"))
+            }
+            RowStatement::TaskLater => (
+                "UPDATE retention AS r SET due_ms = v.column6, tries = v.column7, reason = v.column8, \
+                 detail = v.column9 FROM (VALUES ",
+                9,
+                concat!(") v WHERE ", is_task!(), " AND r.due_ms + 0 = v.column5"),
+            ),
+            RowStatement::TaskDone => (
+                DELETE_TASKS,
+                5,
+                concat!(
+                    ") v CROSS JOIN retention r ON ",
+                    is_task!(),
+                    " AND r.due_ms + 0 = v.column5)"
+                ),
+            ),
             RowStatement::Position => {
                 ("INSERT OR REPLACE INTO position (grp, part, off) VALUES ", 3, "")
             }
@@ -192,6 +261,13 @@ impl From<u64> for SqlValue {
 impl From<&str> for SqlValue {
     fn from(text: &str) -> Self {
         SqlValue::Text(text.into())
+    }
+}
+
+impl EventSegment {
+    pub fn into_row(self) -> [SqlValue; 4] {
+        let Self { entity, seq_first, seq_last, data } = self;
+        [SqlValue::Int(entity), seq_first.into(), seq_last.into(), SqlValue::Blob(data)]
     }
 }
 

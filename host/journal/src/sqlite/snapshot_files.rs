@@ -59,6 +59,11 @@ impl SnapshotFiles {
         written
     }
 
+    /// 0 if the file is missing.
+    pub fn bytes(&self, name: &str) -> u64 {
+        fs::metadata(self.path(name)).map_or(0, |file| file.len())
+    }
+
     pub fn remove(&self, names: impl IntoIterator<Item = String>) {
         for name in names {
             if let Err(error) = fs::remove_file(self.path(&name))

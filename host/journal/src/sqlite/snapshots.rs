@@ -24,7 +24,14 @@ impl Inner {
         address: &Address,
         snapshot: &Snapshot,
     ) -> Result<(), StoreError> {
-        let no = resolve(self, address).await?.no;
+        let _writing = self.snapshot_writing.lock().await;
+        let head = resolve(self, address).await?;
+        let no = head.no;
+        let purged = sqlx::query("SELECT 1 FROM forgotten WHERE entity = ? AND before > ?");
+        let purged = self.readers.optional(purged.bind(no).bind(snapshot.seq.0 as i64)).await?;
+        if purged.is_some() || head.seq < snapshot.seq.0 {
+            return Ok(());
+        }
         let number = self.types().number(&snapshot.state.type_name);
         let (type_no, data) = type_and_data(number, &snapshot.state);
         let key = [no as u64, snapshot.seq.0, type_no as u64];
@@ -38,7 +45,8 @@ impl Inner {
             .map_err(|error| failed(&format!("snapshots/{name}: {error}")))?;
         let before = self.snapshot_names(Some(no)).await?;
         let insert = sqlx::query(
-            "INSERT OR REPLACE INTO snapshot (entity, seq, type, data) VALUES (?, ?, ?, ?)",
+            "INSERT OR REPLACE INTO snapshot (entity, seq, type, data) SELECT no, ?2, ?3, ?4 FROM entity \
+             WHERE no = ?1 AND NOT EXISTS (SELECT 1 FROM forgotten WHERE entity = ?1 AND before > ?2)",
         );
         let insert = insert.bind(no).bind(snapshot.seq.0 as i64).bind(in_file(type_no));
         let inserted = self.write_one(insert.bind(name.as_bytes())).await;

@@ -1,4 +1,4 @@
-//! Deletes the offsets of packed events that were forgotten from the table `feed`.
+//! Deletes the offsets of packed events that were forgotten or removed from the table `feed`.
 //!
 //! Each round of packing goes over some rows of the table. An index by entity would cost more with
 //! every event than these rows do.
@@ -12,19 +12,20 @@ use stead_common::limits::FEED_SWEPT_ROWS;
 /// events.
 const SLICE: &str = "\
 SELECT max(off), total(is_gone) FROM ( \
-    SELECT f.off, coalesce(f.seq < g.before, 0) AS is_gone \
+    SELECT f.off, coalesce(f.seq < g.before, 0) OR NOT EXISTS (SELECT 1 FROM entity WHERE no = f.entity) AS is_gone \
     FROM feed f LEFT JOIN forgotten g ON g.entity = f.entity WHERE f.off > ? ORDER BY f.off LIMIT ? + 0)";
 
 const DELETE: &str = "\
 DELETE FROM feed WHERE off > ? AND off <= ? \
-AND seq < (SELECT before FROM forgotten g WHERE g.entity = feed.entity)";
+AND off < (SELECT max(off) FROM feed) \
+AND (seq < (SELECT before FROM forgotten g WHERE g.entity = feed.entity) \
+  OR NOT EXISTS (SELECT 1 FROM entity WHERE no = feed.entity))";
 
 impl Inner {
     /// Goes over the next rows behind `swept`. False at the end of the feed: then the sweep begins
     /// again.
     ///
-    /// The newest offset of all stays, as new offsets follow it: an entity's newest event is never
-    /// forgotten.
+    /// The newest offset of all stays, as new offsets follow it.
     pub async fn sweep_feed_slice(&self, swept: &mut i64) -> Result<bool, StoreError> {
         let slice = sqlx::query(SLICE).bind(*swept).bind(FEED_SWEPT_ROWS);
         let slice = self.readers.one(slice).await?;

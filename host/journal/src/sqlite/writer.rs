@@ -43,12 +43,20 @@ impl Inner {
         let mut writer = self.writer.lock().await;
         self.refuse_if_poisoned()?;
         let Some(connection) = &mut writer.connection else { return Err(closed()) };
-        let heads = self.check(connection, batch, is_import).await?;
+        let mut heads = self.check(connection, batch, is_import).await?;
         let changes = Changes::of(batch, shard_writes)?;
         check_steps(connection, &changes.steps).await?;
+        for address in changes.forgotten.iter().map(|it| it.address) {
+            if !heads.contains_key(address) {
+                heads.insert(
+                    address.clone(),
+                    resolve_on(Some(&mut *connection), self, address).await?,
+                );
+            }
+        }
         let first_offset = writer.next_offset;
         let mut rows = self.batch_rows(&mut writer, batch, heads);
-        rows.changes(&changes);
+        rows.changes(&changes, writer.next_offset);
         let tables = rows.tables.into_iter().filter(|table| !table.is_empty()).collect();
         let Writer { connection, statements, .. } = &mut *writer;
         let Some(connection) = connection else { return Err(closed()) };
@@ -114,28 +122,33 @@ impl Inner {
         for (entity, before) in forgotten {
             gone.push([SqlValue::Int(*entity), SqlValue::from(*before)]);
         }
-        for segment in segments {
-            rows.push([
-                SqlValue::Int(segment.entity),
-                SqlValue::Int(segment.seq_first as i64),
-                SqlValue::Int(segment.seq_last as i64),
-                SqlValue::Blob(segment.data.clone()),
-            ]);
-        }
+        segments.iter().for_each(|segment| rows.push(segment.clone().into_row()));
+        self.write_rows(vec![rows, gone]).await
+    }
+
+    /// Changes rows in a transaction of their own, which must be safe to repeat.
+    pub async fn write_rows(&self, tables: Vec<TableRows>) -> Result<(), StoreError> {
         let mut writer = self.writer.lock().await;
         self.refuse_if_poisoned()?;
         let Writer { connection, statements, .. } = &mut *writer;
         let Some(connection) = connection else { return Err(closed()) };
-        match statements.change_all(connection, vec![rows, gone]).await {
+        match statements.change_all(connection, tables).await {
             Ok(()) => Ok(()),
-            // Segments can be written again, so it does not matter whether these were stored.
             Err(error) => Err(self.undo(connection, error, None).await),
         }
     }
 
     /// Runs one statement in a transaction of its own. Returns the number of changed rows.
     pub async fn write_one(&self, query: SqliteQuery<'_>) -> Result<u64, StoreError> {
-        let mut writer = self.writer.lock().await;
+        self.execute(&mut *self.writer.lock().await, query).await
+    }
+
+    /// The same for a caller that has the writer.
+    pub async fn execute(
+        &self,
+        writer: &mut Writer,
+        query: SqliteQuery<'_>,
+    ) -> Result<u64, StoreError> {
         self.refuse_if_poisoned()?;
         let Some(connection) = &mut writer.connection else { return Err(closed()) };
         match query.execute(&mut *connection).await {

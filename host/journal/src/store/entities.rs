@@ -43,6 +43,22 @@ pub struct EntityFilter {
     /// Only addresses greater than this one: the last of the page before.
     pub after: Option<Address>,
     pub limit: usize,
+    pub deleted: Deleted,
+}
+
+/// Whether a list has the entities that are deleted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Deleted {
+    #[default]
+    Without,
+    With,
+    Only,
+}
+
+impl Deleted {
+    pub fn takes(self, is_deleted: bool) -> bool {
+        self == Self::With || is_deleted == (self == Self::Only)
+    }
 }
 
 impl EntityFilter {
@@ -100,7 +116,7 @@ pub trait EntityStore {
     /// Entities with at least one event, ordered by journal name and id (bytewise).
     async fn entities(&self, filter: &EntityFilter) -> Result<EntityPage, StoreError>;
 
-    /// The number of entities under this journal name. Counting may stop at `limit`.
+    /// The number of entities under this journal name, without deleted ones. Counting may stop at `limit`.
     async fn count_entities(
         &self,
         journal: &JournalName,

@@ -5,7 +5,7 @@ use crate::store::feed::Checkpoint;
 use crate::store::outbox::EffectId;
 use crate::store::views::RowChange;
 
-use stead_common::{Address, Fence};
+use stead_common::{Address, Fence, Message, Seq};
 
 /// Stored as a whole or not at all, and idempotent. After an unknown outcome the owner reads the
 /// rows again.
@@ -48,6 +48,13 @@ pub enum ShardChange {
     Checkpoint(Checkpoint),
     /// View rows that do not come with a step of a group.
     ViewRows(Vec<RowChange>),
+    /// Events before this number may be dropped. It must not be above that of the entity's newest event.
+    Forget {
+        address: Address,
+        before: Seq,
+        /// The state before that event, if it is no tombstone.
+        state: Option<Message>,
+    },
 }
 
 impl ShardWrite {
@@ -58,7 +65,8 @@ impl ShardWrite {
             ShardChange::EffectLater { .. }
             | ShardChange::EffectDeadLetter { .. }
             | ShardChange::EffectRetry(_)
-            | ShardChange::TimerLater { .. } => 1,
+            | ShardChange::TimerLater { .. }
+            | ShardChange::Forget { .. } => 1,
             ShardChange::Checkpoint(checkpoint) => checkpoint.rows(),
             ShardChange::ViewRows(rows) => rows.iter().map(RowChange::rows).sum(),
         }
@@ -76,6 +84,9 @@ impl ShardWrite {
                     + address.id.as_str().len()
                     + name.len()
                     + error.len()
+            }
+            ShardChange::Forget { address, state, .. } => {
+                32 + address.id.as_str().len() + state.as_ref().map_or(0, Message::size)
             }
             ShardChange::Checkpoint(checkpoint) => checkpoint.bytes(),
             ShardChange::ViewRows(rows) => rows.iter().map(RowChange::size).sum(),

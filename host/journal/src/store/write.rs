@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::store::outbox::{EffectId, NewEffect};
+use crate::store::retention::TaskUpdate;
 use crate::store::timers::TimerUpdate;
 use stead_common::{Address, Fence, Message, Seq};
 
@@ -27,6 +28,10 @@ pub struct EntityWrite {
     pub result_of: Option<EffectId>,
     /// The last update of a name counts.
     pub timers: Vec<TimerUpdate>,
+    /// Cancels all timers from before this write.
+    pub ends_timers: bool,
+    /// The last update of a key counts.
+    pub tasks: Vec<TaskUpdate>,
     /// The store may drop events before this number, now or later, but never the newest one.
     pub forget_before: Option<Seq>,
 }
@@ -45,6 +50,8 @@ impl EntityWrite {
             effects: Vec::new(),
             result_of: None,
             timers: Vec::new(),
+            ends_timers: false,
+            tasks: Vec::new(),
             forget_before: None,
         }
     }
@@ -73,6 +80,8 @@ impl EntityWrite {
             + self.effects.len()
             + usize::from(self.result_of.is_some())
             + self.timers.len()
+            + usize::from(self.ends_timers)
+            + self.tasks.len()
             + usize::from(self.forget_before.is_some())
     }
 
@@ -95,4 +104,11 @@ pub struct Receipt {
     pub request_hash: [u8; 32],
     pub reply: Bytes,
     pub expires_at_ms: u64,
+}
+
+impl Receipt {
+    /// Whether its entity was erased.
+    pub fn is_blank(&self) -> bool {
+        self.request_hash == [0; 32] && self.reply.is_empty()
+    }
 }

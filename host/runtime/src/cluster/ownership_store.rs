@@ -83,15 +83,16 @@ const REGISTER: &str = "
     WITH old AS (SELECT incarnation, process, place FROM node WHERE node_id = $1 FOR UPDATE),
     me AS (
         INSERT INTO node (node_id, incarnation, hb, state, process, place, peer_addr, zone, capacity,
-                          version, revision, broken, started_at_ms, lease_ms)
-        SELECT $1, 1, 1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12
+                          version, revision, broken, started_at_ms, lease_ms, schema_version)
+        SELECT $1, 1, 1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13
         FROM (SELECT 1) one LEFT JOIN old ON true
         ON CONFLICT (node_id) DO UPDATE SET
             incarnation = node.incarnation + 1, hb = node.hb + 1, state = excluded.state,
             process = excluded.process, place = excluded.place, peer_addr = excluded.peer_addr,
             zone = excluded.zone, capacity = excluded.capacity, version = excluded.version,
             revision = excluded.revision, broken = excluded.broken,
-            started_at_ms = excluded.started_at_ms, lease_ms = excluded.lease_ms
+            started_at_ms = excluded.started_at_ms, lease_ms = excluded.lease_ms,
+            schema_version = excluded.schema_version
         RETURNING incarnation),
     mine AS (
         UPDATE shard SET owner_inc = me.incarnation, epoch = epoch + 1 FROM me, old
@@ -233,7 +234,8 @@ impl OwnershipStore {
             .bind(serving.0.0 as i64)
             .bind(self.broken(serving))
             .bind(about.started_at_ms as i64)
-            .bind(about.lease.as_millis() as i64);
+            .bind(about.lease.as_millis() as i64)
+            .bind(stead_journal::postgres::SCHEMA);
         let rows = self.many(query).await?;
         let first = rows.first().ok_or_else(|| unavailable("no answer to the registration"))?;
         let mut shards = Vec::new();

@@ -135,6 +135,14 @@ impl Rebuild {
                     );
                     record.confirm();
                 }
+                // Rows that are built of the remaining events would be wrong for all trimmed entities.
+                Some(false) if self.journal.has_trimmed(&view.journal).await? => {
+                    tracing::warn!(
+                        service = name,
+                        "new code gives a view other rows, but its journal is trimmed; the code continues the old rows"
+                    );
+                    record.confirm();
+                }
                 Some(false) => record.rebuild(name, &definition, module),
                 None => {}
             }

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use crate::history;
+use crate::kind::{ending, value};
 use crate::registry::{DeployError, Kind, Live, Method, Registry, Service, Start};
-use stead_common::{Digest, JournalName, limits};
+use stead_common::{Digest, JournalName, Message, limits};
 
 /// A consumer group, and where its events go.
 #[derive(Clone)]
@@ -34,11 +36,18 @@ pub struct ConsumerMethods {
     pub by_type: BTreeMap<Arc<str>, Arc<Method>>,
     /// For events that no other method takes.
     pub any: Option<Arc<Method>>,
+    /// Whether that method also gets the tombstones of the host. Code of earlier releases knows deletions only of value
+    /// entities, and may fail on a type that it does not know.
+    pub any_takes_tombstones: bool,
 }
 
 impl ConsumerMethods {
-    pub fn of(&self, event_type: &str) -> Option<&Arc<Method>> {
-        self.by_type.get(event_type).or(self.any.as_ref())
+    /// The method that takes an event, and the event as it gets it.
+    pub fn of(&self, event: &Message) -> Option<(&Arc<Method>, Message)> {
+        let any =
+            self.any.as_ref().filter(|_| self.any_takes_tombstones || !history::is_of_host(event));
+        let event = ending::for_consumers(event.clone())?;
+        Some((self.by_type.get(&event.type_name).or(any)?, event))
     }
 }
 
@@ -50,7 +59,7 @@ impl Subscription {
         let mut all = BTreeMap::new();
         for service in live.services.values() {
             let subscriptions = match service.kind {
-                Kind::Action => consumers(service),
+                Kind::Action => consumers(service, live),
                 Kind::View => views.get(service.name.as_str()).cloned().unwrap_or_default(),
                 Kind::EventSourced | Kind::Value | Kind::Workflow | Kind::Replicated => Vec::new(),
             };
@@ -84,7 +93,11 @@ impl Subscription {
     pub fn is_same(&self, other: &Self) -> bool {
         let code =
             |it: &Self| it.services().map(|service| service.module.digest).collect::<Vec<_>>();
-        self.journal == other.journal && code(self) == code(other)
+        let tombstones =
+            |it: &Self| matches!(&it.target, EventTarget::Action(it) if it.any_takes_tombstones);
+        self.journal == other.journal
+            && code(self) == code(other)
+            && tombstones(self) == tombstones(other)
     }
 
     /// The services whose code runs.
@@ -108,7 +121,7 @@ pub async fn view_of(
     found.cloned().ok_or_else(|| DeployError::invalid(format!("{module} has no view {service}")))
 }
 
-fn consumers(service: &Arc<Service>) -> Vec<Subscription> {
+fn consumers(service: &Arc<Service>, live: &Live) -> Vec<Subscription> {
     let mut groups: BTreeMap<Arc<str>, Subscription> = BTreeMap::new();
     for method in service.methods.values() {
         let Some(consume) = &method.consume else { continue };
@@ -121,6 +134,9 @@ fn consumers(service: &Arc<Service>) -> Vec<Subscription> {
             target: EventTarget::Action(ConsumerMethods::default()),
         });
         let EventTarget::Action(methods) = &mut subscription.target else { continue };
+        methods.any_takes_tombstones =
+            service.module.pool.get_message_by_name(value::DELETED).is_some()
+                || live.by_journal(&subscription.journal).is_some_and(|it| it.kind == Kind::Value);
         match &consume.event_type {
             Some(event_type) => {
                 methods.by_type.insert(event_type.as_str().into(), method.clone());

@@ -14,7 +14,7 @@ use crate::request::{Caller, Request};
 use crate::verification::rows;
 use stead_common::trace::{self, Span, SpanKind};
 use stead_common::{Address, Message, Seq, clock, limits};
-use stead_journal::{Journal, NewRow, RowChange, StoredEvent};
+use stead_journal::{Journal, NewRow, RowChange, StoreError, StoredEvent};
 use stead_wasm::{PoolError, StateChange};
 
 const HELD_BACK: &str =
@@ -71,8 +71,8 @@ async fn call(
     let mut result = ConsumeResult { next, left: events.len(), fault: None, row: None, address };
     for event in events {
         let seq = event.seq;
-        let method = methods.of(&event.event.type_name);
-        if let Some(method) = method.filter(|_| !history::is_of_host(&event.event)) {
+        if let Some((method, message)) = methods.of(&event.event) {
+            let event = StoredEvent { event: message, ..event };
             let mut span = consumer_span(group, &result.address, seq, seq);
             let mut request = request(service, method, group, &result.address, event);
             request.trace = span.trace();
@@ -279,8 +279,17 @@ impl Projection<'_> {
         let history = History::after(journal, &address.journal, changed);
         let mut history = history.map_err(|error| error.to_string())?;
         let mut row = RowUpdate::Delete;
-        while let Some(step) = history.next().await.map_err(|error| error.to_string())? {
-            let HistoryStep::Events(events) = step else { continue };
+        loop {
+            let step = match history.next().await {
+                // The entity was erased since, and its tombstone follows.
+                Err(StoreError::Purged { .. }) => return Ok(RowUpdate::Delete),
+                step => step.map_err(|error| error.to_string())?,
+            };
+            let Some(step) = step else { break };
+            let HistoryStep::Events(events) = step else {
+                row = RowUpdate::Delete;
+                continue;
+            };
             let events: Vec<Message> = events.into_iter().map(|stored| stored.event).collect();
             let update = self.update(address.id.as_str(), row.now(None), &events).await?;
             row = row.then(update);

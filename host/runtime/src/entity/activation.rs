@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::entity::actor::{Actor, TurnGuard};
 use crate::entity::crash::{CrashReport, Crashes};
+use crate::entity::endings;
 use crate::entity::instance::LiveInstance;
 use crate::entity::load::{Home, LoadError, LoadedInstance, Loader};
 use crate::entity::receipts::PendingReceipts;
@@ -61,7 +62,7 @@ impl Activator {
         if let Some(write) = guard.last_write() {
             write.ended().await;
         }
-        let _permit = self.loader.permit(&actor.address).await;
+        let permit = self.loader.permit(&actor.address).await;
         let is_alone = service.share == 1
             || guard.failures() > 0
             || actor.lives_alone()
@@ -81,6 +82,11 @@ impl Activator {
             }
         };
         drop(replay);
+        drop(permit);
+        if loaded.life.is_erased {
+            let erased = Box::pin(endings::erased(&self.loader.journal, &actor.address)).await;
+            erased.map_err(|status| passing(guard, status.into()))?;
+        }
         let fence = Fence { shard: actor.shard, epoch };
         if service.kind == Kind::Workflow && loaded.replayed > 0 {
             self.crashes.stuck.read_timers(&self.loader.journal, &actor.address, fence).await;
@@ -91,6 +97,7 @@ impl Activator {
         self.note(&actor, &service, &loaded, started);
         let mut live = Box::new(LiveInstance {
             seq: loaded.seq,
+            life: loaded.life,
             memory_bytes: 0,
             turns: 0,
             next_snapshot: clock::now(),
@@ -133,7 +140,7 @@ impl Activator {
         loaded: &LoadedInstance,
         started: Instant,
     ) {
-        actor.note_size(loaded.seq, loaded.instance.memory_bytes());
+        actor.note_size(loaded.seq, &loaded.life, loaded.instance.memory_bytes());
         *actor.used_at.lock() = clock::now();
         self.residents.enter(actor, service.passivate_after);
         let labels = TypeLabels { service: service.name.to_arc() };

@@ -9,12 +9,13 @@ use tokio::sync::oneshot;
 
 use crate::entity::admission::AdmissionPermit;
 use crate::entity::instance::LiveInstance;
+use crate::entity::life::Life;
 use crate::registry::Service;
 use crate::request::{CallError, Request};
 use stead_common::clock::Instant;
 use stead_common::trace::{Span, SpanKind, Trace};
 use stead_common::{Address, Fence, Seq, Shard, Status, clock, limits};
-use stead_journal::{Commit, DueTimer};
+use stead_journal::{Commit, DueTimer, EffectId, EntityWrite};
 use stead_wasm::Answer;
 
 /// An entity in memory. The residents forget it only while it is at rest, cold, and has no write on
@@ -26,6 +27,8 @@ pub(super) struct Actor {
     // Read by operators and the eviction without disturbing a turn.
     seq: AtomicU64,
     memory_bytes: AtomicUsize,
+    /// It is deleted, and only in memory because it was read.
+    is_deleted: AtomicBool,
     pub(super) used_at: Mutex<Instant>,
     /// It kept the entities waiting with which it shared an instance.
     lives_alone: AtomicBool,
@@ -104,11 +107,13 @@ pub(super) struct TurnResult {
     pub(super) leased_fence: Option<Fence>,
     /// Synchronous effects: each ends when it was tried once.
     pub(super) sync_effects: Vec<oneshot::Receiver<()>>,
+    /// The command has ordered an erasure. This result counts instead, and comes once that has begun.
+    pub(super) erasure: Option<oneshot::Receiver<TurnResult>>,
 }
 
 impl TurnResult {
     pub(super) fn of(answer: Result<Answer, CallError>, after_commit: Option<Commit>) -> Self {
-        Self { answer, after_commit, leased_fence: None, sync_effects: Vec::new() }
+        Self { answer, after_commit, leased_fence: None, sync_effects: Vec::new(), erasure: None }
     }
 }
 
@@ -147,6 +152,7 @@ impl Actor {
             inner: Mutex::new(Inner { phase: COLD, queue, last_write, retire }),
             seq: AtomicU64::new(0),
             memory_bytes: AtomicUsize::new(0),
+            is_deleted: AtomicBool::new(false),
             used_at: Mutex::new(clock::now()),
             lives_alone: AtomicBool::new(false),
             listed: Listed::default(),
@@ -224,9 +230,14 @@ impl Actor {
     }
 
     /// For operators.
-    pub(super) fn note_size(&self, seq: Seq, memory_bytes: usize) {
+    pub(super) fn note_size(&self, seq: Seq, life: &Life, memory_bytes: usize) {
+        self.is_deleted.store(life.is_new && seq > Seq::ZERO, Ordering::Relaxed);
         self.seq.store(seq.0, Ordering::Relaxed);
         self.memory_bytes.store(memory_bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_deleted(&self) -> bool {
+        self.is_deleted.load(Ordering::Relaxed)
     }
 
     pub(super) fn seq(&self) -> Seq {
@@ -352,6 +363,14 @@ impl Inner {
     }
 }
 
+/// The write with which a command erases its entity.
+pub(super) struct OrderedErasure {
+    pub(super) write: EntityWrite,
+    pub(super) answer: Answer,
+    pub(super) synchronous: Vec<EffectId>,
+    pub(super) result: oneshot::Sender<TurnResult>,
+}
+
 /// The right to run an entity's turns. Exactly one exists while the actor is busy.
 #[must_use]
 pub(super) struct TurnGuard {
@@ -359,12 +378,14 @@ pub(super) struct TurnGuard {
     pub(super) live: Option<Box<LiveInstance>>,
     /// The node had no room for the last turn: others are refused for a while.
     pub(super) no_room: Option<Status>,
+    /// The write of the last turn, which is checked and stored before the next turn.
+    pub(super) erasure: Option<Box<OrderedErasure>>,
     is_finished: bool,
 }
 
 impl TurnGuard {
     fn new(actor: &Arc<Actor>, live: Option<Box<LiveInstance>>) -> Self {
-        Self { actor: actor.clone(), live, no_room: None, is_finished: false }
+        Self { actor: actor.clone(), live, no_room: None, erasure: None, is_finished: false }
     }
 
     /// Lets the entities run with which this one shares an instance.
@@ -396,7 +417,7 @@ impl TurnGuard {
     /// Ends the right, unless tasks wait: then it comes back, for the mailbox to be worked through.
     pub(super) fn finish(mut self) -> Option<Self> {
         let mut inner = self.actor.inner.lock();
-        if inner.queue.is_empty() {
+        if inner.queue.is_empty() && self.erasure.is_none() {
             inner.rest(&mut self.live);
             self.is_finished = true;
         }

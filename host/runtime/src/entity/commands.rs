@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::entity::actor::{Offer, Task, TurnResult};
 use crate::entity::admission::{Admission, AdmissionPermit};
+use crate::entity::endings;
 use crate::entity::key_owner::KeyOwner;
 use crate::entity::keys::{forward_key, own_key};
 use crate::entity::remembered::RememberedAnswers;
@@ -123,7 +124,11 @@ impl Commands {
             Offered::Done(result) => result,
             Offered::Waits(result) => self.wait_for(result, request.deadline).await?,
         };
-        let TurnResult { answer, after_commit, leased_fence, sync_effects } = result;
+        let result = match result.erasure {
+            Some(begun) => Box::pin(self.erased(begun, address, request.deadline)).await?,
+            None => result,
+        };
+        let TurnResult { answer, after_commit, leased_fence, sync_effects, .. } = result;
         if let Some(commit) = after_commit {
             let mut span = self.commit_span(&commit, request);
             let stored = durable(&commit, request.deadline).await;
@@ -148,6 +153,27 @@ impl Commands {
         }
     }
 
+    /// The result of a command that erases its entity, once the erasure is complete or was refused.
+    async fn erased(
+        &self,
+        begun: oneshot::Receiver<TurnResult>,
+        address: &Address,
+        deadline: Instant,
+    ) -> Result<TurnResult, CallError> {
+        let result = self.wait_for(begun, deadline).await?;
+        if let Some(commit) = &result.after_commit {
+            durable(commit, deadline).await?;
+            self.runner.endings.erasure_begun(address);
+            let erased =
+                tokio::time::timeout_at(deadline, endings::erased(&self.runner.journal, address));
+            if !matches!(erased.await, Ok(Ok(()))) {
+                let reason = "the command took effect, but the erasure is not complete yet; it goes on by itself";
+                return Err(Status::deadline_exceeded(reason).into());
+            }
+        }
+        Ok(result)
+    }
+
     /// Empty if the write is durable already.
     fn commit_span(&self, commit: &Commit, request: &Request) -> Span {
         if !request.trace.is_recorded() || commit.outcome().is_some() {
@@ -168,6 +194,10 @@ impl Commands {
         let result = match self.offer(task, &due.address, &permit, fence)? {
             Offered::Done(result) => result,
             Offered::Waits(result) => self.wait_for(result, deadline).await?,
+        };
+        let result = match result.erasure {
+            Some(begun) => Box::pin(self.erased(begun, &due.address, deadline)).await?,
+            None => result,
         };
         if let Some(commit) = result.after_commit {
             durable(&commit, deadline).await?;

@@ -97,6 +97,13 @@ impl Crashes {
         self.reports.lock().get(address).map(|(report, _)| report.clone())
     }
 
+    /// Drops the entity's report if it is from before `until_ms`. Returns whether there was one.
+    pub(super) fn forget(&self, address: &Address, until_ms: u64) -> bool {
+        let mut reports = self.reports.lock();
+        reports.get(address).is_some_and(|(report, _)| report.at_ms <= until_ms)
+            && reports.shift_remove(address).is_some()
+    }
+
     /// The entities with a report.
     pub(super) fn addresses(&self) -> Vec<Address> {
         self.reports.lock().keys().cloned().collect()

@@ -84,8 +84,7 @@ impl Entities {
             metrics: metrics.clone(),
         };
         let revisions = registry.watch();
-        let runner =
-            Arc::new(Runner::new(registry.clone(), journal, activator, config.shadow.clone()));
+        let runner = Arc::new(Runner::new(registry.clone(), journal, activator, &config));
         let admission = Admission::new(owned_shards, metrics);
         let commands = Arc::new(Commands::new(runner.clone(), residents.clone(), admission));
         let (outbox, outbox_tasks) = outbox::start(&commands, &config);
@@ -186,13 +185,16 @@ impl Entities {
 
     /// Hot entities in the order of their addresses.
     pub fn hot(&self, filter: &EntityFilter) -> Vec<HotEntity> {
-        let found = self.inner.residents.first_hot(filter.limit, |address| filter.matches(address));
+        let found = self
+            .inner
+            .residents
+            .first_hot(filter.limit, |actor| filter.matches(&actor.address) && !actor.is_deleted());
         found.iter().map(|actor| describe(actor)).collect()
     }
 
     pub fn hot_one(&self, address: &Address) -> Option<HotEntity> {
         let actor = self.inner.residents.find(address)?;
-        actor.is_hot().then(|| describe(&actor))
+        (actor.is_hot() && !actor.is_deleted()).then(|| describe(&actor))
     }
 
     pub fn hot_count(&self) -> usize {
@@ -225,6 +227,7 @@ impl Entities {
 
     /// Fires the timers that are due after a standing clock was moved.
     pub(crate) async fn look_for_timers(&self, shards: &[Shard]) -> Result<(), StoreError> {
+        self.endings().look.notify_one();
         self.inner.timers.look(shards).await
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::entity::life::Life;
 use crate::entity::memory::MemoryShare;
 use crate::entity::receipts::PendingReceipts;
 use crate::entity::sharing::GroupMember;
@@ -24,6 +25,7 @@ pub(super) struct LiveInstance {
     /// If one runs, it hears of the entity's commands.
     pub(super) canary: Option<Arc<Canary>>,
     pub(super) seq: Seq,
+    pub(super) life: Life,
     pub(super) unknown: UnknownFields,
     /// The shard, and the epoch under which it was held when the entity was loaded.
     pub(super) fence: Fence,

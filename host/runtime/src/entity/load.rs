@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use crate::entity::crash::Crashes;
+use crate::entity::life::Life;
 use crate::entity::sharing::{GroupMember, InstanceGroups};
 use crate::history::{self, History, HistoryStep};
+use crate::kind::ending::{self, Reason, VisibleEvents};
 use crate::kind::{value, workflow};
 use crate::output::OutputEntry;
 use crate::registry::{Kind, Service};
@@ -36,6 +38,7 @@ pub(super) struct LoadedInstance {
     pub(super) member: Option<GroupMember>,
     pub(super) seq: Seq,
     pub(super) replayed: u64,
+    pub(super) life: Life,
     pub(super) unknown: value::UnknownFields,
 }
 
@@ -132,6 +135,13 @@ impl Loader {
             }
             replayed => replayed?,
         }
+        if until > Seq::ZERO && service.has_durable_streams() {
+            let tasks = self.journal.tasks_of(address).await?;
+            let visible = VisibleEvents::of(&self.journal, address, &tasks).await?;
+            loaded.life.began = loaded.life.began.max(visible.tombstone);
+            loaded.life.first_shown =
+                if visible.first > Seq(1) { visible.first } else { Seq::ZERO };
+        }
         Ok(loaded)
     }
 
@@ -142,8 +152,11 @@ impl Loader {
         at: Option<Seq>,
         home: Home<'_>,
     ) -> Result<LoadedInstance, LoadError> {
-        let (seq, state) = self.value(address, at).await?;
+        let (seq, event) = self.value_event(address, at).await?;
+        let state = event.as_ref().and_then(value::state).cloned();
         let mut loaded = LoadedInstance::empty(service, address, home).await?;
+        loaded.life.is_new = state.is_none();
+        loaded.life.is_erased = event.as_ref().and_then(ending::reason) == Some(Reason::Erased);
         if let Some(state) = state {
             loaded.restore(service, &state).await?;
             loaded.unknown = value::UnknownFields::of(&state, &service.module.pool);
@@ -160,6 +173,15 @@ impl Loader {
         address: &Address,
         at: Option<Seq>,
     ) -> Result<(Seq, Option<Message>), LoadError> {
+        let (seq, event) = self.value_event(address, at).await?;
+        Ok((seq, event.filter(|event| value::state(event).is_some())))
+    }
+
+    async fn value_event(
+        &self,
+        address: &Address,
+        at: Option<Seq>,
+    ) -> Result<(Seq, Option<Message>), LoadError> {
         for _ in 0..limits::VALUE_READS_MAX {
             let newest = self.journal.load(address, at).await?.seq;
             let seq = at.unwrap_or(newest).min(newest);
@@ -169,18 +191,46 @@ impl Loader {
             let page = self.journal.events(address, seq, 1, limits::REPLAY_BATCH_BYTES).await?;
             match page.events.into_iter().next() {
                 Some(stored) if stored.seq == seq => {
-                    return Ok((seq, value::state(&stored.event).cloned()));
+                    return Ok((seq, Some(stored.event)));
                 }
                 Some(stored) if seq < newest => {
                     return Err(LoadError::Forgotten { at: seq, oldest: stored.seq });
                 }
                 // It was the newest until another node replaced it, just now.
                 Some(_) => {}
+                // It was removed, just now.
+                None if self.journal.load(address, None).await?.seq < seq => {}
                 None => return Err(history::missing(seq).into()),
             }
         }
         let reason = "the entity's state is replaced faster than it can be read".into();
         Err(StoreError::Read { reason }.into())
+    }
+
+    /// The state after event `until` in an instance of its own, from this state or else from the events alone.
+    pub(super) async fn fold(
+        &self,
+        service: &Service,
+        address: &Address,
+        start: Option<Snapshot>,
+        until: Seq,
+    ) -> Result<LoadedInstance, LoadError> {
+        let mut loaded = LoadedInstance::empty(service, address, Home::Alone).await?;
+        if let Some(Snapshot { seq, state }) = start {
+            loaded.restore(service, &state).await?;
+            loaded.seq = seq;
+        }
+        self.fold_on(service, address, &mut loaded, until).await.map(|()| loaded)
+    }
+
+    pub(super) async fn fold_on(
+        &self,
+        service: &Service,
+        address: &Address,
+        loaded: &mut LoadedInstance,
+        until: Seq,
+    ) -> Result<(), LoadError> {
+        self.replay(service, address, loaded, until, Home::Alone).await
     }
 
     async fn replay(
@@ -193,26 +243,42 @@ impl Loader {
     ) -> Result<(), LoadError> {
         let mut history = History::new(&self.journal, address, loaded.seq, until);
         while let Some(step) = history.next().await? {
-            if let HistoryStep::Events(events) = step {
-                let events: Vec<Message> = events.into_iter().map(|stored| stored.event).collect();
-                match loaded.apply(service, &events).await {
-                    Ok(()) => {
-                        loaded.replayed += events.len() as u64;
-                        continue;
+            let trimmed = match step {
+                HistoryStep::StartAgain(trimmed) => trimmed,
+                HistoryStep::Events(events) => {
+                    let events: Vec<Message> =
+                        events.into_iter().map(|stored| stored.event).collect();
+                    match loaded.apply(service, &events).await {
+                        Ok(()) => {
+                            loaded.replayed += events.len() as u64;
+                            continue;
+                        }
+                        Err(failure @ (Failure::NoRoom { .. } | Failure::Lost)) => {
+                            return Err(failure.into());
+                        }
+                        // An operator may have brought the entity back to before these events.
+                        Err(failure) if !history.start_again().await? => return Err(failure.into()),
+                        Err(_) => None,
                     }
-                    Err(failure @ (Failure::NoRoom { .. } | Failure::Lost)) => {
-                        return Err(failure.into());
-                    }
-                    // An operator may have brought the entity back to before these events.
-                    Err(failure) if !history.start_again().await? => return Err(failure.into()),
-                    Err(_) => {}
                 }
-            }
+            };
             let replayed = loaded.replayed;
             *loaded = LoadedInstance::empty(service, address, home).await?;
             loaded.replayed = replayed;
+            if let Some(trimmed) = trimmed {
+                match loaded.restore(service, &trimmed.state).await {
+                    Err(failure) if failure.may_pass() || !history.start_again().await? => {
+                        return Err(failure.into());
+                    }
+                    Err(_) => *loaded = LoadedInstance::empty(service, address, home).await?,
+                    Ok(()) => {}
+                }
+            }
         }
-        if service.kind == Kind::Workflow && until > Seq::ZERO {
+        let (began, deleted) = history.tombstone().unwrap_or_default();
+        let is_erased = began == until && deleted.reason() == Reason::Erased;
+        loaded.life = Life { began, is_new: began == until, is_erased, ..Life::default() };
+        if service.kind == Kind::Workflow && !loaded.life.is_new {
             // Code that asks for more than is stored would reject, and so lose, results and timers.
             loaded.instance.claim().await;
             let permit = service.worker_permit().await;
@@ -247,7 +313,8 @@ impl LoadedInstance {
                 (instance, Some(member))
             }
         };
-        Ok(Self { instance, member, seq: Seq::ZERO, replayed: 0, unknown: Default::default() })
+        let (life, unknown) = Default::default();
+        Ok(Self { instance, member, seq: Seq::ZERO, replayed: 0, life, unknown })
     }
 
     async fn restore(&mut self, service: &Service, state: &Message) -> Result<(), Failure> {
@@ -273,6 +340,9 @@ impl From<LoadError> for Status {
                 "the state cannot be rebuilt from the events: {failure}"
             )),
             LoadError::Store(StoreError::Corrupt { .. }) => Status::data_loss(error.to_string()),
+            LoadError::Store(StoreError::Purged { .. }) => {
+                Status::new(Code::OutOfRange, error.to_string())
+            }
             LoadError::Store(_) => Status::unavailable(error.to_string()),
             LoadError::Forgotten { .. } => Status::new(Code::OutOfRange, error.to_string()),
         }

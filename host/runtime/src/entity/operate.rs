@@ -2,17 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::entity::actor::TurnGuard;
 use crate::entity::entities::Entities;
+use crate::entity::hold::{unconfirmed, unreadable};
 use crate::entity::outbox;
 use crate::kind::workflow;
 use crate::registry::Method;
 use crate::request::{CallError, Request};
 use stead_common::log::OPERATOR;
-use stead_common::{Address, Code, Fence, Message, Seq, Status, clock, limits};
-use stead_journal::{
-    AppendError, EffectId, EntityWrite, OutboxRow, ShardChange, ShardWrite, StoreError, TimerRow,
-};
+use stead_common::{Address, Code, Fence, Status, clock};
+use stead_journal::{EffectId, EntityWrite, OutboxRow, ShardChange, ShardWrite, TimerRow};
 
 /// How an operator ends a workflow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,66 +63,9 @@ impl Entities {
 
     async fn store_termination(&self, address: &Address, reason: &str) -> Result<(), CallError> {
         let event = workflow::terminated(reason, clock::unix_ms());
-        self.store_for(address, vec![event], None, |_| Ok(())).await.map(drop)
-    }
-
-    /// Stores events of the host in an entity's place, with the state after them. `check` gets the number of the newest
-    /// event. Returns that of the last new one. The next command loads the entity again.
-    pub(super) async fn store_for(
-        &self,
-        address: &Address,
-        events: Vec<Message>,
-        snapshot: Option<Message>,
-        check: impl FnOnce(Seq) -> Result<(), Status>,
-    ) -> Result<Seq, CallError> {
-        let fill =
-            |new: EntityWrite| check(new.after).map(|()| EntityWrite { events, snapshot, ..new });
-        self.write_for(address, fill).await
-    }
-
-    /// The same for any write. `fill` gets an empty one.
-    pub(super) async fn write_for(
-        &self,
-        address: &Address,
-        fill: impl FnOnce(EntityWrite) -> Result<EntityWrite, Status>,
-    ) -> Result<Seq, CallError> {
-        let guard = self.seize(address).await?;
-        let (shard, last_write) = (guard.actor.shard, guard.last_write());
-        let prepare = async {
-            let epoch = self.journal().owned_shards().epoch(shard).ok_or(CallError::NotHere)?;
-            if let Some(write) = last_write {
-                write.ended().await;
-            }
-            let seq = self.journal().load(address, None).await.map_err(unreadable)?.seq;
-            let fence = Fence { shard, epoch };
-            Ok(fill(EntityWrite::new(address.clone(), fence, seq, clock::unix_ms()))?)
-        };
-        let stored = match prepare.await {
-            Ok(write) => {
-                let head = write.head();
-                let commit = self.journal().append(write);
-                guard.note_write(&commit);
-                commit.wait().await.map(|()| head).map_err(unconfirmed)
-            }
-            Err(error) => Err(error),
-        };
-        self.inner.commands.runner.finish(guard);
-        stored
-    }
-
-    /// Waits until no turn runs, and takes the entity out of memory.
-    async fn seize(&self, address: &Address) -> Result<TurnGuard, Status> {
-        let until = clock::now() + limits::OPERATOR_TURN_WAIT_MAX;
-        loop {
-            self.passivate(address).await;
-            if let Some(guard) = self.inner.residents.actor(address).seize() {
-                return Ok(guard);
-            }
-            if clock::now() >= until {
-                return Err(Status::unavailable(format!("{address} is busy; try again")));
-            }
-            tokio::time::sleep(limits::OPERATOR_TURN_LOOKS_EVERY).await;
-        }
+        let held = self.hold(address).await?;
+        let write = EntityWrite { events: vec![event], ..held.next_write().await? };
+        held.store(write).await.map(drop)
     }
 
     /// Dead letters of all shards, by id, after `after`.
@@ -208,18 +149,4 @@ impl Entities {
     pub(super) fn journal(&self) -> &stead_journal::Journal {
         &self.inner.commands.runner.journal
     }
-}
-
-fn unconfirmed(error: AppendError) -> CallError {
-    match error {
-        AppendError::Fenced => CallError::NotHere,
-        error => {
-            let reason = format!("the store did not confirm the change: {error}; try again");
-            Status::unavailable(reason).into()
-        }
-    }
-}
-
-pub(super) fn unreadable(error: StoreError) -> Status {
-    Status::unavailable(format!("the store cannot be read: {error}"))
 }

@@ -2,15 +2,17 @@
 
 pub(super) mod undone;
 
+use std::sync::Arc;
+
 use crate::entity::entities::Entities;
-use crate::entity::operate::unreadable;
+use crate::entity::hold::{HeldEntity, unreadable};
 use crate::history;
-use crate::kind::value;
-use crate::registry::Kind;
+use crate::kind::{ending, value};
+use crate::registry::{Kind, Service};
 use crate::request::CallError;
 use stead_common::log::OPERATOR;
-use stead_common::{Address, EntityId, Message, Seq, Status, limits};
-use stead_journal::EntityWrite;
+use stead_common::{Address, Code, EntityId, Message, Seq, Status, clock, limits};
+use stead_journal::{EntityWrite, Fork, StoreError, TaskKind};
 use stead_proto::history::v1::EventRange;
 use undone::Undone;
 
@@ -25,29 +27,53 @@ struct Past {
 }
 
 impl Entities {
-    /// Brings an entity back to its state after event `at`. Nothing is rewritten: an event says so, whose number is
-    /// returned. Pending effects and timers stay. Errors as of [`fork`](Self::fork).
-    pub async fn restore(&self, address: &Address, at: Seq) -> Result<Seq, CallError> {
-        let past = self.past(address, Some(at)).await?;
+    /// Brings an entity back to its state after event `at`, or a deleted one to its state before that. Nothing is rewritten:
+    /// an event says so, whose number is returned. Pending effects and timers stay. Errors as of [`fork`](Self::fork).
+    pub async fn restore(&self, address: &Address, at: Option<Seq>) -> Result<Seq, CallError> {
+        let _claim = self.endings().claim(address).await;
+        let (at, tombstone) = match at {
+            Some(at) => (at, None),
+            None => self.tombstone(address).await.map(|seq| (Seq(seq.0 - 1), Some(seq)))?,
+        };
+        let past = self.past(address, Some(at), tombstone.is_some()).await;
+        let past = past.map_err(|status| match tombstone {
+            Some(_) if status.code == Code::OutOfRange => purged(address),
+            _ => status,
+        })?;
         let counting = (past.kind != Kind::Value).then_some(&past.events[..]);
         let undone =
             Undone::by_restore(self.journal(), address, at, counting).await.map_err(unreadable)?;
+        let tasks = self.journal().tasks_of(address).await.map_err(unreadable)?;
+        if tasks.iter().any(|task| task.key.kind == TaskKind::Erase) {
+            return Err(purged(address).into());
+        }
+        let oldest = match past.kind {
+            Kind::Value => at.0,
+            _ => past.events.first().map_or(u64::MAX, |it| {
+                if it.entity_id == address.id.as_str() { it.first } else { 0 }
+            }),
+        };
+        let purges =
+            tasks.iter().filter(|it| it.key.kind == TaskKind::Purge && it.key.seq.0 > oldest);
+        let tasks = purges.map(|task| ending::task(task.key, None)).collect();
         let (events, snapshot) = match past.kind {
             Kind::Value => (vec![value::event(past.state)], None),
             _ => (vec![history::restored(past.seq, past.events)], past.state),
         };
-        let fill = |new: EntityWrite| match new.after == at {
-            true => Err(Status::failed_precondition(format!(
-                "{at} is the newest event of {address}; name an earlier one to go back to"
-            ))),
-            false => Ok(EntityWrite {
-                events,
-                snapshot,
-                receipt: Some(undone.into_receipt(&new)),
-                ..new
-            }),
-        };
-        let seq = self.write_for(address, fill).await?;
+        let held = self.hold(address).await?;
+        let new = held.next_write().await?;
+        if new.after == at {
+            let text =
+                format!("{at} is the newest event of {address}; name an earlier one to go back to");
+            return Err(Status::failed_precondition(text).into());
+        }
+        if tombstone.is_some_and(|seq| seq != new.after) {
+            return Err(not_deleted(address).into());
+        }
+        let receipt = Some(undone.into_receipt(&new));
+        let mut write = EntityWrite { events, snapshot, receipt, tasks, ..new };
+        self.complete(&mut write);
+        let seq = held.store(write).await?;
         tracing::warn!(
             target: OPERATOR, %address, %at, event = %seq,
             "an operator brought an entity back to an earlier state"
@@ -67,25 +93,94 @@ impl Entities {
         at: Option<Seq>,
         id: &EntityId,
     ) -> Result<Seq, CallError> {
-        let Past { kind, seq, events, state } = self.past(source, at).await?;
-        let forked = history::forked(&source.id, seq, events);
+        let Past { kind, seq, events: ranges, state } = self.past(source, at, false).await?;
+        let forked = history::forked(&source.id, seq, ranges.clone());
         let (events, snapshot) = match kind {
             Kind::Value => ([forked].into_iter().chain(state).collect(), None),
             _ => (vec![forked], state),
         };
         let address = Address { journal: source.journal.clone(), id: id.clone() };
-        let check = |newest: Seq| match newest == Seq::ZERO {
-            true => Ok(()),
-            false => Err(Status::already_exists(format!(
-                "{address} has a journal already; choose an id that has none"
-            ))),
-        };
-        self.store_for(&address, events, snapshot, check).await?;
+        let held = self.hold(&address).await?;
+        let mut write = EntityWrite { events, snapshot, ..held.next_write().await? };
+        if write.after > Seq::ZERO {
+            let text = format!("{address} has a journal already; choose an id that has none");
+            return Err(Status::already_exists(text).into());
+        }
+        let forget = || self.journal().forget_forks(std::slice::from_ref(&address));
+        forget().await.map_err(unreadable)?;
+        if let Err(status) = self.announce(&held, source, seq, &ranges).await {
+            // Otherwise the source's events are kept a little longer.
+            let _ = forget().await;
+            return Err(status.into());
+        }
+        self.complete(&mut write);
+        held.store(write).await?;
         tracing::warn!(target: OPERATOR, %source, at = %seq, %address, "an operator forked an entity");
         Ok(seq)
     }
 
-    async fn past(&self, address: &Address, at: Option<Seq>) -> Result<Past, Status> {
+    /// Records a fork with each entity whose data it gets, and then checks that the data stays. A purge has its task before it
+    /// looks for forks, so one of the two sees the other.
+    async fn announce(
+        &self,
+        fork: &HeldEntity,
+        source: &Address,
+        at: Seq,
+        ranges: &[EventRange],
+    ) -> Result<(), Status> {
+        let journal = self.journal();
+        let listed = ranges.iter().map(|it| (it.entity_id.as_str(), Seq(it.first), it.is_trimmed));
+        for (id, first, is_trimmed) in listed.chain([(source.id.as_str(), at, true)]) {
+            let source = Address::new(source.journal.clone(), id);
+            let record = Fork {
+                source: source.clone(),
+                id: fork.address.id.clone(),
+                at_ms: clock::unix_ms(),
+            };
+            journal.add_fork(&record).await.map_err(unreadable)?;
+            let tasks = journal.tasks_of(&source).await.map_err(unreadable)?;
+            let why = match tasks
+                .iter()
+                .find(|task| task.key.seq >= first.max(Seq(1)))
+                .map(|it| it.key.kind)
+            {
+                Some(TaskKind::Trim) => "are being trimmed; try again",
+                Some(_) => "belong to a deleted entity; restore it first",
+                None if journal.beginning(&source).await.map_err(unreadable)?.first
+                    > first.plus(usize::from(is_trimmed)) =>
+                {
+                    "are no longer kept"
+                }
+                None => continue,
+            };
+            return Err(Status::failed_precondition(format!(
+                "the events of {source} that the fork needs {why}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// The number of the entity's newest event, which must be a tombstone.
+    async fn tombstone(&self, address: &Address) -> Result<Seq, Status> {
+        let newest = self.journal().newest_events(std::slice::from_ref(address)).await;
+        match newest.map_err(unreadable)?.pop().flatten() {
+            None => Err(Status::not_found(format!(
+                "there is no entity {address}; if it was deleted, its data is purged"
+            ))),
+            Some(newest) => match ending::reason(&newest.event) {
+                Some(ending::Reason::Erased) => Err(purged(address)),
+                Some(_) => Ok(newest.seq),
+                None => Err(not_deleted(address)),
+            },
+        }
+    }
+
+    async fn past(
+        &self,
+        address: &Address,
+        at: Option<Seq>,
+        is_deleted: bool,
+    ) -> Result<Past, Status> {
         let live = self.inner.commands.runner.registry.live();
         let service = live.of_entity(address);
         let Some(service) = service.filter(|service| service.kind.has_entities()) else {
@@ -98,7 +193,7 @@ impl Entities {
                  not know which of them it has"
             )));
         }
-        if service.kind == Kind::Workflow {
+        if service.kind == Kind::Workflow && !is_deleted {
             return Err(Status::failed_precondition(format!(
                 "{address} is a workflow, whose steps have called other functions; a copy, or one that went back, would \
                  call them again. Start a new workflow instead"
@@ -110,6 +205,11 @@ impl Entities {
         let found = self.state(service, &address.id, at).await?;
         let (kind, seq) = (service.kind, found.seq);
         if kind == Kind::Value {
+            // The store may not have dropped it yet.
+            let first = self.journal().beginning(address).await.map_err(unreadable)?.first;
+            if seq > Seq::ZERO && seq < first {
+                return Err(unreadable(StoreError::Purged { first }));
+            }
             return Ok(Past { kind, seq, events: Vec::new(), state: found.state });
         }
         let events = history::ranges(self.journal(), address, seq).await.map_err(unreadable)?;
@@ -120,7 +220,30 @@ impl Entities {
                 limits::HISTORY_RANGES_MAX
             )));
         }
-        let state = found.state.filter(|state| state.size() <= limits::SNAPSHOT_BYTES_MAX);
+        let reads =
+            |it: &&Arc<Service>| it.view.as_ref().is_some_and(|it| it.journal == address.journal);
+        if let Some(view) =
+            live.services.values().find(reads).filter(|_| events.iter().any(|it| it.is_trimmed))
+        {
+            return Err(Status::failed_precondition(format!(
+                "{address} is trimmed, so the view {} could not compute the row of that state",
+                view.name
+            )));
+        }
+        let state = found
+            .state
+            .filter(|state| kind != Kind::Workflow && state.size() <= limits::SNAPSHOT_BYTES_MAX);
         Ok(Past { kind, seq, events, state })
     }
+}
+
+fn purged(address: &Address) -> Status {
+    Status::new(
+        Code::OutOfRange,
+        format!("the data of {address} is purged or erased, so nothing brings it back"),
+    )
+}
+
+fn not_deleted(address: &Address) -> Status {
+    Status::failed_precondition(format!("{address} is not deleted; name the event to go back to"))
 }

@@ -93,6 +93,9 @@ pub(super) fn issue(request: &Request, key: &str, answer: &Answer, now_ms: u64) 
 
 /// The answer that a receipt has for a command with its key. None if it is another caller's.
 fn answer(request: &Request, receipt: &Receipt) -> Option<Result<Answer, CallError>> {
+    if receipt.is_blank() {
+        return Some(Err(erased()));
+    }
     let Some(owner) = KeyOwner::of(request) else {
         return Some(answer_of_same_caller(request, receipt, receipt.reply.clone()));
     };
@@ -131,6 +134,14 @@ fn undone() -> CallError {
     Status::failed_precondition(
         "the command with this idempotency key has run, but an operator has restored the entity to a state from before \
          it; look at the entity, and use a fresh key to run the command again",
+    )
+    .into()
+}
+
+/// Running it again would bring the data back.
+fn erased() -> CallError {
+    Status::failed_precondition(
+        "a command with this idempotency key has run, but the entity was erased since; use a fresh key to begin again",
     )
     .into()
 }

@@ -94,6 +94,17 @@ impl RememberedAnswers {
         (is_same && self.holds(&answer.seen, revision)).then_some(answer)
     }
 
+    /// Drops the answers of an entity, which no longer hold anyway.
+    pub(super) fn forget(&self, address: &Address) {
+        let stays =
+            |_: &u64, answer: &mut Arc<RememberedAnswer>| answer.seen.changes.address() != address;
+        for part in &self.parts {
+            let mut part = part.lock();
+            part.young.retain(stays);
+            part.old.retain(stays);
+        }
+    }
+
     fn hash(&self, method: &str, payload: &[u8]) -> u64 {
         self.hasher.hash_one((method, payload))
     }

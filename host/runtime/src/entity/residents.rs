@@ -91,14 +91,14 @@ impl Residents {
     pub(super) fn first_hot(
         &self,
         limit: usize,
-        is_wanted: impl Fn(&Address) -> bool,
+        is_wanted: impl Fn(&Actor) -> bool,
     ) -> Vec<Arc<Actor>> {
         let mut first = BTreeMap::new();
         for actors in &self.actors {
             for (address, actor) in actors.lock().iter() {
                 let is_early = first.len() < limit
                     || first.last_key_value().is_some_and(|(last, _)| address < last);
-                if is_early && is_wanted(address) && actor.is_hot() {
+                if is_early && is_wanted(actor) && actor.is_hot() {
                     first.insert(address.clone(), actor.clone());
                     if first.len() > limit {
                         first.pop_last();
@@ -138,7 +138,8 @@ impl Residents {
         self.forget(actor);
     }
 
-    fn forget(&self, actor: &Arc<Actor>) {
+    /// Nothing happens unless the actor is at rest without an instance.
+    pub(super) fn forget(&self, actor: &Arc<Actor>) {
         let mut actors = self.actors[actor.shard.0 as usize].lock();
         if actor.bury() {
             actors.remove(&actor.address);

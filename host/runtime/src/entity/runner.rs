@@ -10,27 +10,30 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use crate::entity::EntitiesConfig;
 use crate::entity::activation::{ActivationFailure, Activator};
-use crate::entity::actor::{QueuedTask, TurnGuard, TurnResult};
+use crate::entity::actor::{OrderedErasure, QueuedTask, TurnGuard, TurnResult};
 use crate::entity::crash::{CrashReport, Crashes};
 use crate::entity::due_timer;
+use crate::entity::endings::{self, Endings};
 use crate::entity::heavy::{HeavyEntities, TurnCosts};
+use crate::entity::hold::unreadable;
 use crate::entity::ids::Ids;
 use crate::entity::instance::LiveInstance;
 use crate::entity::receipts;
 use crate::entity::receipts::ReceiptLookup;
 use crate::entity::stuck::CRASHED;
 use crate::entity::turn::{EntityChange, Turn, TurnOutcome};
-use crate::kind::workflow;
+use crate::kind::{ending, workflow};
 use crate::registry::canary::TurnEnd;
 use crate::registry::{Kind, Registry};
 use crate::request::{CallError, Request};
 use crate::verification::shadow::ShadowSlot;
 use stead_common::clock::Instant;
-use stead_common::telemetry::{CrashLabels, Metrics, TypeLabels};
+use stead_common::telemetry::{CrashLabels, DeletionLabels, Metrics, TypeLabels};
 use stead_common::trace::{self, Span, SpanKind, Trace};
 use stead_common::{Address, Code, Fence, Status, clock, limits};
-use stead_journal::{Commit, EffectId, Journal, NewEffect, OwnedShards, TimerUpdate};
+use stead_journal::{Commit, EffectId, EntityWrite, Journal, NewEffect, OwnedShards, TimerUpdate};
 use stead_wasm::{Answer, CallStart, Failure};
 
 pub(super) struct Runner {
@@ -42,6 +45,7 @@ pub(super) struct Runner {
     pub(super) ids: Ids,
     pub(super) metrics: Metrics,
     pub(super) heavy: HeavyEntities,
+    pub(super) endings: Arc<Endings>,
     shadow: ShadowSlot,
     follow_up: OnceLock<TakeFollowUp>,
 }
@@ -69,10 +73,11 @@ impl Runner {
         registry: Registry,
         journal: Journal,
         activator: Activator,
-        shadow: ShadowSlot,
+        config: &EntitiesConfig,
     ) -> Self {
         Self {
-            shadow,
+            shadow: config.shadow.clone(),
+            endings: Endings::new(config.purge_after),
             registry,
             owned_shards: journal.owned_shards().clone(),
             journal,
@@ -126,7 +131,11 @@ impl Runner {
 
     async fn work(self: Arc<Self>, mut guard: TurnGuard) {
         let mut turns = 0;
-        while let Some(mut envelope) = guard.next() {
+        loop {
+            if let Some(erasure) = guard.erasure.take() {
+                Box::pin(self.begin_erasure(&guard, *erasure)).await;
+            }
+            let Some(mut envelope) = guard.next() else { return };
             drop(std::mem::take(&mut envelope.wait));
             if envelope.result.is_closed() {
                 continue;
@@ -159,6 +168,23 @@ impl Runner {
                 tokio::task::yield_now().await;
             }
         }
+    }
+
+    /// Stores the write of a command that erases its entity, unless something forbids that.
+    async fn begin_erasure(&self, guard: &TurnGuard, erasure: OrderedErasure) {
+        let OrderedErasure { write, answer, synchronous, result } = erasure;
+        let allowed = async {
+            self.endings.check_erasable().await?;
+            let forks =
+                endings::all_forks(&self.journal, &write.address).await.map_err(unreadable)?;
+            if forks.is_empty() { Ok(()) } else { Err(endings::has_forks(&write.address, &forks)) }
+        };
+        let ended = match allowed.await {
+            Ok(()) => self.append(guard, write, answer, synchronous),
+            Err(status) => status.into(),
+        };
+        // If the caller has gone away, the erasure's task is found in the store.
+        let _ = result.send(ended);
     }
 
     /// None if the instance was lost, because another entity in it failed.
@@ -287,6 +313,8 @@ impl Runner {
             instance: &mut live.instance,
             service: &live.service,
             seq: live.seq,
+            life: &mut live.life,
+            purge_after: self.endings.purge_after,
             fence: live.fence,
             ids: &self.ids,
             now_ms: clock::unix_ms(),
@@ -326,6 +354,20 @@ impl Runner {
                 from_memory(&live, Ok(Answer::Reply(reply)))
             }
             TurnOutcome::Answered(answer) => from_memory(&live, answer),
+            // A deletion ends the instance.
+            TurnOutcome::Changed(change) if change.erases => {
+                let EntityChange { write, answer, synchronous, .. } = *change;
+                let (result, begun) = oneshot::channel();
+                guard.erasure =
+                    Some(Box::new(OrderedErasure { write, answer, synchronous, result }));
+                return TurnResult {
+                    erasure: Some(begun),
+                    ..TurnResult::of(Ok(Answer::None), None)
+                };
+            }
+            TurnOutcome::Changed(change) if change.write.ends_timers => {
+                return self.store(guard, &mut live, *change, &span.trace());
+            }
             TurnOutcome::Changed(mut change) => {
                 if live.service.kind == Kind::Workflow {
                     self.crashes.stuck.continued(&guard.actor.address, &request.sent_by);
@@ -361,7 +403,7 @@ impl Runner {
             }
         };
         let memory_bytes = live.count_memory();
-        guard.actor.note_size(live.seq, memory_bytes);
+        guard.actor.note_size(live.seq, &live.life, memory_bytes);
         if live.member.as_mut().is_some_and(|member| member.had_turn(now)) {
             guard.actor.move_out();
         }
@@ -402,14 +444,42 @@ impl Runner {
             let labels = TypeLabels { service: live.service.name.to_arc() };
             self.metrics.snapshots.get_or_create(&labels).inc();
         }
-        let (receipt, now_ms) = (write.receipt.clone(), write.at_ms);
-        let (effects, timers) = (write.effects.clone(), write.timers.clone());
+        let receipt = write.receipt.clone();
         live.seq = write.head();
-        let commit = self.journal.append(write);
-        live.last_write = Some(commit.clone());
-        if let Some(receipt) = receipt {
+        let result = self.append(guard, write, answer, synchronous);
+        live.last_write.clone_from(&result.after_commit);
+        if let Some((receipt, commit)) = receipt.zip(result.after_commit.as_ref()) {
             live.receipts.push(receipt, commit.clone());
         }
+        result
+    }
+
+    pub(super) fn count_deletion(&self, write: &EntityWrite) {
+        if let Some(reason) = write.events.last().and_then(ending::reason) {
+            let live = self.registry.live();
+            let service = live.by_journal(&write.address.journal).map(|it| it.name.to_arc());
+            let labels = DeletionLabels {
+                service: service.unwrap_or_default(),
+                reason: ending::label(reason),
+            };
+            self.metrics.deletions.get_or_create(&labels).inc();
+        }
+    }
+
+    fn append(
+        &self,
+        guard: &TurnGuard,
+        write: EntityWrite,
+        answer: Answer,
+        synchronous: Vec<EffectId>,
+    ) -> TurnResult {
+        if !write.tasks.is_empty() {
+            self.endings.add_credit(write.tasks.len());
+            self.count_deletion(&write);
+        }
+        let (fence, now_ms) = (write.fence, write.at_ms);
+        let (effects, timers) = (write.effects.clone(), write.timers.clone());
+        let commit = self.journal.append(write);
         let mut result = TurnResult::of(Ok(answer), Some(commit.clone()));
         // A write that was refused at once must not hide the ones before it, for which the next
         // activation waits.
@@ -420,7 +490,7 @@ impl Runner {
         if !(effects.is_empty() && timers.is_empty())
             && let Some(take) = self.follow_up.get()
         {
-            let (source, fence) = (guard.actor.address.clone(), live.fence);
+            let source = guard.actor.address.clone();
             result.sync_effects =
                 take(FollowUp { source, fence, commit, effects, synchronous, timers, now_ms });
         }

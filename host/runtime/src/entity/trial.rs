@@ -92,6 +92,8 @@ impl Entities {
             instance: &mut loaded.instance,
             service: &request.service,
             seq: loaded.seq,
+            life: &mut loaded.life,
+            purge_after: runner.endings.purge_after,
             fence: Fence { shard: runner.owned_shards.shard_of(address), epoch: Epoch(0) },
             ids: &runner.ids,
             now_ms: clock::unix_ms(),

@@ -3,21 +3,23 @@
 //! A reply that does not decode counts as a crash of the guest, before anything is stored.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::entity::ids::Ids;
+use crate::entity::life::{self, Life};
 use crate::entity::twin::{Checked, GuestResponse, HandledByLive, PlannedCheck, Twin};
 use crate::entity::{receipts, traced_timer};
-use crate::kind::{self, Before, Decision, PlannedEffect, Violation};
-use crate::registry::Service;
+use crate::kind::{self, Before, Decision, PlannedEffect, Violation, ending};
+use crate::registry::{Kind, Service};
 use crate::request::{Request, SentBy};
 use crate::verification::shadow::Shadow;
 use stead_common::clock::{self, Instant};
 use stead_common::trace::Trace;
 use stead_common::{Address, Fence, Message, ModuleSettings, Seq, Status, limits};
 use stead_journal::{EffectId, EntityWrite, NewEffect, StoredCall, TimerUpdate};
-use stead_wasm::{Answer, Command, Failure, Instance, Outcome, Rejection, Trail};
+use stead_wasm::{Answer, Command, Failure, Instance, Outcome, Rejection, StateChange, Trail};
 
 /// What a turn leads to.
 pub(super) enum TurnOutcome {
@@ -40,6 +42,8 @@ pub(super) struct EntityChange {
     /// The instance crashed when it gave its snapshot, or that was not its twin's. That costs the
     /// command nothing.
     pub(super) snapshot_crash: Option<Failure>,
+    /// The write erases the entity, which something may forbid.
+    pub(super) erases: bool,
 }
 
 /// A command, and the entity as it finds it.
@@ -51,6 +55,9 @@ pub(super) struct Turn<'a> {
     pub(super) instance: &'a mut Instance,
     pub(super) service: &'a Arc<Service>,
     pub(super) seq: Seq,
+    pub(super) life: &'a mut Life,
+    /// The node's, for a type that has none.
+    pub(super) purge_after: Duration,
     /// The shard, and the epoch under which the entity was loaded.
     pub(super) fence: Fence,
     pub(super) ids: &'a Ids,
@@ -81,6 +88,8 @@ impl Turn<'_> {
         request.add_answer_metadata(self.instance.take_answer_metadata());
         request.add_output(self.address.id.as_str(), self.instance.take_output());
         match (&planned, &handled) {
+            // The instance is dropped, whatever its state is.
+            (_, Ok(Ok(Outcome { state_change: StateChange::Delete, .. }))) => {}
             (PlannedCheck::Strict(before), Ok(response)) => {
                 let is_cacheable = request.method.is_cacheable;
                 let handled = HandledByLive { before, command: &command, response, is_cacheable };
@@ -173,6 +182,9 @@ impl Turn<'_> {
         {
             return malformed(reason.into());
         }
+        if self.request.method.is_durable_stream && self.life.first_shown > Seq::ZERO {
+            decision.name_first_event(self.life.began, self.life.first_shown);
+        }
         if !decision.changes_something() && !matches!(self.request.sent_by, SentBy::Timer(_)) {
             return TurnOutcome::Answered(Ok(decision.answer));
         }
@@ -199,6 +211,7 @@ impl Turn<'_> {
         let before = Before {
             kind: service.kind,
             seq: self.seq,
+            is_new: self.life.is_new,
             snapshot_every: service.snapshot_every,
             history: service.history,
             now_ms: self.now_ms,
@@ -236,6 +249,7 @@ impl Turn<'_> {
             && clock::now() >= *self.next_snapshot
         {
             true => self.snapshot(),
+            false if decision.deletes => (None, None),
             false if self.instance.trail().is_some_and(Trail::is_full) => (None, self.snapshot().1),
             false => (None, None),
         };
@@ -252,7 +266,7 @@ impl Turn<'_> {
             SentBy::Effect(id, _) => Some(id),
             SentBy::Client | SentBy::Function | SentBy::Timer(_) => None,
         };
-        let write = EntityWrite {
+        let mut write = EntityWrite {
             events: decision.events,
             snapshot,
             receipt: self
@@ -260,16 +274,36 @@ impl Turn<'_> {
                 .map(|key| receipts::issue(self.request, key, &decision.answer, self.now_ms)),
             effects,
             result_of,
-            timers: self.timers(decision.timers),
+            timers: self.timers(decision.timers, decision.deletes),
             forget_before: decision.forget_before,
             ..EntityWrite::new(self.address.clone(), self.fence, self.seq, self.now_ms)
         };
-        let answer = decision.answer;
-        TurnOutcome::Changed(Box::new(EntityChange { write, answer, synchronous, snapshot_crash }))
+        let (answer, erases, lifetime) =
+            (decision.answer, decision.orders.erases, &self.service.lifetime);
+        match decision.deletes {
+            false => self.life.add_tasks(&mut write, lifetime, decision.orders),
+            true if erases => ending::complete_erasure(&mut write),
+            true => ending::complete_deletion(
+                &mut write,
+                life::purge_after(Some(lifetime), self.purge_after),
+            ),
+        }
+        TurnOutcome::Changed(Box::new(EntityChange {
+            write,
+            answer,
+            synchronous,
+            snapshot_crash,
+            erases,
+        }))
     }
 
     fn effect(&self, mut call: StoredCall) -> NewEffect {
         self.trace.name_in(&mut call.metadata);
+        // Its targets may still have the receipts of a deleted workflow with the same id.
+        if self.service.kind == Kind::Workflow && self.life.began > Seq::ZERO {
+            let keys = call.metadata.iter_mut().filter(|(name, _)| name == kind::call::KEY);
+            keys.for_each(|(_, key)| *key = format!("{key}\0{}", self.life.began));
+        }
         let chain = self.request.chain.through(&self.request.method.path);
         let call = StoredCall {
             hops: chain.hops(),
@@ -282,13 +316,14 @@ impl Turn<'_> {
     }
 
     /// The changes that the handler asks for. The timer that fired is cancelled or set again,
-    /// unless the handler has changed it.
-    fn timers(&self, mut changes: Vec<TimerUpdate>) -> Vec<TimerUpdate> {
+    /// unless the handler has changed it or deleted the entity.
+    fn timers(&self, mut changes: Vec<TimerUpdate>, deletes: bool) -> Vec<TimerUpdate> {
         for timer in changes.iter_mut().filter_map(|change| change.set.as_mut()) {
             self.ids.mark_timer(&mut timer.token);
             timer.payload = traced_timer::with(&self.trace, std::mem::take(&mut timer.payload));
         }
         if let SentBy::Timer(row) = &self.request.sent_by
+            && !deletes
             && changes.iter().all(|change| change.name != row.name)
         {
             let again = row.timer.every_ms.map(|every| {

@@ -369,6 +369,20 @@ impl Twin<'_> {
     }
 }
 
+/// A field that the first instance has and the second one, which was restored from its snapshot, has as a new one would.
+pub(super) fn lost_field(
+    service: &Service,
+    address: &Address,
+    folded: &mut Instance,
+    restored: &mut Instance,
+) -> Option<String> {
+    if !twins::is_interpreted(&service.module.sdk) {
+        return None;
+    }
+    let empty = picture(&mut service.instantiate(address).ok()?).ok()??;
+    difference::forgotten(&empty, &picture(folded).ok()??, &picture(restored).ok()??)
+}
+
 fn apply(twin: &mut Instance, trail: &Trail) -> Result<(), Failure> {
     trail.events().chunks(limits::TWIN_BATCH_EVENTS).try_for_each(|events| twin.apply(events))
 }

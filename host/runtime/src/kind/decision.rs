@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use prost::Message as _;
+use stead_proto::stream::v1::Stream;
+
+use crate::kind::ending::HostOrders;
 use crate::registry::Kind;
 use stead_common::{Message, Seq};
 use stead_journal::{StoredCall, TimerUpdate};
@@ -19,6 +23,9 @@ pub struct Decision {
     pub snapshot_due: bool,
     /// Events before this one are no longer needed.
     pub forget_before: Option<Seq>,
+    /// The entity is deleted. If there are events, the last one is its tombstone.
+    pub deletes: bool,
+    pub orders: HostOrders,
     pub effects: Vec<PlannedEffect>,
     /// At most one for each name. Their tokens are still to be chosen.
     pub timers: Vec<TimerUpdate>,
@@ -37,6 +44,8 @@ pub struct PlannedEffect {
 pub struct Before<'a> {
     pub kind: Kind,
     pub seq: Seq,
+    /// It has no events, or none since it was deleted.
+    pub is_new: bool,
     pub snapshot_every: u32,
     /// Of a value entity: how many states are kept.
     pub history: u32,
@@ -49,7 +58,7 @@ pub struct Before<'a> {
 /// The guest asked for something that an entity of its kind cannot have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    #[error("a state change, which only a value entity may ask for")]
+    #[error("a state change that an entity of its kind cannot have")]
     StateChange,
     #[error("an event, which a value entity does not have; it updates its state")]
     Event,
@@ -61,6 +70,12 @@ pub enum Violation {
     OptionMalformed { option: &'static str, found: String, must_be: &'static str },
     #[error("a timer for the method {method:?}, which is no unary method of its service")]
     TimerMethod { method: String },
+    #[error("a timer without a name")]
+    NamelessTimer,
+    #[error("an expiry that is not between 1 ms and 100 years")]
+    Expiry,
+    #[error("an erasure, but not for the entity's deletion")]
+    Erasure,
     #[error("commands of an entity, though it is of the kind {kind}")]
     NoEntity { kind: Kind },
 }
@@ -92,9 +107,21 @@ impl Decision {
         Ok(())
     }
 
+    /// Keeps deleted and trimmed events out of a `stead.stream.v1.Stream`. A function counts its events from 1 again after
+    /// a `tombstone`, but their numbers go on.
+    pub fn name_first_event(&mut self, tombstone: Seq, first: Seq) {
+        let Answer::Reply(reply) = &mut self.answer else { return };
+        let Ok(mut stream) = Stream::decode(reply.clone()) else { return };
+        stream.first_event = stream.first_event.saturating_add(tombstone.0).max(first.0);
+        stream.last_event = stream.last_event.map(|last| last.saturating_add(tombstone.0));
+        *reply = stream.encode_to_vec().into();
+    }
+
     /// Whether anything is to be stored.
     pub fn changes_something(&self) -> bool {
         !(self.events.is_empty() && self.effects.is_empty() && self.timers.is_empty())
+            || self.deletes
+            || self.orders.expire_after_ms.is_some()
     }
 
     /// That of a command that leaves the entity as it is.
@@ -105,6 +132,8 @@ impl Decision {
             seq,
             snapshot_due: false,
             forget_before: None,
+            deletes: false,
+            orders: HostOrders::default(),
             effects: Vec::new(),
             timers: Vec::new(),
         }

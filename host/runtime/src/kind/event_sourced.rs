@@ -5,24 +5,30 @@
 //! multiple of the type's interval; there is one at the end of the command, however many multiples
 //! it passed.
 
-use crate::history;
 use crate::kind::decision::{Before, Journaled, Violation};
+use crate::kind::ending::{self, Reason};
+use crate::kind::value;
+use crate::registry::Kind;
 use stead_common::{Message, Seq};
 use stead_wasm::StateChange;
 
 pub(super) fn journaled(
-    events: Vec<Message>,
+    mut events: Vec<Message>,
     state_change: StateChange,
     before: &Before<'_>,
 ) -> Result<Journaled, Violation> {
-    if state_change != StateChange::None {
+    let deletes = state_change == StateChange::Delete && before.kind == Kind::EventSourced;
+    if state_change != StateChange::None && !deletes {
         return Err(Violation::StateChange);
     }
-    if let Some(event) = events.iter().find(|event| history::is_of_host(event)) {
+    if let Some(event) = events.iter().find(|event| value::is_reserved(event)) {
         return Err(Violation::ReservedType { name: event.type_name.clone() });
     }
+    if deletes && !(before.is_new && events.is_empty()) {
+        events.push(ending::tombstone(Reason::Deleted));
+    }
     let seq = before.seq.plus(events.len());
-    let snapshot_due = passes_multiple(before.seq, seq, before.snapshot_every);
+    let snapshot_due = !deletes && passes_multiple(before.seq, seq, before.snapshot_every);
     Ok(Journaled { events, snapshot_due, forget_before: None })
 }
 

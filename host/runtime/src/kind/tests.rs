@@ -24,6 +24,7 @@ fn before(kind: Kind, seq: u64) -> Before<'static> {
     Before {
         kind,
         seq: Seq(seq),
+        is_new: seq == 0,
         snapshot_every: 5,
         history: 3,
         now_ms: 1_000,
@@ -102,7 +103,9 @@ fn a_deletion_is_an_event_unless_there_was_never_a_state() {
 #[test]
 fn kinds_keep_to_what_is_theirs() {
     let delete = || Outcome { state_change: StateChange::Delete, ..outcome() };
-    assert_eq!(violation(delete(), Kind::EventSourced), Violation::StateChange);
+    let update =
+        Outcome { state_change: StateChange::Update(Message::new("t.State", "")), ..outcome() };
+    assert_eq!(violation(update, Kind::EventSourced), Violation::StateChange);
     assert_eq!(violation(delete(), Kind::Workflow), Violation::StateChange);
     assert_eq!(violation(events(1), Kind::Value), Violation::Event);
     for name in [value::DELETED, "stead.history.v1.Forked"] {

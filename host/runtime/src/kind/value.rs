@@ -24,7 +24,7 @@ pub fn event(state: Option<Message>) -> Message {
     state.unwrap_or_else(|| Message::new(DELETED, ""))
 }
 
-fn is_reserved(event: &Message) -> bool {
+pub(super) fn is_reserved(event: &Message) -> bool {
     &*event.type_name == DELETED || history::is_of_host(event)
 }
 
@@ -43,12 +43,16 @@ pub(super) fn journaled(
         }
         StateChange::Update(state) => Some(state),
         // There is nothing to delete.
-        StateChange::Delete if before.seq == Seq::ZERO => None,
+        StateChange::Delete if before.is_new => None,
         StateChange::Delete => Some(event(None)),
     };
     let version = before.seq.plus(usize::from(event.is_some()));
     Ok(Journaled {
-        forget_before: event.as_ref().and_then(|_| forget_before(version, before.history)),
+        // A deletion leaves the last state, to which the entity can be restored.
+        forget_before: event
+            .as_ref()
+            .and_then(state)
+            .and_then(|_| forget_before(version, before.history)),
         events: event.into_iter().collect(),
         snapshot_due: false,
     })

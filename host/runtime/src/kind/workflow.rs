@@ -27,6 +27,10 @@ pub fn terminated(reason: &str, at_ms: u64) -> Message {
     Message::new(TERMINATED, event.encode_to_vec())
 }
 
+pub fn is_of_workflow(event: &Message) -> bool {
+    event.type_name.starts_with("stead.workflow.v1.")
+}
+
 /// Whether nothing before this event matters any more.
 pub fn is_terminated(event: &Message) -> bool {
     &*event.type_name == TERMINATED

@@ -2,6 +2,7 @@
 
 mod checks;
 mod deployer;
+mod endings;
 mod loaded_revision;
 mod retries;
 

@@ -4,6 +4,7 @@ use stead_proto::admin::v1 as api;
 use stead_proto::google::api::HttpRule;
 use stead_proto::time;
 
+use crate::registry::Keep;
 use crate::registry::descriptor;
 use crate::registry::live::{Method, Service};
 
@@ -16,6 +17,14 @@ pub fn describe_service(service: &Service) -> api::Service {
         module_digest: service.module.digest.to_string(),
         module_name: service.module.name.clone(),
         methods: service.methods.values().map(|method| describe_method(method)).collect(),
+        expire_after: service.lifetime.expire_after.map(time::duration),
+        purge_after: service.lifetime.purge_after.map(time::duration),
+        keep_events: if let Some(Keep::Newest(count)) = service.lifetime.keep { count } else { 0 },
+        keep_for: if let Some(Keep::For(age)) = service.lifetime.keep {
+            Some(time::duration(age))
+        } else {
+            None
+        },
         snapshot_every: service.snapshot_every,
         passivate_after: Some(time::duration(service.passivate_after)),
         memory_bytes_max: service.limits.memory_bytes_max as u64,

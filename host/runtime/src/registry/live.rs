@@ -14,6 +14,7 @@ use crate::registry::access::Access;
 use crate::registry::canary::Canary;
 use crate::registry::consume::Consume;
 use crate::registry::key::KeyReader;
+use crate::registry::lifetime::Lifetime;
 use crate::registry::message_schema::MessageSchema;
 use crate::registry::view::ViewSchema;
 use stead_common::telemetry::{CommandMetrics, Metrics};
@@ -134,6 +135,7 @@ pub struct Service {
     pub share: usize,
     /// How many of its newest states a value entity keeps.
     pub history: u32,
+    pub lifetime: Lifetime,
     /// Whether replicated entities are in the journal too.
     pub is_durable: bool,
     /// Only a view has one.
@@ -170,6 +172,10 @@ impl Service {
     /// An entity before its first event, in a WebAssembly instance of its own.
     pub(crate) fn instantiate(&self, address: &Address) -> Result<Instance, Failure> {
         self.module.component.instantiate(self.name.as_str(), address.id.as_str(), self.limits)
+    }
+
+    pub(crate) fn has_durable_streams(&self) -> bool {
+        self.methods.values().any(|method| method.is_durable_stream)
     }
 
     /// Whether a call needs a [permit](Self::worker_permit), because the last ones were slow.

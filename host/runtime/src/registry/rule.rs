@@ -54,12 +54,23 @@ rules! {
     WorkflowAsksMore = "workflow-asks-more",
     MarkerNeeded = "marker-needed",
     CompensationChanged = "compensation-changed",
+    // Expiry and trimming.
+    EntitiesExpire = "entities-expire",
+    EventsTrimmed = "events-trimmed",
+    JournalTrimmed = "journal-trimmed",
+    // Clusters.
+    NodesOutdated = "nodes-outdated",
 }
 
 impl Rule {
     /// Those that stored data can break at any time. Each step of a canary checks them again.
-    pub const OF_JOURNALS: [Self; 4] =
-        [Self::EventUndecodable, Self::SnapshotDiffers, Self::ViewFails, Self::WorkflowAsksMore];
+    pub const OF_JOURNALS: [Self; 5] = [
+        Self::EventUndecodable,
+        Self::SnapshotDiffers,
+        Self::ViewFails,
+        Self::WorkflowAsksMore,
+        Self::JournalTrimmed,
+    ];
 
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|rule| rule.name() == name)

@@ -111,7 +111,7 @@ pub fn assemble(
     });
     let service = |checked: CheckedType| {
         let TypeName { service: name, kind, journal } = checked.name;
-        let Settings { limits, share, history, is_durable, .. } = checked.settings;
+        let Settings { limits, share, history, lifetime, is_durable, .. } = checked.settings;
         let component = || module.component.clone();
         let some_method = checked.methods.values().next().filter(|_| kind == Kind::Workflow);
         Arc::new(Service {
@@ -130,6 +130,7 @@ pub fn assemble(
             limits,
             share: share as usize,
             history,
+            lifetime,
             is_durable,
             view: checked.view,
             methods: checked.methods,

@@ -260,6 +260,18 @@ impl Replicated {
         Ok(ReplicaTurn { result, change: Some(change).filter(|_| is_news) })
     }
 
+    /// Deletes an entity for ever, without its code. Returns once the journal and all nodes have that.
+    pub(crate) async fn erase(&self, address: &Address, is_durable: bool) -> Result<(), Status> {
+        let deadline = clock::now() + REPLICATED_CONFIRM_MAX;
+        let change =
+            match self.edit(address, is_durable, deadline, |_, _| ((), EditEnd::Delete)).await {
+                Ok(turn) => turn.change,
+                Err(deleted) if deleted.code == Code::NotFound => None,
+                Err(status) => return Err(status),
+            };
+        self.inner.assure(address, change.as_ref(), Assurance::All, deadline).await
+    }
+
     fn crashed(&self, request: &Request, address: &Address, failure: &Failure) -> Status {
         match self.inner.actions.upgrade() {
             Some(actions) => actions.crashed(request, address.id.as_str(), failure),

@@ -19,6 +19,8 @@ pub enum JournalCheck {
     /// The events are valid messages of their new types. A fold does not show that: a codec may skip a field that has
     /// another wire type.
     Decoding { new: Arc<Service>, old: Arc<Service> },
+    /// A view of a trimmed journal, whose rows cannot be built again, computes the same ones as before.
+    SameRows { new: Arc<Service>, old: Arc<Service> },
 }
 
 impl JournalCheck {
@@ -31,7 +33,8 @@ impl JournalCheck {
 
     /// The journal that is checked, and its new reader.
     pub fn reader(&self) -> (JournalName, Arc<Service>) {
-        let (Self::View { new, .. } | Self::Decoding { new, .. }) = self;
+        let (Self::View { new, .. } | Self::Decoding { new, .. } | Self::SameRows { new, .. }) =
+            self;
         let journal = new.view.as_ref().map_or(&new.journal, |view| &view.journal);
         (journal.clone(), new.clone())
     }
@@ -40,6 +43,7 @@ impl JournalCheck {
         match self {
             Self::View { .. } => Rule::ViewFails,
             Self::Decoding { .. } => Rule::EventUndecodable,
+            Self::SameRows { .. } => Rule::JournalTrimmed,
         }
     }
 
@@ -52,6 +56,21 @@ impl JournalCheck {
         match self {
             Self::View { new, old } => view_fault(journal, old.as_deref(), new, address).await,
             Self::Decoding { new, old } => decoding_fault(journal, old, new, address).await,
+            Self::SameRows { new, old } => {
+                let verdict = rows::compare(journal, Some(old), new, address).await?;
+                let newest =
+                    journal.newest_events(std::slice::from_ref(address)).await?.pop().flatten();
+                Ok(newest.filter(|_| verdict == RowVerdict::Differs).map(|newest| UnreadableJournal {
+                    address: address.clone(),
+                    seq: newest.seq,
+                    type_name: newest.event.type_name.to_string(),
+                    reason: format!(
+                        "the view {} gives it another row than before, but its journal is trimmed, so the new code could \
+                         only continue the old rows",
+                        new.name
+                    ),
+                }))
+            }
         }
     }
 }

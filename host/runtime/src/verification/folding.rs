@@ -26,7 +26,7 @@ pub struct Candidate {
 /// What a folding thread gets, in this order.
 pub enum Step {
     Begin(Candidate),
-    /// The state of a value entity, or the status of a workflow that has ended.
+    /// The state of a value entity or of trimmed events, or the status of a workflow that has ended.
     Restore(Message),
     Apply(Vec<Message>),
     /// The events that were applied do not count.

@@ -49,16 +49,16 @@ pub async fn pinpoint(
         return restored.map_or_else(|failure| unreadable(&last, failure), |()| Ok(None));
     }
     let mut history = History::new(journal, address, Seq::ZERO, newest);
-    let (mut beginning, mut folded) = (history.clone(), 0);
+    let (mut beginning, mut folded, mut state) = (history.clone(), 0, None);
     while let Some(step) = history.next().await? {
-        if let HistoryStep::Events(events) = step {
-            match instance.apply(&messages(&events)) {
+        if let HistoryStep::Events(events) = &step {
+            match instance.apply(&messages(events)) {
                 Ok(()) => {
                     folded += events.len();
                     continue;
                 }
                 Err(failure) if !history.start_again().await? => {
-                    let found = first_fault(beginning, service, address, folded).await?;
+                    let found = first_fault(beginning, state, service, address, folded).await?;
                     let (event, failure) = found.unwrap_or((events[0].clone(), failure));
                     return unreadable(&event, failure);
                 }
@@ -69,7 +69,19 @@ pub async fn pinpoint(
             Ok(instance) => instance,
             Err(failure) => return unreadable(&last, failure),
         };
-        (beginning, folded) = (history.clone(), 0);
+        (beginning, folded, state) = (history.clone(), 0, None);
+        if let HistoryStep::StartAgain(Some(trimmed)) = step {
+            if let Err(failure) = instance.restore(&trimmed.state) {
+                let found = unreadable(
+                    &StoredEvent { seq: trimmed.seq, at_ms: 0, event: trimmed.state },
+                    failure,
+                )?;
+                let why =
+                    "; this state is stored in place of trimmed events, so `restore` must read it";
+                return Ok(found.map(|it| UnreadableJournal { reason: it.reason + why, ..it }));
+            }
+            state = Some(trimmed.state);
+        }
     }
     if service.kind == Kind::Workflow
         && let Err(failure) = workflow::replayed_markers(&mut instance)
@@ -86,11 +98,15 @@ pub async fn pinpoint(
 /// Folds so many events as before, and then each of the others by itself.
 async fn first_fault(
     mut history: History<'_>,
+    state: Option<Message>,
     service: &Service,
     address: &Address,
     mut before: usize,
 ) -> Result<Option<(StoredEvent, Failure)>, StoreError> {
     let Ok(mut instance) = service.instantiate(address) else { return Ok(None) };
+    if state.is_some_and(|state| instance.restore(&state).is_err()) {
+        return Ok(None);
+    }
     while let Some(HistoryStep::Events(events)) = history.next().await? {
         let (known, new) = events.split_at(before.min(events.len()));
         before -= known.len();

@@ -360,7 +360,11 @@ async fn send(mut history: History<'_>, steps: &mpsc::Sender<Step>) -> Result<()
             HistoryStep::Events(events) => {
                 Step::Apply(events.into_iter().map(|stored| stored.event).collect())
             }
-            HistoryStep::StartAgain => Step::StartAgain,
+            HistoryStep::StartAgain(None) => Step::StartAgain,
+            HistoryStep::StartAgain(Some(trimmed)) => {
+                let _ = steps.send(Step::StartAgain).await;
+                Step::Restore(trimmed.state)
+            }
         };
         let _ = steps.send(step).await;
     }

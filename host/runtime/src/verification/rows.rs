@@ -123,7 +123,7 @@ pub async fn compare(
     while let Some(step) = history.next().await? {
         match step {
             HistoryStep::Events(events) => pair.fold(&events).await?,
-            HistoryStep::StartAgain => pair = start(),
+            HistoryStep::StartAgain(_) => pair = start(),
         }
     }
     Ok(pair.verdict)

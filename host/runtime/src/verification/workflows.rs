@@ -181,7 +181,11 @@ async fn replay(
 ) -> Option<Markers> {
     let mut instance = service.worker_permit().await.run(|| service.instantiate(address)).ok()?;
     let mut history = History::new(journal, address, Seq::ZERO, last);
-    while let Some(HistoryStep::Events(events)) = history.next().await.ok()? {
+    while let Some(step) = history.next().await.ok()? {
+        let HistoryStep::Events(events) = step else {
+            instance = service.worker_permit().await.run(|| service.instantiate(address)).ok()?;
+            continue;
+        };
         let events: Vec<Message> = events.into_iter().map(|stored| stored.event).collect();
         service.worker_permit().await.run(|| instance.apply(&events)).ok()?;
     }

@@ -81,7 +81,13 @@ async fn use_store(opened: &Opened, round: u64) {
     store.events(&address, Seq(1), 10, 1_000).await.unwrap();
     assert!(store.receipt(&address, ["other", "k"], 0).await.unwrap().is_some());
     let journal = Some(address.journal.clone());
-    let filter = EntityFilter { journal, id_prefix: "entity".into(), after: None, limit: 2 };
+    let filter = EntityFilter {
+        journal,
+        id_prefix: "entity".into(),
+        deleted: Default::default(),
+        after: None,
+        limit: 2,
+    };
     store.entities(&filter).await.unwrap();
     store.count_entities(&address.journal, 2).await.unwrap();
     store.feed(Shard(0), 1, 2, 1_000).await.unwrap();

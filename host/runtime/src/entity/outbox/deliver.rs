@@ -46,10 +46,16 @@ pub(super) async fn deliver(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
 }
 
 async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
+    if outbox.drop_if_cancelled(&effect) {
+        return;
+    }
     let tried = match effect.result.take() {
         Some(result) => Tried::Ended(result),
         None => call(outbox, &effect).await,
     };
+    if outbox.drop_if_cancelled(&effect) {
+        return;
+    }
     let result = match tried {
         Tried::Ended(result) => result,
         // A workflow learns of each failure: it decides about another try.

@@ -55,6 +55,8 @@ pub(super) struct State {
     /// Effects that were forgotten while a page of the store was being read, which may still show
     /// them.
     pub(super) forgotten: Option<HashSet<(EffectId, Epoch)>>,
+    /// Effects in memory that an erasure has dropped from the store.
+    cancelled: HashSet<EffectId>,
     bytes: usize,
     /// By the time of the next try.
     pub(super) retries: BTreeMap<(Instant, EffectId), PendingEffect>,
@@ -130,6 +132,33 @@ impl Outbox {
             }
         }
         self.count_known(&state);
+    }
+
+    /// Keeps effects that the store no longer has from being tried, or tried again.
+    pub(in crate::entity) fn cancel(&self, fence: Fence, ids: &[EffectId]) {
+        let mut state = self.state.lock();
+        for id in ids {
+            if state.known.contains_key(id) {
+                state.cancelled.insert(*id);
+            }
+            if let Some(forgotten) = &mut state.forgotten {
+                forgotten.insert((*id, fence.epoch));
+            }
+        }
+        let State { retries, cancelled, .. } = &mut *state;
+        let waiting = retries.extract_if(.., |(_, id), _| cancelled.contains(id));
+        let waiting: Vec<_> = waiting.map(|(_, effect)| effect.to_ref()).collect();
+        drop(state);
+        self.forget(waiting);
+    }
+
+    /// Forgets the effect if it was cancelled.
+    pub(super) fn drop_if_cancelled(&self, effect: &PendingEffect) -> bool {
+        let is_cancelled = self.state.lock().cancelled.contains(&effect.id);
+        if is_cancelled {
+            self.forget([effect.to_ref()]);
+        }
+        is_cancelled
     }
 
     /// Leaves effects to the store. They are read again if their shard is still served here.
@@ -216,6 +245,7 @@ impl State {
             return;
         }
         let Some((_, journal)) = self.known.remove(&effect.id) else { return };
+        self.cancelled.remove(&effect.id);
         self.bytes = self.bytes.saturating_sub(effect.bytes);
         if let Some(taken) = self.types.get_mut(&journal) {
             taken.effects -= 1;

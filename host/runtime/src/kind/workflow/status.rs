@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::history::{History, HistoryStep};
+use crate::history::{self, History, HistoryStep};
 use crate::registry::Method;
 use stead_common::limits::REPLAY_BATCH_BYTES;
 use stead_common::{Address, Code, Message, Seq};
@@ -28,10 +28,13 @@ pub async fn ended_status(
     let state = if code == 0 { State::Completed } else { State::Failed }.into();
     let mut status = Status { state, code, message, result, ended_ms, ..Status::default() };
     let mut compensations = HashMap::new();
-    // Only a workflow that failed has compensations.
-    let until = if code == 0 { Seq(1) } else { last };
-    let mut history = History::new(journal, address, Seq::ZERO, until);
-    while let Some(HistoryStep::Events(events)) = history.next().await? {
+    let mut history = History::new(journal, address, Seq::ZERO, last);
+    while let Some(step) = history.next().await? {
+        // The events before belong to a deleted workflow with the same id.
+        let HistoryStep::Events(events) = step else {
+            (compensations, status.compensated) = Default::default();
+            continue;
+        };
         for event in events.iter().map(|stored| &stored.event) {
             if let Some(started) = read::<Started>(event, "Started") {
                 status.started_ms = started.at_ms;
@@ -55,6 +58,14 @@ pub async fn end_at(
         return Ok(None);
     }
     let page = journal.events(address, last, 1, REPLAY_BATCH_BYTES).await?;
+    let Some(event) = page.events.first().map(|stored| &stored.event) else { return Ok(None) };
+    if !history::is_of_host(event) || history::deletion(event).is_some() {
+        return Ok(end_of(event));
+    }
+    // It was deleted and brought back.
+    let ranges = history::ranges(journal, address, last).await?;
+    let Some(range) = ranges.last() else { return Ok(None) };
+    let page = journal.events(address, Seq(range.last), 1, REPLAY_BATCH_BYTES).await?;
     Ok(page.events.first().and_then(|stored| end_of(&stored.event)))
 }
 

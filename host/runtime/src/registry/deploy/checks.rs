@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::deployer::DeployRequest;
+use super::endings;
 use super::loaded_revision::LoadedRevision;
 use crate::registry::compatibility::{self, Schema, SchemaComparison};
 use crate::registry::error::DeployError;
@@ -76,6 +77,13 @@ pub async fn check_deploy(
             .breaks
             .extend(misread.map(|it| Break::new(it.rule, format!("{reader}, {}", it.what))));
     }
+    found.breaks.extend(endings::breaks(journal, current, all_new).await?);
+    for new in all_new {
+        let digest = &new.module.digest;
+        let bytes = stored.iter().find(|it| it.digest == *digest).map_or(0, |it| it.bytes);
+        let has_settings = !request.granted(digest).settings.is_empty();
+        found.breaks.extend(endings::beside_older_nodes(journal, new, bytes, has_settings).await?);
+    }
     request.allowed().check(found.breaks.clone())?;
     notes.extend(found.breaks.iter().map(Break::note));
     notes.extend(found.notes);
@@ -88,8 +96,9 @@ pub async fn check_deploy(
 }
 
 /// Earlier code lacks the methods and the values that were added since. That is what a rollback is for, so it is only
-/// refused if that code would misread what is stored.
-pub fn check_rollback(
+/// refused if that code would misread or delete what is stored.
+pub async fn check_rollback(
+    journal: &Journal,
     current: &LoadedRevision,
     next: &LoadedRevision,
     allowed: &Allowed,
@@ -103,6 +112,9 @@ pub fn check_rollback(
             found.modules(old, new);
         }
     }
+    found
+        .breaks
+        .extend(endings::breaks(journal, current, next.loaded().collect::<Vec<_>>()).await?);
     allowed.check(found.breaks.into_iter().filter(|it| misreads(it.rule)))
 }
 

@@ -319,7 +319,7 @@ impl Deployer {
             modules.push(self.current.load_module(&self.modules, digest).await?);
         }
         let next = LoadedRevision::of(modules, record.grants);
-        checks::check_rollback(&self.current, &next, allowed)?;
+        checks::check_rollback(&self.journal, &self.current, &next, allowed).await?;
         // Entities of the services that a canary adds do not exist yet.
         let allowed = if reason.is_some() { Allowed::ALL } else { allowed.clone() };
         let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();

@@ -4,11 +4,12 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::Faults;
+use crate::registry::lifetime::{Keep, Lifetime};
 use crate::registry::live::Kind;
 use stead_common::JournalName;
 use stead_common::limits::{
     GUEST_DEADLINE_DEFAULT, GUEST_DEADLINE_MAX, GUEST_MEMORY_BYTES_DEFAULT, GUEST_MEMORY_BYTES_MAX,
-    HISTORY_DEFAULT, HISTORY_MAX, MIB, SHARE_MAX, VIEW_VERSION_MAX,
+    HISTORY_DEFAULT, HISTORY_MAX, KEEP_EVENTS_MAX, MIB, RETENTION_MAX, SHARE_MAX, VIEW_VERSION_MAX,
 };
 use stead_wasm::{EntityType, InstanceLimits, Setting};
 
@@ -20,6 +21,12 @@ const SHARE: &str = "share";
 
 /// For value entities.
 const HISTORY: &str = "history";
+/// For entities and workflows.
+const EXPIRE_AFTER_MS: &str = "expire-after-ms";
+const PURGE_AFTER_MS: &str = "purge-after-ms";
+/// For event-sourced entities.
+const KEEP_EVENTS: &str = "keep-events";
+const KEEP_FOR_MS: &str = "keep-for-ms";
 /// For replicated entities.
 const DURABILITY: &str = "durability";
 /// For views.
@@ -33,6 +40,7 @@ pub(super) struct Settings {
     /// How many entities may live in one instance.
     pub(super) share: u32,
     pub(super) history: u32,
+    pub(super) lifetime: Lifetime,
     pub(super) is_durable: bool,
     /// The journal that a view reads.
     pub(super) journal: Option<JournalName>,
@@ -51,6 +59,7 @@ pub(super) fn settings(
     };
     let mut share = 1;
     let mut history = HISTORY_DEFAULT;
+    let mut lifetime = Lifetime::default();
     let mut is_durable = true;
     let mut journal = None;
     let mut version = 1;
@@ -79,6 +88,24 @@ pub(super) fn settings(
                 number(setting, 1..=HISTORY_MAX.into()).map(|states| history = states as u32)
             }
             HISTORY => Err(format!("the setting {HISTORY} is for value entities alone")),
+            EXPIRE_AFTER_MS if kind.is_none_or(Kind::folds_journals) => {
+                duration(setting, 1).map(|after| lifetime.expire_after = Some(after))
+            }
+            PURGE_AFTER_MS if kind.is_none_or(Kind::folds_journals) => {
+                duration(setting, 0).map(|after| lifetime.purge_after = Some(after))
+            }
+            EXPIRE_AFTER_MS | PURGE_AFTER_MS => Err(format!(
+                "the setting {name} is for event-sourced entities, value entities and workflows alone"
+            )),
+            KEEP_EVENTS | KEEP_FOR_MS if kind.is_some_and(|kind| kind != Kind::EventSourced) => {
+                Err(format!("the setting {name} is for event-sourced entities alone"))
+            }
+            KEEP_EVENTS | KEEP_FOR_MS if lifetime.keep.is_some() => {
+                Err(format!("it has both {KEEP_EVENTS} and {KEEP_FOR_MS}; keep one of them"))
+            }
+            KEEP_EVENTS => number(setting, 1..=KEEP_EVENTS_MAX)
+                .map(|count| lifetime.keep = Some(Keep::Newest(count))),
+            KEEP_FOR_MS => duration(setting, 1).map(|age| lifetime.keep = Some(Keep::For(age))),
             DURABILITY if kind.is_none_or(|kind| kind == Kind::Replicated) => {
                 match setting.value.as_str() {
                     "durable" => Ok(()),
@@ -110,7 +137,8 @@ pub(super) fn settings(
                 faults.unknown.get_or_insert_with(|| format!("has the setting {unknown:?}"));
                 Err(format!(
                     "this host has no setting {unknown:?}; those it knows: {MEMORY_MAX_MIB}, \
-                     {DEADLINE_MS}, {SHARE}, {HISTORY}, {DURABILITY}, {JOURNAL}, {VERSION}"
+                     {DEADLINE_MS}, {SHARE}, {HISTORY}, {DURABILITY}, {JOURNAL}, {VERSION}, \
+                     {EXPIRE_AFTER_MS}, {PURGE_AFTER_MS}, {KEEP_EVENTS}, {KEEP_FOR_MS}"
                 ))
             }
         };
@@ -124,7 +152,11 @@ pub(super) fn settings(
             "{service}: a view needs the setting {JOURNAL}, the name of the journal that it reads"
         ));
     }
-    Settings { limits, share, history, is_durable, journal, version }
+    Settings { limits, share, history, lifetime, is_durable, journal, version }
+}
+
+fn duration(setting: &Setting, least_ms: u64) -> Result<Duration, String> {
+    number(setting, least_ms..=RETENTION_MAX.as_millis() as u64).map(Duration::from_millis)
 }
 
 fn number(setting: &Setting, range: RangeInclusive<u64>) -> Result<u64, String> {

@@ -169,9 +169,10 @@ impl Worker {
                     let events: Vec<Message> = events.into_iter().map(|it| it.event).collect();
                     instance.apply(&events).ok()?;
                 }
-                HistoryStep::StartAgain => {
+                HistoryStep::StartAgain(trimmed) => {
                     drop(instance);
                     instance = self.instances.start(&turn.new, &turn.address).ok()?;
+                    trimmed.map_or(Ok(()), |it| instance.restore(&it.state)).ok()?;
                 }
             }
         }

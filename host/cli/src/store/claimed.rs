@@ -1,0 +1,51 @@
+//! A cluster's database without nodes, all of whose shards a command owns.
+
+use crate::failed::Failed;
+use crate::store::location::not_opened;
+use stead_common::config::Secret;
+use stead_common::telemetry::Metrics;
+use stead_journal::postgres::{self, Claim, PgStore};
+use stead_journal::{OwnedShards, Store};
+
+pub struct ClaimedCluster {
+    pub store: PgStore,
+    pub owned_shards: OwnedShards,
+    claim: Claim,
+}
+
+impl ClaimedCluster {
+    pub async fn open(url: &Secret, shards: u32) -> Result<Self, Failed> {
+        let record = postgres::prepare(url, shards).await.map_err(not_opened)?;
+        let owned_shards = OwnedShards::of_member(record.shards);
+        let claim = Claim::take(url).await.map_err(not_opened)?;
+        for (shard, epoch) in claim.shards() {
+            owned_shards.grant(*shard, *epoch);
+        }
+        let store = PgStore::open(url, owned_shards.clone(), Metrics::default()).await;
+        match store {
+            Ok(store) => Ok(Self { store, owned_shards, claim }),
+            Err(error) => {
+                // Reports the first error.
+                let _ = claim.release().await;
+                Err(not_opened(error))
+            }
+        }
+    }
+
+    pub async fn close<T>(self, done: Result<T, Failed>) -> Result<T, Failed> {
+        self.store.close().await;
+        let released = self.claim.release().await;
+        let done = done?;
+        match released.map_err(not_opened)? {
+            true => Ok(done),
+            false => Err(taken(self.store.name())),
+        }
+    }
+}
+
+fn taken(store: &str) -> Failed {
+    Failed::refused(format!(
+        "a node took shards of the database {store} meanwhile, and may have written to it: the work is not complete; \
+         stop every node and start again, a copy with an empty store"
+    ))
+}

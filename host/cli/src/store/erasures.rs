@@ -1,0 +1,155 @@
+//! `stead erasures ..`, and the erasures that a restore repeats.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+use stead_proto::admin::v1 as api;
+
+use crate::admin::{AdminApi, AdminConnection};
+use crate::args::{ErasuresApplyArgs, ErasuresCommand, ErasuresExportArgs};
+use crate::failed::Failed;
+use crate::output::Printer;
+use crate::store::claimed::ClaimedCluster;
+use crate::store::location::{StoreLocation, not_opened, require_database};
+use crate::units::counted;
+use stead_common::limits::{LIST_PAGE_MAX, SHARDS_DEFAULT};
+use stead_common::telemetry::Metrics;
+use stead_journal::postgres::ClusterHome;
+use stead_journal::sqlite::{SqliteStore, StoreToRead};
+use stead_journal::{Erasure, Journal, OwnedShards};
+use stead_runtime::retention::{log, reapply};
+
+pub async fn run(command: ErasuresCommand, out: &Printer) -> Result<(), Failed> {
+    match command {
+        ErasuresCommand::Export(args) => export(args, out).await,
+        ErasuresCommand::Apply(args) => apply(args, out).await,
+    }
+}
+
+async fn export(args: ErasuresExportArgs, out: &Printer) -> Result<(), Failed> {
+    // The host's log may be a restored one, which lacks entries.
+    let there = args.file.as_deref().filter(|file| file.exists());
+    let known: BTreeSet<Erasure> =
+        there.map_or(Ok(Vec::new()), log::read_file).map_err(Failed::local)?.into_iter().collect();
+    let mut admin = AdminConnection::connect(&args.port).await?;
+    let (mut new, mut page_token) = (Vec::new(), String::new());
+    loop {
+        let request = api::ListErasuresRequest { page_size: LIST_PAGE_MAX as i32, page_token };
+        let page = admin.call(AdminApi::list_erasures, request).await?;
+        for it in page.erasures {
+            let at_ms = it
+                .time
+                .map_or(0, |time| time.seconds as u64 * 1_000 + time.nanos as u64 / 1_000_000);
+            let entry = log::entry(at_ms, &it.salt, &it.hash);
+            let entry =
+                entry.ok_or_else(|| Failed::local("the host has sent a malformed entry"))?;
+            new.extend((!known.contains(&entry)).then_some(entry));
+        }
+        page_token = page.next_page_token;
+        if page_token.is_empty() {
+            break;
+        }
+    }
+    let Some(file) = args.file else {
+        new.iter().for_each(|entry| out.print(log::line(entry).trim_end()));
+        return Ok(());
+    };
+    add_to(&file, &new)?;
+    let (file, all) = (file.display().to_string(), known.len() + new.len());
+    out.json(&json!({ "file": file, "erasures": all, "added": new.len() }));
+    out.say(&format!("{file} has {}, {} of them new", counted(all as u64, "erasure"), new.len()));
+    Ok(())
+}
+
+fn add_to(file: &Path, entries: &[Erasure]) -> Result<(), Failed> {
+    log::append_to_file(file, entries)
+        .map_err(|error| Failed::local(format!("{} cannot be written: {error}", file.display())))
+}
+
+async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
+    let entries = log::read_file(&args.file).map_err(Failed::local)?;
+    let (new, erased) = match StoreLocation::of(args.store)? {
+        StoreLocation::Directory(dir) => {
+            require_database(&dir)?;
+            apply_in(&dir, &entries).await?
+        }
+        StoreLocation::Database(url) => {
+            // Otherwise a wrong URL would get a new cluster.
+            ClusterHome::connect(&url)
+                .await
+                .map_err(not_opened)?
+                .read()
+                .await
+                .map_err(not_opened)?;
+            let cluster = ClaimedCluster::open(&url, SHARDS_DEFAULT).await?;
+            let journal = Journal::start(
+                cluster.store.clone(),
+                cluster.owned_shards.clone(),
+                Metrics::default(),
+            );
+            let done = reapply::reapply(&journal, &entries).await;
+            cluster.close(done.map_err(|status| Failed::local(status.message))).await?
+        }
+    };
+    out.json(&json!({ "erasures": entries.len(), "new": new, "erased": erased }));
+    out.say(&summary(new, erased));
+    Ok(())
+}
+
+pub fn summary(new: usize, erased: usize) -> String {
+    let entities = if erased == 1 { "entity" } else { "entities" };
+    format!(
+        "repeated {} that the store lacked, and erased {erased} {entities}",
+        counted(new as u64, "erasure")
+    )
+}
+
+/// Returns the number of entries that were new, and of the entities that were erased.
+pub async fn apply_in(dir: &Path, entries: &[Erasure]) -> Result<(usize, usize), Failed> {
+    let store = SqliteStore::open(dir).await.map_err(not_opened)?;
+    let journal = Journal::start(store.clone(), OwnedShards::alone(), Metrics::default());
+    let applied = async {
+        let (new, erased) =
+            reapply::reapply(&journal, entries).await.map_err(|status| status.message)?;
+        if erased > 0 {
+            store.compact().await.map_err(|error| error.to_string())?;
+        }
+        Ok::<_, String>((new, erased))
+    };
+    let applied = applied.await;
+    journal.close().await;
+    applied.map_err(Failed::local)
+}
+
+/// The logs of a restore, and where one was expected but is not.
+#[derive(Default)]
+pub struct FoundLogs {
+    pub files: Vec<PathBuf>,
+    pub entries: Vec<Erasure>,
+    pub missing: Option<PathBuf>,
+}
+
+impl FoundLogs {
+    /// Reads the given files, the one in the `target` directory, and the one that the node of the backup in `restored` has
+    /// written. A directory stands for the log in it.
+    pub async fn read(given: &[PathBuf], target: &Path, restored: &Path) -> Result<Self, Failed> {
+        let opened = StoreToRead::open(restored).await.map_err(not_opened)?;
+        let journal =
+            Journal::start(opened.store.clone(), OwnedShards::alone(), Metrics::default());
+        let of_node = reapply::log_files_of(&journal).await;
+        journal.close().await;
+        let of_node = of_node.map_err(|error| Failed::local(error.to_string()))?;
+        let named =
+            given.iter().map(|it| if it.is_dir() { it.join(log::FILE) } else { it.clone() });
+        let usual =
+            of_node.iter().cloned().chain([target.join(log::FILE)]).filter(|it| it.exists());
+        let mut found = Self { files: named.chain(usual).collect(), ..Self::default() };
+        found.files.dedup_by_key(|file| std::path::absolute(&*file).ok());
+        for file in &found.files {
+            found.entries.extend(log::read_file(file).map_err(Failed::local)?);
+        }
+        found.missing = of_node.into_iter().next().filter(|_| found.files.is_empty());
+        Ok(found)
+    }
+}

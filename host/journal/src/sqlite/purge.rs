@@ -1,0 +1,279 @@
+//! Deletes forgotten events at once, removes entities, and keeps deleted data out of the files.
+//!
+//! All of it keeps the packer waiting, so no event moves meanwhile. Commits go on between the steps.
+
+use std::collections::HashMap;
+
+use crate::error::{StoreError, damaged};
+use crate::sqlite::fault;
+use crate::sqlite::index::EntityHead;
+use crate::sqlite::inner::{Inner, SqliteStore, closed};
+use crate::sqlite::keys::{address_list, listed_entities, place};
+use crate::sqlite::lookup::head;
+use crate::sqlite::readers::{get, json_list, segment};
+use crate::sqlite::rows::{RowStatement, SqlValue, TableRows};
+use crate::sqlite::segment::{EventSegment, SegmentEncoder};
+use crate::store::Removal;
+use stead_common::Address;
+use stead_common::limits::{
+    JOURNAL_BUSY_WAIT_MAX, LOG_EMPTIED_TRIES_MAX, LOG_EMPTIED_WAIT, PURGE_BYTES_AT_ONCE,
+    PURGE_ROWS_AT_ONCE,
+};
+
+const LEFTOVERS: &str = "the database has free pages from an earlier release, which did not overwrite what it \
+                         deleted; `stead store compact` removes them for good";
+
+/// The parameters are the numbers of the entities and the offsets of their rows in the tail. The newest offset
+/// stays in the feed, as new offsets follow it.
+const REMOVE: &str = "BEGIN IMMEDIATE; \
+    INSERT OR IGNORE INTO feed (off, entity, seq) SELECT value, 0, 0 FROM json_each($2) ORDER BY value DESC LIMIT 1; \
+    DELETE FROM journal WHERE off IN (SELECT value FROM json_each($2)); \
+    DELETE FROM segment WHERE entity IN (SELECT value FROM json_each($1)); \
+    DELETE FROM snapshot WHERE entity IN (SELECT value FROM json_each($1)); \
+    DELETE FROM receipt WHERE entity IN (SELECT value FROM json_each($1)); \
+    DELETE FROM base WHERE entity IN (SELECT value FROM json_each($1)); \
+    DELETE FROM forgotten WHERE entity IN (SELECT value FROM json_each($1)); \
+    DELETE FROM retention WHERE (journal, id) IN \
+        (SELECT e.journal, e.id FROM json_each($1) k CROSS JOIN entity e ON e.no = k.value); \
+    DELETE FROM entity WHERE no IN (SELECT value FROM json_each($1)); \
+    UPDATE file_state SET removed_entity = max(removed_entity, (SELECT max(value) FROM json_each($1))); \
+    COMMIT";
+
+/// The forgotten events of the entities whose numbers are in the first parameter.
+macro_rules! forgotten {
+    ($columns:literal, $rest:literal) => {
+        concat!(
+            "SELECT ",
+            $columns,
+            " FROM json_each(?1) k CROSS JOIN forgotten f ON f.entity = k.value ",
+            $rest
+        )
+    };
+}
+
+struct UnpackedEvent {
+    offset: i64,
+    no: i64,
+    seq: u64,
+    bytes: usize,
+}
+
+impl Inner {
+    pub async fn purge(&self, addresses: &[Address]) -> Result<u64, StoreError> {
+        let mut swept = self.packing.lock().await;
+        let query = sqlx::query(concat!(
+            "SELECT e.no, f.before FROM ",
+            listed_entities!(),
+            " CROSS JOIN forgotten f ON f.entity = e.no"
+        ));
+        let mut before = HashMap::new();
+        for row in self.listers.all(query.bind(address_list(addresses))).await? {
+            before.insert(get::<i64>(&row, 0)?, get::<i64>(&row, 1)? as u64);
+        }
+        if before.is_empty() {
+            return Ok(0);
+        }
+        // First in memory, or a read would miss the rows that the index names.
+        before.iter().for_each(|(no, before)| self.index().drop_before(*no, *before));
+        let numbers = json_list(before.keys());
+        let mut tail = self.unpacked_events(&numbers).await?;
+        tail.retain(|row| before.get(&row.no).is_some_and(|before| row.seq < *before));
+        for slice in slices(&tail, |row| row.bytes) {
+            let delete =
+                sqlx::query("DELETE FROM journal WHERE off IN (SELECT value FROM json_each(?))");
+            self.write_one(delete.bind(json_list(slice.iter().map(|row| row.offset)))).await?;
+        }
+        self.purge_segments(&numbers).await?;
+        let states = self.purge_states(&numbers).await?;
+        self.sweep_feed_slice(&mut swept).await?;
+        Ok(states)
+    }
+
+    /// Asks the table, since a round of packing that failed leaves rows that the index has dropped.
+    async fn unpacked_events(&self, numbers: &str) -> Result<Vec<UnpackedEvent>, StoreError> {
+        let query = sqlx::query(
+            "SELECT off, entity, seq, length(data) FROM journal \
+             WHERE entity IN (SELECT value FROM json_each(?)) ORDER BY off",
+        );
+        let rows = self.listers.all(query.bind(numbers)).await?;
+        let event = |row| {
+            let (seq, bytes) = (get::<i64>(row, 2)? as u64, get::<i64>(row, 3)? as usize);
+            Ok(UnpackedEvent { offset: get(row, 0)?, no: get(row, 1)?, seq, bytes })
+        };
+        rows.iter().map(event).collect()
+    }
+
+    async fn purge_segments(&self, numbers: &str) -> Result<(), StoreError> {
+        loop {
+            let query = sqlx::query(forgotten!(
+                "s.seq_first, s.seq_last, iif(s.seq_last >= f.before, s.data, x''), s.entity, f.before, length(s.data)",
+                "CROSS JOIN segment s ON s.entity = f.entity AND s.seq_first < f.before LIMIT ?2 + 0"
+            ));
+            let query = query.bind(numbers).bind(PURGE_ROWS_AT_ONCE as i64);
+            let read = |row: &_| {
+                let found = (segment(row, get(row, 3)?)?, get::<i64>(row, 4)? as u64);
+                Ok(Some((found, get::<i64>(row, 5)? as usize)))
+            };
+            let found = self.listers.page(query, PURGE_BYTES_AT_ONCE, read).await?;
+            if found.is_empty() {
+                return Ok(());
+            }
+            let mut rests = TableRows::new(RowStatement::Segment);
+            let mut gone = TableRows::new(RowStatement::SegmentPurged);
+            for (old, before) in found {
+                gone.push([SqlValue::Int(old.entity), old.seq_first.into()]);
+                if old.seq_last >= before {
+                    rests.push(rest_of(old, before)?.into_row());
+                }
+            }
+            self.write_rows(vec![rests, gone]).await?;
+        }
+    }
+
+    /// Snapshots with their files, and states in place of events that a later purge has passed.
+    async fn purge_states(&self, numbers: &str) -> Result<u64, StoreError> {
+        let query = sqlx::query(concat!(
+            forgotten!(
+                "iif(s.type < 0, s.data, x'')",
+                "CROSS JOIN snapshot s ON s.entity = f.entity AND s.seq < f.before"
+            ),
+            " UNION ALL ",
+            forgotten!("x''", "CROSS JOIN base b ON b.entity = f.entity AND b.seq + 1 < f.before")
+        ));
+        let rows = self.listers.all(query.bind(numbers)).await?;
+        if rows.is_empty() {
+            return Ok(0);
+        }
+        let delete = sqlx::query(concat!(
+            "BEGIN IMMEDIATE; DELETE FROM snapshot WHERE rowid IN (",
+            forgotten!(
+                "s.rowid",
+                "CROSS JOIN snapshot s ON s.entity = f.entity AND s.seq < f.before"
+            ),
+            "); DELETE FROM base WHERE entity IN (",
+            forgotten!(
+                "b.entity",
+                "CROSS JOIN base b ON b.entity = f.entity AND b.seq + 1 < f.before"
+            ),
+            "); COMMIT"
+        ));
+        self.write_one(delete.bind(numbers)).await?;
+        for row in &rows {
+            let file = String::from_utf8_lossy(get(row, 0)?).into_owned();
+            self.snapshot_files.remove(Some(file).filter(|file| !file.is_empty()));
+        }
+        Ok(rows.len() as u64)
+    }
+
+    pub async fn remove(&self, removals: &[Removal]) -> Result<(), StoreError> {
+        let mut swept = self.packing.lock().await;
+        let query = sqlx::query(concat!("SELECT k.key, ", head!(), " FROM ", listed_entities!()));
+        let query = query.bind(address_list(removals.iter().map(|it| &it.address)));
+        let mut heads = vec![EntityHead::ABSENT; removals.len()];
+        for row in self.listers.all(query).await? {
+            let seq = get::<i64>(&row, 2)? as u64;
+            *place(&mut heads, &row)? = EntityHead { no: get(&row, 1)?, seq };
+        }
+        let mut tail = self.unpacked_events(&json_list(heads.iter().map(|it| it.no))).await?;
+
+        let mut writer = self.writer.lock().await;
+        let mut gone = HashMap::new();
+        for (removal, head) in removals.iter().zip(heads) {
+            let seq = self.index().tail_head(head.no).unwrap_or(0).max(head.seq);
+            if !head.is_absent() && seq == removal.seq.0 {
+                gone.insert(head.no, &removal.address);
+            }
+        }
+        if gone.is_empty() {
+            return Ok(());
+        }
+        tail.retain(|row| gone.contains_key(&row.no));
+        let offsets = json_list(tail.iter().map(|row| row.offset));
+        self.execute(&mut writer, sqlx::query(REMOVE).bind(json_list(gone.keys())).bind(offsets))
+            .await?;
+        for (no, address) in gone {
+            let mut index = self.index();
+            index.drop_before(no, u64::MAX);
+            index.publish(address.clone(), EntityHead::ABSENT);
+        }
+        drop(writer);
+        self.sweep_feed_slice(&mut swept).await.map(drop)
+    }
+
+    pub async fn segment_at(&self, no: i64, first: i64) -> Result<EventSegment, StoreError> {
+        let query = sqlx::query(
+            "SELECT seq_first, seq_last, data FROM segment WHERE entity = ? AND seq_first = ?",
+        );
+        segment(&self.listers.one(query.bind(no).bind(first)).await?, no)
+    }
+
+    /// SQLite overwrites what it deletes, but its log keeps the pages as they were.
+    pub async fn overwrite_deleted(&self) -> Result<Vec<String>, StoreError> {
+        drop(self.snapshot_writing.lock().await);
+        for _ in 0..LOG_EMPTIED_TRIES_MAX {
+            if self.empty_log().await? {
+                let state =
+                    self.readers.one(sqlx::query("SELECT has_leftovers FROM file_state")).await?;
+                return Ok(get::<bool>(&state, 0)?
+                    .then(|| LEFTOVERS.to_owned())
+                    .into_iter()
+                    .collect());
+            }
+            tokio::time::sleep(LOG_EMPTIED_WAIT).await;
+        }
+        let reason = "its log cannot be emptied while it is being read, as by a backup".into();
+        Err(StoreError::Unavailable { reason })
+    }
+
+    /// False if a reader still needs the log. Commits wait meanwhile, so it does not wait for long.
+    async fn empty_log(&self) -> Result<bool, StoreError> {
+        let mut writer = self.writer.lock().await;
+        self.refuse_if_poisoned()?;
+        let Some(connection) = &mut writer.connection else { return Err(closed()) };
+        let (short, usual) = (LOG_EMPTIED_WAIT.as_millis(), JOURNAL_BUSY_WAIT_MAX.as_millis());
+        let waits = |ms| sqlx::raw_sql(sqlx::AssertSqlSafe(format!("PRAGMA busy_timeout = {ms}")));
+        waits(short).execute(&mut *connection).await.map_err(fault::read)?;
+        let checkpoint = sqlx::query_scalar::<_, bool>("PRAGMA wal_checkpoint(TRUNCATE)");
+        let is_busy = checkpoint.fetch_one(&mut *connection).await;
+        waits(usual).execute(&mut *connection).await.map_err(fault::read)?;
+        Ok(!is_busy.map_err(fault::read)?)
+    }
+}
+
+impl SqliteStore {
+    /// Writes the database again, without free pages and without what they held. Commits wait meanwhile.
+    pub async fn compact(&self) -> Result<(), StoreError> {
+        self.0.pack(None).await?;
+        let mut swept = 0;
+        while self.0.sweep_feed_slice(&mut swept).await? {}
+        self.0.write_one(sqlx::query("VACUUM")).await?;
+        self.0.write_one(sqlx::query("UPDATE file_state SET has_leftovers = 0")).await?;
+        self.0.overwrite_deleted().await.map(drop)
+    }
+}
+
+/// The events of a segment from a number on.
+fn rest_of(old: EventSegment, first: u64) -> Result<EventSegment, StoreError> {
+    let (no, dropped) = (old.entity, (first - old.seq_first) as usize);
+    let events = old.decode().map_err(|_| damaged(format!("event {first} of entity {no}")))?;
+    let mut encoder = SegmentEncoder::new(no, first);
+    events.iter().skip(dropped).for_each(|event| encoder.push(event));
+    Ok(encoder.finish())
+}
+
+/// Parts that are small enough for one transaction.
+fn slices<T>(mut rows: &[T], bytes: impl Fn(&T) -> usize) -> Vec<&[T]> {
+    let mut slices = Vec::new();
+    while !rows.is_empty() {
+        let mut sum = 0;
+        let within = rows.iter().take(PURGE_ROWS_AT_ONCE).take_while(|row| {
+            let is_within = sum < PURGE_BYTES_AT_ONCE;
+            sum += bytes(row);
+            is_within
+        });
+        let (slice, rest) = rows.split_at(within.count());
+        slices.push(slice);
+        rows = rest;
+    }
+    slices
+}

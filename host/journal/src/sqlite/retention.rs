@@ -1,0 +1,323 @@
+//! Retention tasks, forks and the erasure log, and what the host reads to decide about a task.
+
+use async_trait::async_trait;
+use sqlx::sqlite::SqliteRow;
+
+use crate::error::{StoreError, damaged};
+use crate::sqlite::entities::{resolve, tail_events};
+use crate::sqlite::inner::{Inner, SqliteStore};
+use crate::sqlite::keys::{address_list, listed_entities, place};
+use crate::sqlite::readers::get;
+use crate::sqlite::rows::{RowStatement, SqlValue, TableRows};
+use crate::sqlite::segment::{EventSegment, seal, unseal};
+use crate::store::{
+    Beginning, Erasure, FeedStore, Fork, Remains, Removal, RetentionStore, RetentionTask,
+    StoredEvent, TaskKey, TaskKind, TaskOutcome, TaskUpdate,
+};
+use crate::stored_row::{erasure, fork, number, task};
+use stead_common::limits::{PURGE_ROWS_AT_ONCE, SEGMENT_SMALL_BYTES, TOMBSTONE_BYTES_MAX};
+use stead_common::{Address, JournalName, Message, Seq, Shard};
+
+macro_rules! tasks {
+    ($rest:literal) => {
+        concat!(
+            "SELECT journal, id, kind, seq, due_ms, off, detail, tries, reason FROM retention ",
+            $rest
+        )
+    };
+}
+
+/// The primary key of a task.
+pub fn task_key(address: &Address, key: TaskKey) -> [SqlValue; 4] {
+    let (journal, id) = (address.journal.as_str(), address.id.as_str());
+    [journal.into(), SqlValue::Blob(id.into()), SqlValue::Int(key.kind as i64), key.seq.0.into()]
+}
+
+/// The row of a task that is set.
+pub fn task_row(address: &Address, update: &TaskUpdate, due_ms: u64, offset: u64) -> [SqlValue; 7] {
+    let [journal, id, kind, seq] = task_key(address, update.key);
+    [journal, id, kind, seq, due_ms.into(), offset.into(), SqlValue::Blob(update.detail.to_vec())]
+}
+
+#[async_trait]
+impl RetentionStore for SqliteStore {
+    async fn due_tasks(
+        &self,
+        _shards: &[Shard],
+        until_ms: u64,
+        limit: usize,
+    ) -> Result<Vec<RetentionTask>, StoreError> {
+        let query = sqlx::query(tasks!("WHERE due_ms <= ? ORDER BY due_ms LIMIT ? + 0"));
+        let rows = self.0.listers.all(query.bind(number(until_ms)).bind(limit as i64)).await?;
+        rows.iter().map(task).collect()
+    }
+
+    async fn list_tasks(
+        &self,
+        after: Option<(&Address, TaskKey)>,
+        limit: usize,
+    ) -> Result<Vec<RetentionTask>, StoreError> {
+        let (of, key) = after.unzip();
+        let query = sqlx::query(tasks!(
+            "WHERE (journal, id, kind, seq) > (?, ?, ?, ?) ORDER BY journal, id, kind, seq LIMIT ? + 0"
+        ))
+        .bind(of.map_or("", |of| of.journal.as_str()))
+        .bind(of.map_or("", |of| of.id.as_str()).as_bytes())
+        .bind(key.map_or(0, |key| key.kind as i64))
+        .bind(key.map_or(0, |key| number(key.seq.0)))
+        .bind(limit as i64);
+        self.0.listers.all(query).await?.iter().map(task).collect()
+    }
+
+    async fn tasks_of(&self, address: &Address) -> Result<Vec<RetentionTask>, StoreError> {
+        let query = sqlx::query(tasks!("WHERE journal = ? AND id = ? ORDER BY kind, seq"));
+        let query = query.bind(address.journal.as_str()).bind(address.id.as_str().as_bytes());
+        self.0.readers.all(query).await?.iter().map(task).collect()
+    }
+
+    async fn add_tasks(&self, tasks: &[(Address, TaskUpdate)]) -> Result<(), StoreError> {
+        let end = self.feed_ends().await?.first().map_or(1, |end| end.offset);
+        let mut set = TableRows::new(RowStatement::Task);
+        let mut new = TableRows::new(RowStatement::TaskIfNew);
+        for (address, update) in tasks {
+            let rows = if update.key.kind == TaskKind::Purge { &mut new } else { &mut set };
+            if let Some(due_ms) = update.due_ms {
+                rows.push(task_row(address, update, due_ms, end));
+            }
+        }
+        self.0.write_rows(vec![set, new]).await
+    }
+
+    async fn end_tasks(&self, outcomes: &[TaskOutcome]) -> Result<(), StoreError> {
+        let mut later = TableRows::new(RowStatement::TaskLater);
+        let mut done = TableRows::new(RowStatement::TaskDone);
+        for TaskOutcome { task, again } in outcomes {
+            let [journal, id, kind, seq] = task_key(&task.address, task.key);
+            let was_due = task.due_ms.into();
+            match again {
+                None => done.push([journal, id, kind, seq, was_due]),
+                Some(again) => later.push([
+                    journal,
+                    id,
+                    kind,
+                    seq,
+                    was_due,
+                    again.due_ms.into(),
+                    SqlValue::Int(again.tries.into()),
+                    again.reason.as_str().into(),
+                    SqlValue::Blob(again.detail.to_vec()),
+                ]),
+            }
+        }
+        self.0.write_rows(vec![later, done]).await
+    }
+
+    async fn newest_events(
+        &self,
+        addresses: &[Address],
+    ) -> Result<Vec<Option<StoredEvent>>, StoreError> {
+        // The packer would move events between the look at the segments and that at the tail.
+        let _packing = self.0.packing.lock().await;
+        let query = sqlx::query(concat!(
+            "SELECT k.key, e.no, s.seq_first, s.seq_last, iif(length(s.data) <= ?2, s.data, NULL) FROM ",
+            listed_entities!(),
+            " LEFT JOIN segment s ON s.entity = e.no \
+             AND s.seq_first = (SELECT max(seq_first) FROM segment WHERE entity = e.no)"
+        ));
+        let query = query.bind(address_list(addresses)).bind(SEGMENT_SMALL_BYTES as i64);
+        let mut newest = vec![None; addresses.len()];
+        for row in self.0.listers.all(query).await? {
+            let mut found = self.0.newest_event(&row).await?;
+            if let Some(StoredEvent { event, .. }) = &mut found {
+                let is_short = event.data.len() <= TOMBSTONE_BYTES_MAX;
+                // A part of a segment would keep all of it in memory.
+                event.data = if is_short { event.data.to_vec().into() } else { Default::default() };
+            }
+            *place(&mut newest, &row)? = found;
+        }
+        Ok(newest)
+    }
+
+    async fn remains(&self, addresses: &[Address]) -> Result<Vec<Remains>, StoreError> {
+        let query = sqlx::query(concat!(
+            "SELECT k.key, coalesce((SELECT before FROM forgotten WHERE entity = e.no), 1), \
+             coalesce((SELECT max(expires_at_ms + 0) FROM receipt WHERE entity = e.no), 0), \
+             e.no IN (SELECT entity FROM outbox), EXISTS (SELECT 1 FROM timer WHERE entity = e.no), \
+             EXISTS (SELECT 1 FROM fork f WHERE f.journal = e.journal AND f.source = e.id) FROM ",
+            listed_entities!()
+        ));
+        let mut remains = vec![Remains { first: Seq(1), ..Remains::default() }; addresses.len()];
+        for row in self.0.listers.all(query.bind(address_list(addresses))).await? {
+            *place(&mut remains, &row)? = Remains {
+                first: Seq(get::<i64>(&row, 1)? as u64),
+                receipts_until_ms: get::<i64>(&row, 2)? as u64,
+                has_effects: get(&row, 3)?,
+                has_timers: get(&row, 4)?,
+                has_forks: get(&row, 5)?,
+            };
+        }
+        Ok(remains)
+    }
+
+    async fn beginning(&self, address: &Address) -> Result<Beginning, StoreError> {
+        let query = sqlx::query(
+            "SELECT f.before, b.type, b.data FROM entity e JOIN forgotten f ON f.entity = e.no \
+             LEFT JOIN base b ON b.entity = e.no AND b.seq + 1 = f.before WHERE e.journal = ? AND e.id = ?",
+        );
+        let query = query.bind(address.journal.as_str()).bind(address.id.as_str().as_bytes());
+        let Some(row) = self.0.readers.optional(query).await? else {
+            return Ok(Beginning { first: Seq(1), state: None });
+        };
+        let first = Seq(get::<i64>(&row, 0)? as u64);
+        let Some(type_name) = get::<Option<&str>>(&row, 1)? else {
+            return Ok(Beginning { first, state: None });
+        };
+        let data = unseal(&[first.0 - 1], get(&row, 2)?)
+            .map_err(|_| damaged(format!("the state of {address} before event {first}")))?;
+        Ok(Beginning { first, state: Some(Message::new(type_name, data)) })
+    }
+
+    async fn has_trimmed(&self, journal: &JournalName) -> Result<bool, StoreError> {
+        let query = sqlx::query(
+            "SELECT 1 FROM base b CROSS JOIN entity e ON e.no = b.entity WHERE e.journal = ? LIMIT 1",
+        );
+        Ok(self.0.listers.optional(query.bind(journal.as_str())).await?.is_some())
+    }
+
+    async fn purge(&self, addresses: &[Address]) -> Result<u64, StoreError> {
+        self.0.purge(addresses).await
+    }
+
+    async fn remove(&self, removals: &[Removal]) -> Result<(), StoreError> {
+        self.0.remove(removals).await
+    }
+
+    async fn blank_receipts(&self, address: &Address, kept: &str) -> Result<u64, StoreError> {
+        let no = resolve(&self.0, address).await?.no;
+        let (mut after, mut count) = (String::new(), 0);
+        loop {
+            let query = sqlx::query(
+                "SELECT key, expires_at_ms FROM receipt WHERE entity = ? AND key > ? AND key <> ? \
+                 AND (request_hash <> zeroblob(32) OR length(reply) > 4) ORDER BY key LIMIT ? + 0",
+            );
+            let query = query.bind(no).bind(&after).bind(kept).bind(PURGE_ROWS_AT_ONCE as i64);
+            let found = self.0.listers.all(query).await?;
+            let Some(last) = found.last() else { break };
+            let mut blank = TableRows::new(RowStatement::Receipt);
+            for row in &found {
+                let expires_at_ms: i64 = get(row, 1)?;
+                blank.push([
+                    SqlValue::Int(no),
+                    get::<&str>(row, 0)?.into(),
+                    SqlValue::Blob(vec![0; 32]),
+                    SqlValue::Blob(seal(&[no as u64, expires_at_ms as u64], &[])),
+                    SqlValue::Int(expires_at_ms),
+                ]);
+            }
+            self.0.write_rows(vec![blank]).await?;
+            count += found.len() as u64;
+            after = get(last, 0)?;
+        }
+        let errors = sqlx::query("UPDATE laggard SET error = '' WHERE journal = ? AND id = ?");
+        let errors = errors.bind(address.journal.as_str()).bind(address.id.as_str().as_bytes());
+        self.0.write_one(errors).await?;
+        Ok(count)
+    }
+
+    async fn overwrite_deleted(&self) -> Result<Vec<String>, StoreError> {
+        self.0.overwrite_deleted().await
+    }
+
+    async fn add_fork(&self, fork: &Fork) -> Result<(), StoreError> {
+        let insert = sqlx::query(
+            "INSERT OR REPLACE INTO fork (journal, source, id, at_ms) VALUES (?, ?, ?, ?)",
+        )
+        .bind(fork.source.journal.as_str())
+        .bind(fork.source.id.as_str().as_bytes())
+        .bind(fork.id.as_str().as_bytes())
+        .bind(number(fork.at_ms));
+        self.0.write_one(insert).await.map(drop)
+    }
+
+    async fn forks_of(&self, source: &Address, limit: usize) -> Result<Vec<Fork>, StoreError> {
+        let query = sqlx::query(
+            "SELECT journal, source, id, at_ms FROM fork WHERE journal = ? AND source = ? \
+             ORDER BY id LIMIT ? + 0",
+        );
+        let query = query.bind(source.journal.as_str()).bind(source.id.as_str().as_bytes());
+        self.0.listers.all(query.bind(limit as i64)).await?.iter().map(fork).collect()
+    }
+
+    async fn list_forks(
+        &self,
+        after: Option<&Fork>,
+        limit: usize,
+    ) -> Result<Vec<Fork>, StoreError> {
+        let query = sqlx::query(
+            "SELECT journal, source, id, at_ms FROM fork WHERE (journal, source, id) > (?, ?, ?) \
+             ORDER BY journal, source, id LIMIT ? + 0",
+        )
+        .bind(after.map_or("", |it| it.source.journal.as_str()))
+        .bind(after.map_or("", |it| it.source.id.as_str()).as_bytes())
+        .bind(after.map_or("", |it| it.id.as_str()).as_bytes())
+        .bind(limit as i64);
+        self.0.listers.all(query).await?.iter().map(fork).collect()
+    }
+
+    async fn forget_forks(&self, forks: &[Address]) -> Result<(), StoreError> {
+        let delete = sqlx::query(
+            "DELETE FROM fork WHERE (journal, id) IN \
+             (SELECT CAST(unhex(value ->> 0) AS TEXT), unhex(value ->> 1) FROM json_each(?))",
+        );
+        self.0.write_one(delete.bind(address_list(forks))).await.map(drop)
+    }
+
+    async fn add_erasure(&self, erasure: &Erasure) -> Result<(), StoreError> {
+        let insert =
+            sqlx::query("INSERT OR IGNORE INTO erasure (at_ms, hash, salt) VALUES (?, ?, ?)");
+        let insert = insert.bind(number(erasure.at_ms)).bind(&erasure.hash[..]);
+        self.0.write_one(insert.bind(&erasure.salt[..])).await.map(drop)
+    }
+
+    async fn erasures(
+        &self,
+        after: Option<&Erasure>,
+        limit: usize,
+    ) -> Result<Vec<Erasure>, StoreError> {
+        let query = sqlx::query(
+            "SELECT at_ms, hash, salt FROM erasure WHERE (at_ms, hash) > (?, ?) \
+             ORDER BY at_ms, hash LIMIT ? + 0",
+        )
+        .bind(after.map_or(-1, |it| number(it.at_ms)))
+        .bind(after.map_or(&[][..], |it| &it.hash))
+        .bind(limit as i64);
+        self.0.listers.all(query).await?.iter().map(erasure).collect()
+    }
+}
+
+impl Inner {
+    /// The row has the entity's number and its newest segment, whose data is missing if it is large.
+    async fn newest_event(&self, row: &SqliteRow) -> Result<Option<StoredEvent>, StoreError> {
+        let no: i64 = get(row, 1)?;
+        let tail = {
+            let index = self.index();
+            index.tail_head(no).map(|head| index.tail_rows(no, head, i64::MAX, 1, 0))
+        };
+        if let Some(rows) = tail {
+            return Ok(tail_events(self, no, rows).await?.pop());
+        }
+        let Some(first) = get::<Option<i64>>(row, 2)? else { return Ok(None) };
+        let found = match get(row, 4)? {
+            Some(data) => {
+                let seq_last = get::<i64>(row, 3)? as u64;
+                EventSegment { entity: no, seq_first: first as u64, seq_last, data }
+            }
+            None => self.segment_at(no, first).await?,
+        };
+        let seq = Seq(found.seq_last);
+        let events = found.decode().ok().and_then(|mut events| events.pop());
+        let last = events.ok_or_else(|| damaged(format!("the newest segment of entity {no}")))?;
+        let event = self.message(last.type_no, last.data)?;
+        Ok(Some(StoredEvent { seq, at_ms: last.at_ms, event }))
+    }
+}

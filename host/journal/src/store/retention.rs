@@ -1,0 +1,213 @@
+//! What ends the state of entities: the tasks that the host has yet to do, and the deletions themselves.
+//!
+//! A task is stored with the write that causes it, so no crash loses it. It is only a reminder: the
+//! host looks at the entity again when the task is due.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use crate::error::StoreError;
+use crate::store::entities::StoredEvent;
+use stead_common::{Address, EntityId, Fence, JournalName, Message, Seq, Shard};
+
+/// The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum TaskKind {
+    /// Delete the entity if it has been idle for long enough.
+    Expire = 1,
+    /// Drop its old events.
+    Trim = 2,
+    /// Drop the events before a tombstone, and then the tombstone. An entity whose newest event has such a task is
+    /// deleted.
+    Purge = 3,
+    /// Remove it from all places.
+    Erase = 4,
+}
+
+impl TaskKind {
+    pub(crate) fn of(number: i64) -> Option<Self> {
+        let all = [Self::Expire, Self::Trim, Self::Purge, Self::Erase];
+        all.into_iter().find(|kind| *kind as i64 == number)
+    }
+}
+
+/// Tells the tasks of one entity apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct TaskKey {
+    pub kind: TaskKind,
+    /// The number of the tombstone; 0 for the kinds that have none.
+    pub seq: Seq,
+}
+
+impl TaskKey {
+    pub const EXPIRE: Self = Self { kind: TaskKind::Expire, seq: Seq::ZERO };
+    pub const TRIM: Self = Self { kind: TaskKind::Trim, seq: Seq::ZERO };
+}
+
+/// A change to one of an entity's tasks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaskUpdate {
+    pub key: TaskKey,
+    /// When it is due, in milliseconds since 1970. None cancels it.
+    pub due_ms: Option<u64>,
+    /// The store does not read it. A task with a detail is not replaced by one without.
+    pub detail: Bytes,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RetentionTask {
+    pub address: Address,
+    pub key: TaskKey,
+    pub due_ms: u64,
+    /// The entity's events from before the task are below this offset of their feed.
+    pub offset: u64,
+    pub detail: Bytes,
+    /// How often it has had to wait, and what for.
+    pub tries: u32,
+    pub reason: String,
+}
+
+/// What became of a task. It counts only if the task is still due at the same time: else it was set again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaskOutcome {
+    pub task: RetentionTask,
+    /// None if it is done.
+    pub again: Option<TaskAgain>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TaskAgain {
+    pub due_ms: u64,
+    pub detail: Bytes,
+    pub tries: u32,
+    pub reason: String,
+}
+
+/// Where the journal of an entity begins.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Beginning {
+    /// Events before this one may be missing.
+    pub first: Seq,
+    /// The state before that event, if the ones before it were trimmed.
+    pub state: Option<Message>,
+}
+
+/// What else the store has of an entity.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Remains {
+    /// As in [`Beginning`].
+    pub first: Seq,
+    /// When its last receipt expires; 0 if it has none.
+    pub receipts_until_ms: u64,
+    pub has_effects: bool,
+    pub has_timers: bool,
+    pub has_forks: bool,
+}
+
+/// An entity that began with the history of another one of its type.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Fork {
+    pub source: Address,
+    pub id: EntityId,
+    pub at_ms: u64,
+}
+
+/// An entry of the erasure log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Erasure {
+    pub at_ms: u64,
+    pub hash: [u8; 32],
+    pub salt: [u8; 16],
+}
+
+/// An entity that goes altogether, if its newest event has this number.
+#[derive(Clone, Debug)]
+pub struct Removal {
+    pub fence: Fence,
+    pub address: Address,
+    pub seq: Seq,
+}
+
+/// Lists of addresses have each address once, and their results come in the same order.
+#[async_trait]
+pub trait RetentionStore {
+    /// Some tasks of these shards that are due by `until_ms`, the earliest of all first: at most `limit`.
+    async fn due_tasks(
+        &self,
+        shards: &[Shard],
+        until_ms: u64,
+        limit: usize,
+    ) -> Result<Vec<RetentionTask>, StoreError>;
+
+    /// Tasks ordered by journal name, id and key: at most `limit`, beginning after `after`.
+    async fn list_tasks(
+        &self,
+        after: Option<(&Address, TaskKey)>,
+        limit: usize,
+    ) -> Result<Vec<RetentionTask>, StoreError>;
+
+    /// The tasks of an entity, ordered by their keys.
+    async fn tasks_of(&self, address: &Address) -> Result<Vec<RetentionTask>, StoreError>;
+
+    /// Sets tasks as writes do, but without a fence. A purge that exists stays as it is.
+    async fn add_tasks(&self, tasks: &[(Address, TaskUpdate)]) -> Result<(), StoreError>;
+
+    /// A task that a commit is changing may be left as it is.
+    async fn end_tasks(&self, outcomes: &[TaskOutcome]) -> Result<(), StoreError>;
+
+    /// The newest event of each entity. Its data is left out if it is longer than
+    /// [`TOMBSTONE_BYTES_MAX`](stead_common::limits::TOMBSTONE_BYTES_MAX).
+    async fn newest_events(
+        &self,
+        addresses: &[Address],
+    ) -> Result<Vec<Option<StoredEvent>>, StoreError>;
+
+    async fn remains(&self, addresses: &[Address]) -> Result<Vec<Remains>, StoreError>;
+
+    async fn beginning(&self, address: &Address) -> Result<Beginning, StoreError>;
+
+    /// Whether an entity of this journal has a state in place of trimmed events.
+    async fn has_trimmed(&self, journal: &JournalName) -> Result<bool, StoreError>;
+
+    /// Deletes the forgotten events of these entities now, and the states that were stored for them. Returns the number
+    /// of those states.
+    async fn purge(&self, addresses: &[Address]) -> Result<u64, StoreError>;
+
+    /// Removes entities that were purged up to their newest event, with their tasks. Their numbers begin at 1 again.
+    /// Nothing may write to them meanwhile, and they must have no effects, no timers and no receipts that still count.
+    /// An entity whose fence does not hold stays.
+    async fn remove(&self, removals: &[Removal]) -> Result<(), StoreError>;
+
+    /// Gives the receipts of an entity, except the one with the key `kept`, an empty reply and a hash of zeros, and drops
+    /// the errors of groups in which it lags behind. Returns the number of receipts that were not blank.
+    async fn blank_receipts(&self, address: &Address, kept: &str) -> Result<u64, StoreError>;
+
+    /// Removes deleted data from the store's files, as far as the store can. Returns where some may be left, as sentences.
+    async fn overwrite_deleted(&self) -> Result<Vec<String>, StoreError>;
+
+    async fn add_fork(&self, fork: &Fork) -> Result<(), StoreError>;
+
+    /// Forks ordered by id: at most `limit`.
+    async fn forks_of(&self, source: &Address, limit: usize) -> Result<Vec<Fork>, StoreError>;
+
+    /// Forks ordered by journal name, source and id: at most `limit`, beginning after `after`.
+    async fn list_forks(&self, after: Option<&Fork>, limit: usize)
+    -> Result<Vec<Fork>, StoreError>;
+
+    /// These entities are no longer forks of any other.
+    async fn forget_forks(&self, forks: &[Address]) -> Result<(), StoreError>;
+
+    async fn add_erasure(&self, erasure: &Erasure) -> Result<(), StoreError>;
+
+    /// The erasure log, ordered by time and hash: at most `limit`, beginning after `after`.
+    async fn erasures(
+        &self,
+        after: Option<&Erasure>,
+        limit: usize,
+    ) -> Result<Vec<Erasure>, StoreError>;
+
+    /// The addresses of the nodes of earlier releases that use the store. Once there are none, none can come back.
+    async fn outdated_nodes(&self) -> Result<Vec<String>, StoreError> {
+        Ok(Vec::new())
+    }
+}

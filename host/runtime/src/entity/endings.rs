@@ -1,0 +1,202 @@
+//! What the entities of a node share with the task that expires, purges, trims and erases them.
+
+use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, mpsc, watch};
+
+use crate::history;
+use stead_common::limits::{
+    ERASURE_LOOKS_EVERY, ERASURE_WAIT_MAX, ERASURES_QUEUED_MAX, FORK_AWAITED_FOR, FORKS_ERASED_MAX,
+    RETENTION_CREDIT_MAX,
+};
+use stead_common::{Address, EntityId, Seq, Status, clock, wait_until};
+use stead_journal::{Fork, Journal, StoreError, TaskKind};
+
+pub struct Endings {
+    /// For types that do not say it.
+    pub purge_after: Duration,
+    pub(crate) clearance: watch::Sender<Clearance>,
+    /// The clock was moved.
+    pub(crate) look: Notify,
+    erasures: mpsc::Sender<Address>,
+    begun: Mutex<Option<mpsc::Receiver<Address>>>,
+    /// So many tasks may be done without a rest, because commands have lately caused as many.
+    credit: AtomicUsize,
+    claimed: Mutex<HashSet<Address>>,
+    released: Notify,
+}
+
+/// Whether events may be removed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Clearance {
+    /// The forks that earlier releases have made are not known yet.
+    #[default]
+    Pending,
+    /// These nodes would take missing events for damage.
+    OutdatedNodes(Vec<String>),
+    Given,
+}
+
+/// The right to decide which of an entity's events are still needed. Restores, purges, trims and erasures take it.
+pub(crate) struct HistoryClaim {
+    endings: Arc<Endings>,
+    address: Address,
+}
+
+impl Endings {
+    pub(super) fn new(purge_after: Duration) -> Arc<Self> {
+        let (erasures, begun) = mpsc::channel(ERASURES_QUEUED_MAX);
+        Arc::new(Self {
+            purge_after,
+            clearance: watch::Sender::default(),
+            look: Notify::new(),
+            erasures,
+            begun: Mutex::new(Some(begun)),
+            credit: AtomicUsize::new(0),
+            claimed: Mutex::default(),
+            released: Notify::new(),
+        })
+    }
+
+    /// The entities whose erasures commands begin. Only the first caller gets them.
+    pub(crate) fn take_erasures(&self) -> Option<mpsc::Receiver<Address>> {
+        self.begun.lock().take()
+    }
+
+    pub(super) fn erasure_begun(&self, address: &Address) {
+        // Otherwise its task is found in the store.
+        let _ = self.erasures.try_send(address.clone());
+    }
+
+    /// A task may lead to another one, as an expiry does to a purge.
+    pub(super) fn add_credit(&self, tasks: usize) {
+        let more = |credit| Some(RETENTION_CREDIT_MAX.min(credit + 2 * tasks));
+        let _ = self.credit.fetch_update(Relaxed, Relaxed, more);
+    }
+
+    /// For how many of these tasks there was credit.
+    pub(crate) fn take_credit(&self, tasks: usize) -> usize {
+        let less = |credit: usize| Some(credit.saturating_sub(tasks));
+        self.credit.fetch_update(Relaxed, Relaxed, less).unwrap_or(0).min(tasks)
+    }
+
+    pub(crate) fn try_claim(self: &Arc<Self>, address: &Address) -> Option<HistoryClaim> {
+        let is_free = self.claimed.lock().insert(address.clone());
+        is_free.then(|| HistoryClaim { endings: self.clone(), address: address.clone() })
+    }
+
+    pub(crate) async fn claim(self: &Arc<Self>, address: &Address) -> HistoryClaim {
+        loop {
+            if let Some(claim) = self.try_claim(address) {
+                return claim;
+            }
+            wait_until(&self.released, || !self.claimed.lock().contains(address)).await;
+        }
+    }
+
+    /// Why nothing expires and nothing is purged, if that is so.
+    pub fn hindrance(&self, journal: &Journal) -> Option<String> {
+        match &*self.clearance.borrow() {
+            Clearance::OutdatedNodes(nodes) => Some(format!(
+                "nothing expires and nothing is purged while nodes of an earlier release run: {}",
+                nodes.join(", ")
+            )),
+            _ => journal
+                .pause()
+                .is_on()
+                .then(|| "nothing expires and nothing is purged while the store is paused".into()),
+        }
+    }
+
+    /// Fails unless entities can be erased now.
+    pub async fn check_erasable(&self) -> Result<(), Status> {
+        let mut clearance = self.clearance.subscribe();
+        let known = clearance.wait_for(|it| *it != Clearance::Pending);
+        let known = tokio::time::timeout(ERASURE_WAIT_MAX, known).await;
+        match known.ok().and_then(Result::ok).as_deref() {
+            Some(Clearance::Given) => Ok(()),
+            Some(Clearance::OutdatedNodes(nodes)) => Err(Status::failed_precondition(format!(
+                "nothing can be erased while nodes of an earlier release run; update these first: {}",
+                nodes.join(", ")
+            ))),
+            Some(Clearance::Pending) | None => Err(Status::unavailable(
+                "the host is still looking for forks that an earlier release has made; nothing was changed, and a retry \
+                 is safe",
+            )),
+        }
+    }
+}
+
+impl Drop for HistoryClaim {
+    fn drop(&mut self) {
+        self.endings.claimed.lock().remove(&self.address);
+        self.endings.released.notify_waiters();
+    }
+}
+
+/// Returns once no erasure of the entity is unfinished. Until then nothing may write to it, or that would be erased too.
+pub(super) async fn erased(journal: &Journal, address: &Address) -> Result<(), Status> {
+    let until = clock::now() + ERASURE_WAIT_MAX;
+    loop {
+        let tasks = journal.tasks_of(address).await;
+        if tasks.is_ok_and(|tasks| tasks.iter().all(|it| it.key.kind != TaskKind::Erase)) {
+            return Ok(());
+        }
+        if clock::now() >= until {
+            return Err(Status::unavailable(format!(
+                "{address} is still being erased, which goes on by itself; try again later"
+            )));
+        }
+        tokio::time::sleep(ERASURE_LOOKS_EVERY).await;
+    }
+}
+
+/// The first event of its source that a fork needs; 0 if it needs none. None if the entity is no fork, because the node
+/// that was to make it has failed.
+pub(crate) async fn needed_by(journal: &Journal, fork: &Fork) -> Result<Option<Seq>, StoreError> {
+    let address = Address { journal: fork.source.journal.clone(), id: fork.id.clone() };
+    if journal.beginning(&address).await?.first > Seq(1) {
+        return Ok(Some(Seq::ZERO));
+    }
+    let Some(first) = journal.events(&address, Seq(1), 1, 0).await?.events.pop() else {
+        let is_awaited = clock::unix_ms() < fork.at_ms + FORK_AWAITED_FOR.as_millis() as u64;
+        return Ok(is_awaited.then_some(Seq(1)));
+    };
+    Ok(history::fork(&first.event).map(|forked| {
+        let of_source = forked.events.iter().filter(|it| it.entity_id == fork.source.id.as_str());
+        Seq(of_source.map(|it| it.first).min().unwrap_or(0))
+    }))
+}
+
+/// The entities that have begun with the history of this one, and their forks, the nearest first.
+pub async fn all_forks(journal: &Journal, address: &Address) -> Result<Vec<EntityId>, StoreError> {
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::from([address.id.clone()]));
+    let mut sources = VecDeque::from([address.clone()]);
+    while let Some(source) = sources.pop_front().filter(|_| found.len() <= FORKS_ERASED_MAX) {
+        for fork in journal.forks_of(&source, FORKS_ERASED_MAX + 1).await? {
+            if !seen.contains(&fork.id) && needed_by(journal, &fork).await?.is_some() {
+                seen.insert(fork.id.clone());
+                sources.push_back(Address { journal: source.journal.clone(), id: fork.id.clone() });
+                found.push(fork.id);
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// The refusal of an erasure that would leave these forks.
+pub fn has_forks(address: &Address, forks: &[EntityId]) -> Status {
+    const NAMED_MAX: usize = 10;
+    let names: Vec<_> =
+        forks.iter().take(NAMED_MAX).map(|id| format!("{:?}", id.as_str())).collect();
+    let more = if forks.len() > NAMED_MAX { " and more" } else { "" };
+    Status::failed_precondition(format!(
+        "{address} has forks, which have its data too: {}{more}; erase them first, or all together with \
+         `stead entity erase --with-forks`. Nothing was changed",
+        names.join(", ")
+    ))
+}

@@ -1,0 +1,69 @@
+//! The state that takes the place of trimmed events. No replay can correct it later, so it is checked first.
+
+use crate::entity::entities::Entities;
+use crate::entity::load::{LoadError, LoadedInstance};
+use crate::entity::twin;
+use crate::registry::Service;
+use crate::verification::snapshots;
+use stead_common::limits::{MIB, TRIM_CHECKED_EVENTS, TRIM_STATE_BYTES_MAX};
+use stead_common::{Address, Message, Seq};
+use stead_journal::Snapshot;
+
+const RULE: &str = "snapshot and restore must keep the whole state";
+
+impl Entities {
+    /// The state after event `at`, made of the events and not of a stored snapshot. The error says why the entity cannot be
+    /// trimmed, in the same words for all entities of its type.
+    pub(crate) async fn trimmed_state(
+        &self,
+        service: &Service,
+        address: &Address,
+        at: Seq,
+        newest: Seq,
+    ) -> Result<Message, String> {
+        let loader = &self.inner.loader;
+        let _permit = loader.permit(address).await;
+        let failed = |error: LoadError| {
+            tracing::warn!(%address, %error, "an entity cannot be trimmed");
+            match error {
+                LoadError::Guest(_) => {
+                    "the live module cannot load its state; the host's log says why"
+                }
+                _ => "the journal cannot be read",
+            }
+        };
+        let snapshot = async |loaded: &mut LoadedInstance| {
+            let taken = service.worker_permit().await.run(|| loaded.instance.snapshot());
+            let taken = taken.map_err(|failure| failed(failure.into()))?;
+            taken.ok_or("the type has no snapshot; give it snapshot and restore")
+        };
+        let mut folded = loader.fold(service, address, None, at).await.map_err(failed)?;
+        let state = snapshot(&mut folded).await?;
+        if state.size() > TRIM_STATE_BYTES_MAX {
+            return Err(format!("the state is larger than {} MiB", TRIM_STATE_BYTES_MAX / MIB));
+        }
+        let start = Some(Snapshot { seq: at, state: state.clone() });
+        let mut restored = loader.fold(service, address, start, at).await.map_err(failed)?;
+        let (all, some) = (&mut folded.instance, &mut restored.instance);
+        let lost =
+            service.worker_permit().await.run(|| twin::lost_field(service, address, all, some));
+        if let Some(field) = lost {
+            return Err(format!("{field} is lost in a snapshot; {RULE}"));
+        }
+        let reloaded = |state: &Message| {
+            let mut instance = service.instantiate(address).ok()?;
+            instance.restore(state).and_then(|()| instance.snapshot()).ok()?
+        };
+        for until in [at, newest.min(Seq(at.0 + TRIM_CHECKED_EVENTS))] {
+            loader.fold_on(service, address, &mut folded, until).await.map_err(failed)?;
+            loader.fold_on(service, address, &mut restored, until).await.map_err(failed)?;
+            let (one, other) = (snapshot(&mut folded).await?, snapshot(&mut restored).await?);
+            if let Some(how) = snapshots::difference(service, &one, &other, reloaded) {
+                return Err(format!(
+                    "the state from its snapshot differs {how} from that of its events; {RULE}"
+                ));
+            }
+        }
+        Ok(state)
+    }
+}

@@ -1,0 +1,197 @@
+//! How entities end: tombstones, the orders that guests give about it, and the tasks that follow.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message as _;
+use stead_proto::history::v1::Restored;
+
+use crate::history;
+use crate::kind::decision::Violation;
+use crate::kind::value;
+use crate::registry::{Keep, Lifetime};
+use stead_common::limits::RETENTION_MAX;
+use stead_common::{Address, Message, Seq};
+use stead_journal::{
+    EntityWrite, Journal, RetentionTask, StoreError, TaskKey, TaskKind, TaskUpdate,
+};
+use stead_wasm::{Due, TimerChange};
+
+pub use stead_proto::deleted::Reason;
+
+/// The methods of a timer without a name, which is an order to the host.
+const EXPIRE: &str = "stead.Expire";
+const ERASE: &str = "stead.Erase";
+
+/// The expiry of an entity that never expires.
+pub const NEVER_MS: u64 = i64::MAX as u64;
+
+/// What a command has ordered besides the deletion itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HostOrders {
+    pub erases: bool,
+    /// From now on the entity expires after so long without a write.
+    pub expire_after_ms: Option<u64>,
+}
+
+/// What the store keeps with a task.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct TaskDetail {
+    /// Of an expiry that a command has ordered. 0: the type says it.
+    #[prost(uint64, tag = "1")]
+    pub expire_after_ms: u64,
+    /// The receipt and the effects of the command that has ordered an erasure stay.
+    #[prost(string, tag = "2")]
+    pub kept_receipt: String,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub kept_effects: Vec<Vec<u8>>,
+    /// Of a purge: it is done, and the tombstone is due once the keys that were made of its numbers have expired.
+    #[prost(bool, tag = "4")]
+    pub has_awaited_keys: bool,
+}
+
+impl TaskDetail {
+    pub fn of(detail: &Bytes) -> Self {
+        Self::decode(detail.clone()).unwrap_or_default()
+    }
+}
+
+/// Takes the orders out of a command's timers. The last one about the expiry counts.
+pub(super) fn take_orders(timers: &mut Vec<TimerChange>) -> Result<HostOrders, Violation> {
+    let mut orders = HostOrders::default();
+    for TimerChange { timer, .. } in timers.extract_if(.., |change| change.name.is_empty()) {
+        let longest = RETENTION_MAX.as_millis() as u64;
+        match timer.as_ref().map(|timer| (timer.method.as_str(), &timer.due)) {
+            None => orders.expire_after_ms = Some(NEVER_MS),
+            Some((EXPIRE, &Due::AfterMs(ms))) if (1..=longest).contains(&ms) => {
+                orders.expire_after_ms = Some(ms);
+            }
+            Some((EXPIRE, _)) => return Err(Violation::Expiry),
+            Some((ERASE, _)) => orders.erases = true,
+            Some(_) => return Err(Violation::NamelessTimer),
+        }
+    }
+    Ok(orders)
+}
+
+/// The event by which the host deletes an entity of any kind but a replicated one. Nodes of earlier releases take it for a
+/// restore to the state before the first event.
+pub fn tombstone(reason: Reason) -> Message {
+    let deleted = Some(stead_proto::Deleted { reason: reason.into() });
+    Message::new(history::RESTORED, Restored { deleted, ..Restored::default() }.encode_to_vec())
+}
+
+/// Why an entity was deleted, if this event is a tombstone.
+pub fn reason(event: &Message) -> Option<Reason> {
+    match &*event.type_name {
+        value::DELETED => Some(Reason::Deleted),
+        _ => history::deletion(event).map(|deleted| deleted.reason()),
+    }
+}
+
+/// The part of a journal that can be shown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct VisibleEvents {
+    /// The tombstone of the last deletion that was not undone; 0 if none is known.
+    pub tombstone: Seq,
+    /// The oldest event that is kept, if there is one behind the tombstone.
+    pub first: Seq,
+}
+
+impl VisibleEvents {
+    /// `tasks` are the entity's.
+    pub async fn of(
+        journal: &Journal,
+        address: &Address,
+        tasks: &[RetentionTask],
+    ) -> Result<Self, StoreError> {
+        let first = journal.beginning(address).await?.first;
+        let purges = tasks.iter().filter(|task| task.key.kind == TaskKind::Purge);
+        let mut tombstone = purges.map(|task| task.key.seq).max().unwrap_or_default();
+        if first > tombstone.max(Seq(1)) {
+            let oldest = journal.events(address, first, 1, 0).await?.events.pop();
+            tombstone =
+                oldest.filter(|it| reason(&it.event).is_some()).map_or(tombstone, |it| it.seq);
+        }
+        Ok(Self { tombstone, first: first.max(tombstone.plus(1)) })
+    }
+}
+
+/// As metrics have it.
+pub fn label(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Deleted => "deleted",
+        Reason::Expired => "expired",
+        Reason::Erased => "erased",
+    }
+}
+
+/// The event as consumers get it. None for the host's other events.
+pub fn for_consumers(event: Message) -> Option<Message> {
+    match history::deletion(&event) {
+        Some(deleted) => Some(Message::new(value::DELETED, deleted.encode_to_vec())),
+        None => (!history::is_of_host(&event)).then_some(event),
+    }
+}
+
+pub fn task(key: TaskKey, due_ms: Option<u64>) -> TaskUpdate {
+    TaskUpdate { key, due_ms, detail: Bytes::new() }
+}
+
+pub fn later(at_ms: u64, by: Duration) -> u64 {
+    at_ms.saturating_add(by.as_millis() as u64)
+}
+
+/// Adds what a deletion brings to a write. If it has events, the last one is the tombstone.
+pub fn complete_deletion(write: &mut EntityWrite, purge_after: Duration) {
+    write.ends_timers = true;
+    write.snapshot = None;
+    write.tasks.push(task(TaskKey::EXPIRE, None));
+    if !write.events.is_empty() {
+        let purge = TaskKey { kind: TaskKind::Purge, seq: write.head() };
+        write.tasks.push(task(purge, Some(later(write.at_ms, purge_after))));
+    }
+}
+
+/// Makes an erasure of a write. Its effects and its receipt stay.
+pub fn complete_erasure(write: &mut EntityWrite) {
+    (write.events, write.timers, write.tasks) =
+        (vec![tombstone(Reason::Erased)], Vec::new(), Vec::new());
+    write.forget_before = None;
+    complete_deletion(write, Duration::ZERO);
+    let detail = TaskDetail {
+        kept_receipt: write.receipt.as_ref().map(|it| it.key.clone()).unwrap_or_default(),
+        kept_effects: write.effects.iter().map(|it| it.id.0.to_vec()).collect(),
+        ..TaskDetail::default()
+    };
+    write.tasks.push(TaskUpdate { detail: detail.encode_to_vec().into(), ..erasure(write.head()) });
+}
+
+/// It is due before all other tasks.
+pub fn erasure(tombstone: Seq) -> TaskUpdate {
+    task(TaskKey { kind: TaskKind::Erase, seq: tombstone }, Some(0))
+}
+
+/// The expiry that a command has ordered.
+pub fn own_expiry(now_ms: u64, expire_after_ms: u64) -> TaskUpdate {
+    let detail = TaskDetail { expire_after_ms, ..TaskDetail::default() }.encode_to_vec().into();
+    let due_ms = now_ms.saturating_add(expire_after_ms).min(NEVER_MS);
+    TaskUpdate { key: TaskKey::EXPIRE, due_ms: Some(due_ms), detail }
+}
+
+/// The tasks with which an entity begins. They are set again when they are due, so its later writes cost nothing.
+pub fn first_tasks(lifetime: &Lifetime, now_ms: u64) -> impl Iterator<Item = TaskUpdate> {
+    let expiry =
+        lifetime.expire_after.map(|after| task(TaskKey::EXPIRE, Some(later(now_ms, after))));
+    let trim = match lifetime.keep {
+        Some(Keep::For(age)) => Some(task(TaskKey::TRIM, Some(later(now_ms, age)))),
+        Some(Keep::Newest(_)) | None => None,
+    };
+    expiry.into_iter().chain(trim)
+}
+
+/// The trim that is due after a write, if its events complete an interval.
+pub fn trim_by_number(lifetime: &Lifetime, write: &EntityWrite) -> Option<TaskUpdate> {
+    let every = lifetime.keep?.interval()?;
+    (write.head().0 / every > write.after.0 / every).then(|| task(TaskKey::TRIM, Some(write.at_ms)))
+}

@@ -1,0 +1,153 @@
+//! The rules about what a revision would delete, what it cannot read any more, and what older nodes cannot run.
+
+use std::sync::Arc;
+
+use super::loaded_revision::LoadedRevision;
+use crate::registry::live::{Kind, Service};
+use crate::registry::modules::LoadedModule;
+use crate::registry::rule::{Break, Rule};
+use crate::registry::view::ViewSchema;
+use crate::registry::{Keep, Lifetime, Start};
+use stead_common::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, MIB};
+use stead_common::{Address, JournalName, clock, text};
+use stead_journal::{EntityFilter, Journal, StoreError};
+
+/// Release ca77ce74 loads no larger module.
+const OLDER_MODULE_BYTES_MAX: u64 = 32 * MIB as u64;
+
+/// The rules that it breaks if these modules take the place of the live ones.
+pub async fn breaks(
+    journal: &Journal,
+    current: &LoadedRevision,
+    new: impl IntoIterator<Item = &Arc<LoadedModule>>,
+) -> Result<Vec<Break>, StoreError> {
+    let live: Vec<&Arc<Service>> = current.loaded().flat_map(|it| &it.services).collect();
+    let services: Vec<&Arc<Service>> = new.into_iter().flat_map(|it| &it.services).collect();
+    let mut breaks = Vec::new();
+    for service in services {
+        let old = live.iter().find(|old| old.journal == service.journal).map(|old| old.lifetime);
+        breaks.extend(expiry(journal, service, old.unwrap_or_default()).await?);
+        breaks.extend(trimming(journal, service, old.unwrap_or_default()).await?);
+        for (source, reader) in new_readers(journal, service, &live).await? {
+            if journal.has_trimmed(&source).await? {
+                let what = format!(
+                    "{reader} would begin at the first event, but entities of the journal {source} are trimmed, so it \
+                     would get only their newest events"
+                );
+                breaks.push(Break::new(Rule::JournalTrimmed, what));
+            }
+        }
+    }
+    Ok(breaks)
+}
+
+async fn expiry(
+    journal: &Journal,
+    new: &Service,
+    old: Lifetime,
+) -> Result<Option<Break>, StoreError> {
+    let is_sooner = |after: &_| old.expire_after.is_none_or(|old| *after < old);
+    let Some(after) = new.lifetime.expire_after.filter(is_sooner) else { return Ok(None) };
+    let idle_since = clock::unix_ms().saturating_sub(after.as_millis() as u64);
+    let (mut all, mut due, until) = (0, 0, clock::now() + EXPIRING_COUNTED_FOR);
+    let of_type = Some(new.journal.clone());
+    let mut filter = EntityFilter { journal: of_type, limit: LIST_PAGE_MAX, ..Default::default() };
+    let has_more = loop {
+        let page = journal.entities(&filter).await?;
+        let addresses: Vec<Address> = page.entities.into_iter().map(|it| it.address).collect();
+        let newest = journal.newest_events(&addresses).await?;
+        all += addresses.len();
+        due += newest.iter().flatten().filter(|it| it.at_ms <= idle_since).count();
+        filter.after = addresses.into_iter().next_back();
+        if !page.more || clock::now() >= until {
+            break page.more;
+        }
+    };
+    let (name, after) = (&new.name, text::duration(after));
+    let least = if has_more { "at least " } else { "" };
+    let when = match new.kind {
+        Kind::Workflow => format!("its workflows are deleted {after} after their end"),
+        _ => format!("its entities are deleted after {after} without a write"),
+    };
+    let what = format!(
+        "{name}: {when}, also the {least}{all} that exist; {least}{due} of them have had no write for that long"
+    );
+    Ok((all > 0).then(|| Break::new(Rule::EntitiesExpire, what)))
+}
+
+async fn trimming(
+    journal: &Journal,
+    new: &Service,
+    old: Lifetime,
+) -> Result<Option<Break>, StoreError> {
+    let keeps_less = |keep: &Keep| old.keep.is_none_or(|old| !keep.covers(old));
+    let Some(keep) = new.lifetime.keep.filter(keeps_less) else { return Ok(None) };
+    let count = journal.count_entities(&new.journal, LIST_PAGE_MAX).await?;
+    let least = if count >= LIST_PAGE_MAX { "at least " } else { "" };
+    let what = format!(
+        "{} keeps only {keep}, also of the {least}{count} entities that exist, and nothing brings the others back",
+        new.name
+    );
+    Ok((count > 0).then(|| Break::new(Rule::EventsTrimmed, what)))
+}
+
+/// The journals that a service would read from their beginning, each with what reads it.
+async fn new_readers(
+    journal: &Journal,
+    new: &Service,
+    live: &[&Arc<Service>],
+) -> Result<Vec<(JournalName, String)>, StoreError> {
+    let mut readers = Vec::new();
+    if let Some(view) = &new.view {
+        let old = live.iter().find(|old| old.name == new.name).and_then(|old| old.view.as_ref());
+        if !old.is_some_and(|old| keeps_rows(old, view)) {
+            readers.push((view.journal.clone(), format!("the view {}", new.name)));
+        }
+    }
+    let consumes = |service: &Service| {
+        service.methods.values().filter_map(|method| method.consume.clone()).collect::<Vec<_>>()
+    };
+    let running: Vec<String> =
+        live.iter().flat_map(|it| consumes(it)).map(|it| it.full_group()).collect();
+    for consume in consumes(new).into_iter().filter(|it| it.start == Start::Beginning) {
+        let group = consume.full_group();
+        if !running.contains(&group) && journal.group_positions(&group).await?.is_empty() {
+            readers.push((consume.journal.as_str().into(), format!("the consumer group {group}")));
+        }
+    }
+    Ok(readers)
+}
+
+fn keeps_rows(old: &ViewSchema, new: &ViewSchema) -> bool {
+    (&old.journal, old.version, old.row.full_name())
+        == (&new.journal, new.version, new.row.full_name())
+        && new.indexes.iter().all(|index| old.indexes.iter().any(|it| it.name == index.name))
+}
+
+/// What a module needs that nodes of earlier releases lack, if there are such nodes.
+pub async fn beside_older_nodes(
+    journal: &Journal,
+    new: &LoadedModule,
+    bytes: u64,
+    has_settings: bool,
+) -> Result<Option<Break>, StoreError> {
+    let needs = [
+        (
+            new.services.iter().any(|it| it.lifetime != Lifetime::default()),
+            "expires, purges or trims",
+        ),
+        (new.module.component.imports_tasks(), "was built with an SDK for asynchronous actions"),
+        (has_settings, "has settings"),
+        (bytes > OLDER_MODULE_BYTES_MAX, "is larger than 32 MiB"),
+    ];
+    let Some((_, need)) = needs.into_iter().find(|(is_needed, _)| *is_needed) else {
+        return Ok(None);
+    };
+    let nodes = journal.outdated_nodes().await?;
+    let what = format!(
+        "{} {need}, so nodes of an earlier release cannot run it; update these first: {}",
+        new.module.name,
+        nodes.join(", ")
+    );
+    Ok((!nodes.is_empty()).then(|| Break::new(Rule::NodesOutdated, what)))
+}

@@ -1,0 +1,219 @@
+//! Removes an entity from every place that the host controls.
+//!
+//! The tombstone is stored with a task. While that exists the entity is not loaded, so everything
+//! under its address is from before, and each step can be repeated after a crash.
+
+use std::path::Path;
+
+use crate::consumer::{self, JournalGroup};
+use crate::entity::hold::{unconfirmed, unreadable};
+use crate::kind::ending::{self, TaskDetail};
+use crate::registry::Kind;
+use crate::replicated::Knowledge;
+use crate::request::CallError;
+use crate::retention::log;
+use crate::retention::outcome::{RetentionNode, fence_of};
+use crate::retention::purge::row_deletion;
+use crate::retention::readers::JournalReaders;
+use stead_common::limits::LIST_PAGE_MAX;
+use stead_common::log::OPERATOR;
+use stead_common::{Address, Fence, Seq, Status, clock};
+use stead_journal::{
+    Journal, RetentionTask, ShardChange, ShardWrite, StoreError, TaskKind, TaskOutcome,
+};
+
+/// What an erasure has removed.
+#[derive(Clone, Debug, Default)]
+pub struct Erased {
+    pub events: u64,
+    pub snapshots: u64,
+    pub receipts: u64,
+    pub effects: u64,
+    pub dead_letters: u64,
+    pub timers: u64,
+    pub view_rows: u64,
+    pub output_entries: u64,
+    /// Where its data may still be, as sentences.
+    pub beyond_reach: Vec<String>,
+}
+
+/// An operator's erasure.
+pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, CallError> {
+    let (journal, endings) = (&node.journal, node.entities.endings());
+    endings.check_erasable().await?;
+    let _claim = endings.claim(address).await;
+    let mut timers = 0;
+    let newest =
+        journal.events(address, Seq(1), 1, 0).await.ok().and_then(|mut it| it.events.pop());
+    let service = node.registry.live().by_journal(&address.journal).cloned();
+    let service = service.filter(|it| it.kind == Kind::Replicated);
+    if service.is_some() || newest.is_some_and(|it| Knowledge::of_event(&it.event).is_ok()) {
+        node.replicated.erase(address, service.is_none_or(|it| it.is_durable)).await?;
+        let seq = journal.load(address, None).await.map_err(unreadable)?.seq;
+        journal.add_tasks(&[(address.clone(), ending::erasure(seq))]).await.map_err(unreadable)?;
+    } else {
+        let held = node.entities.hold(address).await?;
+        timers =
+            journal.timers_of(address, usize::MAX >> 1).await.map_err(unreadable)?.len() as u64;
+        let mut write = held.next_write().await?;
+        ending::complete_erasure(&mut write);
+        held.store(write).await?;
+    }
+    tracing::warn!(target: OPERATOR, %address, "an operator erased an entity");
+    match finish_here(node, address).await {
+        Ok(erased) => Ok(Erased { timers, ..erased }),
+        Err(error) => Err(Status::unavailable(format!(
+            "{address} is deleted, and its erasure goes on by itself, but is not finished: {}. Repeat it to be sure",
+            error.into_status().message
+        ))
+        .into()),
+    }
+}
+
+/// Finishes the erasure of an entity whose history the caller has claimed, if one is unfinished.
+pub async fn finish_here(node: &RetentionNode, address: &Address) -> Result<Erased, CallError> {
+    let erasure =
+        Erasing { journal: &node.journal, node: Some(node), log_file: node.log_file.as_deref() };
+    erasure.finish(address).await
+}
+
+pub struct Erasing<'a> {
+    pub journal: &'a Journal,
+    /// None if no node runs on the store. The task then stays, for what only a node knows.
+    pub node: Option<&'a RetentionNode>,
+    pub log_file: Option<&'a Path>,
+}
+
+impl Erasing<'_> {
+    pub async fn finish(&self, address: &Address) -> Result<Erased, CallError> {
+        let journal = self.journal;
+        let fence = fence_of(journal, address).ok_or(CallError::NotHere)?;
+        let mut tasks = journal.tasks_of(address).await.map_err(unreadable)?;
+        tasks.retain(|task| task.key.kind == TaskKind::Erase);
+        let mut erased = Erased::default();
+        let Some(task) = tasks.last() else { return Ok(erased) };
+        let detail = TaskDetail::of(&task.detail);
+        self.drop_effects(address, fence, &detail, &mut erased).await?;
+        self.note_consumers(task, &mut erased).await.map_err(unreadable)?;
+        self.purge(address, fence, task.key.seq, &mut erased).await?;
+        erased.receipts =
+            journal.blank_receipts(address, &detail.kept_receipt).await.map_err(unreadable)?;
+        self.delete_rows(address, fence, &mut erased).await?;
+        journal.forget_forks(std::slice::from_ref(address)).await.map_err(unreadable)?;
+        let Some(node) = self.node else { return Ok(erased) };
+
+        for id in crate::entity::endings::all_forks(journal, address).await.map_err(unreadable)? {
+            erased.beyond_reach.push(format!("its fork {:?} is not erased", id.as_str()));
+        }
+        erased.output_entries = node.entities.forget_erased(address, u64::MAX);
+        log::add(journal, address, clock::unix_ms(), self.log_file).await?;
+        erased.beyond_reach.extend(journal.overwrite_deleted().await.map_err(unreadable)?);
+        let done: Vec<_> =
+            tasks.into_iter().map(|task| TaskOutcome { task, again: None }).collect();
+        journal.end_tasks(&done).await.map_err(unreadable)?;
+        node.count("erased", 1);
+        Ok(erased)
+    }
+
+    async fn change(&self, fence: Fence, change: ShardChange) -> Result<(), CallError> {
+        self.journal.shard_write(ShardWrite { fence, change }).wait().await.map_err(unconfirmed)
+    }
+
+    async fn drop_effects(
+        &self,
+        address: &Address,
+        fence: Fence,
+        detail: &TaskDetail,
+        erased: &mut Erased,
+    ) -> Result<(), CallError> {
+        loop {
+            // Those that stay are the newest, so they come last.
+            let mut rows =
+                self.journal.outbox_of(address, LIST_PAGE_MAX).await.map_err(unreadable)?;
+            rows.retain(|row| !detail.kept_effects.iter().any(|kept| *kept == row.id.0));
+            if rows.is_empty() {
+                return Ok(());
+            }
+            let ids: Vec<_> = rows.iter().map(|row| row.id).collect();
+            self.change(fence, ShardChange::EffectDone(ids.clone())).await?;
+            self.node.iter().for_each(|node| node.entities.cancel_effects(fence, &ids));
+            let dead_letters = rows.iter().filter(|row| row.is_dead_letter).count() as u64;
+            erased.dead_letters += dead_letters;
+            erased.effects += ids.len() as u64 - dead_letters;
+        }
+    }
+
+    async fn note_consumers(
+        &self,
+        task: &RetentionTask,
+        erased: &mut Erased,
+    ) -> Result<(), StoreError> {
+        let Some(node) = self.node else { return Ok(()) };
+        let readers = JournalReaders::read(self.journal, &node.registry.live(), [task]).await?;
+        let consumers = readers.groups(&task.address).filter(|group| !group.is_view);
+        erased.beyond_reach.extend(consumers.map(|group| {
+            format!(
+                "the consumer group {} may have copied events; it gets stead.Deleted, and none that it had not read",
+                group.name
+            )
+        }));
+        Ok(())
+    }
+
+    async fn purge(
+        &self,
+        address: &Address,
+        fence: Fence,
+        tombstone: Seq,
+        erased: &mut Erased,
+    ) -> Result<(), CallError> {
+        // Damaged events must go too.
+        let oldest = self
+            .journal
+            .events(address, Seq(1), 1, 0)
+            .await
+            .ok()
+            .and_then(|mut it| it.events.pop());
+        erased.events = oldest.map_or(0, |oldest| tombstone.0.saturating_sub(oldest.seq.0));
+        if tombstone > Seq(1) {
+            let address = address.clone();
+            self.change(fence, ShardChange::Forget { address, before: tombstone, state: None })
+                .await?;
+        }
+        erased.snapshots =
+            self.journal.purge(std::slice::from_ref(address)).await.map_err(unreadable)?;
+        Ok(())
+    }
+
+    /// After the purge, no step of a view can read the entity's events. Those that have read them are awaited.
+    async fn delete_rows(
+        &self,
+        address: &Address,
+        fence: Fence,
+        erased: &mut Erased,
+    ) -> Result<(), CallError> {
+        let (journal, live) = (self.journal, self.node.map(|node| node.registry.live()));
+        let mut views = consumer::all_groups(journal, live.as_deref()).await.map_err(unreadable)?;
+        views
+            .retain(|it| it.is_view && it.journal.as_ref().is_none_or(|of| *of == address.journal));
+        for JournalGroup { name, journal: of, .. } in &views {
+            if let Some(node) = self.node {
+                node.consumers.steps_ended(name).await;
+            }
+            // A row that is damaged is there too.
+            let has_row = !matches!(journal.view_row(name, address.id.as_str()).await, Ok(None));
+            erased.view_rows += u64::from(has_row && of.is_some());
+            if has_row && of.is_none() {
+                erased.beyond_reach.push(format!(
+                    "the view {name} has a row with this id, but is not deployed and its journal is not known; `stead \
+                     consumers delete` removes it"
+                ));
+            }
+        }
+        match row_deletion(journal, views.iter().filter(|it| it.journal.is_some()), address, fence)
+        {
+            Some(write) => self.change(write.fence, write.change).await,
+            None => Ok(()),
+        }
+    }
+}

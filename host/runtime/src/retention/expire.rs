@@ -1,0 +1,125 @@
+//! Deletes entities that have had no write for long enough.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::entity::delete::has_ended;
+use crate::kind::ending::{self, NEVER_MS, Reason, TaskDetail};
+use crate::registry::{Kind, Live};
+use crate::retention::outcome::{BROKEN, Batch, RetentionNode, addresses, with_newest};
+use stead_common::limits::{RETENTION_BACKOFF_MIN, TASKS_AT_ONCE_MAX};
+use stead_common::{Address, clock};
+use stead_journal::{Journal, RetentionTask, StoreError, StoredEvent, TaskKey, TaskKind};
+
+/// The time without a write after which an entity expires. While a canary runs, that of the older module counts.
+fn expire_after(live: &Live, address: &Address, task: Option<&RetentionTask>) -> Option<Duration> {
+    match task.map_or(0, |task| TaskDetail::of(&task.detail).expire_after_ms) {
+        0 => live.by_journal(&address.journal)?.lifetime.expire_after,
+        own => Some(Duration::from_millis(own)),
+    }
+}
+
+fn is_workflow(live: &Live, address: &Address) -> bool {
+    live.by_journal(&address.journal).is_some_and(|it| it.kind == Kind::Workflow)
+}
+
+/// When an entity expires unless it is written to, in milliseconds since 1970. `tasks` are its own.
+pub async fn expiry_of(
+    journal: &Journal,
+    live: &Live,
+    address: &Address,
+    tasks: &[RetentionTask],
+) -> Result<Option<u64>, StoreError> {
+    let task = tasks.iter().find(|task| task.key == TaskKey::EXPIRE);
+    let Some(after) = expire_after(live, address, task) else { return Ok(None) };
+    let newest = journal.newest_events(std::slice::from_ref(address)).await?.pop().flatten();
+    let Some(newest) = newest else { return Ok(None) };
+    if is_workflow(live, address) && !has_ended(journal, address, &newest).await? {
+        return Ok(None);
+    }
+    let due_ms = ending::later(newest.at_ms, after).max(task.map_or(0, |task| task.due_ms));
+    Ok((due_ms < NEVER_MS).then_some(due_ms))
+}
+
+pub async fn run(node: &RetentionNode, batch: &mut Batch) -> Result<(), StoreError> {
+    let tasks = batch.take(TaskKind::Expire);
+    let idle = idle_ones(node, batch, tasks).await?;
+    if idle.is_empty() {
+        return Ok(());
+    }
+    // A command now comes before the hold or after the deletion. What came before shows in a second look.
+    let mut held = Vec::new();
+    for (task, seen) in idle {
+        match node.entities.try_hold(&task.address).await {
+            Ok(Some(entity)) => held.push((task, seen, entity)),
+            Ok(None) => batch.wait(task, "they are busy"),
+            Err(_) => {}
+        }
+    }
+    let (journal, live) = (&node.journal, node.registry.live());
+    let listed = addresses(held.iter().map(|(task, ..)| task));
+    let newest = journal.newest_events(&listed).await?;
+    let due = journal.due_tasks(&batch.shards, clock::unix_ms(), TASKS_AT_ONCE_MAX).await?;
+    let due: HashSet<_> = due.iter().map(|it| (&it.address, it.key, it.due_ms)).collect();
+    let remains = match listed.iter().any(|address| is_workflow(&live, address)) {
+        true => journal.remains(&listed).await?,
+        false => vec![Default::default(); listed.len()],
+    };
+    let mut deletions = Vec::new();
+    for (((task, seen, entity), newest), remains) in held.into_iter().zip(newest).zip(remains) {
+        if newest.as_ref() != Some(&seen) || !due.contains(&(&task.address, task.key, task.due_ms))
+        {
+            continue;
+        }
+        // A result must not reach a later workflow with the same id.
+        if remains.has_effects && is_workflow(&live, &task.address) {
+            batch.wait(task, "the workflows still have calls on their way, or dead letters");
+            continue;
+        }
+        let write = node.entities.deletion(&entity, seen.seq, Reason::Expired);
+        deletions.push(async move { entity.store(write).await.is_ok().then_some(task) });
+    }
+    for task in join_all(deletions).await.into_iter().flatten() {
+        batch.done(task);
+    }
+    Ok(())
+}
+
+/// The tasks whose entities look expired, each with the newest event. The others get their outcome.
+async fn idle_ones(
+    node: &RetentionNode,
+    batch: &mut Batch,
+    tasks: Vec<RetentionTask>,
+) -> Result<Vec<(RetentionTask, StoredEvent)>, StoreError> {
+    let (mut idle, now_ms) = (Vec::new(), clock::unix_ms());
+    if tasks.is_empty() {
+        return Ok(idle);
+    }
+    let Some(live) = node.newest_revision().await else { return Ok(idle) };
+    for (task, newest) in with_newest(&node.journal, batch, tasks).await? {
+        let Some(newest) = newest.filter(|it| ending::reason(&it.event).is_none()) else {
+            batch.done(task);
+            continue;
+        };
+        let Some(after) = expire_after(&live, &task.address, Some(&task)) else {
+            match live.broken.is_empty() {
+                true => batch.done(task),
+                false => batch.wait(task, BROKEN),
+            }
+            continue;
+        };
+        let due_ms = ending::later(newest.at_ms, after);
+        if due_ms > now_ms {
+            batch.later(task, due_ms);
+        } else if is_workflow(&live, &task.address)
+            && !has_ended(&node.journal, &task.address, &newest).await?
+        {
+            batch.later(task, ending::later(now_ms, after.max(RETENTION_BACKOFF_MIN)));
+        } else {
+            idle.push((task, newest));
+        }
+    }
+    Ok(idle)
+}

@@ -1,0 +1,197 @@
+//! The erasure log. It has salted hashes instead of ids, and lets an operator repeat erasures after restoring a backup.
+//!
+//! A backup has only the entries from before it. So a single node also writes them to a file, with
+//! one JSON object in each line.
+
+use std::collections::{BTreeSet, HashMap};
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::entity::hold::unreadable;
+use crate::retention::outcome::RetentionNode;
+use stead_common::limits::{
+    ERASURE_LOG_BYTES_MAX, ERASURES_REREAD_FOR, LIST_PAGE_MAX, RETENTION_LOOKS_EVERY,
+};
+use stead_common::{Address, Status, clock, text_file};
+use stead_journal::{Erasure, Journal, StoreError};
+
+/// In the data directory, unless the node is told another place.
+pub const FILE: &str = "erasures.jsonl";
+
+const LINE_BYTES_MAX: u64 = 256;
+
+#[derive(Serialize, Deserialize)]
+struct ErasureLine {
+    time_ms: u64,
+    salt: String,
+    hash: String,
+}
+
+fn hash(salt: &[u8; 16], address: &Address) -> [u8; 32] {
+    let parts: [&[u8]; 4] =
+        [salt, address.journal.as_str().as_bytes(), &[0], address.id.as_str().as_bytes()];
+    parts.into_iter().fold(Sha256::new(), Sha256::chain_update).finalize().into()
+}
+
+/// Finds the entries about an entity.
+pub struct ErasureIndex {
+    salts: BTreeSet<[u8; 16]>,
+    /// The time of the last erasure.
+    hashes: HashMap<[u8; 32], u64>,
+}
+
+impl ErasureIndex {
+    pub fn of(entries: &[Erasure]) -> Self {
+        let mut hashes: HashMap<_, u64> = HashMap::new();
+        for entry in entries {
+            let last = hashes.entry(entry.hash).or_default();
+            *last = entry.at_ms.max(*last);
+        }
+        Self { salts: entries.iter().map(|it| it.salt).collect(), hashes }
+    }
+
+    /// When it was erased last.
+    pub fn erased_ms(&self, address: &Address) -> Option<u64> {
+        self.salts.iter().filter_map(|salt| self.hashes.get(&hash(salt, address)).copied()).max()
+    }
+}
+
+/// With the end of the line.
+pub fn line(entry: &Erasure) -> String {
+    let (salt, hash) = (hex::encode(entry.salt), hex::encode(entry.hash));
+    serde_json::to_string(&ErasureLine { time_ms: entry.at_ms, salt, hash }).unwrap_or_default()
+        + "\n"
+}
+
+/// None unless the salt and the hash are in hex and have their lengths.
+pub fn entry(at_ms: u64, salt: &str, hash: &str) -> Option<Erasure> {
+    let salt = hex::decode(salt).ok()?.try_into().ok()?;
+    Some(Erasure { at_ms, salt, hash: hex::decode(hash).ok()?.try_into().ok()? })
+}
+
+/// The error is a sentence that names the file.
+pub fn read_file(path: &Path) -> Result<Vec<Erasure>, String> {
+    let text = text_file::read(path, ERASURE_LOG_BYTES_MAX);
+    let text = text.map_err(|error| format!("{} cannot be read: {error}", path.display()))?;
+    let mut entries = Vec::new();
+    for (number, line) in (1..).zip(text.lines().map(str::trim)).filter(|(_, it)| !it.is_empty()) {
+        let parsed = serde_json::from_str::<ErasureLine>(line).ok();
+        entries.push(parsed.and_then(|it| entry(it.time_ms, &it.salt, &it.hash)).ok_or_else(|| {
+            format!(
+                "line {number} of {} is no entry of an erasure log; name a whole file that `stead erasures export` or a \
+                 node has written",
+                path.display()
+            )
+        })?);
+    }
+    Ok(entries)
+}
+
+/// What stays the same when a file or its directory is renamed, and differs for a copy.
+pub(super) fn identity(path: &Path) -> Option<String> {
+    let file = std::fs::metadata(path).ok()?;
+    let created = file.created().ok()?.duration_since(std::time::UNIX_EPOCH).ok()?;
+    Some(format!("{} {}", file.ino(), created.as_nanos()))
+}
+
+/// Returns once the entries are on the disk. Blocks.
+pub fn append_to_file(path: &Path, entries: &[Erasure]) -> io::Result<()> {
+    let mut file =
+        OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
+    let length = file.metadata()?.len();
+    let mut end = vec![0; length.min(LINE_BYTES_MAX) as usize];
+    let from = length - end.len() as u64;
+    file.read_exact_at(&mut end, from)?;
+    let last = end.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+    let mut text: String = entries.iter().map(line).collect();
+    if last.starts_with(b"{") && !last.trim_ascii_end().ends_with(b"}") {
+        // A crash has cut it off. Its erasure was not finished then, and writes it again.
+        file.set_len(length - last.len() as u64)?;
+    } else if !last.is_empty() {
+        text.insert(0, '\n');
+    }
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    match path.parent().filter(|dir| length == 0 && dir.is_dir()) {
+        Some(dir) => std::fs::File::open(dir)?.sync_all(),
+        None => Ok(()),
+    }
+}
+
+pub async fn all(
+    journal: &Journal,
+    mut after: Option<Erasure>,
+) -> Result<Vec<Erasure>, StoreError> {
+    let mut all = Vec::new();
+    loop {
+        let page = journal.erasures(after.as_ref(), LIST_PAGE_MAX).await?;
+        after = page.last().copied();
+        let is_last = page.len() < LIST_PAGE_MAX;
+        all.extend(page);
+        if is_last {
+            return Ok(all);
+        }
+    }
+}
+
+pub(super) async fn add(
+    journal: &Journal,
+    address: &Address,
+    at_ms: u64,
+    file: Option<&Path>,
+) -> Result<(), Status> {
+    let mut salt = [0; 16];
+    match journal.erasures(None, 1).await.map_err(unreadable)?.first() {
+        Some(first) => salt = first.salt,
+        None => getrandom::fill(&mut salt).map_err(|error| Status::internal(error.to_string()))?,
+    }
+    let entry = Erasure { at_ms, salt, hash: hash(&salt, address) };
+    journal.add_erasure(&entry).await.map_err(unreadable)?;
+    write(journal, file, vec![entry]).await
+}
+
+/// A file that is new gets the whole log instead of these entries.
+pub(super) async fn write(
+    journal: &Journal,
+    file: Option<&Path>,
+    mut entries: Vec<Erasure>,
+) -> Result<(), Status> {
+    let Some(file) = file.map(Path::to_owned) else { return Ok(()) };
+    if !file.exists() {
+        entries = all(journal, None).await.map_err(unreadable)?;
+    }
+    let name = file.display().to_string();
+    let written = tokio::task::spawn_blocking(move || append_to_file(&file, &entries)).await;
+    written.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(|error| {
+        Status::unavailable(format!("the erasure log {name} cannot be written: {error}"))
+    })
+}
+
+/// Drops what this node has in memory of entities that other nodes erase.
+pub(super) async fn follow(node: &RetentionNode) {
+    if node.journal.owned_shards().is_alone() {
+        return;
+    }
+    let reread_ms = ERASURES_REREAD_FOR.as_millis() as u64;
+    let mut since_ms = clock::unix_ms().saturating_sub(reread_ms);
+    loop {
+        tokio::time::sleep(RETENTION_LOOKS_EVERY).await;
+        let (began_ms, addresses) = (clock::unix_ms(), node.entities.remembered_entities());
+        if !addresses.is_empty() {
+            let after = Erasure { at_ms: since_ms, hash: [0; 32], salt: [0; 16] };
+            let Ok(entries) = all(&node.journal, Some(after)).await else { continue };
+            let index = ErasureIndex::of(&entries);
+            for address in &addresses {
+                if let Some(at_ms) = index.erased_ms(address) {
+                    node.entities.forget_erased(address, at_ms);
+                }
+            }
+        }
+        since_ms = since_ms.max(began_ms.saturating_sub(reread_ms));
+    }
+}

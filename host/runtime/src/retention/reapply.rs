@@ -1,0 +1,102 @@
+//! Repeats erasures in a store that was restored from a backup, while no node uses it.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::entity::endings::all_forks;
+use crate::entity::hold::{unconfirmed, unreadable};
+use crate::kind::ending;
+use crate::replicated::Knowledge;
+use crate::request::CallError;
+use crate::retention::erase::Erasing;
+use crate::retention::log::{self, ErasureIndex};
+use crate::retention::outcome::fence_of;
+use crate::retention::survey::{self, RetentionRecord};
+use stead_common::limits::LIST_PAGE_MAX;
+use stead_common::{Address, Seq, Status, clock};
+use stead_journal::{Deleted, EntityFilter, EntityWrite, Erasure, Journal, StoreError};
+
+/// The files to which the last node of the store has written its erasure log: the one that it knew, which may be gone, and
+/// the same file in a directory beside that one, if the directory was renamed.
+pub async fn log_files_of(journal: &Journal) -> Result<Vec<PathBuf>, StoreError> {
+    let (record, _) = RetentionRecord::read(journal).await?;
+    let known = PathBuf::from(record.log_file);
+    let (Some(name), Some(parent)) = (known.file_name(), known.parent().and_then(Path::parent))
+    else {
+        return Ok(Vec::from_iter(Some(known).filter(|it| it.is_absolute())));
+    };
+    let beside =
+        std::fs::read_dir(parent).into_iter().flatten().flatten().map(|dir| dir.path().join(name));
+    let is_same = |file: &PathBuf| {
+        *file != known && log::identity(file).is_some_and(|it| it == record.log_identity)
+    };
+    let renamed: Vec<PathBuf> = beside.filter(is_same).collect();
+    Ok([vec![known], renamed].concat())
+}
+
+/// Erases what the store's own log lacks of these entries, and adds them to it. Returns the number of new entries, and of
+/// the entities that were erased. It can be repeated after an interruption.
+pub async fn reapply(journal: &Journal, entries: &[Erasure]) -> Result<(usize, usize), Status> {
+    let known: BTreeSet<Erasure> =
+        log::all(journal, None).await.map_err(unreadable)?.into_iter().collect();
+    let new: BTreeSet<Erasure> = entries.iter().filter(|it| !known.contains(it)).copied().collect();
+    let new: Vec<Erasure> = new.into_iter().collect();
+    if new.is_empty() {
+        return Ok((0, 0));
+    }
+    let mut addresses = erased_ones(journal, &ErasureIndex::of(&new)).await.map_err(unreadable)?;
+    survey::find_older_ones(journal, None).await.map_err(unreadable)?;
+    // An erasure takes the forks with it, unless they were gone by then.
+    for address in addresses.clone() {
+        let forks = all_forks(journal, &address).await.map_err(unreadable)?;
+        addresses
+            .extend(forks.into_iter().map(|id| Address { journal: address.journal.clone(), id }));
+    }
+    for address in &addresses {
+        erase(journal, address).await.map_err(CallError::into_status)?;
+    }
+    for entry in &new {
+        journal.add_erasure(entry).await.map_err(unreadable)?;
+    }
+    journal.overwrite_deleted().await.map_err(unreadable)?;
+    Ok((new.len(), addresses.len()))
+}
+
+/// The entities that have an event from before their erasure.
+async fn erased_ones(
+    journal: &Journal,
+    index: &ErasureIndex,
+) -> Result<BTreeSet<Address>, StoreError> {
+    let mut found = BTreeSet::new();
+    let mut filter =
+        EntityFilter { limit: LIST_PAGE_MAX, deleted: Deleted::With, ..Default::default() };
+    loop {
+        let page = journal.entities(&filter).await?;
+        for address in page.entities.iter().map(|it| &it.address) {
+            let Some(erased_ms) = index.erased_ms(address) else { continue };
+            let oldest = journal.events(address, Seq(1), 1, 0).await;
+            if !oldest.is_ok_and(|it| it.events.first().is_some_and(|it| it.at_ms > erased_ms)) {
+                found.insert(address.clone());
+            }
+        }
+        filter.after = page.entities.into_iter().next_back().map(|it| it.address);
+        if !page.more {
+            return Ok(found);
+        }
+    }
+}
+
+async fn erase(journal: &Journal, address: &Address) -> Result<(), CallError> {
+    let fence = fence_of(journal, address).ok_or(CallError::NotHere)?;
+    let newest = journal.load(address, None).await.map_err(unreadable)?.seq;
+    let last = journal.events(address, newest, 1, 0).await.ok().and_then(|mut it| it.events.pop());
+    let mut write = EntityWrite::new(address.clone(), fence, newest, clock::unix_ms());
+    if last.is_some_and(|it| Knowledge::of_event(&it.event).is_ok()) {
+        write.events.push(Knowledge::Deleted { at_ms: write.at_ms }.to_event(true));
+        write.tasks.push(ending::erasure(write.head()));
+    } else {
+        ending::complete_erasure(&mut write);
+    }
+    journal.append(write).wait().await.map_err(unconfirmed)?;
+    Erasing { journal, node: None, log_file: None }.finish(address).await.map(drop)
+}

@@ -1,0 +1,255 @@
+//! Gives tasks to entities whose writes have not set them: those that earlier releases have deleted, and those that were
+//! there before their type got an expiry or a trim. It also finds the forks of earlier releases.
+//!
+//! The owner of the first shard does it. A record in the store says what is done.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use prost::Message as _;
+
+use crate::entity::endings::Clearance;
+use crate::history;
+use crate::kind::ending;
+use crate::registry::{Live, Service};
+use crate::retention::log;
+use crate::retention::outcome::RetentionNode;
+use stead_common::limits::{
+    ENTITIES_ENDED_AT_ONCE, LIST_PAGE_MAX, PURGE_AFTER_DEFAULT, RETENTION_LOOKS_EVERY,
+    SURVEY_REPEATED_AFTER,
+};
+use stead_common::{Address, LogThrottle, Message, Revision, Seq, Shard, clock};
+use stead_journal::{
+    Deleted, EntityFilter, Fork, Journal, StoreError, TaskKey, TaskKind, TaskUpdate, VIEW_RECORDS,
+};
+
+/// Among the records of views. No service has such a name.
+const KEY: &str = " retention";
+
+/// So much of the beginning of each journal is read.
+const SURVEYED_BYTES: usize = 16 * stead_common::limits::KIB;
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct RetentionRecord {
+    /// The deletions and forks of earlier releases are found.
+    #[prost(bool, tag = "1")]
+    has_older_ones: bool,
+    /// The revision whose types are surveyed.
+    #[prost(uint64, tag = "2")]
+    revision: u64,
+    /// Of each journal that expires or is trimmed, how.
+    #[prost(btree_map = "string, string", tag = "3")]
+    rules: BTreeMap<String, String>,
+    /// When all of them are surveyed once more; 0 if never.
+    #[prost(uint64, tag = "4")]
+    again_ms: u64,
+    #[prost(string, tag = "5")]
+    pub log_file: String,
+    /// By this the file is known again after its directory was renamed.
+    #[prost(string, tag = "6")]
+    pub log_identity: String,
+}
+
+impl RetentionRecord {
+    /// With what the store has of it.
+    pub async fn read(journal: &Journal) -> Result<(Self, Option<Message>), StoreError> {
+        let stored = journal.view_row(VIEW_RECORDS, KEY).await?.map(|row| row.message);
+        // All that it says can be found out again.
+        let record = stored.as_ref().and_then(|it| Self::decode(it.data.clone()).ok());
+        Ok((record.unwrap_or_default(), stored))
+    }
+
+    /// False if another node has changed it.
+    async fn store(&self, journal: &Journal, stored: Option<&Message>) -> Result<bool, StoreError> {
+        let new = Message::new("stead.RetentionRecord", self.encode_to_vec());
+        Ok(stored == Some(&new) || journal.swap_view_row(VIEW_RECORDS, KEY, stored, &new).await?)
+    }
+}
+
+pub async fn run(node: &RetentionNode) {
+    let (mut revisions, warnings) = (node.registry.watch(), LogThrottle::default());
+    // What the record said last, so that an idle node reads nothing.
+    let mut known = RetentionRecord::default();
+    loop {
+        revisions.mark_unchanged();
+        if let Err(error) = step(node, &mut known).await
+            && warnings.admit(&(), clock::now()).is_some()
+        {
+            tracing::warn!(%error, "cannot look for entities to expire or purge yet");
+        }
+        let _ = tokio::time::timeout(RETENTION_LOOKS_EVERY, revisions.changed()).await;
+    }
+}
+
+async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), StoreError> {
+    let (journal, live) = (&node.journal, node.registry.live());
+    let clearance = &node.entities.endings().clearance;
+    let is_leader = journal.owned_shards().epoch(Shard(0)).is_some();
+    let is_again = |record: &RetentionRecord| (1..=clock::unix_ms()).contains(&record.again_ms);
+    let is_behind = known.revision != live.revision.0 || is_again(known);
+    // A store without a revision stays empty, so that it can be copied into.
+    if live.revision == Revision::default() || known.has_older_ones && !(is_leader && is_behind) {
+        return Ok(());
+    }
+    if !known.has_older_ones {
+        let nodes = journal.outdated_nodes().await?;
+        let is_alike = nodes.is_empty();
+        let found = if is_alike { Clearance::Pending } else { Clearance::OutdatedNodes(nodes) };
+        clearance.send_if_modified(|it| std::mem::replace(it, found.clone()) != found);
+        if !is_alike {
+            return Ok(());
+        }
+    }
+    let (mut record, stored) = RetentionRecord::read(journal).await?;
+    if is_leader {
+        // The file exists from the start, so that a restore can tell a log without entries from a lost one.
+        if let Err(status) = log::write(journal, node.log_file.as_deref(), Vec::new()).await {
+            tracing::warn!(error = status.message, "no erasure can be finished");
+        }
+        record.log_identity = node.log_file.as_deref().and_then(log::identity).unwrap_or_default();
+        let log_file = node.log_file.as_ref().map(|file| file.to_string_lossy().into_owned());
+        record.log_file = log_file.unwrap_or_default();
+        if !record.has_older_ones {
+            find_older_ones(journal, Some(node)).await?;
+            record.has_older_ones = true;
+        } else if record.revision <= live.revision.0
+            || node.newest_revision().await.is_some_and(|it| it.revision == live.revision)
+        {
+            let is_again = is_again(&record);
+            follow_types(journal, &live, &mut record, is_again).await?;
+        }
+        if !record.store(journal, stored.as_ref()).await? {
+            return Ok(());
+        }
+    }
+    if record.has_older_ones {
+        clearance
+            .send_if_modified(|it| std::mem::replace(it, Clearance::Given) != Clearance::Given);
+    }
+    *known = record;
+    Ok(())
+}
+
+/// Looks at every entity once. The deleted ones get their whole grace period from now on.
+pub async fn find_older_ones(
+    journal: &Journal,
+    node: Option<&RetentionNode>,
+) -> Result<(), StoreError> {
+    if node.is_none() && RetentionRecord::read(journal).await?.0.has_older_ones {
+        return Ok(());
+    }
+    let purge_after = node.map_or(PURGE_AFTER_DEFAULT, |node| node.entities.endings().purge_after);
+    let filter = EntityFilter { deleted: Deleted::With, ..EntityFilter::default() };
+    for_pages(journal, filter, |addresses| async move {
+        let found = stream::iter(addresses).map(|address| older_one(journal, address, purge_after));
+        let tasks: Vec<_> = found.buffer_unordered(ENTITIES_ENDED_AT_ONCE).try_collect().await?;
+        Ok(tasks.into_iter().flatten().collect())
+    })
+    .await
+}
+
+/// Records the entity if it is a fork, and returns the purge of its last deletion.
+async fn older_one(
+    journal: &Journal,
+    address: Address,
+    purge_after: Duration,
+) -> Result<Option<(Address, TaskUpdate)>, StoreError> {
+    let (mut from, mut tombstone) = (Seq(1), None);
+    loop {
+        let page = match journal.events(&address, from, LIST_PAGE_MAX, SURVEYED_BYTES).await {
+            Err(StoreError::Corrupt { .. }) => break,
+            page => page?,
+        };
+        for stored in &page.events {
+            if let Some(forked) = history::fork(&stored.event) {
+                for id in history::sources(&forked) {
+                    let source = Address::new(address.journal.clone(), id);
+                    journal
+                        .add_fork(&Fork { source, id: address.id.clone(), at_ms: stored.at_ms })
+                        .await?;
+                }
+            }
+            tombstone = ending::reason(&stored.event).map(|_| stored.seq).or(tombstone);
+        }
+        // A fork shows in the first event, and a deletion that still holds in the newest.
+        match page.events.last() {
+            Some(last) if page.more && from == Seq(1) => {
+                let newest = journal.newest_events(std::slice::from_ref(&address)).await;
+                let newest = newest.ok().and_then(|mut it| it.pop().flatten());
+                from = newest.map_or(last.seq.plus(1), |it| it.seq);
+            }
+            _ => break,
+        }
+    }
+    let due_ms = Some(ending::later(clock::unix_ms(), purge_after));
+    Ok(tombstone.map(|seq| (address, ending::task(TaskKey { kind: TaskKind::Purge, seq }, due_ms))))
+}
+
+/// Has the entities of each type looked at whose rule has changed. A revision that was missed may have had any.
+async fn follow_types(
+    journal: &Journal,
+    live: &Live,
+    record: &mut RetentionRecord,
+    is_again: bool,
+) -> Result<(), StoreError> {
+    let has_missed = !(record.revision..=record.revision + 1).contains(&live.revision.0);
+    let mut rules = BTreeMap::new();
+    if is_again {
+        record.again_ms = 0;
+    }
+    for service in live.services.values() {
+        let Service { lifetime, journal: name, .. } = &**service;
+        let keys =
+            [lifetime.expire_after.map(|_| TaskKey::EXPIRE), lifetime.keep.map(|_| TaskKey::TRIM)];
+        let keys: Vec<TaskKey> = keys.into_iter().flatten().collect();
+        if keys.is_empty() {
+            continue;
+        }
+        let rule = format!("{:?} {:?}", lifetime.expire_after, lifetime.keep);
+        let is_new = has_missed || record.rules.get(name.as_str()) != Some(&rule);
+        if is_new || is_again {
+            let filter = EntityFilter { journal: Some(name.clone()), ..EntityFilter::default() };
+            let due = |of: &Address, key: &TaskKey| {
+                (of.clone(), ending::task(*key, Some(clock::unix_ms())))
+            };
+            let tasks = |addresses: Vec<Address>| {
+                let tasks =
+                    addresses.iter().flat_map(|of| keys.iter().map(move |key| due(of, key)));
+                std::future::ready(Ok(tasks.collect()))
+            };
+            for_pages(journal, filter, tasks).await?;
+        }
+        if is_new {
+            record.again_ms = ending::later(clock::unix_ms(), SURVEY_REPEATED_AFTER);
+        }
+        rules.insert(name.to_string(), rule);
+    }
+    (record.revision, record.rules) = (live.revision.0, rules);
+    Ok(())
+}
+
+/// Adds the tasks that each page of entities gets, and rests for as long as the page took.
+async fn for_pages<F>(
+    journal: &Journal,
+    mut filter: EntityFilter,
+    tasks_of: impl Fn(Vec<Address>) -> F,
+) -> Result<(), StoreError>
+where
+    F: Future<Output = Result<Vec<(Address, TaskUpdate)>, StoreError>>,
+{
+    filter.limit = LIST_PAGE_MAX;
+    loop {
+        let (began, page) = (clock::now(), journal.entities(&filter).await?);
+        let addresses: Vec<Address> = page.entities.into_iter().map(|it| it.address).collect();
+        filter.after = addresses.last().cloned();
+        let tasks = tasks_of(addresses).await?;
+        if !tasks.is_empty() {
+            journal.add_tasks(&tasks).await?;
+        }
+        if !page.more {
+            return Ok(());
+        }
+        tokio::time::sleep(began.elapsed()).await;
+    }
+}

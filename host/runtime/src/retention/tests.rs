@@ -1,0 +1,1 @@
+//! The erasure log as a file.
