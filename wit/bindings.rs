@@ -1727,6 +1727,17 @@ pub mod stead {
                 ///
                 /// For a value entity, `history` (1 to 1000, default 1) is the number of its newest states to keep.
                 ///
+                /// For the end of state. The times are at most 100 years:
+                ///
+                /// - `expire-after-ms` (1 or more) deletes an event-sourced or value entity after so long without a write,
+                ///   which is a command that stores an event or a state. It deletes a workflow so long after its end. By
+                ///   default nothing expires.
+                /// - `purge-after-ms` (0 or more), for the same kinds, is the time from a deletion until the host purges the
+                ///   data. The default is the node's `--purge-after`, 7 days.
+                /// - `keep-events` (1 or more) or `keep-for-ms` (1 or more), not both, let the host trim the journal of an
+                ///   event-sourced entity. It keeps at least so many of the newest events, or those that are younger, and
+                ///   always the newest. A snapshot replaces the others, so the entity needs `snapshot` and `restore`.
+                ///
                 /// For a replicated entity, `durability` says whether its data are stored (`durable`, the default), or
                 /// are gone when all nodes have stopped (`memory`).
                 ///
@@ -1884,11 +1895,15 @@ pub mod stead {
                         .finish()
                 }
             }
-            /// A change to the state of a value entity, or to a row of a view. Other kinds answer `none`.
+            /// A change to the state of a value entity or to a row of a view, or the deletion of an entity. Workflows
+            /// answer `none`.
             #[derive(Clone)]
             pub enum StateChange {
                 None,
                 Update(Message),
+                /// An event-sourced entity may answer this too: the host stores the command's events, and then the
+                /// tombstone. The earlier timers and the expiry of an entity end; the timers and effects of this command
+                /// stay. The host then drops the instance, which need not reset its state.
                 Delete,
             }
             impl ::core::fmt::Debug for StateChange {
@@ -1953,9 +1968,22 @@ pub mod stead {
                 }
             }
             /// A change to one of the entity's named timers.
+            ///
+            /// With the empty name it is an order to the host, which only event-sourced and value entities may give. So an
+            /// SDK must refuse that name for the timers of its users.
+            ///
+            /// - A timer with the method `stead.Expire` and `after-ms(N)`, 1 ms to 100 years: from now on, the entity is
+            ///   deleted after so long without a write. That replaces the setting `expire-after-ms` until another order
+            ///   changes it or the entity is deleted. The order renews the time even if the command stores nothing else,
+            ///   and costs nothing in a command that does.
+            /// - No timer: the entity never expires.
+            /// - A timer with the method `stead.Erase` and `after-ms(0)`, only together with the state change `delete`: the
+            ///   entity is erased, and the answer leaves when that is complete. The command's events and timers are not
+            ///   stored. Its effects are delivered, and its receipt stays. If the entity has forks, or a node of an earlier
+            ///   release runs, the command fails with FAILED_PRECONDITION and changes nothing.
             #[derive(Clone)]
             pub struct TimerChange {
-                /// 1 to 256 bytes.
+                /// 1 to 256 bytes, or empty for an order.
                 pub name: _rt::String,
                 /// None cancels it.
                 pub timer: Option<Timer>,
@@ -8764,7 +8792,9 @@ pub mod exports {
                     ///
                     /// A method that consumes a journal receives an event as its payload, and the CloudEvents attributes
                     /// `ce-id`, `ce-source`, `ce-specversion`, `ce-type`, `ce-time`, `ce-subject` (the entity's id) and
-                    /// `ce-sequence` (the event's number) as metadata. After an error the host tries again later.
+                    /// `ce-sequence` (the event's number) as metadata. After an error the host tries again later. A method
+                    /// whose request is `stead.Deleted`, of stead/deleted.proto, receives each deletion. So does one that takes
+                    /// `google.protobuf.Any`; for event-sourced entities, only if the file descriptor set has that file.
                     #[allow(async_fn_in_trait)]
                     fn handle(service: _rt::String, command: Command) -> Conclusion;
                 }
