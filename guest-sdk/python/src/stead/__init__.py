@@ -16,13 +16,14 @@ from stead.context import (
     ReplicatedContext,
     ValueContext,
 )
+from stead.deleted import Deleted
 from stead.entity import EventSourced
 from stead.http import HttpRequest, HttpResponse, HttpStream
 from stead.message import DecodeError, Enum, Message, decode, encode
 from stead.rejection import Code, Gone, Rejected
 from stead.replicated import Replicated
 from stead.value import Value
-from stead.view import Deleted, View
+from stead.view import View
 from stead.workflow import Progress, Workflow, WorkflowContext
 
 __all__ = [

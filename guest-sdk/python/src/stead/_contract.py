@@ -175,4 +175,5 @@ class Outcome(_Value):
 
 NO_ANSWER = NoAnswer()
 UNCHANGED = Unchanged()
+DELETED = Deleted()
 EMPTY = Reply(b"")

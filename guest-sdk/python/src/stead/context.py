@@ -11,6 +11,7 @@ from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Encoded, 
 from stead._random import split_mix
 from stead.call import CLAIM, STREAM_TURN, TIMEOUT_MS, TIMER, Call, Duration, Metadata, whole_ms
 from stead.http import HttpRequest, HttpResponse, HttpStream
+from stead.lifetime import ERASE, NEVER_EXPIRE, expire_order, without_lifetime
 from stead.message import Message, encode
 from stead.rejection import Code, Rejected
 
@@ -143,9 +144,13 @@ def _or_rejected(function: Callable[..., R], *arguments: str) -> R:
 
 
 class EntityContext(AnyContext):
-    """What the contexts of entities have: timers."""
+    """What the contexts of entities have: timers, and the end of the entity."""
 
     _timers: list[TimerChange] = []
+    _ending: Literal["deleted", "erased"] | None = None
+    _expiry: TimerChange | None = None
+    #: Whether the handler has returned.
+    _is_closed = False
 
     def timer(
         self,
@@ -179,6 +184,9 @@ class EntityContext(AnyContext):
         self._change(TimerChange(name, None))
 
     def _change(self, change: TimerChange) -> None:
+        if not change.name:
+            # The host would take it for an order about the entity's expiry.
+            raise ValueError("the timer's name is empty; it must have 1 to 256 bytes")
         if not self._timers:
             self._timers = []
         self._timers.append(change)
@@ -188,6 +196,52 @@ class EntityContext(AnyContext):
         """The name of the timer that sent this command; None if a caller did."""
         return self.metadata.get(TIMER)
 
+    def delete(self) -> None:
+        """Deletes the entity when the handler has returned: later commands find a new one. Its earlier timers and its
+        expiry end; the effects and timers of this command stay. An operator can restore it until its data is purged, after
+        the `purge_after` of its class statement.
+
+        An event-sourced entity stores the events of this command first, so consumers get them, and `reply_with` sees the
+        state after them. For a value entity it sees no state.
+        """
+        self._must_be_open("delete()")
+        self._ending = self._ending or "deleted"
+
+    def erase(self) -> None:
+        """Deletes the entity, and removes its data from every place that the host controls before the reply leaves.
+        Nothing brings it back. The events and timers of this command are not stored. Its effects are delivered, and its
+        reply is kept for a repeated request: put no personal data into them.
+
+        If the entity has forks, or a node of an earlier release runs, the caller gets FAILED_PRECONDITION and nothing
+        changes.
+        """
+        self._must_be_open("erase()")
+        self._ending = "erased"
+
+    def expire_after(self, idle: Duration) -> None:
+        """From now on, the entity is deleted after so long without a write: seconds or a `timedelta`, 1 ms to 100 years.
+        That replaces the `expire_after` of its class statement until a command changes it or the entity is deleted.
+
+        A write is a command that stores an event or a state, or that calls this method. Calling it in every command costs
+        nothing.
+        """
+        self._expiry = expire_order(idle)
+
+    def never_expire(self) -> None:
+        """From now on, the entity does not expire, whatever its class statement or an earlier command says."""
+        self._expiry = NEVER_EXPIRE
+
+    def _must_be_open(self, call: str) -> None:
+        if self._is_closed:
+            raise TypeError(f"call ctx.{call} before the handler returns")
+
+    def _timer_changes(self) -> list[TimerChange]:
+        """The command's timers, and its order to the host if it has one."""
+        if self._ending is None:
+            return self._timers if self._expiry is None else [*self._timers, self._expiry]
+        # An expiry ends with its entity.
+        return [*self._timers, ERASE] if self._ending == "erased" else self._timers
+
 
 class Context(EntityContext):
     """A command of an event-sourced entity."""
@@ -196,7 +250,11 @@ class Context(EntityContext):
 
     def emit(self, event: Message) -> None:
         """Adds an event as it is now, at most 1,000 in a command. When the handler has returned, `apply` receives them
-        in this order; all or none of them are stored, before the caller gets its answer."""
+        in this order; all or none of them are stored, before the caller gets its answer. It is an error after
+        `delete` or `erase`."""
+        if self._is_closed or self._ending:
+            self._must_be_open("emit(..)")
+            raise TypeError(f"the command emits an event after it has {self._ending} its entity; emit it before")
         if not self._events:
             self._events = []
         self._events.append(Encoded(event.__type_name__, encode(event)))
@@ -205,28 +263,24 @@ class Context(EntityContext):
 class ValueContext(EntityContext, Generic[S]):
     """A command of a value entity."""
 
-    _changed = False
-    _is_closed = False
     _new: S | None = None
 
     #: Whether the entity has a state.
     exists = False
 
     def update(self, state: S) -> None:
-        """Replaces the state when the handler has returned. The last change of a command counts."""
-        self._replace(state)
-
-    def delete(self) -> None:
-        """Deletes the state when the handler has returned: later commands find none. Timers stay, and so do earlier
-        states, which operators can read."""
-        self._replace(None)
-
-    def _replace(self, state: S | None) -> None:
-        if self._is_closed:
-            raise TypeError("call ctx.update(..) and ctx.delete() before the handler returns")
-        self._changed, self._new = True, state
+        """Replaces the state when the handler has returned. Of the updates and deletions of a command, the last one
+        counts. It is an error after `erase`."""
+        if self._is_closed or self._ending == "erased":
+            self._must_be_open("update(..)")
+            raise TypeError(
+                "the command updates the state after it has erased its entity; store it with another command"
+            )
+        # Code without type checks may delete with None.
+        self._ending, self._new = "deleted" if state is None else None, state
 
 
+@without_lifetime("a replicated entity has delete_forever")
 class ReplicatedContext(AnyContext):
     """A command of a replicated entity. Its effects are called once, and not again if they fail."""
 
@@ -252,6 +306,7 @@ class ReplicatedContext(AnyContext):
         return NO_ANSWER
 
 
+@without_lifetime("an action has no entity, so call one that does this")
 class AnyActionContext(AnyContext):
     """What `ActionContext` and `AsyncActionContext` have in common."""
 

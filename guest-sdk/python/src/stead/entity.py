@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, ClassVar, NoReturn
 
-from stead._contract import UNCHANGED, Command, Encoded, Outcome
+from stead._contract import DELETED, UNCHANGED, Command, Encoded, Outcome
 from stead._picture import PICTURE, picture_outcome
+from stead.call import Duration
 from stead.context import Context
 from stead.function import (
     ASYNC,
@@ -20,6 +21,7 @@ from stead.function import (
     read,
     similar_name,
 )
+from stead.lifetime import lifetime_settings
 from stead.message import Message, decode
 from stead.older import EventTypes, Older
 from stead.rejection import Rejected
@@ -38,6 +40,11 @@ class EventSourced(Function):
     limits a command (1,000), and `memory_max_mib` the memory of a Python interpreter (64), which up to `share` entities
     use together (64).
 
+    `expire_after` deletes an entity after so long without a write; by default nothing expires. `purge_after` is the time in
+    which an operator can restore a deleted one, and may be 0 (the node's `--purge-after`, 7 days). `keep_events` or
+    `keep_for`, not both, let the host trim the journal to at least so many of the newest events, or to those that are younger;
+    they need `snapshot` and `restore`. Times are seconds or a `timedelta`, from 1 ms to 100 years.
+
     `older` has a function for each event type that was replaced: `older=[item_added]`, with `def item_added(old: ItemAdded)
     -> ItemAddedV2`. It returns a new event, several in a list, or None. They may be older ones again that have a function.
     """
@@ -55,12 +62,21 @@ class EventSourced(Function):
         deadline_ms: int | None = None,
         share: int = SHARE_DEFAULT,
         older: Sequence[Older] | None = None,
+        expire_after: Duration | None = None,
+        purge_after: Duration | None = None,
+        keep_events: int | None = None,
+        keep_for: Duration | None = None,
         **other: Any,
     ) -> None:
         super().__init_subclass__(**other)
         if older is not None:
             cls._older = older
         settings = {"memory-max-mib": memory_max_mib, "deadline-ms": deadline_ms, "share": share}
+        settings |= lifetime_settings(
+            cls, journal, expire_after=expire_after, purge_after=purge_after, keep_events=keep_events, keep_for=keep_for
+        )
+        if keep_events is not None or keep_for is not None:
+            _check_trimming(cls, "keep_events" if keep_for is None else "keep_for")
         declare(cls, journal, settings, snapshot_every=snapshot_every, passivate_after_ms=passivate_after_ms)
 
     def apply(self, event: Any, /) -> None:
@@ -89,6 +105,15 @@ def events_of(function: type[EventSourced]) -> EventTypes:
     return EventTypes(function.__qualname__, parameter_types(function.apply, 1), function._older)
 
 
+def _check_trimming(function: type[EventSourced], setting: str) -> None:
+    missing = [name for name in ("snapshot", "restore") if getattr(function, name) is getattr(EventSourced, name)]
+    if missing:
+        raise TypeError(
+            f"{function.__qualname__} has {setting}, but no method `{'` and no `'.join(missing)}`; a snapshot takes the "
+            "place of the trimmed events"
+        )
+
+
 def _check_pair(function: type[EventSourced]) -> None:
     """`snapshot` alone lets tools show the state. Beside a method with a name like `restore`, it is a slip."""
     for present, missing in (("snapshot", "restore"), ("restore", "snapshot")):
@@ -104,19 +129,6 @@ def _check_pair(function: type[EventSourced]) -> None:
 def snapshots_of(function: type[EventSourced]) -> dict[str, type[Message]]:
     _check_pair(function)
     return {} if function.restore is EventSourced.restore else parameter_types(function.restore, 1)
-
-
-class _Closed(list[Encoded]):
-    """The events of a context whose handler has returned."""
-
-    def __bool__(self) -> bool:
-        return True
-
-    def append(self, event: Encoded) -> None:
-        raise TypeError("call ctx.emit(..) before the handler returns")
-
-
-_CLOSED = _Closed()
 
 
 class EventSourcedInstance:
@@ -154,13 +166,15 @@ class EventSourcedInstance:
         reply = method.handler(self.state, ctx, method.read(command.payload))
         # From here on the command cannot be rejected: the events count.
         events = ctx._events
-        ctx._events = _CLOSED
+        ctx._is_closed = True
         try:
             for event in events:
                 # What is stored, as at a replay: a float has lost digits, and a map its order.
                 kind = events_of(self.function).known.get(event.type_name) or self._refuse(event.type_name)
                 self.state.apply(decode(kind, event.data))
-            return Outcome(method.answer(reply), ctx._effects, events, UNCHANGED, ctx._timers)
+            # After a deletion the host drops this instance.
+            change = DELETED if ctx._ending else UNCHANGED
+            return Outcome(method.answer(reply), ctx._effects, events, change, ctx._timer_changes())
         except Rejected as rejected:
             if events:
                 raise method.rejected_late() from rejected

@@ -8,6 +8,7 @@ from typing import Any, ClassVar, TypeVar
 
 from stead._contract import EMPTY, NO_ANSWER, Answer, Encoded, EntityType, Entry, Forwarded, Reply
 from stead.context import Forward, Later
+from stead.lifetime import ONLY_FOR
 from stead.message import DecodeError, Message, decode, encode
 from stead.rejection import Code, Rejected
 from stead.service import Rpc, Service
@@ -89,6 +90,10 @@ class Function:
             unknown = next((name for name in other if name not in known), None)
             if unknown is None:
                 raise
+            if unknown in ONLY_FOR:
+                raise TypeError(
+                    f"{cls.__qualname__} has no setting {unknown}, which is for {ONLY_FOR[unknown]}"
+                ) from None
             similar = similar_name(unknown, known)
             hint = f"did you mean {similar}?" if similar else f"it has {', '.join(known)}"
             raise TypeError(f"{cls.__qualname__} has no setting {unknown}; {hint}") from None

@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from stead import _ambient
-from stead._contract import UNCHANGED, Command, Deleted, Encoded, Outcome, StateChange, Updated
+from stead._contract import DELETED, UNCHANGED, Command, Encoded, Outcome, StateChange, Updated
 from stead._picture import PICTURE, picture_outcome
+from stead.call import Duration
 from stead.context import ValueContext
 from stead.function import SHARE_DEFAULT, Function, attribute_types, declare, encoded, find, once, read
+from stead.lifetime import lifetime_settings
 from stead.message import Message
 from stead.rejection import Rejected
 
@@ -23,7 +25,7 @@ class Value(Function):
     `ctx.update(..)` or `ctx.delete()`.
 
     In the class statement, `history` is the number of states to keep (1 to 1,000; the default is 1). The other settings
-    are those of `EventSourced`.
+    are those of `EventSourced`, without those for snapshots and trimming.
     """
 
     _kind = "value"
@@ -39,10 +41,13 @@ class Value(Function):
         memory_max_mib: int | None = None,
         deadline_ms: int | None = None,
         share: int = SHARE_DEFAULT,
+        expire_after: Duration | None = None,
+        purge_after: Duration | None = None,
         **other: Any,
     ) -> None:
         super().__init_subclass__(**other)
         settings = {"memory-max-mib": memory_max_mib, "deadline-ms": deadline_ms, "history": history, "share": share}
+        settings |= lifetime_settings(cls, journal, expire_after=expire_after, purge_after=purge_after)
         declare(cls, journal, settings, passivate_after_ms=passivate_after_ms)
 
 
@@ -103,19 +108,19 @@ class ValueInstance:
             raise
         change: StateChange = UNCHANGED
         ctx._is_closed = True
-        if ctx._changed:
-            change = self._changed(ctx._new)
+        if ctx._ending:
+            self.restore(None)
+            change = DELETED
+        elif ctx._new is not None:
+            change = self._updated(ctx._new)
         try:
-            return Outcome(method.answer(reply), ctx._effects, [], change, ctx._timers)
+            return Outcome(method.answer(reply), ctx._effects, [], change, ctx._timer_changes())
         except Rejected as rejected:
-            if ctx._changed:
+            if change is not UNCHANGED:
                 raise method.rejected_late() from rejected
             raise
 
-    def _changed(self, new: Message | None) -> StateChange:
-        if new is None:
-            self.restore(None)
-            return Deleted()
+    def _updated(self, new: Message) -> StateChange:
         if new.__type_name__ not in states_of(self.function):
             name = self.function.__qualname__
             raise TypeError(f"{name} stored a {type(new).__qualname__}, which is not the type of {name}.state")

@@ -9,13 +9,10 @@ from typing import Any, ClassVar
 
 from stead import _contract
 from stead._contract import UNCHANGED, Encoded, StateChange, Updated
+from stead.deleted import Deleted as Deleted
 from stead.function import Function, declare, encoded, once, parameter_types, read
 from stead.message import Message, decode, encode
 from stead.older import EventTypes, Older
-
-
-class Deleted(Message, name="stead.Deleted"):
-    """The event of a value entity that was deleted. In a view whose `update` does not take it, it deletes the row."""
 
 
 class View(Function):

@@ -32,6 +32,8 @@ ON_DEMAND = (
     "google/api/annotations.proto",
     "google/api/http.proto",
 )
+#: Its message is the SDK's own class.
+DELETED = "stead/deleted.proto"
 
 EMPTY = ".google.protobuf.Empty"
 SCALARS = {
@@ -248,6 +250,8 @@ class Source:
 
     def _message(self, message: MessageDescriptor, prefix: str, path: tuple[int, ...]) -> list[str]:
         full_name = prefix + message.name
+        if (self.file.name, full_name) == (DELETED, "stead.Deleted"):
+            return ["from stead import Deleted as Deleted"]
         body = self._docs(path)
         for at, enum in enumerate(message.enum_type):
             body += [*self._enum(enum, (*path, 4, at)), ""]

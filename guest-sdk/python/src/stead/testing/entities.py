@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any, Generic, Self, TypeVar
 
 from stead._ambient import Ambient, seed_of
-from stead._contract import NO_ANSWER, UNCHANGED, Answer, Command, Encoded, Entry, Outcome
+from stead._contract import NO_ANSWER, UNCHANGED, Answer, Command, Deleted, Encoded, Entry, Outcome
 from stead._picture import fields
 from stead.call import SETTING, TIMER, Duration, whole_ms
 from stead.entity import EventSourced, EventSourcedInstance, snapshots_of
@@ -77,7 +77,7 @@ class Scenario:
 
 
 class TimedScenario(Scenario):
-    """An entity that can have timers."""
+    """An entity that can have timers, and expire."""
 
     when: Any
 
@@ -85,14 +85,24 @@ class TimedScenario(Scenario):
         super().__init__()
         self._function = function
         self._id = entity_id
-        self._schedule = Schedule()
+        self._schedule = Schedule(function._declared)
         #: The outcomes of the timers that the last `advance` has fired.
         self.fired: list[Then[Any, Any]] = []
+        #: Whether the entity expired during the last `advance`.
+        self.expired = False
+
+    @property
+    def expires_at_ms(self) -> int | None:
+        """When the entity expires unless it is written to before, in milliseconds since 1970. What is `given` counts as
+        written when the next command or `advance` begins."""
+        return self._schedule.expiry_ms(self._now_ms)
 
     def advance(self, duration: Duration) -> Self:
-        """Lets time pass, in seconds or as a `timedelta`. Each timer that becomes due sends its command, at its time."""
+        """Lets time pass, in seconds or as a `timedelta`. Each timer that becomes due sends its command, at its time.
+        If the entity expires, its timers end, and later commands find a new one."""
         metadata, until_ms = self._metadata, self._now_ms + whole_ms(duration)
         self.fired = []
+        self._schedule.date_given(self._now_ms)
         while (due := self._schedule.take(self._now_ms, until_ms)) is not None:
             name, at_ms, timer = due
             if len(self.fired) == FIRED_MAX:
@@ -101,7 +111,16 @@ class TimedScenario(Scenario):
             self.at_ms(at_ms).with_metadata({TIMER: name})
             self.fired.append(self.when(method.handler, method.read(timer.payload)))
         self._metadata = metadata
+        expiry_ms = self.expires_at_ms
+        self.expired = expiry_ms is not None and expiry_ms <= until_ms
+        if self.expired:
+            self._schedule.end()
+            self._forget()
         return self.at_ms(until_ms)
+
+    def _forget(self) -> None:
+        """Makes it an entity without events or a state."""
+        raise NotImplementedError
 
     def _created(self, instance: Callable[[Any, str], T]) -> T:
         """As in a host, `__init__` gets the same random numbers each time. Its clock differs."""
@@ -124,6 +143,7 @@ class EntityScenario(TimedScenario, Generic[E]):
         stored = [encoded(event) for event in events]
         self._live.apply(stored)
         self._journal += stored
+        self._schedule.is_given |= bool(events)
         return self
 
     def when(self, handler: Callable[[E, Any, C], R], request: C) -> Then[Self, R]:
@@ -133,15 +153,22 @@ class EntityScenario(TimedScenario, Generic[E]):
         host = FakeHost()
         result, outcome = self._run(host, self._live.handle, method, request)
         self._journal += outcome.events
-        self._schedule.change(outcome.timers, self._now_ms)
+        self._schedule.store(outcome, self._now_ms)
         self._check(method.rpc.attribute, snapshot, outcome.events)
-        effects, events, timers = outcome.effects, outcome.events, outcome.timers
-        return Then(self, method, self._now_ms, result, host, effects=effects, events=events, timers=timers)
+        effects, events, change, timers = outcome.effects, outcome.events, outcome.state_change, outcome.timers
+        if isinstance(change, Deleted):
+            self._forget()
+        return Then(
+            self, method, self._now_ms, result, host, effects=effects, events=events, change=change, timers=timers
+        )
 
     @property
     def state(self) -> E:
         """The entity."""
         return self._live.state  # type: ignore[return-value]
+
+    def _forget(self) -> None:
+        self._journal, self._live = [], self._replayed([])
 
     def _replayed(self, events: list[Encoded]) -> EventSourcedInstance:
         instance = self._created(EventSourcedInstance)

@@ -104,6 +104,7 @@ def _scenario(function: type[E], fixture: Any, other_states: bool) -> EntityScen
     scenario = EntityScenario(function, fixture["id"])
     scenario._journal = [_message(event) for event in events]
     scenario._live = whole
+    scenario._schedule.is_given = True
     return scenario
 
 

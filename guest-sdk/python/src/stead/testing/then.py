@@ -21,11 +21,13 @@ from stead._contract import (
     Unchanged,
     Updated,
 )
-from stead.call import Call
+from stead.call import Call, Duration
 from stead.function import Method, encoded
+from stead.lifetime import ERASE, NEVER_EXPIRE, expire_order
 from stead.message import Message, decode
 from stead.rejection import Code, Rejected
 from stead.testing.host import FakeHost
+from stead.testing.schedule import order_among
 
 S = TypeVar("S")
 R = TypeVar("R")
@@ -54,7 +56,8 @@ class Then(Generic[S, R]):
         self._effects = effects
         self._events = events or []
         self._change = change
-        self._timers = timers or []
+        self._timers = [change for change in timers or [] if change.name]
+        self._order = order_among(timers or [])
         self._sent = host.sent
         self._headers = host.headers
         self._trailers = host.trailers
@@ -117,11 +120,32 @@ class Then(Generic[S, R]):
         return self._changed(Updated(encoded(state)))
 
     def then_deleted(self) -> Self:
-        """The command deletes the state."""
-        return self._changed(Deleted())
+        """The command deletes the entity, and does not erase it."""
+        return self._ends(Deleted(), None)
+
+    def then_erased(self) -> Self:
+        """The command erases the entity."""
+        return self._ends(Deleted(), ERASE)
+
+    def then_expires_after(self, idle: Duration) -> Self:
+        """The command calls `ctx.expire_after` with this time."""
+        return self._ends(None, expire_order(idle))
+
+    def then_never_expires(self) -> Self:
+        """The command calls `ctx.never_expire`."""
+        return self._ends(None, NEVER_EXPIRE)
+
+    def _ends(self, change: StateChange | None, order: TimerChange | None) -> Self:
+        self._accepted()
+        found, expected = _ending(self._change, self._order), _ending(change, order)
+        if found != expected:
+            raise AssertionError(f"for the end of its entity the command asks for {found}, not for {expected}")
+        return self
 
     def then_unchanged(self) -> Self:
         """The command leaves the stored state unchanged."""
+        if self._events:
+            raise AssertionError(f"the command emitted {', '.join(event.type_name for event in self._events)}")
         return self._changed(Unchanged())
 
     def _changed(self, expected: StateChange) -> Self:
@@ -200,6 +224,15 @@ class Then(Generic[S, R]):
         if not isinstance(answer, Reply):
             return None if kind is None or isinstance(answer, NoAnswer) else answer
         return None if kind is None else decode(kind, answer.value)
+
+
+def _ending(change: StateChange | None, order: TimerChange | None) -> str:
+    """What a command says about the end of its entity."""
+    if isinstance(change, Deleted):
+        return "erase()" if order == ERASE else "delete()"
+    if order is None:
+        return "nothing"
+    return "never_expire()" if order.timer is None else f"expire_after({order.timer.due.value / 1000})"
 
 
 def _shown(event: Encoded, expected: tuple[Message, ...]) -> str:

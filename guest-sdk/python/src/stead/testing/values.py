@@ -30,6 +30,7 @@ class ValueScenario(TimedScenario, Generic[V]):
     def given(self, state: Message) -> Self:
         """Loads a state that was stored earlier."""
         self._live.restore(encoded(state))
+        self._schedule.is_given = True
         return self
 
     def when(self, handler: Callable[[V, Any, C], R], request: C) -> Then[Self, R]:
@@ -38,12 +39,15 @@ class ValueScenario(TimedScenario, Generic[V]):
         host = FakeHost()
         result, outcome = self._run(host, self._live.handle, method, request)
         effects, change, timers = outcome.effects, outcome.state_change, outcome.timers
-        self._schedule.change(timers, self._now_ms)
+        self._schedule.store(outcome, self._now_ms)
         loaded = self._created(ValueInstance)
         self._unchanged(method.rpc.attribute, self._empty, loaded)
         loaded.restore(self._live.stored)
         self._unchanged(method.rpc.attribute, fields(self._live.entity), loaded)
         return Then(self, method, self._now_ms, result, host, effects=effects, change=change, timers=timers)
+
+    def _forget(self) -> None:
+        self._live = self._created(ValueInstance)
 
     def _unchanged(self, handler: str, found: dict[str, str], loaded: ValueInstance) -> None:
         advice = "itself, and that is not stored: pass the new state to `ctx.update`"

@@ -10,6 +10,7 @@ from stead.call import RESULT_TO, TIMER, Call, Duration, whole_ms
 from stead.message import encode
 from stead.rejection import Code, Rejected
 from stead.testing.host import FakeHost
+from stead.testing.schedule import expire_after_ms
 from stead.workflow import State, Status, Workflow
 from stead.workflow.instance import RESULT, WorkflowInstance
 from stead.workflow.v1 import StepResult
@@ -45,6 +46,8 @@ class WorkflowScenario:
         self.journal: list[Encoded] = []
         #: The names of the methods that were called, in order.
         self.calls: list[str] = []
+        #: Whether the workflow was deleted during the last `advance`.
+        self.expired = False
 
     def answering(self, client: Callable[[C], Call[R]], answer: Callable[[C], R]) -> Self:
         """Answers the calls of a method: `answering(StockClient.reserve, lambda request: ..)`. Calls of all other methods
@@ -66,7 +69,8 @@ class WorkflowScenario:
 
     def advance(self, time: Duration) -> Self:
         """Lets time pass, and fires the timers that become due, in order. Before that, calls are answered for which
-        `answering` was called meanwhile."""
+        `answering` was called meanwhile. When its `retention` has passed since its end, the workflow is deleted, and can be
+        started again."""
         self._settle()
         until_ms = self._now_ms + whole_ms(time)
         while due := min(((at, name) for name, (at, _) in self._timers.items() if at <= until_ms), default=None):
@@ -76,6 +80,12 @@ class WorkflowScenario:
             self._handle(method, b"", [Entry(TIMER, name)])
             self._settle()
         self._now_ms = until_ms
+        retention_ms, status = expire_after_ms(self._function._declared), self.status
+        has_ended = status.state in (State.COMPLETED, State.FAILED)
+        self.expired = has_ended and retention_ms is not None and status.ended_ms + retention_ms <= until_ms
+        if self.expired:
+            self._live = WorkflowInstance(self._function, self._id)
+            self.journal, self._pending, self._timers = [], [], {}
         return self
 
     @property

@@ -12,7 +12,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, ClassVar, Generic, TypeVar
 
+from stead.call import Duration
 from stead.function import SHARE_DEFAULT, Function, Method, declare, named_types, once
+from stead.lifetime import lifetime_settings
 from stead.message import Message
 from stead.service import Service
 from stead.workflow import v1
@@ -44,7 +46,8 @@ class Workflow(Function):
 
     The methods of the service need no code, except queries that answer something else than the status: these receive a
     `Progress` instead of a context. The settings in the class statement are those of `EventSourced`; there are no snapshots.
-    `markers` lists the names that the code gives to `ctx.patched`.
+    `markers` lists the names that the code gives to `ctx.patched`. Instead of `expire_after` there is `retention`, which
+    deletes a workflow so long after its end; its id can then start another. By default it stays.
     """
 
     _kind = "workflow"
@@ -60,6 +63,8 @@ class Workflow(Function):
         deadline_ms: int | None = None,
         share: int = SHARE_DEFAULT,
         markers: Sequence[str] = (),
+        retention: Duration | None = None,
+        purge_after: Duration | None = None,
         **other: Any,
     ) -> None:
         super().__init_subclass__(**other)
@@ -67,6 +72,7 @@ class Workflow(Function):
         if len(cls._markers) > MARKERS_MAX or any(len(name.encode()) > MARKER_BYTES_MAX for name in cls._markers):
             raise ValueError(f"a workflow has at most {MARKERS_MAX} markers of {MARKER_BYTES_MAX} bytes each")
         settings = {"memory-max-mib": memory_max_mib, "deadline-ms": deadline_ms, "share": share}
+        settings |= lifetime_settings(cls, journal, retention=retention, purge_after=purge_after)
         declare(cls, journal, settings, passivate_after_ms=passivate_after_ms, handlers=False)
         if journal is None:
             return

@@ -11,6 +11,7 @@ from typing import Any, Generic, TypeVar, overload
 from stead._random import split_mix
 from stead.call import Call, Duration, whole_ms
 from stead.context import EPOCH
+from stead.lifetime import without_lifetime
 from stead.message import Message, decode
 from stead.rejection import Code, Rejected
 from stead.workflow import run
@@ -26,6 +27,7 @@ WAITING = object()
 Waiting = Generator[object, None, R]
 
 
+@without_lifetime("a workflow has `retention` in its class statement")
 class WorkflowContext:
     """A workflow as its code sees it."""
 
