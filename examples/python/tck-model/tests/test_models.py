@@ -121,6 +121,30 @@ def test_a_failure_keeps_no_change_of_a_value() -> None:
     )
 
 
+def test_a_value_is_erased_and_expires_as_told() -> None:
+    (
+        scenario(ModelText, "one")
+        .when(ModelText.process, value_request(update("a"), {"expire_after": value.ValueExpireAfter(ms=1500)}))
+        .then_expires_after(1.5)
+        .when(ModelText.process, value_request({"never_expire": value.ValueNeverExpire()}))
+        .then_never_expires()
+        .when(ModelText.process, value_request({"erase": value.ValueErase()}))
+        .then_erased()
+    )
+
+
+def test_events_end_and_expire_as_told() -> None:
+    entity = scenario(Model, "one")
+
+    def process(**step: Any) -> Any:
+        return entity.when(Model.process, model.Request(id="one", actions=[model.RequestAction(**step)]))
+
+    process(expire_after=model.ExpireAfter(ms=1500)).then_expires_after(1.5)
+    process(never_expire=model.NeverExpire()).then_never_expires()
+    process(delete=model.Delete()).then_deleted()
+    process(erase=model.Erase()).then_erased()
+
+
 def action_request(*groups: list[dict[str, Any]]) -> action.ActionRequest:
     made = [action.ProcessGroup(steps=[action.ProcessStep(**step) for step in group]) for group in groups]
     return action.ActionRequest(groups=made)

@@ -35,6 +35,14 @@ class Text(EventSourced):
                     set_timer(ctx, timer, wake)
                 case model.RequestAction(cancel_timer=model.CancelTimer(name=name)):
                     ctx.cancel_timer(name)
+                case model.RequestAction(delete=model.Delete()):
+                    ctx.delete()
+                case model.RequestAction(erase=model.Erase()):
+                    ctx.erase()
+                case model.RequestAction(expire_after=model.ExpireAfter(ms=ms)):
+                    ctx.expire_after(timedelta(milliseconds=ms))
+                case model.RequestAction(never_expire=model.NeverExpire()):
+                    ctx.never_expire()
                 case model.RequestAction(crash=model.Crash(unless=unless)):
                     if not unless or unless not in self.text:
                         raise RuntimeError("as told")

@@ -1,5 +1,7 @@
 """The value model: its state is a string."""
 
+from datetime import timedelta
+
 from stead import Call, Code, Rejected, Value, ValueContext
 
 from .proto.stead.tck.v1 import value as api
@@ -20,6 +22,12 @@ class Text(Value):
                     ctx.update(api.ValueState(value=value))
                 case api.ValueRequestAction(delete=api.ValueDelete()):
                     ctx.delete()
+                case api.ValueRequestAction(erase=api.ValueErase()):
+                    ctx.erase()
+                case api.ValueRequestAction(expire_after=api.ValueExpireAfter(ms=ms)):
+                    ctx.expire_after(timedelta(milliseconds=ms))
+                case api.ValueRequestAction(never_expire=api.ValueNeverExpire()):
+                    ctx.never_expire()
                 case api.ValueRequestAction(fail=api.ValueFail(message=message)):
                     raise Rejected(Code.FAILED_PRECONDITION, message)
                 case api.ValueRequestAction(forward=api.ValueForward(id=id, actions=actions)):
