@@ -1,6 +1,5 @@
 import asyncio
 import math
-import os
 from datetime import timedelta
 
 import pytest
@@ -74,10 +73,9 @@ def test_the_devices_of_a_batch_do_not_wait_for_each_other():
     assert (recorded, gateway.elapsed) == ([1, 3, 2], timedelta(seconds=2))
 
 
+@pytest.mark.long
 def test_a_host_counts_a_repeated_batch_once_and_alerts_about_silence():
-    # The tests of this repository have built the module already.
-    guests = os.environ.get("STEAD_TEST_GUESTS")
-    with start_host(module=guests and f"{guests}/anomalies-py.wasm") as host:
+    with start_host() as host:
         readings = [Reading(device_id=device, value=value) for value in USUAL for device in ("fan", "pump")]
         upload = GatewaysClient.upload(Batch(readings=[*readings, Reading(device_id="pump", value=900)]))
         for _ in range(2):

@@ -1,4 +1,3 @@
-import os
 from datetime import timedelta
 
 import pytest
@@ -63,10 +62,9 @@ def test_the_number_of_teams_is_limited():
     learn(router, "Hello", "another").then_rejected(Code.RESOURCE_EXHAUSTED)
 
 
+@pytest.mark.long
 def test_a_host_predicts_the_same_after_a_day(router):
-    # The tests of this repository have built the module already.
-    guests = os.environ.get("STEAD_TEST_GUESTS")
-    with start_host(module=guests and f"{guests}/ticket-router-py.wasm") as host:
+    with start_host() as host:
         for text, team in ANSWERED:
             host.call(RoutersClient.learn(AnsweredTicket(inbox="shop", text=text, team=team)))
         predict = RoutersClient.predict(Ticket(inbox="shop", text="Where is the parcel?"))
