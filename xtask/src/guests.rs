@@ -14,6 +14,7 @@ const EXAMPLES: &str = "examples";
 const MISBEHAVING: &str = "tests/guests/misbehaving";
 const INTEROP: &str = "tests/guests/interop";
 const CHATTY: &str = "tests/guests/chatty";
+const ENDINGS: &str = "tests/guests/endings";
 const REPLICATED_MODEL: &str = "tests/guests/replicated-model";
 /// Also built with functions of every kind, and with another version of its view.
 const TCK: &str = "examples/tck-model";
@@ -56,6 +57,7 @@ pub fn build_in_rust(stead: &Path) -> anyhow::Result<()> {
     build_wasip2(CART, &format!("{CART}-wasip2"))?;
     build(stead, &tools::root().join(INTEROP), "interop", None)?;
     build(stead, &tools::root().join(CHATTY), "chatty", None)?;
+    build(stead, &tools::root().join(ENDINGS), "endings", None)?;
     build(stead, &tools::root().join(REPLICATED_MODEL), "replicated-model", None)?;
     let source = tools::root().join(MISBEHAVING);
     build(stead, &source, "misbehaving", None)?;
@@ -86,6 +88,7 @@ pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
         ("examples/checkout", "checkout", None),
         ("examples/sessions", "sessions", None),
         ("examples/votes", "votes", None),
+        (ENDINGS, "endings", None),
         (REPLICATED_MODEL, "replicated-model", None),
         (MISBEHAVING, "misbehaving", None),
         (MISBEHAVING, "misbehaving-neighbour", Some("neighbour")),
