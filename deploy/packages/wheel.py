@@ -35,7 +35,7 @@ def main(wheel: Path, binary: Path, platform: str, folder: Path) -> None:
                 data = b"".join(line for line in lines if not line.startswith(NOT_NEEDED))
             files.append((entry.filename, 0o644, data))
     made = interpreter.find()
-    for file in (made.component, made.library, made.extensions[interpreter.KDF]):
+    for file in (made.component, made.library, *made.extensions.values()):
         files.append((f"stead/build/interpreter/{file.name}", 0o644, file.read_bytes()))
     # pip puts what is in `scripts` on the PATH.
     files.append((f"{name}-{version}.data/scripts/stead", 0o755, binary.read_bytes()))

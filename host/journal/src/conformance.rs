@@ -10,6 +10,7 @@ mod events;
 mod feed;
 mod forget;
 mod model;
+mod retention;
 mod secrets;
 mod timers;
 mod views;
@@ -289,6 +290,14 @@ conformance! {
         keeps_everything_of_a_timer
         finds_timers_that_are_put_off
         lists_timers_of_all_entities_in_order
+    }
+    retention {
+        sets_postpones_and_ends_tasks
+        ends_the_timers_from_before_a_write
+        lists_an_entity_as_deleted_until_it_is_written_again
+        keeps_the_state_of_trimmed_events_until_a_later_purge
+        blanks_receipts_and_says_what_remains
+        purges_and_removes_nothing_else
     }
     forget {
         starts_with_the_first_event_that_is_kept

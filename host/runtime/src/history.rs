@@ -275,7 +275,7 @@ mod tests {
     use stead_common::telemetry::Metrics;
     use stead_common::{Epoch, Shard};
     use stead_journal::memory::MemoryStore;
-    use stead_journal::{EntityWrite, Fence, OwnedShards};
+    use stead_journal::{EntityWrite, Fence, OwnedShards, ShardChange, ShardWrite};
 
     fn journal() -> Journal {
         Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default())
@@ -382,5 +382,47 @@ mod tests {
         assert!(matches!(history.next().await, Ok(Some(HistoryStep::Events(_)))));
         let error = history.next().await.err().expect("an error").to_string();
         assert!(error.contains("event 2 is missing"), "{error}");
+    }
+
+    async fn forget(journal: &Journal, address: &Address, before: u64, state: Option<&'static str>) {
+        let (fence, state) = (Fence { shard: Shard(0), epoch: Epoch(1) }, state.map(|it| Message::new("t.S", it)));
+        let change = ShardChange::Forget { address: address.clone(), before: Seq(before), state };
+        journal.shard_write(ShardWrite { fence, change }).wait().await.expect("stored");
+    }
+
+    #[tokio::test]
+    async fn a_purged_journal_begins_at_its_tombstone() {
+        let (journal, ada) = (journal(), ada());
+        add(&journal, &ada, &["a", "b"]).await;
+        let tombstone = Restored { deleted: Some(Deleted::default()), ..Restored::default() };
+        append(&journal, &ada, vec![Message::new(RESTORED, tombstone.encode_to_vec())]).await;
+        add(&journal, &ada, &["c"]).await;
+        forget(&journal, &ada, 3, None).await;
+        assert_eq!(all(&journal, &ada, 4).await, "c");
+        let earlier = ranges(&journal, &ada, Seq(2)).await;
+        assert!(matches!(earlier, Err(StoreError::Purged { first: Seq(3) })), "{earlier:?}");
+    }
+
+    #[tokio::test]
+    async fn a_trimmed_journal_begins_with_its_state_also_after_a_restore() {
+        let (journal, ada) = (journal(), ada());
+        add(&journal, &ada, &["a", "b", "c", "d"]).await;
+        restore(&journal, &ada, 3).await;
+        add(&journal, &ada, &["e"]).await;
+        forget(&journal, &ada, 3, Some("AB")).await;
+        assert_eq!(all(&journal, &ada, 6).await, "ABce");
+        restore(&journal, &ada, 2).await;
+        assert_eq!(all(&journal, &ada, 7).await, "AB");
+        let earlier = ranges(&journal, &ada, Seq(1)).await;
+        assert!(matches!(earlier, Err(StoreError::Purged { .. })), "{earlier:?}");
+    }
+
+    #[tokio::test]
+    async fn forgotten_events_without_a_state_or_a_tombstone_are_never_left_out_silently() {
+        let (journal, ada) = (journal(), ada());
+        add(&journal, &ada, &["a", "b"]).await;
+        forget(&journal, &ada, 2, None).await;
+        let step = History::new(&journal, &ada, Seq::ZERO, Seq(2)).next().await;
+        assert!(matches!(step, Err(StoreError::Purged { first: Seq(2) })));
     }
 }

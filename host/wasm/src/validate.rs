@@ -402,6 +402,7 @@ mod tests {
         imports_http: false,
         imports_wasi_http: false,
         imports_secrets: false,
+        imports_tasks: false,
         footprint_bytes: 0,
     };
 

@@ -126,7 +126,7 @@ impl PendingRestore {
         if fs::metadata(self.dir().join(LOG)).is_ok_and(|log| log.len() > 0) {
             return Err(not_written(
                 &self.target,
-                &"the changes to the backup could not be completed",
+                &io::Error::other("the changes to the backup could not be completed"),
             ));
         }
         self.staged.publish(&self.target)?;
