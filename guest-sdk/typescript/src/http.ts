@@ -74,6 +74,9 @@ export class FetchResponse {
 }
 
 export function toRequest(url: string | URL, { method, headers = {}, body, timeout }: FetchOptions): HttpRequest {
+  if (typeof (body as Partial<ReadableStream> | undefined)?.getReader === "function") {
+    throw new TypeError("the body of ctx.fetch is a string or a Uint8Array; give a stream to the global fetch");
+  }
   const pairs = Symbol.iterator in headers ? [...headers] : Object.entries(headers);
   return {
     method: method ?? (body === undefined ? "GET" : "POST"),

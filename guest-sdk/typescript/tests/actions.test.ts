@@ -91,6 +91,12 @@ test("a response passes through piece by piece, to a fetch that a package has ke
   (await scenario.fetching(() => ({ body: ["one", "two"] })).when("stream")).thenSent({ text: "one" }, { text: "two" });
 });
 
+test("only the global fetch takes a stream as a body", async () => {
+  const options = () => ({ method: "POST", body: new Blob(["one", "two"]).stream(), duplex: "half" }) as never;
+  (await scenarioOf(async () => (await fetch(URL, options())).text()).fetching((_, { body }) => ({ body })).when("run")).thenReply({ text: "onetwo" });
+  await expect(scenarioOf((ctx) => ctx.fetch(URL, options())).when("run")).rejects.toThrow("give a stream to the global fetch");
+});
+
 test("a signal ends a request, and a request that fails rejects the call", async () => {
   const aborted = scenarioOf(() => fetch(URL, { signal: AbortSignal.timeout(5000) }).catch((error: Error) => `${error.name} ${Date.now()}`));
   (await aborted.fetching(() => ({ delay: 9000 })).when("run")).thenReply({ text: "TimeoutError 5000" });

@@ -1,3 +1,4 @@
+/* eslint-disable @typescript-eslint/no-require-imports -- `require` is what is tested */
 const system = require("os");
 const { uptime } = require("node:os");
 
