@@ -99,7 +99,7 @@ impl Actions {
         self.inner.in_flight.emptied().await;
     }
 
-    /// Ends what still runs, with UNAVAILABLE.
+    /// Ends what still runs: with UNKNOWN, or with UNAVAILABLE if its answer streams.
     pub fn stop(&self) {
         self.inner.draining.store(true, Ordering::SeqCst);
         self.inner.stop.cancel();

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::action::host_calls::{ActionCalls, RunningCall};
-use crate::action::{Actions, Inner, Input, Output, stopping};
+use crate::action::{Actions, Inner, Input, Output};
 use crate::entity::CrashReport;
 use crate::request::Request;
 use stead_common::telemetry::{CrashLabels, Gauged};
@@ -76,12 +76,13 @@ impl Inner {
         };
         let until = request.deadline + limits::ACTION_GRACE;
         let pool = pool.clone();
+        let streams = output.is_some();
         tokio::select! {
             biased;
             ended = tokio::time::timeout_at(until, self.serve(&pool, request, input, output)) => {
                 ended.unwrap_or_else(|_| Err(late()))
             }
-            () = self.stop.cancelled() => Err(stopping()),
+            () = self.stop.cancelled() => Err(cut_off(streams)),
         }
     }
 
@@ -205,6 +206,15 @@ impl Inner {
             format!("the {what} crashed while it handled {method}; the node's log shows why")
         })
     }
+}
+
+/// What the action has done so far stays done. The reader of a stream comes again at UNAVAILABLE.
+fn cut_off(streams: bool) -> Status {
+    Status::new(
+        if streams { Code::Unavailable } else { Code::Unknown },
+        "the node is stopping and has ended the action, which may have taken effect; a retry runs \
+         it again",
+    )
 }
 
 fn late() -> Status {

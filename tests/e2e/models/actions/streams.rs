@@ -142,6 +142,23 @@ async fn a_stopping_host_ends_streams_with_unavailable() {
     assert!(host.ended(SOON).await.success());
 }
 
+#[tokio::test]
+async fn a_stopping_host_ends_a_call_with_one_answer_with_unknown() {
+    let model = Model::start().await;
+    let (requests, receiver) = mpsc::channel(1);
+    let mut client = model.client.clone();
+    let call =
+        tokio::spawn(
+            async move { client.process_streamed_in(ReceiverStream::new(receiver)).await },
+        );
+    requests.send(one(vec![reply("one")])).await.expect("is read");
+    model.until("stead_stream_messages_in_total", |read| read == 1.0).await;
+    model.host.signal(libc::SIGTERM);
+    let status = call.await.expect("a task").expect_err("a failure");
+    assert_eq!(status.code(), Code::Unknown, "{status}");
+    assert!(status.message().contains("may have taken effect"), "{status}");
+}
+
 /// Waits until a number is stable.
 async fn still(read: impl AsyncFn() -> usize) -> usize {
     let start = Instant::now();
