@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 
+use crate::gateway::error::STEAD_ERROR;
 use crate::gateway::protocol::Protocol;
 use stead_runtime::request::AnswerMetadataSlot;
 
@@ -35,7 +36,11 @@ fn append(headers: &mut HeaderMap, prefix: &str, entries: Vec<(String, String)>)
         // The function got an error for any that are not valid.
         let name = HeaderName::try_from(format!("{prefix}{name}"));
         if let (Ok(name), Ok(value)) = (name, HeaderValue::try_from(value)) {
-            headers.append(name, value);
+            if name == STEAD_ERROR {
+                headers.insert(name, value);
+            } else {
+                headers.append(name, value);
+            }
         }
     }
 }

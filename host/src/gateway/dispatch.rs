@@ -109,7 +109,11 @@ async fn unary(
         let bearer = socket::bearer(&parts.headers).or(of_editor.as_deref());
         match tokens.claims(&parts.headers, bearer).await {
             Ok(claims) => head.metadata.extend(claims),
-            Err(status) => return refused(parts.headers.get(CONTENT_TYPE), &status),
+            Err(status) => {
+                let mut response = refused(parts.headers.get(CONTENT_TYPE), &status);
+                response.headers_mut().insert(error::STEAD_ERROR, error::NOT_RUN);
+                return response;
+            }
         }
     }
     let protocol = Protocol::of(head.content_type);

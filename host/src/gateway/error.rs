@@ -15,6 +15,11 @@ use stead_common::{Code, Status, limits};
 
 pub const GRPC_DETAILS: HeaderName = HeaderName::from_static("grpc-status-details-bin");
 pub const GRPC_ACCEPT_ENCODING: HeaderName = HeaderName::from_static("grpc-accept-encoding");
+/// Tells the host's errors from those of a proxy. Functions cannot set it. Its value is [`NOT_RUN`], `forward`,
+/// which an entity's failed forward adds to the answer, or else `other`.
+pub const STEAD_ERROR: HeaderName = HeaderName::from_static("stead-error");
+/// The request's token was not accepted, so no function has seen the request.
+pub const NOT_RUN: HeaderValue = HeaderValue::from_static("not-run");
 pub const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Control characters, non-ASCII characters and the percent sign.
@@ -109,6 +114,7 @@ pub fn json(status: &Status) -> Response<Body> {
     *response.status_mut() =
         StatusCode::from_u16(status.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     response.headers_mut().insert(CONTENT_TYPE, JSON);
+    response.headers_mut().insert(STEAD_ERROR, HeaderValue::from_static("other"));
     response
 }
 

@@ -18,6 +18,7 @@ use crate::gateway::conversions::Conversions;
 use crate::gateway::edge_span::EdgeSpan;
 use crate::gateway::head::Head;
 use crate::gateway::incoming::RequestContent;
+use crate::gateway::protocol::Protocol;
 use crate::gateway::route::{Callee, Endpoint, Routes};
 use stead_codec::frame;
 use stead_common::budget::{Budget, Reservation};
@@ -129,6 +130,12 @@ impl Exchange<'_> {
     ) -> Result<Bytes, Status> {
         if changes_revision(endpoint) {
             deadline = self.stream_deadline()?;
+        }
+        // A client with a key may retry, so it has to learn of a forward that failed.
+        if self.head.idempotency_key.is_some()
+            && matches!(Protocol::of(self.head.content_type), Protocol::Http(_))
+        {
+            self.answer_metadata = Some(Arc::default());
         }
         let context = self.context(endpoint, deadline);
         let mut call = self.backend.call(endpoint, payload, context);

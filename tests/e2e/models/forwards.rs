@@ -5,7 +5,7 @@ use stead_tests::eventually::eventually;
 use stead_tests::files;
 use stead_tests::host::Options;
 use stead_tests::model::{
-    BESIDE_EVERY_KIND, EVENT_SOURCED, Model, effect, emit, forward, through_an_action, values,
+    BESIDE_EVERY_KIND, EVENT_SOURCED, Model, effect, emit, fail, forward, through_an_action, values,
 };
 
 fn in_a_circle(mut forward: Value) -> Value {
@@ -38,6 +38,25 @@ async fn a_circle_of_forwards_between_entities_ends_with_a_clear_error() {
 #[tokio::test]
 async fn a_circle_of_forwards_through_an_action_ends_with_a_clear_error() {
     ends_and_leaves_all_alive(through_an_action(forward("t", &[]))).await;
+}
+
+#[tokio::test]
+async fn an_error_says_if_a_retry_would_repeat_a_forward() {
+    let model = Model::start(BESIDE_EVERY_KIND).await;
+    let path = format!("/{}/Process", model.kind.model);
+    let failing = || forward("t", &[fail("no")]);
+    for (key, action, mark) in [
+        ("action", through_an_action(failing()), Some("forward")),
+        ("action", through_an_action(failing()), Some("forward")),
+        ("chain", forward("u", &[through_an_action(failing())]), Some("forward")),
+        ("entity", failing(), Some("other")),
+        ("own", fail("no"), Some("other")),
+        ("success", through_an_action(forward("t", &[])), None),
+    ] {
+        let client = model.host.services.with_header("idempotency-key", key);
+        let answer = client.post(&path, &json!({"id": "e1", "actions": [emit("A"), action]})).await;
+        assert_eq!(answer.header("stead-error"), mark, "{key}: {}", answer.text());
+    }
 }
 
 /// Deploys the same entities without the action that they forward to.

@@ -15,14 +15,15 @@ use crate::entity::remembered::RememberedAnswers;
 use crate::entity::residents::Residents;
 use crate::entity::runner::Runner;
 use crate::kind::call::KEY;
-use crate::registry::Live;
+use crate::registry::descriptor::has_no_side_effects;
+use crate::registry::{Kind, Live};
 use crate::request::{CallError, Caller, Consistency, ReplyFuture, Request, SentBy};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
 use stead_common::trace::{Span, SpanKind};
 use stead_common::{Address, Code, Fence, Status};
 use stead_journal::{AppendError, Commit, DueTimer};
-use stead_wasm::{Answer, Call};
+use stead_wasm::{Answer, AnswerMetadata, Call};
 
 pub(super) struct Commands {
     pub(super) runner: Arc<Runner>,
@@ -329,7 +330,16 @@ impl Commands {
         let from = &request.method.path;
         let target = format!("{}/{}", call.service, call.method);
         let result = match forwarded(&self.runner.registry.live(), call, request, source) {
-            Ok(forwarded) => self.reach(forwarded).await,
+            Ok(forwarded) => {
+                let ignores_keys =
+                    matches!(forwarded.service.kind, Kind::Action | Kind::Replicated);
+                let method = forwarded.method.clone();
+                let result = self.reach(forwarded).await;
+                if result.is_err() && ignores_keys && !has_no_side_effects(&method.descriptor) {
+                    mark_failed_forward(request);
+                }
+                result
+            }
             Err(_) => {
                 tracing::error!(
                     from = &**from,
@@ -367,6 +377,12 @@ impl Commands {
 enum Offered {
     Done(TurnResult),
     Waits(oneshot::Receiver<TurnResult>),
+}
+
+/// Tells the client that a retry would run the target again, although the command has a key.
+fn mark_failed_forward(request: &Request) {
+    let headers = vec![("stead-error".to_owned(), "forward".to_owned())];
+    request.add_answer_metadata(Some(Box::new(AnswerMetadata { headers, trailers: Vec::new() })));
 }
 
 /// The call that answers a command in its entity's place, with the caller's metadata and deadline.

@@ -50,6 +50,12 @@ async fn answers_expose_what_browser_clients_need_even_if_they_are_errors() {
         let answer = port.send(Request::get(path).header("origin", SHOP), "").await;
         assert_eq!(answer.header("access-control-allow-origin"), "*");
         assert!(answer.header("access-control-expose-headers").contains("grpc-status-details-bin"));
+        let is_error = path == "/nowhere";
+        assert_eq!(answer.header("stead-error"), if is_error { "other" } else { "" });
+        assert_eq!(
+            answer.header("access-control-expose-headers").contains("stead-error"),
+            is_error
+        );
     }
 }
 

@@ -53,4 +53,5 @@ async fn functions_see_the_claims_and_nobody_can_forge_them() {
     assert_eq!(answer.json()["tags"], json!(expected));
     let refused = port.send(request("Bearer x"), "{}").await;
     assert_eq!((refused.status.as_u16(), refused.header("www-authenticate")), (401, "Bearer"));
+    assert_eq!(refused.header("stead-error"), "not-run");
 }
