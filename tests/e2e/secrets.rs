@@ -64,6 +64,9 @@ async fn a_secret_reaches_the_functions_that_it_was_granted_to_and_nobody_else()
     assert_eq!(token(&host, &outside).await, "authorization: Bearer first-value");
     let refused = send(&host, &outside, "OTHER").await.refused(500, "internal");
     assert!(refused.contains("--secret OTHER"), "{refused}");
+    let mistyped = send(&host, &outside, "KEYS").await.refused(500, "internal");
+    assert!(mistyped.contains("did you mean KEY?"), "{mistyped}");
+    assert!(mistyped.contains("stead.project.toml"), "{mistyped}");
 
     set(&host, "KEY", "second-value").await;
     assert_eq!(token(&host, &outside).await, "authorization: Bearer second-value");

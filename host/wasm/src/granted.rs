@@ -11,7 +11,7 @@ use crate::contract::Command;
 use stead_common::budget::Budget;
 use stead_common::config::Secret;
 use stead_common::trace::{TRACEPARENT, TRACESTATE, Trace};
-use stead_common::{ModuleGrants, Origin, limits};
+use stead_common::{ModuleGrants, Origin, limits, names};
 use stead_outgoing::Outgoing;
 
 /// Names of secrets with their values, or with a sentence that says why there is none.
@@ -95,10 +95,17 @@ impl Granted {
 
     /// The value of a secret, or a sentence for the operator.
     pub fn secret(&self, name: &str) -> Result<String, String> {
-        if !self.grants.load().secrets.iter().any(|granted| granted == name) {
+        let grants = self.grants.load();
+        if !grants.secrets.iter().any(|granted| granted == name) {
             let name = stead_common::text::printable(name, limits::SECRET_NAME_BYTES_MAX);
+            let mut refusal = format!("the secret {name:?} is not granted to this module");
+            if !grants.secrets.is_empty() {
+                refusal =
+                    names::unknown(&refusal, &name, grants.secrets.iter().map(String::as_str));
+            }
             return Err(format!(
-                "the secret {name:?} is not granted to this module; deploy it with --secret {}",
+                "{refusal}; to grant it, add it to `secrets` in stead.project.toml, or deploy with \
+                 --secret {}",
                 stead_common::text::shell_word(&name)
             ));
         }
