@@ -76,9 +76,23 @@ impl SdkPackages {
                     ("stead-build = \"0.0.0\"", format!("stead-build = \"{VERSION}\"\n\n{patch}")),
                 ]
             }
+            Language::TypeScript if dir.join("typescript/package.json").exists() => {
+                let folder = dir.join("typescript");
+                let sdk = folder.display().to_string();
+                if !folder.join("dist/engine.wasm").exists() {
+                    return Err(Failed::usage(format!(
+                        "the SDK in {sdk} is not built; run `npm ci && npm run build` there"
+                    )));
+                }
+                vec![("\"@stead/sdk\": \"0.0.0\"", format!("\"@stead/sdk\": \"file:{sdk}\""))]
+            }
             Language::TypeScript => {
                 let sdk = found(dir.join(format!("stead-sdk-{VERSION}.tgz")))?;
                 vec![("\"@stead/sdk\": \"0.0.0\"", format!("\"@stead/sdk\": \"file:{sdk}\""))]
+            }
+            Language::Python if dir.join("python/pyproject.toml").exists() => {
+                let sdk = file_url(&dir.join("python").display().to_string());
+                vec![("stead==0.0.0", format!("stead @ {sdk}"))]
             }
             Language::Python => {
                 let start = format!("stead-{VERSION}-");
@@ -87,8 +101,7 @@ impl SdkPackages {
                 let mut names = names.map(|entry| entry.file_name().to_string_lossy().into_owned());
                 let wheel = names.find(|name| is_wheel(name));
                 let wheel = found(dir.join(wheel.unwrap_or(format!("{start}*.whl"))))?;
-                let wheel = wheel.replace('%', "%25").replace(' ', "%20").replace('#', "%23");
-                vec![("stead==0.0.0", format!("stead @ file://{wheel}"))]
+                vec![("stead==0.0.0", format!("stead @ {}", file_url(&wheel)))]
             }
         }))
     }
@@ -97,6 +110,10 @@ impl SdkPackages {
     pub fn name_in(&self, text: &str) -> String {
         self.0.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
     }
+}
+
+fn file_url(path: &str) -> String {
+    format!("file://{}", path.replace('%', "%25").replace(' ', "%20").replace('#', "%23"))
 }
 
 #[cfg(test)]
@@ -122,6 +139,29 @@ mod tests {
             named.starts_with("\"stead @ file:///") && named.ends_with(&format!("{wheel}\"")),
             "{named}"
         );
+    }
+
+    #[test]
+    fn typescript_and_python_take_the_sdks_of_a_clone() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = fs::canonicalize(dir.path()).unwrap();
+        let create = |path: &str| {
+            fs::create_dir_all(root.join(path).parent().unwrap()).unwrap();
+            fs::write(root.join(path), "").unwrap();
+        };
+        let named = |language: Language, text: &str| {
+            SdkPackages::of_folder(&root, language).map(|packages| packages.name_in(text))
+        };
+        let dependency = "\"@stead/sdk\": \"0.0.0\"";
+        create("typescript/package.json");
+        let unbuilt = named(Language::TypeScript, dependency).unwrap_err();
+        assert!(unbuilt.message.contains("npm run build"), "{unbuilt}");
+        create("typescript/dist/engine.wasm");
+        let expected = format!("\"@stead/sdk\": \"file:{}/typescript\"", root.display());
+        assert_eq!(named(Language::TypeScript, dependency).unwrap(), expected);
+        create("python/pyproject.toml");
+        let expected = format!("stead @ file://{}/python", root.display());
+        assert_eq!(named(Language::Python, "stead==0.0.0").unwrap(), expected);
     }
 
     #[test]
