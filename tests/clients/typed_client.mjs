@@ -307,7 +307,7 @@ test('what a proxy or an overloaded host responds decides about further attempts
     keys.push(request.headers['idempotency-key']);
     const [status, code] = script.shift();
     if (!code) return response.writeHead(status, { 'content-type': status === 200 ? 'application/proto' : 'text/html' }).end();
-    response.writeHead(status, { 'content-type': 'application/json', 'x-request-id': '1' }).end(JSON.stringify({ code }));
+    response.writeHead(status, { 'content-type': 'application/json', 'stead-error': 'other' }).end(JSON.stringify({ code }));
   });
   await new Promise((listening) => server.listen(0, '127.0.0.1', listening));
   const url = `http://127.0.0.1:${server.address().port}`;

@@ -4,7 +4,7 @@ import { connect } from "#connection";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { type Call, IDEMPOTENCY_KEY, TIMEOUT_MS } from "../call.js";
 import type { MessageType } from "../protobuf/types.js";
-import { type Connection, NoResponse } from "./connection.js";
+import { type Connection, markOf, NoResponse } from "./connection.js";
 import { Heartbeat } from "./heartbeat.js";
 import { Backoff, RepeatableMethods } from "./retries.js";
 import { linked, until, within } from "./signals.js";
@@ -70,7 +70,7 @@ export class Client {
     this.connection = connect({ url, http2: options.http2, heartbeatMs });
     this.tokens = new Tokens(options.token);
     this.heartbeat = new Heartbeat(this.connection, heartbeatMs);
-    this.methods = new RepeatableMethods(url, this.closing.signal);
+    this.methods = new RepeatableMethods(url, this.connection, this.closing.signal);
   }
 
   /** Calls a unary method with a new idempotency key, unless the call has one. Retries what is safe to repeat. */
@@ -110,8 +110,8 @@ export class Client {
           payload = await until(signal, this.connection.unary({ target: call, headers, token, timeoutMs, signal, onHeader }));
         } catch (error) {
           if (signal.aborted) throw (failure = cancellation(signal));
-          const isUnsent = error instanceof NoResponse && !error.isSent;
-          failure = asConnectError(error, isUnsent ? Code.Unavailable : Code.Unknown);
+          const hasNotRun = error instanceof NoResponse ? !error.isSent : markOf(error) === "not-run";
+          failure = asConnectError(error, hasNotRun ? Code.Unavailable : Code.Unknown);
           isInDoubt ||= IN_DOUBT.has(failure.code);
           if (failure.code === Code.Unauthenticated) {
             this.tokens.refuse(token);
@@ -120,7 +120,9 @@ export class Client {
           } else if (!(error instanceof NoResponse) && failure.code !== Code.Unavailable) {
             if (!MAY_PASS.has(failure.code) || ++mayPassAttempts === MAY_PASS_ATTEMPTS_MAX) throw failure;
           }
-          if (!isUnsent && !(await this.isRepeatable(call, signal))) throw failure;
+          // The key protects the command, but not the action that it forwards to.
+          if (markOf(error) === "forward") throw failure;
+          if (!hasNotRun && !(await this.isRepeatable(call, signal))) throw failure;
           await backoff.wait(signal);
         }
       }
@@ -219,6 +221,11 @@ export class Client {
     this.closing.abort(new ConnectError("the client is closed", Code.Canceled));
     for (const scope of [...this.running]) scope.abort(this.closing.signal.reason);
     this.connection.close();
+  }
+
+  /** Aborts at `close`, with a `ConnectError` as its reason. */
+  get closed(): AbortSignal {
+    return this.closing.signal;
   }
 
   private begin(signal: AbortSignal | undefined): AbortController {

@@ -87,13 +87,18 @@ function headersOf({ headers, token, timeoutMs }: Attempt): Headers {
   return all;
 }
 
+/** What the host says of its error: `not-run`, `forward` or `other`. Null for the error of a proxy, and within a stream. */
+export function markOf(error: unknown): string | null {
+  return error instanceof ConnectError ? error.metadata.get("stead-error") : null;
+}
+
 const NOT_CONNECTED = new Set<unknown>(["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN"]);
 
 /** Connect gives broken connections and a proxy's 502 codes by which the host promises that nothing was stored. */
 function rethrow(reason: unknown): never {
   const error = ConnectError.from(reason);
   const { metadata, code, cause } = error;
-  const isOfHost = metadata.has("x-request-id") && metadata.get("content-type")?.startsWith("application/");
+  const isOfHost = markOf(error) !== null || metadata.get("content-type")?.startsWith("application/connect+");
   const hasResponse = !metadata.keys().next().done;
   if (isOfHost || (hasResponse && code !== Code.Unavailable)) throw error;
   throw new NoResponse(error.rawMessage, !NOT_CONNECTED.has((cause as { code?: unknown } | undefined)?.code), error);

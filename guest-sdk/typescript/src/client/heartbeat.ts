@@ -3,7 +3,7 @@
 import { type Connection, NoResponse } from "./connection.js";
 import { until, within } from "./signals.js";
 
-const HEALTH = { service: "grpc.health.v1.Health", method: "Check", payload: new Uint8Array() };
+export const HEALTH = { service: "grpc.health.v1.Health", method: "Check", payload: new Uint8Array() };
 
 export class Heartbeat {
   private readonly guarded = new Set<AbortController>();

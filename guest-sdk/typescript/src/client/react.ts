@@ -6,7 +6,7 @@ import type { Call } from "../call.js";
 import type { Client } from "./client.js";
 
 export interface Live<R> {
-  /** The newest result for this request. It stays during an interruption, and after an error. */
+  /** The newest result for this request. It stays during an interruption, and after an error, until the client is closed. */
   readonly data: R | undefined;
   /** What has ended the subscription. */
   readonly error: ConnectError | undefined;
@@ -28,6 +28,13 @@ export function useLive<R extends object>(client: Client, call: Call<R> | null |
       live = { ...live, ...change };
       if (!mounted.signal.aborted) setState({ client, key, live });
     };
+    // A logout closes the client, and the next user must not see the result.
+    const forget = (): void => {
+      update({ data: undefined, error: ConnectError.from(client.closed.reason), isLive: false });
+      mounted.abort();
+    };
+    if (client.closed.aborted) forget();
+    else client.closed.addEventListener("abort", forget);
     const follow = async (): Promise<void> => {
       const onInterrupted = (): void => update({ isLive: false });
       for await (const data of client.watch(call, { signal: mounted.signal, onInterrupted })) update({ data, isLive: true });
@@ -37,6 +44,7 @@ export function useLive<R extends object>(client: Client, call: Call<R> | null |
       (error: unknown) => update({ error: ConnectError.from(error), isLive: false }),
     );
     return () => {
+      client.closed.removeEventListener("abort", forget);
       mounted.abort();
       setState(undefined);
     };

@@ -1,11 +1,15 @@
 // What may be sent again, and when.
 
+import { type Connection, markOf } from "./connection.js";
+import { HEALTH } from "./heartbeat.js";
 import { sleep, until, within } from "./signals.js";
 
 const BACKOFF_FIRST_MS = 200;
 const BACKOFF_MAX_MS = 10_000;
 const DOCUMENT_TIMEOUT_MS = 15_000;
 const DOCUMENT_KEPT_MS = 60_000;
+/** While the host responds. After the first, it may only just have come back. */
+const DOCUMENT_FAILURES_MAX = 3;
 
 /** Waits a random part of a time that doubles, so that the clients of a host that was away do not return together. */
 export class Backoff {
@@ -18,6 +22,8 @@ export class Backoff {
   }
 }
 
+const timedOut = (): Error => new Error("timed out");
+
 type Paths = Record<string, { post?: { "x-stead-repeatable"?: unknown } } | undefined>;
 
 /**
@@ -29,23 +35,36 @@ export class RepeatableMethods {
 
   constructor(
     private readonly url: string,
+    private readonly connection: Connection,
     private readonly closed: AbortSignal,
   ) {}
 
-  /** Waits until the host responds. Undefined if it does not say. */
+  /** Waits until the host responds. Undefined if it does not say, or if a proxy does not pass its document on. */
   async has(service: string, method: string, signal: AbortSignal): Promise<boolean | undefined> {
+    let failures = 0;
     for (const backoff = new Backoff(); ; await backoff.wait(signal)) {
       signal.throwIfAborted();
       const paths = await until(signal, this.paths().catch(() => undefined));
-      if (!paths) continue;
-      const said = paths[`/${service}/${method}`]?.post?.["x-stead-repeatable"];
-      return typeof said === "boolean" ? said : undefined;
+      if (paths) {
+        const said = paths[`/${service}/${method}`]?.post?.["x-stead-repeatable"];
+        return typeof said === "boolean" ? said : undefined;
+      }
+      failures = (await this.hostResponds(signal)) ? failures + 1 : 0;
+      if (failures === DOCUMENT_FAILURES_MAX) return undefined;
     }
+  }
+
+  private hostResponds(parent: AbortSignal): Promise<boolean> {
+    const health = (signal: AbortSignal): Promise<Uint8Array> => until(signal, this.connection.unary({ target: HEALTH, signal }));
+    return within(parent, DOCUMENT_TIMEOUT_MS, timedOut, health).then(
+      () => true,
+      (error: unknown) => markOf(error) !== null,
+    );
   }
 
   private paths(): Promise<Paths> {
     if (!this.document || Date.now() - this.document.askedAt > DOCUMENT_KEPT_MS) {
-      const paths = within(this.closed, DOCUMENT_TIMEOUT_MS, () => new Error("timed out"), (signal) => this.fetch(signal));
+      const paths = within(this.closed, DOCUMENT_TIMEOUT_MS, timedOut, (signal) => this.fetch(signal));
       this.document = { paths, askedAt: Date.now() };
       paths.catch(() => (this.document = undefined));
     }
