@@ -7,6 +7,7 @@ import { host, orRejected } from "./host.js";
 import { type FetchOptions, FetchResponse, inflated, nameOf, toRequest } from "./http.js";
 import { refuseLate } from "./instance/late.js";
 import { changedField, isAsStored } from "./instance/lost-change.js";
+import { ERASE, expireOrder, NEVER_EXPIRE, withoutLifetime } from "./lifetime.js";
 import { loop } from "./loop.js";
 import type { EventTypes } from "./older.js";
 import type { Init, MessageType, Typed } from "./protobuf/types.js";
@@ -20,6 +21,7 @@ const COPIES_MAX = 8;
 const NO_EFFECTS: readonly Effect[] = [];
 const NO_TIMERS: readonly TimerChange[] = [];
 const NO_EVENTS: readonly Message[] = [];
+const DELETE: StateChange = { tag: "delete" };
 /** The engine reads an outcome before the next command, so one object serves all. */
 const OUTCOME: Outcome = { answer: NONE, effects: NO_EFFECTS, events: NO_EVENTS, stateChange: NONE, timers: NO_TIMERS };
 /** The change by which a streamed command keeps its stream open. */
@@ -134,7 +136,10 @@ export abstract class EntityContext extends CommandContext {
   /** The id of this entity. */
   readonly entityId!: string;
   protected readonly service_!: string;
+  /** The engine takes a short path if it is undefined, so a command that sets one of the next two fields sets it too. */
   protected timers_: TimerChange[] | undefined;
+  protected ending_: "deleted" | "erased" | undefined;
+  private expiry_: TimerChange | undefined;
 
   /** The name of the timer that sent this command; undefined if a caller did. */
   get firedTimer(): string | undefined {
@@ -160,18 +165,75 @@ export abstract class EntityContext extends CommandContext {
         ? ({ tag: "at-ms", val: whole(Math.max(0, schedule.at.getTime())) } as const)
         : ({ tag: "after-ms", val: whole("after" in schedule ? schedule.after : schedule.every) } as const);
     const timer = { due, everyMs: every === undefined ? null : whole(every), method: call.method, payload: call.payload };
-    (this.timers_ ??= []).push({ name, timer });
+    this.changeTimer_({ name, timer });
   }
 
   /** Cancels the timer of this name, if there is one. */
   cancelTimer(name: string): void {
     if (this.command_.hasEnded) refuseLate("cancelTimer");
-    (this.timers_ ??= []).push({ name, timer: null });
+    this.changeTimer_({ name, timer: null });
   }
 
-  /** Of the SDK. */
+  private changeTimer_(change: TimerChange): void {
+    // The host would take it for an order about the entity's expiry.
+    if (change.name === "") throw new TypeError("the timer's name is empty; it must have 1 to 256 bytes");
+    (this.timers_ ??= []).push(change);
+  }
+
+  /**
+   * Deletes the entity: later commands find a new one. Its earlier timers and its expiry end; the effects and timers of this
+   * command stay. An operator can restore it until its data is purged, after the `purgeAfter` of its type.
+   *
+   * An event-sourced entity stores the events of this command first, so consumers get them.
+   */
+  delete(): void {
+    if (this.command_.hasEnded) refuseLate("delete");
+    this.end_(this.ending_ ?? "deleted");
+  }
+
+  /**
+   * Deletes the entity, and removes its data from every place that the host controls before the reply leaves. Nothing brings it
+   * back. The events and timers of this command are not stored. Its effects are delivered, and its reply is kept for a repeated
+   * request: put no personal data into them.
+   *
+   * If the entity has forks, or a node of an earlier release runs, the caller gets FAILED_PRECONDITION and nothing changes.
+   */
+  erase(): void {
+    if (this.command_.hasEnded) refuseLate("erase");
+    this.end_("erased");
+  }
+
+  protected end_(ending: "deleted" | "erased"): void {
+    this.timers_ ??= [];
+    this.ending_ = ending;
+  }
+
+  /**
+   * From now on, the entity is deleted after so many milliseconds without a write, 1 ms to 100 years. That replaces the
+   * `expireAfter` of its type until a command changes it or the entity is deleted.
+   *
+   * A write is a command that stores an event or a state, or that calls this method. Calling it in every command costs nothing.
+   */
+  expireAfter(milliseconds: number): void {
+    if (this.command_.hasEnded) refuseLate("expireAfter");
+    this.expiry_ = expireOrder(milliseconds);
+    this.timers_ ??= [];
+  }
+
+  /** From now on, the entity does not expire, whatever its type or an earlier command says. */
+  neverExpire(): void {
+    if (this.command_.hasEnded) refuseLate("neverExpire");
+    this.expiry_ = NEVER_EXPIRE;
+    this.timers_ ??= [];
+  }
+
+  /** Of the SDK: the command's timers, and its order to the host if it has one. */
   static timers(context: EntityContext): readonly TimerChange[] {
-    return context.timers_ ?? NO_TIMERS;
+    const timers = context.timers_;
+    if (!timers) return NO_TIMERS;
+    // An expiry ends with its entity.
+    const order = context.ending_ ? context.ending_ === "erased" && ERASE : context.expiry_;
+    return order ? [...timers, order] : timers;
   }
 }
 
@@ -198,12 +260,20 @@ export class Context<E extends Typed<object> = Typed<object>> extends EntityCont
 
   /**
    * Adds an event, at most 1,000 in a command: `ctx.emit(ItemRemoved({ productId }))`. When the handler has returned, the
-   * events are applied in this order; all or none of them are stored, before the caller gets its answer.
+   * events are applied in this order; all or none of them are stored, before the caller gets its answer. It is an error
+   * after `delete` or `erase`.
    */
   emit(event: E): void {
     const type = this.types_.events.get(event.$type) ?? this.refuse_(event.$type);
     if (this.events_ === null) this.refuseLate_();
+    if (this.ending_) throw new TypeError(`the command emits an event after it has ${this.ending_} its entity; emit it before`);
     (this.events_ ??= []).push({ typeName: event.$type, data: type.encode(event) });
+  }
+
+  protected override end_(ending: "deleted" | "erased"): void {
+    super.end_(ending);
+    // Hides the engine's faster `emit`, which does not look for an ending.
+    this.emit = Context.prototype.emit;
   }
 
   private refuseLate_(): never {
@@ -225,7 +295,9 @@ export class Context<E extends Typed<object> = Typed<object>> extends EntityCont
   static outcome(context: Context<any>, answer: Answer): Outcome {
     OUTCOME.answer = answer;
     OUTCOME.effects = context.effects_ || NO_EFFECTS;
-    OUTCOME.timers = context.timers_ || NO_TIMERS;
+    if (context.timers_) {
+      return { ...OUTCOME, stateChange: context.ending_ ? DELETE : NONE, timers: EntityContext.timers(context) };
+    }
     return OUTCOME;
   }
 }
@@ -261,12 +333,14 @@ export class ValueContext<S extends object = object> extends EntityContext {
     return copy;
   }
 
-  /** Replaces the state. The last change of a command counts. */
+  /** Replaces the state. The last change of a command counts, also after `delete`. It is an error after `erase`. */
   update(state: Init<S>): void {
     if (this.command_.hasEnded) refuseLate("update");
+    if (this.ending_ === "erased") throw new TypeError("the command updates the state after it has erased its entity; leave out one of the two");
     const data = this.type_.encode(state);
     if (this.copies_ && this.copies_.length > 1) this.refuseLostChange_(this.copies_, data);
     this.copies_ = undefined;
+    if (this.ending_) this.ending_ = undefined;
     this.change_ = { tag: "update", val: { typeName: this.type_.$type, data } };
   }
 
@@ -279,10 +353,9 @@ export class ValueContext<S extends object = object> extends EntityContext {
     throw new TypeError(`${field} was changed in another copy of the state: read ctx.state once, change that copy, and pass it to ctx.update`);
   }
 
-  /** Deletes the state: later commands find none. Timers stay, and so do earlier states, which operators can read. */
-  delete(): void {
-    if (this.command_.hasEnded) refuseLate("delete");
-    this.change_ = { tag: "delete" };
+  protected override end_(ending: "deleted" | "erased"): void {
+    super.end_(ending);
+    this.change_ = DELETE;
   }
 
   /** Of the SDK. */
@@ -320,7 +393,7 @@ export class ReplicatedContext extends CommandContext {
   /** Deletes the entity. Later commands are rejected, and concurrent changes of other nodes are lost. */
   deleteForever(): void {
     if (this.command_.hasEnded) refuseLate("deleteForever");
-    this.change_ = { tag: "delete" };
+    this.change_ = DELETE;
   }
 
   /** Why the handler of a method with the option `(stead.streamed_command)` runs. A `changed` turn must not change data. */
@@ -408,6 +481,9 @@ export class ActionContext extends CommandContext {
     return NOTHING;
   }
 }
+
+withoutLifetime(ReplicatedContext.prototype, "a replicated entity has ctx.deleteForever");
+withoutLifetime(ActionContext.prototype, "an action has no entity, so call one that does it");
 
 export function unknownEvent(typeName: string | undefined): string {
   if (typeName === undefined) return "the event does not know its type: create it with the type, as in ItemAdded({ .. })";

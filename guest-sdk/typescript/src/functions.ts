@@ -8,6 +8,7 @@ import type { Entity } from "./instance/entity.js";
 import { type EventSourced, EventSourcedEntity, type Route } from "./instance/event-sourced.js";
 import { ReplicatedType } from "./instance/replicated.js";
 import { ValueEntity } from "./instance/value.js";
+import { checkTrimming, type Expiry, lifetimeSettings, type Retention, type Trimming } from "./lifetime.js";
 import { eventTypes, type Known, messagesOf, type Older } from "./older.js";
 import { methodsOf } from "./protobuf/service.js";
 import type { Events, Init, MessageOf, MessageType, Method, Service } from "./protobuf/types.js";
@@ -120,7 +121,7 @@ export function eventSourced<
   const O extends readonly Older[] = readonly [],
 >(
   entity: new () => EventSourcedClass<S, Context<Events<E[number]>>, EventSourced<Events<E[number]>, Init<MessageOf<P>>>>,
-  options: EntitySettings & {
+  options: EntitySettings & Expiry & Trimming & {
     service: S;
     /** The types of all events that were ever stored, except those in `older`. */
     events: E;
@@ -133,6 +134,7 @@ export function eventSourced<
   },
 ): Registered {
   const { service, events, older, snapshot } = options;
+  checkTrimming(service.$type, entity, options);
   const types = eventTypes(events, older);
   const type = {
     service: service.$type,
@@ -153,7 +155,7 @@ export function eventSourced<
  */
 export function value<S extends Service, P extends MessageType<any>>(
   entity: new () => Handlers<S, ValueContext<MessageOf<P>>>,
-  options: EntitySettings & {
+  options: EntitySettings & Expiry & {
     service: S;
     /** The type of the state. */
     state: P;
@@ -194,7 +196,7 @@ export function replicated<S extends Service>(
  */
 export function workflow<S extends Service, R extends MessageType<any>>(
   code: new () => Workflow<S, MessageOf<R>> & WorkflowHandlers<S, MessageOf<R>>,
-  options: EntitySettings & {
+  options: EntitySettings & Retention & {
     service: S;
     /** The type of what `run` returns. */
     result: R;
@@ -263,7 +265,7 @@ const JOURNAL = /^[A-Za-z0-9._-]{1,128}$/;
 function described(
   kind: string,
   service: Service,
-  options: Settings & Partial<EntitySettings> & { snapshotEvery?: number },
+  options: Settings & Partial<EntitySettings> & Expiry & Retention & Trimming & { snapshotEvery?: number },
   more: Record<string, string | number | undefined> = {},
 ): EntityType {
   const journal = options.journal ?? more["journal"];
@@ -274,6 +276,7 @@ function described(
     ...(options.journal !== undefined && kind !== "replicated" && { share: options.share ?? SHARE_DEFAULT }),
     "memory-max-mib": options.memoryMaxMib,
     "deadline-ms": options.deadlineMs,
+    ...lifetimeSettings(kind, service.$type, options),
     ...more,
   };
   return {

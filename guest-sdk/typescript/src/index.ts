@@ -4,6 +4,7 @@ import "./console.js";
 
 export { Call, Metadata } from "./call.js";
 export { ActionContext, Context, ReplicatedContext, type Schedule, ValueContext } from "./context.js";
+export { Deleted, Deleted_Reason } from "./deleted.js";
 export {
   action,
   type ActionHandlers,
@@ -24,6 +25,5 @@ export { Any, dateOf, Duration, pack, Timestamp, timestampOf, unpack } from "./p
 export type { Events, Init, MessageType, Method, Service } from "./protobuf/types.js";
 export { Code, Rejection } from "./rejection.js";
 export type { ActionReply, Forward, Reply } from "./reply.js";
-export { Deleted } from "./view.js";
 export { type Progress, type StepOptions, type Workflow, WorkflowContext } from "./workflow/ctx.js";
 export { State, Status } from "./workflow/messages.js";

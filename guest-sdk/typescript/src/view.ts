@@ -1,13 +1,9 @@
-import { message as messageType } from "#codec";
 import { type Message, NONE, type StateChange } from "./contract.js";
+import { Deleted } from "./deleted.js";
 import { stored } from "./instance/entity.js";
 import { changedField, isAsStored } from "./instance/lost-change.js";
 import { type EventTypes, newer } from "./older.js";
 import type { MessageType } from "./protobuf/types.js";
-
-/** The event of a value entity that was deleted. In a view that does not list it among its `events`, it deletes the row. */
-export type Deleted = object;
-export const Deleted = /* @__PURE__ */ messageType<Deleted, "stead.Deleted">("stead.Deleted", () => []);
 
 export interface ViewType extends EventTypes {
   row: MessageType;

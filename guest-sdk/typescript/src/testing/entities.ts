@@ -3,7 +3,7 @@
 import { deepStrictEqual, fail } from "node:assert";
 import { Ambient, seedOf, within } from "../ambient.js";
 import { TIMER } from "../call.js";
-import type { Command, Message, Outcome as Handled, StateChange } from "../contract.js";
+import { type Command, type Message, NONE, type Outcome as Handled, type StateChange } from "../contract.js";
 import { type Registered, registeredFor } from "../functions.js";
 import type { Entity } from "../instance/entity.js";
 import type { EventSourcedEntity } from "../instance/event-sourced.js";
@@ -14,7 +14,7 @@ import type { Init, MessageType, Method, Typed } from "../protobuf/types.js";
 import { Rejection } from "../rejection.js";
 import { elsewhere, mustAgree, ONLY_APPLY, otherTimes } from "./determinism.js";
 import { FakeHost, Invocation } from "./fakes.js";
-import { type Happened, Outcome } from "./outcome.js";
+import { EntityOutcome, type Happened } from "./outcome.js";
 import { Schedule } from "./schedule.js";
 
 export type Class = new () => any;
@@ -91,30 +91,62 @@ export abstract class EntityScenario<C extends Class> {
   }
 }
 
-/** An entity that can have timers. `O` is the outcome of a command. */
+/** An entity that can have timers, and that can end. `O` is the outcome of a command. */
 export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C> {
   /** The outcomes of the timers that the last `advance` has fired. */
   fired: O[] = [];
+  /** Whether the entity has expired during the last `advance`. */
+  expired = false;
   protected readonly schedule = new Schedule();
+  /** That of the last command: a class may serve several services, with different settings. */
+  private served: Registered | undefined;
   protected abstract readonly kind: string;
 
   abstract when<K extends Handler<C>>(handler: K, request?: Request<C, K>): O;
 
-  /** Lets milliseconds pass. Each timer that becomes due sends its command, at its time. */
+  /** Makes the entity a new one. */
+  protected abstract forget(): void;
+
+  /** When the entity expires unless it is written to before, in milliseconds since 1970; undefined if it does not. */
+  get expiresAtMs(): number | undefined {
+    const { description } = this.served ?? find(this.code, this.kind)[0];
+    return this.schedule.expiryMs(description, this.invocation.nowMs);
+  }
+
+  /**
+   * Lets milliseconds pass. Each timer that becomes due sends its command, at its time. An entity that is idle for long enough
+   * expires, and its later timers end.
+   */
   advance(milliseconds: number): this {
     const { invocation } = this;
     const { metadata } = invocation;
     const untilMs = invocation.nowMs + milliseconds;
     const methods = methodsOf(find(this.code, this.kind)[0].service);
     this.fired = [];
-    for (let due; (due = this.schedule.take(invocation.nowMs, untilMs)); ) {
+    this.schedule.dateGiven(invocation.nowMs);
+    for (let due; (due = this.schedule.take(invocation.nowMs, Math.min(untilMs, this.expiresAtMs ?? Infinity))); ) {
       const { name, atMs, timer } = due;
       if (this.fired.length === FIRED_MAX) throw new Error(`the timer "${name}" still fires after ${FIRED_MAX} commands; advance by less`);
       const { handler, request } = methods.find(({ method }) => method === timer.method)!;
       this.at(atMs).withMetadata({ [TIMER]: name });
       this.fired.push(this.when(handler as Handler<C>, request.decode(timer.payload) as never));
     }
+    const { expiresAtMs } = this;
+    this.expired = expiresAtMs !== undefined && expiresAtMs <= untilMs;
+    if (this.expired) {
+      this.schedule.end();
+      this.forget();
+    }
     return this.at(untilMs).withMetadata(metadata);
+  }
+
+  /** Does with the timers and the end of the entity what a host does. A rejected command has no outcome. */
+  protected store(registered: Registered, handled: Handled | undefined): void {
+    const { nowMs } = this.invocation;
+    this.served = registered;
+    this.schedule.dateGiven(nowMs);
+    if (handled) this.schedule.store(handled, nowMs);
+    if (handled?.stateChange.tag === "delete") this.forget();
   }
 
   /** As in a host, a constructor gets the same random numbers each time. Its clock differs. */
@@ -144,6 +176,7 @@ export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>>
     private readonly journal: Message[] = [],
   ) {
     super(code, id);
+    this.schedule.isGiven = journal.length > 0;
   }
 
   /** Applies events that were stored earlier. They may be older ones, which become new ones. */
@@ -152,6 +185,7 @@ export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>>
     const encoded = events.map((event) => encode(types, event));
     this.journal.push(...encoded);
     this.entity?.apply(encoded);
+    this.schedule.isGiven ||= events.length > 0;
     return this;
   }
 
@@ -168,7 +202,6 @@ export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>>
     const { happened, handled } = this.run(this.entity, method!, request as object);
     const events = [...(handled?.events ?? [])];
     this.journal.push(...events);
-    this.schedule.change(happened.timers, happened.nowMs);
     mustAgree(unused, empty(), shared);
     const [live, liveFields] = [picture(this.entity), fields(this.entity.state)];
     for (const nowMs of otherTimes(happened.nowMs)) {
@@ -189,7 +222,13 @@ export class Scenario<C extends Class> extends TimedScenario<C, EventOutcome<C>>
       const lost = [...liveFields].find(([path, value]) => restored.get(path) !== value && restored.get(path) === unused.get(path));
       if (lost) fail(`${lost[0]} is ${lost[1]}, and is lost in a snapshot: snapshot and restore must keep the whole state`);
     }
-    return new EventOutcome(this, happened, events, registered.types);
+    this.store(registered, handled);
+    return new EventOutcome(this, happened, handled?.stateChange ?? NONE, events, registered.types);
+  }
+
+  protected forget(): void {
+    this.journal.length = 0;
+    this.entity = undefined;
   }
 
   /** The entity, for further checks. */
@@ -222,14 +261,15 @@ export function decode(types: readonly MessageType[], { typeName, data }: Messag
   return { ...types.find((type) => type.$type === typeName)?.decode(data), $type: typeName };
 }
 
-export class EventOutcome<C extends Class> extends Outcome<Scenario<C>> {
+export class EventOutcome<C extends Class> extends EntityOutcome<Scenario<C>> {
   constructor(
     scenario: Scenario<C>,
     happened: Happened,
+    change: StateChange,
     private readonly events: readonly Message[],
     private readonly types: readonly MessageType[],
   ) {
-    super(scenario, happened);
+    super(scenario, happened, change);
   }
 
   /** The command emits these events, in this order, and no others. */
@@ -265,6 +305,7 @@ export class ValueScenario<C extends Class> extends TimedScenario<C, ValueOutcom
   given(state: object): this {
     const [{ types }] = find(this.code, "value");
     this.stored = { typeName: types[0]!.$type, data: types[0]!.encode(state) };
+    this.schedule.isGiven = true;
     return this;
   }
 
@@ -276,25 +317,29 @@ export class ValueScenario<C extends Class> extends TimedScenario<C, ValueOutcom
     const [unused, before] = [empty(), fields(entity.handlers)];
     if (this.stored) entity.restore(this.stored);
     const { happened, handled } = this.run(entity, method!, request as object);
-    this.schedule.change(happened.timers, happened.nowMs);
     mustAgree(unused, empty(), shared);
     if (handled) {
       mustAgree(before, new Map([...fields(entity.handlers), ...entity.lostChange()]), (field) => `${handler} has changed ${field}, which is not stored: keep it in the state, with ctx.update`);
     }
-    const change = handled?.stateChange ?? { tag: "none" };
-    if (change.tag !== "none") this.stored = change.tag === "update" ? change.val : null;
+    const change = handled?.stateChange ?? NONE;
+    if (change.tag === "update") this.stored = change.val;
+    this.store(registered, handled);
     return new ValueOutcome(this, happened, change, registered.types[0]!);
+  }
+
+  protected forget(): void {
+    this.stored = null;
   }
 }
 
-export class ValueOutcome<C extends Class> extends Outcome<ValueScenario<C>> {
+export class ValueOutcome<C extends Class> extends EntityOutcome<ValueScenario<C>> {
   constructor(
     scenario: ValueScenario<C>,
     happened: Happened,
-    private readonly change: StateChange,
+    change: StateChange,
     private readonly type: MessageType,
   ) {
-    super(scenario, happened);
+    super(scenario, happened, change);
   }
 
   /** The command stores this state. */
@@ -302,13 +347,6 @@ export class ValueOutcome<C extends Class> extends Outcome<ValueScenario<C>> {
     this.accepted();
     const found = this.change.tag === "update" ? this.type.decode(this.change.val.data) : this.change.tag;
     deepStrictEqual(found, this.type.decode(this.type.encode(state)), "the command changed the state otherwise");
-    return this;
-  }
-
-  /** The command deletes the state. */
-  thenDeleted(): this {
-    this.accepted();
-    deepStrictEqual(this.change.tag, "delete", "the command did not delete the state");
     return this;
   }
 

@@ -2,11 +2,13 @@
 
 import { deepStrictEqual, fail, ok } from "node:assert";
 import { type Call, targetOf } from "../call.js";
-import type { Answer, Effect, TimerChange } from "../contract.js";
+import type { Answer, Effect, StateChange, TimerChange } from "../contract.js";
+import { ERASE, expireOrder, NEVER_EXPIRE } from "../lifetime.js";
 import type { Method } from "../protobuf/types.js";
 import type { Code, Rejection } from "../rejection.js";
 import { type ExpectedTimer, timerOf } from "./expected.js";
 import type { FakeHost } from "./fakes.js";
+import { orderAmong } from "./schedule.js";
 
 export interface Happened {
   method: Method;
@@ -70,7 +72,7 @@ export class Outcome<S> {
 
   /** The command sets and cancels these timers, in this order, and no others. */
   thenTimers(...timers: ExpectedTimer[]): this {
-    const found = this.happened.timers.map((change) => timerOf(change, this.happened.nowMs));
+    const found = this.happened.timers.filter(({ name }) => name !== "").map((change) => timerOf(change, this.happened.nowMs));
     deepStrictEqual(found, timers, "the command changed other timers");
     return this;
   }
@@ -93,6 +95,49 @@ export class Outcome<S> {
     deepStrictEqual(result.code, code, `the command was rejected with: ${result.message}`);
     return this;
   }
+}
+
+/** The outcome of a command of an event-sourced or value entity. */
+export class EntityOutcome<S> extends Outcome<S> {
+  constructor(
+    scenario: S,
+    happened: Happened,
+    protected readonly change: StateChange,
+  ) {
+    super(scenario, happened);
+  }
+
+  /** The command deletes the entity, and does not erase it. */
+  thenDeleted(): this {
+    return this.ends("delete()");
+  }
+
+  /** The command erases the entity. */
+  thenErased(): this {
+    return this.ends("erase()");
+  }
+
+  /** The command calls `ctx.expireAfter` with this time. */
+  thenExpiresAfter(milliseconds: number): this {
+    return this.ends(expiry(expireOrder(milliseconds)));
+  }
+
+  /** The command calls `ctx.neverExpire`. */
+  thenNeverExpires(): this {
+    return this.ends(expiry(NEVER_EXPIRE));
+  }
+
+  private ends(expected: string): this {
+    this.accepted();
+    const order = orderAmong(this.happened.timers);
+    const found = order === ERASE ? "erase()" : this.change.tag === "delete" ? "delete()" : order ? expiry(order) : "nothing";
+    ok(found === expected, `for the end of its entity the command asks for ${found}, not for ${expected}`);
+    return this;
+  }
+}
+
+function expiry({ timer }: TimerChange): string {
+  return timer ? `expireAfter(${timer.due.val})` : "neverExpire()";
 }
 
 function has(entries: readonly [string, string][], name: string, value: string): void {

@@ -1,11 +1,59 @@
-// The timers of an entity under test.
+// The timers and the expiry of an entity under test.
 
-import type { Timer, TimerChange } from "../contract.js";
+import type { EntityType, Outcome, Timer, TimerChange } from "../contract.js";
+import { ERASE, EXPIRE_AFTER } from "../lifetime.js";
+
+/** The setting of a type; for a workflow, its retention. */
+export function expireAfterOf({ settings }: EntityType): number | undefined {
+  const setting = settings.find(({ name }) => name === EXPIRE_AFTER);
+  return setting && Number(setting.value);
+}
+
+/** What a command tells the host about its entity's end. */
+export function orderAmong(changes: readonly TimerChange[]): TimerChange | undefined {
+  return changes.find(({ name }) => name === "");
+}
 
 export class Schedule {
   private readonly timers = new Map<string, { dueMs: number; timer: Timer }>();
+  /** What a command has said in place of the type's setting. */
+  private order: TimerChange | undefined;
+  private writtenMs: number | undefined;
+  /** Whether the test has given the entity a past, and may still set the clock. */
+  isGiven = false;
 
-  change(changes: readonly TimerChange[], nowMs: number): void {
+  /** The entity no longer exists. */
+  end(): void {
+    this.timers.clear();
+    this.order = this.writtenMs = undefined;
+  }
+
+  dateGiven(nowMs: number): void {
+    if (this.isGiven) this.writtenMs = nowMs;
+    this.isGiven = false;
+  }
+
+  /** When the entity expires unless it is written to before. */
+  expiryMs(type: EntityType, nowMs: number): number | undefined {
+    const writtenMs = this.isGiven ? nowMs : this.writtenMs;
+    const idleMs = this.order ? this.order.timer?.due.val : expireAfterOf(type);
+    return writtenMs === undefined || idleMs === undefined ? undefined : writtenMs + Number(idleMs);
+  }
+
+  /** Does with the outcome of a command what a host does. */
+  store({ events, stateChange, timers }: Outcome, nowMs: number): void {
+    const order = orderAmong(timers);
+    if (stateChange.tag === "delete") {
+      this.end();
+    } else {
+      this.order = order ?? this.order;
+      const isRenewed = order !== undefined && this.writtenMs !== undefined;
+      if (isRenewed || events.length > 0 || stateChange.tag === "update") this.writtenMs = nowMs;
+    }
+    if (order !== ERASE) this.change(timers.filter((change) => change !== order), nowMs);
+  }
+
+  private change(changes: readonly TimerChange[], nowMs: number): void {
     for (const { name, timer } of changes) {
       this.timers.delete(name);
       if (timer) this.timers.set(name, { dueMs: Number(timer.due.val) + (timer.due.tag === "after-ms" ? nowMs : 0), timer });

@@ -2,10 +2,11 @@
 
 import { deepStrictEqual, fail } from "node:assert";
 import type { Message } from "../contract.js";
+import { Deleted } from "../deleted.js";
 import type { Registered } from "../functions.js";
 import { picture } from "../picture.js";
 import type { Typed } from "../protobuf/types.js";
-import { Deleted, updateRow } from "../view.js";
+import { updateRow } from "../view.js";
 import { elsewhere, mustAgree } from "./determinism.js";
 import { encode } from "./entities.js";
 

@@ -13,6 +13,7 @@ import type { Unhandled } from "../workflow/promises.js";
 import { find } from "./entities.js";
 import { finishCrypto } from "./crypto.js";
 import { Fakes, Invocation } from "./fakes.js";
+import { expireAfterOf } from "./schedule.js";
 
 /**
  * A workflow that has not been started, at time 0, with stand-ins for the functions that it calls and a clock that the test moves.
@@ -43,6 +44,8 @@ export class WorkflowScenario {
   private live: WorkflowEntity;
   /** The names of the methods that were called, in order. */
   readonly calls: string[] = [];
+  /** Whether the workflow was deleted during the last `advance`. */
+  expired = false;
 
   constructor(code: new () => any, private readonly id: string) {
     [this.registered] = find(code, "workflow");
@@ -69,7 +72,10 @@ export class WorkflowScenario {
     return call.response.decode(answer.tag === "reply" ? answer.val : new Uint8Array());
   }
 
-  /** Lets so many milliseconds pass, and fires the timers that become due, in order. */
+  /**
+   * Lets so many milliseconds pass, and fires the timers that become due, in order. When its `retention` has passed since its end,
+   * the workflow is deleted, and can be started again.
+   */
   async advance(milliseconds: number): Promise<void> {
     await this.settle();
     const until = this.invocation.nowMs + milliseconds;
@@ -85,6 +91,14 @@ export class WorkflowScenario {
       await this.settle();
     }
     this.invocation.nowMs = until;
+    const [retention, { state, endedMs }] = [expireAfterOf(this.registered.description), this.status];
+    const hasEnded = state === State.COMPLETED || state === State.FAILED;
+    this.expired = hasEnded && retention !== undefined && Number(endedMs) + retention <= until;
+    if (!this.expired) return;
+    this.live = this.registered.create!(this.id) as WorkflowEntity;
+    this.journal.length = 0;
+    this.pending = [];
+    this.timers.clear();
   }
 
   get status(): Status {

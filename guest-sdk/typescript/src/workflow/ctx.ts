@@ -2,6 +2,7 @@
 
 import type { Call } from "../call.js";
 import { whole } from "../context.js";
+import { withoutLifetime } from "../lifetime.js";
 import type { Init, MessageOf, Method, Service } from "../protobuf/types.js";
 import { Code, Rejection } from "../rejection.js";
 import type { Status } from "./messages.js";
@@ -206,3 +207,5 @@ export class WorkflowContext {
     });
   }
 }
+
+withoutLifetime(WorkflowContext.prototype, "a workflow has the setting retention");
