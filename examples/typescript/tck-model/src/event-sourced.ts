@@ -49,6 +49,18 @@ abstract class Model {
         case "cancelTimer":
           ctx.cancelTimer(action.value.name);
           break;
+        case "delete":
+          ctx.delete();
+          break;
+        case "erase":
+          ctx.erase();
+          break;
+        case "expireAfter":
+          ctx.expireAfter(Number(action.value.ms));
+          break;
+        case "neverExpire":
+          ctx.neverExpire();
+          break;
         case "crash": {
           const { unless } = action.value;
           if (!unless || !this.text.includes(unless)) throw new Error("as told");

@@ -19,6 +19,15 @@ function run(ctx: ValueContext<ValueState>, request: ValueRequest) {
       case "delete":
         ctx.delete();
         break;
+      case "erase":
+        ctx.erase();
+        break;
+      case "expireAfter":
+        ctx.expireAfter(Number(action.value.ms));
+        break;
+      case "neverExpire":
+        ctx.neverExpire();
+        break;
       case "fail":
         throw new Rejection(Code.FailedPrecondition, action.value.message);
       case "forward":

@@ -70,6 +70,17 @@ test("the last change of a value counts", () => {
     .thenReply({ message: "" });
 });
 
+test("entities of both kinds end and expire as told", () => {
+  const told = (name: "delete" | "erase" | "neverExpire") => ({ id: "e", actions: [{ action: { case: name, value: {} } }] });
+  const idle = { id: "e", actions: [{ action: { case: "expireAfter", value: { ms: 1500n } } }] } as const;
+  const [events, values] = [scenario(First, "e"), valueScenario(Text, "e")];
+  const both = (request: typeof idle | ReturnType<typeof told>) => [events.when("process", request), values.when("process", request)];
+  for (const outcome of both(idle)) outcome.thenExpiresAfter(1500);
+  for (const outcome of both(told("neverExpire"))) outcome.thenNeverExpires();
+  for (const outcome of both(told("delete"))) outcome.thenDeleted();
+  for (const outcome of both(told("erase"))) outcome.thenErased();
+});
+
 test("an action streams, calls and fails", async () => {
   const reply = (message: string) => ({ steps: [{ step: { case: "reply", value: { message } } }] }) as const;
   const call = { steps: [{ step: { case: "call", value: { id: "x", value: "called" } } }] } as const;
