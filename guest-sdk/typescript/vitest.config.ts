@@ -1,8 +1,10 @@
-import { defineConfig } from "vitest/config";
+import { configDefaults, defineConfig } from "vitest/config";
 
 export default defineConfig({
   test: {
     include: ["tests/**/*.test.ts", "../../examples/typescript/*/tests/**/*.test.ts"],
+    // `cargo xtask packages` runs the long tests.
+    exclude: [...configDefaults.exclude, ...(process.env["STEAD_TEST_LONG"] === "1" ? [] : ["../../examples/**/*.long.test.ts"])],
     // Other parts of the build may run at the same time.
     testTimeout: 120_000,
   },

@@ -8,6 +8,8 @@ use crate::test::skips;
 use crate::{cargo, clients, steps, tools};
 
 const EXAMPLES: &str = "examples/typescript";
+/// The examples that have a `*.long.test.ts`.
+const WITH_LONG_TESTS: &[&str] = &["lock"];
 /// The packages of the manual's table. The examples use some of them.
 const PACKAGES: &str = "guest-sdk/typescript/tests/packages";
 
@@ -104,13 +106,19 @@ pub fn test() -> anyhow::Result<()> {
     })
 }
 
-/// Compares all packages of the manual's table, and many locales, with Node.js.
+/// Compares all packages of the manual's table, and many locales, with Node.js. Also runs the long tests of examples.
 pub fn test_packages() -> anyhow::Result<()> {
     steps::title("Packages from npm in the engine");
     tools::ensure_toolchain()?;
     install()?;
+    let stead = steps::long("host", "building the host", "the host is built", cargo::build_host)?;
+    for name in WITH_LONG_TESTS {
+        let example = tools::root().join(EXAMPLES).join(name);
+        tools::run(Command::new(&stead).arg("generate").current_dir(example))?;
+    }
     let mut npm = Command::new("npm");
-    npm.args(["test", "--", "tests/packages", "tests/platform/intl"]).current_dir(sdk());
+    npm.args(["test", "--", "tests/packages", "tests/platform/intl", ".long.test.ts"]);
+    npm.current_dir(sdk()).env("STEAD_BINARY", stead);
     npm.env("STEAD_TEST_LONG", "1").env("STEAD_TEST_LOCALES", "en-GB,fr,ja");
     steps::run("test", "vitest", "all packages work", &mut npm)
 }
