@@ -211,6 +211,11 @@ def check_what_sockets_send():
             with raises(OSError, "only send HTTP"):
                 socket.create_connection(("shop.test", 25)).sendall(other)
         assert fetch.call_count == 1
+        for code, kind in ((Code.UNAVAILABLE, ConnectionError), (Code.PERMISSION_DENIED, PermissionError)):
+            fetch.side_effect = Rejected(code, "refused")
+            for caught in (urllib.error.URLError, kind):
+                with raises(caught, "refused"):
+                    urllib.request.urlopen("http://shop.test")
         fetch.side_effect = Rejected(Code.DEADLINE_EXCEEDED, "late")
         with raises(TimeoutError, "late"):
             urllib.request.urlopen("http://shop.test:81")

@@ -14,6 +14,7 @@ ADJUSTED = {
     "ssl": "tls",
     "subprocess": "processes",
     "threading": "processes",
+    "urllib.request": "urls",
 }
 
 #: The build hands over files in parts of this size, so that no copy of a large one is ever made.
