@@ -1,6 +1,7 @@
 """The standard library in a component that was built, and the files that it takes along."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,9 @@ import pytest
 import stead
 from conftest import COUNTER, Project
 from guest.probe import library
+from stead.build.project import find
+from stead.build.session import Setup
+from stead.build.shipping import Shipping
 from test_build import Host
 
 #: Evaluates the text of a request, and tells the test how that went.
@@ -24,6 +28,9 @@ HERE = Path(__file__).parent
 KEPT = (HERE / "kept.bin").read_bytes()
 COPIED = bytearray((HERE / "copied.bin").read_bytes())
 NAMED = "notes/named.txt"
+
+def listed():
+    return [sorted(Path(folder).glob("*.txt")) for folder in ("notes", "tables", "drafts", ".")]
 
 def evaluate(text):
     try:
@@ -125,6 +132,18 @@ def test_a_file_without_room_is_named_at_the_build_and_in_the_call(built, evalua
 )
 def test_a_project_chooses_its_files(evaluate, path, said):
     assert said in evaluate(f"open({path!r}).read()")
+
+
+def test_the_build_names_a_folder_whose_files_stay_out(built):
+    assert re.findall(r'lists the folder (\S+) misses files; add "\1"', built[1]) == ["notes"]
+
+
+def test_a_late_import_of_decimal_has_what_its_part_in_c_imports(project):
+    project.write("src/shop/__init__.py", "def price():\n    from decimal import Decimal\n")
+    settings = find(project.folder)
+    setup = Setup(settings)
+    shipping = Shipping(setup.tree, setup.cache, settings, {"shop": "/src/shop/__init__.py"})
+    assert shipping.has("decimal") and shipping.has("numbers")
 
 
 def test_a_project_names_modules_that_no_source_does(evaluate):

@@ -28,6 +28,12 @@ def component(project: Project, descriptors: bytes) -> bytes:
     session = Session(setup)
     imported, held, consumed = session.run("import", project.entry, f"{project.entry} cannot be imported")
     shipping = Shipping(tree, cache, project, imported)
+    for folder in shipping.incomplete_folders():
+        print(
+            f'note: a call that lists the folder {folder} misses files; add "{folder}" to `[tool.stead] include` of '
+            "pyproject.toml, or to `exclude` if no call needs them",
+            file=sys.stderr,
+        )
     archive = Archive(shipping, held, consumed)
     if uncompiled := [path for path in archive.late if cache.bytecode(path) is None]:
         if len(uncompiled) > QUIET_FILES_MAX:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from functools import cached_property
@@ -20,6 +21,7 @@ from stead.build.tree import FOLDER, Tree
 UNSEEN = {
     "builtins": ("encodings.*", "_pylong", "_strptime"),
     "dbm": ("dbm.dumb",),
+    "decimal": ("numbers",),
     "importlib.resources": ("importlib.readers",),
     "sysconfig": ("_sysconfigdata__wasi_wasm32-wasi",),
     "xml.dom": ("xml.dom.*",),
@@ -41,6 +43,7 @@ IN_C = {"_py_abc", "_pydatetime", "_pydecimal", "_threading_local"}
 #: Packages have these for their developers.
 NOT_DATA = (".pyc", ".pyi", ".pyx", ".pxd", ".c", ".cpp", ".h", "/py.typed")
 NATIVE = (".so", ".pyd", ".dylib", ".dll")
+LISTS_FOLDERS = re.compile(r"\b(?:[ir]?glob|iterdir|listdir|scandir|walk)\(")
 
 
 class Shipping:
@@ -59,6 +62,8 @@ class Shipping:
         self._packages: set[str] = set()
         self._whole: set[str] = set()
         self._strings: set[str] = set()
+        self._named_folders: set[str] = set()
+        self._lists_folders = False
         self._wants_zones = False
         #: The distributions that are in use, with all that they require.
         self._required: set[str] = set()
@@ -92,6 +97,16 @@ class Shipping:
         names = [path.removeprefix(f"{root}/") for root in ("", *self.tree.installed) if path.startswith(f"{root}/")]
         patterns = [each for pattern in self.project.exclude for each in (pattern, f"{pattern.rstrip('/')}/*")]
         return path not in self.included and any(fnmatchcase(name, each) for name in names for each in patterns)
+
+    def incomplete_folders(self) -> list[str]:
+        """Folders that the project names and may list, and of which files stay out. A listing would miss them silently."""
+
+        def stays_out(file: str) -> bool:
+            is_data = self.tree.is_own(file) and not file.endswith((".py", ".wasm", *NOT_DATA))
+            return is_data and file not in self.data and not self.is_excluded(file)
+
+        folders = sorted(self._named_folders) if self._lists_folders else []
+        return [folder[1:] for folder in folders if any(map(stays_out, self.tree.walk(folder)))]
 
     def _find(self, name: str) -> tuple[str | None, list[str]]:
         if name not in self._found:
@@ -170,6 +185,7 @@ class Shipping:
         self._wants_zones |= ZONES in found.strings
         if self.tree.is_own(path):
             self._strings |= found.strings
+            self._lists_folders |= LISTS_FOLDERS.search(self.tree.source(path)) is not None
             self._add_named(path, found)
         if (package := self._package(path)) is None:
             return
@@ -191,8 +207,13 @@ class Shipping:
             for folder in (posixpath.dirname(path), "/"):
                 file = posixpath.normpath(posixpath.join(folder, text))
                 is_data = "/." not in file and not file.endswith((".py", ".wasm")) and self.tree.is_own(file)
-                if is_data and self.tree.size(file) not in (None, FOLDER):
+                if not is_data or (size := self.tree.size(file)) is None:
+                    continue
+                if size != FOLDER:
                     self.data.add(file)
+                # Most strings of dots and slashes are separators.
+                elif text.strip("./"):
+                    self._named_folders.add(file)
 
     def _package(self, path: str) -> str | None:
         """The outermost folder around a module that is a package and no namespace."""
