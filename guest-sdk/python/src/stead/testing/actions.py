@@ -64,7 +64,8 @@ class ActionScenario(Scenario, Generic[A]):
         return self
 
     def gone_after(self, messages: int) -> Self:
-        """The caller goes away after this many messages of the answer."""
+        """The caller goes away after this many messages of the answer, and the next send raises `Gone`. A host may
+        instead end the action where it waits, so that no `finally` runs and no effect is made."""
         self._host.patience = messages
         return self
 
