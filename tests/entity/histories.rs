@@ -19,7 +19,7 @@ fn model() -> Address {
 }
 
 async fn restore(node: &TestNode, address: &Address, at: u64) -> Result<Seq, Status> {
-    node.entities.restore(address, Seq(at)).await.map_err(CallError::into_status)
+    node.entities.restore(address, Some(Seq(at))).await.map_err(CallError::into_status)
 }
 
 async fn fork(node: &TestNode, address: &Address, at: u64, id: &str) -> Result<Seq, Status> {

@@ -566,6 +566,8 @@ mod tests {
             address: Address::new("carts", "ada"),
             service: None,
             loaded: LoadedEntity::default(),
+            tasks: Vec::new(),
+            visible: VisibleEvents::default(),
         };
         assert!(found.missing().message.contains(r#"no entity "ada" in a journal "carts""#));
     }

@@ -26,6 +26,7 @@ pub use entities::{
 };
 pub use feed::{Checkpoint, FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
 pub use outbox::{EffectId, NewEffect, OutboxRow, OutboxStore, StoredCall};
+pub(crate) use retention::fair_share;
 pub use retention::{
     Beginning, Erasure, Fork, Remains, Removal, RetentionStore, RetentionTask, TaskAgain, TaskKey,
     TaskKind, TaskOutcome, TaskUpdate,

@@ -19,7 +19,6 @@ mod target;
 mod adoption;
 mod catching_up;
 mod comparison;
-mod definition;
 mod live_rows;
 mod query;
 mod rebuild;
@@ -123,6 +122,22 @@ impl Consumers {
             return Err(Status::failed_precondition(format!(
                 "{group} is a view; deploy it with another version to rebuild it"
             )));
+        }
+        if to == Start::Beginning {
+            let journal = &self.inner.journal;
+            let unavailable = |error: StoreError| Status::unavailable(error.to_string());
+            let groups = all_groups(journal, Some(&self.inner.registry.live()))
+                .await
+                .map_err(unavailable)?;
+            let source = groups.into_iter().find(|it| it.name == group).and_then(|it| it.journal);
+            if let Some(source) = source
+                && journal.has_trimmed(&source).await.map_err(unavailable)?
+            {
+                return Err(Status::failed_precondition(format!(
+                    "entities of the journal {source} are trimmed, so {group} would get only their newest events; if that \
+                     is enough, deploy the consumer with a new group and --allow journal-trimmed"
+                )));
+            }
         }
         self.request(group, |done| OperatorRequest::Reset { to, shards, done }).await
     }

@@ -384,8 +384,14 @@ mod tests {
         assert!(error.contains("event 2 is missing"), "{error}");
     }
 
-    async fn forget(journal: &Journal, address: &Address, before: u64, state: Option<&'static str>) {
-        let (fence, state) = (Fence { shard: Shard(0), epoch: Epoch(1) }, state.map(|it| Message::new("t.S", it)));
+    async fn forget(
+        journal: &Journal,
+        address: &Address,
+        before: u64,
+        state: Option<&'static str>,
+    ) {
+        let (fence, state) =
+            (Fence { shard: Shard(0), epoch: Epoch(1) }, state.map(|it| Message::new("t.S", it)));
         let change = ShardChange::Forget { address: address.clone(), before: Seq(before), state };
         journal.shard_write(ShardWrite { fence, change }).wait().await.expect("stored");
     }

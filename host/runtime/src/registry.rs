@@ -27,6 +27,7 @@ pub mod http_template;
 pub mod key;
 pub mod message_schema;
 mod view;
+pub(crate) mod view_definition;
 pub(crate) mod wire;
 
 #[cfg(any(test, feature = "testing"))]

@@ -28,6 +28,7 @@ impl EntityStates<'_> {
             id: self.id.clone(),
             at,
             module: module.unwrap_or_default().to_owned(),
+            show_deleted: false,
         };
         let state = self.admin.call(AdminApi::get_state, request).await?;
         match &state.json {

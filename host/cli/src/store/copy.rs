@@ -10,13 +10,10 @@ use crate::output::Printer;
 use crate::store::claimed::ClaimedCluster;
 use crate::store::detach::PAUSED;
 use crate::store::location::{StoreLocation, not_opened, require_database};
-use stead_common::config::Secret;
-use stead_common::telemetry::Metrics;
 use stead_common::{Epoch, Shard, clock};
 use stead_journal::copy::{self, CopyCounts, CopyError, CopyPhase};
-use stead_journal::postgres::{self, Claim, PgStore};
 use stead_journal::sqlite::{SqliteOptions, SqliteStore};
-use stead_journal::{Fence, OwnedShards, Store, StoreError};
+use stead_journal::{Fence, Store, StoreError};
 
 const NOT_EMPTY: &str =
     "the target is not empty, perhaps because a copy was interrupted; use a new one";
@@ -150,6 +147,8 @@ async fn run(
 
 #[cfg(test)]
 mod tests {
+    use stead_common::config::Secret;
+
     use super::*;
     use crate::failed::Exit;
     use stead_test_postgres::Server;

@@ -44,8 +44,10 @@ pub const PURGE_ROWS_AT_ONCE: usize = 2_048;
 pub const PURGE_BYTES_AT_ONCE: usize = 2 * MIB;
 /// After an erasure, commits wait so long for readers of SQLite's log.
 pub const LOG_EMPTIED_WAIT: Duration = Duration::from_millis(50);
-/// After so many attempts, the erasure goes on later.
-pub const LOG_EMPTIED_TRIES_MAX: usize = 20;
+/// After so many attempts, with pauses that double, the erasure goes on later.
+pub const LOG_EMPTIED_TRIES_MAX: usize = 5;
+/// No erasure attempts it before this time has passed.
+pub const LOG_EMPTIED_AGAIN_AFTER: Duration = Duration::from_secs(5);
 /// A command waits so long for the erasure of its entity, and an erasure for the search for older forks.
 pub const ERASURE_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How often a command that waits for an erasure looks whether it has ended.

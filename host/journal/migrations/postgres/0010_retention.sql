@@ -15,7 +15,7 @@ CREATE TABLE retention (
     PRIMARY KEY (journal, id, kind, seq)
 );
 
-CREATE INDEX retention_due ON retention (shard_id, due_ms);
+CREATE INDEX retention_due ON retention (shard_id, kind, due_ms);
 
 -- The state after event `seq`, in place of the trimmed events.
 CREATE TABLE base (
@@ -55,6 +55,5 @@ CREATE TABLE removal (
 -- The newest migration that the node knows. NULL: it was running before this one, and would take purged events for
 -- damage. 0: such a node, which must not register again.
 ALTER TABLE node ADD COLUMN schema_version BIGINT;
-ALTER TABLE node ALTER COLUMN schema_version SET DEFAULT 0;
 ALTER TABLE node ADD CONSTRAINT node_is_too_old_for_this_store
     CHECK (schema_version <> 0 OR state NOT IN ('active', 'draining'));

@@ -14,7 +14,7 @@ CREATE TABLE retention (
     PRIMARY KEY (journal, id, kind, seq)
 ) WITHOUT ROWID;
 
-CREATE INDEX retention_due ON retention (due_ms);
+CREATE INDEX retention_due ON retention (kind, due_ms);
 
 -- The state after event `seq`, in place of the trimmed events. `data` ends with its checksum.
 CREATE TABLE base (

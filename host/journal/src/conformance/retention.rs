@@ -39,26 +39,42 @@ async fn kept(store: &dyn Store, id: &str) -> Vec<u64> {
 
 pub async fn sets_postpones_and_ends_tasks(mut fixture: impl Fixture) {
     let expiry = |due_ms, detail| vec![task(TaskKey::EXPIRE, due_ms, detail)];
-    fixture.commit(&[with_tasks("a", 0, expiry(30, "own")), with_tasks("b", 0, expiry(20, ""))]).await;
+    fixture
+        .commit(&[with_tasks("a", 0, expiry(30, "own")), with_tasks("b", 0, expiry(20, ""))])
+        .await;
     // One without a detail does not replace one that has it, in the same batch or a later one.
-    let batch = [with_tasks("a", 1, expiry(10, "")), with_tasks("c", 0, expiry(40, "own")), with_tasks("c", 1, expiry(5, ""))];
+    let batch = [
+        with_tasks("a", 1, expiry(10, "")),
+        with_tasks("c", 0, expiry(40, "own")),
+        with_tasks("c", 1, expiry(5, "")),
+    ];
     fixture.commit(&batch).await;
     let store = fixture.store();
     store.add_tasks(&[(cart("a"), task(TaskKey::EXPIRE, 1, ""))]).await.unwrap();
-    assert_eq!(due(store, 30).await, [("b".into(), 20, Bytes::new()), ("a".into(), 30, "own".into())]);
+    assert_eq!(
+        due(store, 30).await,
+        [("b".into(), 20, Bytes::new()), ("a".into(), 30, "own".into())]
+    );
 
     let tasks = store.list_tasks(None, 9).await.unwrap();
     let end = store.feed_ends().await.unwrap()[0].offset;
     assert_eq!(tasks.iter().map(|it| it.offset).collect::<Vec<_>>(), [3, 3, end]);
-    assert_eq!(store.list_tasks(Some((&cart("a"), TaskKey::EXPIRE)), 1).await.unwrap(), tasks[1..2]);
+    assert_eq!(
+        store.list_tasks(Some((&cart("a"), TaskKey::EXPIRE)), 1).await.unwrap(),
+        tasks[1..2]
+    );
     // The task of "c" is set again meanwhile, so its outcome does not count.
     fixture.commit(&[with_tasks("c", 2, expiry(50, "new"))]).await;
-    let again = TaskAgain { due_ms: 60, detail: "more".into(), tries: 2, reason: "it waits".into() };
+    let again =
+        TaskAgain { due_ms: 60, detail: "more".into(), tries: 2, reason: "it waits".into() };
     let outcomes = tasks.into_iter().zip([Some(again), None, None]);
     let outcomes: Vec<_> = outcomes.map(|(task, again)| TaskOutcome { task, again }).collect();
     let store = fixture.store();
     store.end_tasks(&outcomes).await.unwrap();
-    assert_eq!(due(store, 99).await, [("c".into(), 50, "new".into()), ("a".into(), 60, "more".into())]);
+    assert_eq!(
+        due(store, 99).await,
+        [("c".into(), 50, "new".into()), ("a".into(), 60, "more".into())]
+    );
     let [waiting] = &store.tasks_of(&cart("a")).await.unwrap()[..] else { panic!("one task") };
     assert_eq!((waiting.tries, &*waiting.reason), (2, "it waits"));
 
@@ -70,13 +86,25 @@ pub async fn sets_postpones_and_ends_tasks(mut fixture: impl Fixture) {
 pub async fn ends_the_timers_from_before_a_write(mut fixture: impl Fixture) {
     let set = |name: &str, due_ms| {
         let (method, payload) = ("Ring".into(), Bytes::new());
-        let timer = StoredTimer { due_ms, every_ms: None, method, payload, token: [due_ms as u8; 16] };
+        let timer =
+            StoredTimer { due_ms, every_ms: None, method, payload, token: [due_ms as u8; 16] };
         TimerUpdate { name: name.into(), set: Some(timer) }
     };
     let timed = |id, after, timers| EntityWrite { timers, ..write(id, after, 1) };
-    fixture.commit(&[timed("a", 0, vec![set("old", 1), set("both", 2)]), timed("b", 0, vec![set("old", 3)])]).await;
+    fixture
+        .commit(&[
+            timed("a", 0, vec![set("old", 1), set("both", 2)]),
+            timed("b", 0, vec![set("old", 3)]),
+        ])
+        .await;
     let ending = EntityWrite { ends_timers: true, ..timed("a", 2, vec![set("both", 5)]) };
-    fixture.commit(&[timed("a", 1, vec![set("earlier", 4)]), ending, timed("a", 3, vec![set("later", 6)])]).await;
+    fixture
+        .commit(&[
+            timed("a", 1, vec![set("earlier", 4)]),
+            ending,
+            timed("a", 3, vec![set("later", 6)]),
+        ])
+        .await;
     let timers = fixture.store().list_timers(None, 9).await.unwrap();
     let timers: Vec<_> = timers.iter().map(|it| (it.name.as_str(), it.timer.due_ms)).collect();
     assert_eq!(timers, [("both", 5), ("later", 6), ("old", 3)]);
@@ -87,7 +115,9 @@ pub async fn lists_an_entity_as_deleted_until_it_is_written_again(mut fixture: i
     fixture.commit(&[write("a", 0, 2), deletion("a", 2), write("b", 0, 1), deletion("c", 0)]).await;
     fixture.commit(&[write("c", 1, 1)]).await;
     let store = fixture.store();
-    for (deleted, expected) in [(Deleted::Without, "bc"), (Deleted::With, "abc"), (Deleted::Only, "a")] {
+    for (deleted, expected) in
+        [(Deleted::Without, "bc"), (Deleted::With, "abc"), (Deleted::Only, "a")]
+    {
         for journal in [None, Some("carts".into())] {
             let filter = EntityFilter { journal, deleted, limit: 9, ..EntityFilter::default() };
             let found = store.entities(&filter).await.unwrap().entities;
@@ -102,13 +132,21 @@ pub async fn lists_an_entity_as_deleted_until_it_is_written_again(mut fixture: i
 
 pub async fn keeps_the_state_of_trimmed_events_until_a_later_purge(mut fixture: impl Fixture) {
     let (a, carts) = (cart("a"), "carts".into());
-    fixture.commit(&[EntityWrite { snapshot: Some(event("at 5")), ..write("a", 0, 5) }, write("a", 5, 25)]).await;
+    fixture
+        .commit(&[
+            EntityWrite { snapshot: Some(event("at 5")), ..write("a", 0, 5) },
+            write("a", 5, 25),
+        ])
+        .await;
     assert!(!fixture.store().has_trimmed(&carts).await.unwrap());
     fixture.shard_writes([forget("a", 12, Some("at 11"))]).await;
     fixture.shard_writes([forget("a", 7, Some("at 6"))]).await;
     let store = fixture.store();
     assert_eq!(store.purge(&[a.clone(), cart("unknown")]).await.unwrap(), 1);
-    assert_eq!(store.beginning(&a).await.unwrap(), Beginning { first: Seq(12), state: Some(event("at 11")) });
+    assert_eq!(
+        store.beginning(&a).await.unwrap(),
+        Beginning { first: Seq(12), state: Some(event("at 11")) }
+    );
     assert_eq!(kept(store, "a").await, (12..=30).collect::<Vec<_>>());
     assert!(store.has_trimmed(&carts).await.unwrap());
 
@@ -117,7 +155,10 @@ pub async fn keeps_the_state_of_trimmed_events_until_a_later_purge(mut fixture: 
     store.purge(std::slice::from_ref(&a)).await.unwrap();
     store.put_snapshot(&a, &Snapshot { seq: Seq(20), state: event("late") }).await.unwrap();
     assert_eq!(store.beginning(&a).await.unwrap(), Beginning { first: Seq(30), state: None });
-    assert_eq!((store.load(&a, None).await.unwrap().snapshot, kept(store, "a").await), (None, vec![30]));
+    assert_eq!(
+        (store.load(&a, None).await.unwrap().snapshot, kept(store, "a").await),
+        (None, vec![30])
+    );
     assert!(!store.has_trimmed(&carts).await.unwrap());
 }
 
@@ -128,8 +169,15 @@ pub async fn blanks_receipts_and_says_what_remains(mut fixture: impl Fixture) {
         reply: "a name".into(),
         expires_at_ms,
     });
-    let keyed = |id, after, key, ms| EntityWrite { receipt: Some(receipt(key, ms)), ..write(id, after, 1) };
-    fixture.commit(&[keyed("a", 0, "one", FUTURE_MS + 1), keyed("a", 1, "kept", FUTURE_MS), keyed("b", 0, "one", FUTURE_MS)]).await;
+    let keyed =
+        |id, after, key, ms| EntityWrite { receipt: Some(receipt(key, ms)), ..write(id, after, 1) };
+    fixture
+        .commit(&[
+            keyed("a", 0, "one", FUTURE_MS + 1),
+            keyed("a", 1, "kept", FUTURE_MS),
+            keyed("b", 0, "one", FUTURE_MS),
+        ])
+        .await;
     let store = fixture.store();
     assert_eq!(store.blank_receipts(&a, "kept").await.unwrap(), 1);
     assert_eq!(store.blank_receipts(&a, "kept").await.unwrap(), 0);
@@ -140,14 +188,16 @@ pub async fn blanks_receipts_and_says_what_remains(mut fixture: impl Fixture) {
     let fork = Fork { source: a.clone(), id: "b".into(), at_ms: 3 };
     store.add_fork(&fork).await.unwrap();
     let remains = store.remains(&[cart("unknown"), a.clone()]).await.unwrap();
-    let facts: Vec<_> = remains.iter().map(|it| (it.first.0, it.receipts_until_ms, it.has_forks)).collect();
+    let facts: Vec<_> =
+        remains.iter().map(|it| (it.first.0, it.receipts_until_ms, it.has_forks)).collect();
     assert_eq!(facts, [(1, 0, false), (1, FUTURE_MS + 1, true)]);
     assert_eq!(store.list_forks(None, 9).await.unwrap(), std::slice::from_ref(&fork));
     assert_eq!(store.list_forks(Some(&fork), 9).await.unwrap(), []);
     store.forget_forks(&[cart("b")]).await.unwrap();
     assert_eq!(store.forks_of(&a, 9).await.unwrap(), []);
 
-    let [first, second] = [1, 2].map(|at_ms| Erasure { at_ms, hash: [9 - at_ms as u8; 32], salt: [1; 16] });
+    let [first, second] =
+        [1, 2].map(|at_ms| Erasure { at_ms, hash: [9 - at_ms as u8; 32], salt: [1; 16] });
     for erasure in [second, first, second] {
         store.add_erasure(&erasure).await.unwrap();
     }
@@ -179,7 +229,11 @@ pub async fn purges_and_removes_nothing_else(mut fixture: impl Fixture) {
                 // An entity that is at another number stays.
                 let seq = Seq(head + random(2));
                 if choice == 0 {
-                    fixture.store().remove(&[Removal { fence: FENCE, address: cart(id), seq }]).await.unwrap();
+                    fixture
+                        .store()
+                        .remove(&[Removal { fence: FENCE, address: cart(id), seq }])
+                        .await
+                        .unwrap();
                     events.retain(|_| seq.0 != head);
                 }
                 fixture.settle().await;
@@ -194,7 +248,10 @@ pub async fn purges_and_removes_nothing_else(mut fixture: impl Fixture) {
         let store = fixture.store();
         let newest = store.newest_events(&IDS.map(cart)).await.unwrap();
         for ((id, events), newest) in model.iter().zip(newest) {
-            assert_eq!(kept(store, id).await, events.iter().map(|(seq, _)| *seq).collect::<Vec<_>>());
+            assert_eq!(
+                kept(store, id).await,
+                events.iter().map(|(seq, _)| *seq).collect::<Vec<_>>()
+            );
             let expected = events.last().map(|(seq, _)| event(format!("{id} {seq}")));
             assert_eq!(newest.map(|it| it.event), expected);
         }
@@ -205,7 +262,9 @@ pub async fn purges_and_removes_nothing_else(mut fixture: impl Fixture) {
             fed.extend(page.entries.into_iter().map(|it| (it.offset, it.event)));
             from = page.next_offset;
         }
-        let all = model.iter().flat_map(|(id, events)| events.iter().map(move |(seq, at)| (*at, event(format!("{id} {seq}")))));
+        let all = model.iter().flat_map(|(id, events)| {
+            events.iter().map(move |(seq, at)| (*at, event(format!("{id} {seq}"))))
+        });
         assert_eq!(fed, Vec::from_iter(all.collect::<BTreeMap<_, _>>()));
         assert_eq!(store.feed_ends().await.unwrap()[0].offset, end);
     }

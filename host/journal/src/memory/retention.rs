@@ -59,9 +59,7 @@ impl RetentionStore for MemoryStore {
     ) -> Result<Vec<RetentionTask>, StoreError> {
         let mut tasks = self.list_tasks(None, usize::MAX).await?;
         tasks.retain(|task| task.due_ms <= until_ms);
-        tasks.sort_by_key(|task| task.due_ms);
-        tasks.truncate(limit);
-        Ok(tasks)
+        Ok(crate::store::fair_share(tasks, limit))
     }
 
     async fn list_tasks(

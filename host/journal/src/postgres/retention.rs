@@ -133,12 +133,15 @@ impl RetentionStore for PgStore {
     ) -> Result<Vec<RetentionTask>, StoreError> {
         let per_shard = (2 * limit / shards.len().max(1)).max(TASKS_PER_SHARD_MIN);
         let query = sqlx::query(concat!(
-            "SELECT t.* FROM unnest($1::int[]) AS s (shard), LATERAL (",
-            tasks!("WHERE shard_id = s.shard AND due_ms <= $2 ORDER BY due_ms LIMIT $3"),
-            ") t ORDER BY t.due_ms LIMIT $4"
+            "SELECT * FROM (SELECT t.* FROM unnest($1::int[]) AS s (shard), unnest($5::int2[]) AS k (number), LATERAL (",
+            tasks!(
+                "WHERE shard_id = s.shard AND kind = k.number AND due_ms <= $2 ORDER BY due_ms LIMIT $3"
+            ),
+            ") t ORDER BY row_number() OVER (PARTITION BY t.kind ORDER BY t.due_ms), t.due_ms LIMIT $4) d ORDER BY due_ms"
         ));
         let query = query.bind(shard_numbers(shards)).bind(number(until_ms));
         let query = query.bind(per_shard as i64).bind(limit as i64);
+        let query = query.bind(TaskKind::ALL.map(|kind| kind as i16));
         rows(&self.0.listers, query).await?.iter().map(task).collect()
     }
 

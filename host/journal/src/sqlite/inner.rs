@@ -73,6 +73,8 @@ pub struct Inner {
     pub snapshot_files: SnapshotFiles,
     /// Held while a large snapshot is written.
     pub snapshot_writing: Mutex<()>,
+    /// Held while the log is emptied after an erasure. Has the time at which that failed last.
+    pub log_emptying: Mutex<Option<tokio::time::Instant>>,
     pub lock: SyncMutex<Option<DirectoryLock>>,
 }
 

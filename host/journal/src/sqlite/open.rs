@@ -110,6 +110,7 @@ pub(super) async fn read_in(
         files,
         snapshot_files,
         snapshot_writing: ().into(),
+        log_emptying: None.into(),
         lock: Some(lock).into(),
     })
 }

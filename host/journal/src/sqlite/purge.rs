@@ -14,14 +14,17 @@ use crate::sqlite::readers::{get, json_list, segment};
 use crate::sqlite::rows::{RowStatement, SqlValue, TableRows};
 use crate::sqlite::segment::{EventSegment, SegmentEncoder};
 use crate::store::Removal;
-use stead_common::Address;
 use stead_common::limits::{
-    JOURNAL_BUSY_WAIT_MAX, LOG_EMPTIED_TRIES_MAX, LOG_EMPTIED_WAIT, PURGE_BYTES_AT_ONCE,
-    PURGE_ROWS_AT_ONCE,
+    JOURNAL_BUSY_WAIT_MAX, LOG_EMPTIED_AGAIN_AFTER, LOG_EMPTIED_TRIES_MAX, LOG_EMPTIED_WAIT,
+    PURGE_BYTES_AT_ONCE, PURGE_ROWS_AT_ONCE,
 };
+use stead_common::{Address, clock};
 
 const LEFTOVERS: &str = "the database has free pages from an earlier release, which did not overwrite what it \
                          deleted; `stead store compact` removes them for good";
+/// It does not clear the gap that is left in a page whose rows it has moved.
+const FRAGMENTS: &str = "SQLite can keep a copy of a short row in an unused part of a page, where no query \
+                         finds it; `stead store compact` removes those";
 
 /// The parameters are the numbers of the entities and the offsets of their rows in the tail. The newest offset
 /// stays in the feed, as new offsets follow it.
@@ -209,17 +212,18 @@ impl Inner {
 
     /// SQLite overwrites what it deletes, but its log keeps the pages as they were.
     pub async fn overwrite_deleted(&self) -> Result<Vec<String>, StoreError> {
-        drop(self.snapshot_writing.lock().await);
-        for _ in 0..LOG_EMPTIED_TRIES_MAX {
-            if self.empty_log().await? {
-                let state =
-                    self.readers.one(sqlx::query("SELECT has_leftovers FROM file_state")).await?;
-                return Ok(get::<bool>(&state, 0)?
-                    .then(|| LEFTOVERS.to_owned())
-                    .into_iter()
-                    .collect());
+        self.remove_unused_snapshots().await?;
+        let failed_at = &mut *self.log_emptying.lock().await;
+        if failed_at.is_none_or(|at| at.elapsed() >= LOG_EMPTIED_AGAIN_AFTER) {
+            for attempt in 0..LOG_EMPTIED_TRIES_MAX {
+                if self.empty_log().await? {
+                    let state = sqlx::query("SELECT has_leftovers FROM file_state");
+                    let has_leftovers = get::<bool>(&self.readers.one(state).await?, 0)?;
+                    return Ok(vec![if has_leftovers { LEFTOVERS } else { FRAGMENTS }.to_owned()]);
+                }
+                tokio::time::sleep(LOG_EMPTIED_WAIT * (1 << attempt)).await;
             }
-            tokio::time::sleep(LOG_EMPTIED_WAIT).await;
+            *failed_at = Some(clock::now());
         }
         let reason = "its log cannot be emptied while it is being read, as by a backup".into();
         Err(StoreError::Unavailable { reason })

@@ -47,9 +47,16 @@ impl RetentionStore for SqliteStore {
         until_ms: u64,
         limit: usize,
     ) -> Result<Vec<RetentionTask>, StoreError> {
-        let query = sqlx::query(tasks!("WHERE due_ms <= ? ORDER BY due_ms LIMIT ? + 0"));
-        let rows = self.0.listers.all(query.bind(number(until_ms)).bind(limit as i64)).await?;
-        rows.iter().map(task).collect()
+        let mut tasks = Vec::new();
+        for kind in TaskKind::ALL {
+            let query =
+                sqlx::query(tasks!("WHERE kind = ? AND due_ms <= ? ORDER BY due_ms LIMIT ? + 0"));
+            let query = query.bind(kind as i64).bind(number(until_ms)).bind(limit as i64);
+            for row in self.0.listers.all(query).await? {
+                tasks.push(task(&row)?);
+            }
+        }
+        Ok(crate::store::fair_share(tasks, limit))
     }
 
     async fn list_tasks(

@@ -31,10 +31,14 @@ pub struct SnapshotFiles {
 
 impl SnapshotFiles {
     pub fn open(data_dir: &Path) -> Self {
-        let dir = data_dir.join(DIRECTORY);
-        let entries = fs::read_dir(&dir).into_iter().flatten().flatten();
-        let found = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
-        Self { dir: dir.into(), found }
+        let files = Self { dir: data_dir.join(DIRECTORY).into(), found: Arc::default() };
+        Self { found: files.list().collect(), ..files }
+    }
+
+    /// Blocks.
+    pub fn list(&self) -> impl Iterator<Item = String> + use<> {
+        let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        entries.filter_map(|entry| entry.file_name().into_string().ok())
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -73,6 +73,14 @@ impl Inner {
         rows.iter().map(name).collect()
     }
 
+    /// Deletes all files that no row names, as after a smaller snapshot.
+    pub async fn remove_unused_snapshots(&self) -> Result<(), StoreError> {
+        let _writing = self.snapshot_writing.lock().await;
+        let (used, files) = (self.snapshot_names(None).await?, self.snapshot_files.clone());
+        let remove = move || files.remove(files.list().filter(|name| !used.contains(name)));
+        spawn_blocking(remove).await.map_err(|error| failed(&error))
+    }
+
     /// Deletes files that a crash, or a smaller snapshot after them, has left behind.
     pub async fn sweep_snapshots(&self) -> Result<(), StoreError> {
         let files = &self.snapshot_files;
@@ -120,6 +128,9 @@ mod tests {
             let state = Message::new("test.State", vec![seq as u8; 100_000]);
             store.put_snapshot(&a, &Snapshot { seq: Seq(seq), state }).await.unwrap();
         }
+        assert_eq!((files(dir.path()), loaded(&store).await), (2, Some(4)));
+        fs::write(dir.path().join(DIRECTORY).join("replaced"), "by smaller ones").unwrap();
+        store.0.overwrite_deleted().await.unwrap();
         assert_eq!((files(dir.path()), loaded(&store).await), (2, Some(4)));
         store.close().await;
 

@@ -24,10 +24,26 @@ pub enum TaskKind {
     Erase = 4,
 }
 
+/// The earliest tasks of each kind in turn, up to the limit, in the order in which they are due.
+pub(crate) fn fair_share(mut tasks: Vec<RetentionTask>, limit: usize) -> Vec<RetentionTask> {
+    tasks.sort_by_key(|task| task.due_ms);
+    let mut taken = [0; TaskKind::ALL.len()];
+    let mut turn = |kind: TaskKind| {
+        taken[kind as usize - 1] += 1;
+        taken[kind as usize - 1]
+    };
+    let mut turns: Vec<_> = tasks.into_iter().map(|task| (turn(task.key.kind), task)).collect();
+    turns.sort_by_key(|(turn, _)| *turn);
+    turns.truncate(limit);
+    turns.sort_by_key(|(_, task)| task.due_ms);
+    turns.into_iter().map(|(_, task)| task).collect()
+}
+
 impl TaskKind {
+    pub(crate) const ALL: [Self; 4] = [Self::Expire, Self::Trim, Self::Purge, Self::Erase];
+
     pub(crate) fn of(number: i64) -> Option<Self> {
-        let all = [Self::Expire, Self::Trim, Self::Purge, Self::Erase];
-        all.into_iter().find(|kind| *kind as i64 == number)
+        Self::ALL.into_iter().find(|kind| *kind as i64 == number)
     }
 }
 
@@ -131,7 +147,8 @@ pub struct Removal {
 /// Lists of addresses have each address once, and their results come in the same order.
 #[async_trait]
 pub trait RetentionStore {
-    /// Some tasks of these shards that are due by `until_ms`, the earliest of all first: at most `limit`.
+    /// Some tasks of these shards that are due by `until_ms`, the earliest first: at most `limit`. The kinds
+    /// share them evenly, so that a backlog of purges does not stop expiries.
     async fn due_tasks(
         &self,
         shards: &[Shard],

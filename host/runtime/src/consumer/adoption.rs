@@ -1,7 +1,7 @@
 //! Makes the record of a view whose rows were stored without one.
 
-use crate::consumer::definition::ViewDefinition;
 use crate::consumer::record::{RowSet, ViewRecord, service_of, versioned_group};
+use crate::registry::view_definition::ViewDefinition;
 use stead_common::{Digest, limits};
 use stead_journal::{Journal, StoreError};
 

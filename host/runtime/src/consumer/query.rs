@@ -11,8 +11,8 @@ use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tokio::sync::watch;
 
-use crate::consumer::definition::ViewDefinition;
 use crate::consumer::record::{RowSet, ViewRecord};
+use crate::registry::view_definition::ViewDefinition;
 use crate::registry::{ListMethod, ListRequest, Method, Service, ViewMethod, ViewSchema};
 use stead_common::{Status, limits};
 use stead_journal::{Journal, StoreError, ViewQuery, ViewRange};

@@ -11,13 +11,13 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::consumer::catching_up::CatchingUp;
-use crate::consumer::definition::ViewDefinition;
 use crate::consumer::group::by_shard;
 use crate::consumer::query::{ServedView, Views};
 use crate::consumer::record::{self, RowSet, StoredRecord, ViewRecord};
 use crate::consumer::shard_reader::is_recovered;
 use crate::consumer::subscription::{Subscription, view_of};
 use crate::consumer::{adoption, comparison};
+use crate::registry::view_definition::ViewDefinition;
 use crate::registry::{DeployError, Registry, Service};
 use stead_common::clock::{self, Instant};
 use stead_common::{Revision, Shard, limits};

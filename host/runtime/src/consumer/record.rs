@@ -6,7 +6,7 @@
 
 use prost::Message as _;
 
-use crate::consumer::definition::ViewDefinition;
+use crate::registry::view_definition::ViewDefinition;
 use stead_common::limits::VIEW_MODULES_MAX;
 use stead_common::{Digest, Message};
 use stead_journal::{Journal, StoreError, VIEW_RECORDS};

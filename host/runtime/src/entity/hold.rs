@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use crate::entity::actor::TurnGuard;
 use crate::entity::entities::Entities;
 use crate::entity::runner::Runner;
@@ -12,8 +14,8 @@ use stead_journal::{AppendError, EntityWrite, StoreError};
 /// An entity that is not in memory, and runs no turn until this is dropped. Its earlier writes have ended.
 pub(crate) struct HeldEntity {
     runner: Arc<Runner>,
-    /// None only while it is dropped.
-    guard: Option<TurnGuard>,
+    /// None only while it is dropped. An instance is not `Sync`, so its guard is not either.
+    guard: Mutex<Option<TurnGuard>>,
     pub(crate) address: Address,
     pub(crate) fence: Fence,
 }
@@ -46,7 +48,8 @@ impl Entities {
             return Ok(None);
         };
         let (last_write, fence) = (guard.last_write(), Fence { shard, epoch });
-        let held = HeldEntity { runner, guard: Some(guard), address: address.clone(), fence };
+        let held =
+            HeldEntity { runner, guard: Mutex::new(Some(guard)), address: address.clone(), fence };
         if let Some(write) = last_write {
             write.ended().await;
         }
@@ -70,14 +73,14 @@ impl HeldEntity {
         let head = write.head();
         self.runner.count_deletion(&write);
         let commit = self.runner.journal.append(write);
-        self.guard.iter().for_each(|guard| guard.note_write(&commit));
+        self.guard.lock().iter().for_each(|guard| guard.note_write(&commit));
         commit.wait().await.map(|()| head).map_err(unconfirmed)
     }
 }
 
 impl Drop for HeldEntity {
     fn drop(&mut self) {
-        let Some(guard) = self.guard.take() else { return };
+        let Some(guard) = self.guard.get_mut().take() else { return };
         let actor = guard.actor.clone();
         self.runner.finish(guard);
         // A purge holds thousands in a second.

@@ -12,7 +12,7 @@ use crate::registry::{Kind, Service};
 use crate::request::CallError;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Code, EntityId, Message, Seq, Status, clock, limits};
-use stead_journal::{EntityWrite, Fork, StoreError, TaskKind};
+use stead_journal::{EntityWrite, Fork, StoreError, TaskKey, TaskKind};
 use stead_proto::history::v1::EventRange;
 use undone::Undone;
 
@@ -53,9 +53,17 @@ impl Entities {
                 if it.entity_id == address.id.as_str() { it.first } else { 0 }
             }),
         };
-        let purges =
-            tasks.iter().filter(|it| it.key.kind == TaskKind::Purge && it.key.seq.0 > oldest);
-        let tasks = purges.map(|task| ending::task(task.key, None)).collect();
+        // A trim that has begun would not wait until the views have read the restored events again.
+        let is_undone = |key: &TaskKey| match key.kind {
+            TaskKind::Trim => *key != TaskKey::TRIM,
+            kind => kind == TaskKind::Purge && key.seq.0 > oldest,
+        };
+        let tasks = tasks
+            .iter()
+            .map(|task| task.key)
+            .filter(is_undone)
+            .map(|key| ending::task(key, None))
+            .collect();
         let (events, snapshot) = match past.kind {
             Kind::Value => (vec![value::event(past.state)], None),
             _ => (vec![history::restored(past.seq, past.events)], past.state),
@@ -114,7 +122,16 @@ impl Entities {
             return Err(status.into());
         }
         self.complete(&mut write);
-        held.store(write).await?;
+        let head = held.store(write).await?;
+        // Its erasure may have looked for forks before this one was recorded.
+        let newest = self.journal().newest_events(std::slice::from_ref(source)).await;
+        let newest = newest.map_err(unreadable)?.pop().flatten();
+        if newest.is_some_and(|it| ending::reason(&it.event) == Some(ending::Reason::Erased)) {
+            let mut erasure = held.write_after(head);
+            ending::complete_erasure(&mut erasure);
+            held.store(erasure).await?;
+            return Err(purged(source).into());
+        }
         tracing::warn!(target: OPERATOR, %source, at = %seq, %address, "an operator forked an entity");
         Ok(seq)
     }

@@ -133,7 +133,7 @@ impl Runner {
         let mut turns = 0;
         loop {
             if let Some(erasure) = guard.erasure.take() {
-                Box::pin(self.begin_erasure(&guard, *erasure)).await;
+                Box::pin(self.begin_erasure(&mut guard, *erasure)).await;
             }
             let Some(mut envelope) = guard.next() else { return };
             drop(std::mem::take(&mut envelope.wait));
@@ -171,7 +171,7 @@ impl Runner {
     }
 
     /// Stores the write of a command that erases its entity, unless something forbids that.
-    async fn begin_erasure(&self, guard: &TurnGuard, erasure: OrderedErasure) {
+    async fn begin_erasure(&self, guard: &mut TurnGuard, erasure: OrderedErasure) {
         let OrderedErasure { write, answer, synchronous, result } = erasure;
         let allowed = async {
             self.endings.check_erasable().await?;

@@ -48,6 +48,9 @@ pub struct TaskDetail {
     /// Of a purge: it is done, and the tombstone is due once the keys that were made of its numbers have expired.
     #[prost(bool, tag = "4")]
     pub has_awaited_keys: bool,
+    /// Of an erasure that is repeated in a restored store: a second entry would have a later time, and erase more.
+    #[prost(bool, tag = "5")]
+    pub is_logged: bool,
 }
 
 impl TaskDetail {

@@ -103,11 +103,14 @@ impl Erasing<'_> {
         let Some(node) = self.node else { return Ok(erased) };
 
         for id in crate::entity::endings::all_forks(journal, address).await.map_err(unreadable)? {
+            tracing::warn!(%address, fork = id.as_str(), "the fork of an erased entity has its data; erase it too");
             erased.beyond_reach.push(format!("its fork {:?} is not erased", id.as_str()));
         }
         erased.output_entries = node.entities.forget_erased(address, u64::MAX);
-        log::add(journal, address, clock::unix_ms(), self.log_file).await?;
         erased.beyond_reach.extend(journal.overwrite_deleted().await.map_err(unreadable)?);
+        if !detail.is_logged {
+            log::add(journal, address, clock::unix_ms(), self.log_file).await?;
+        }
         let done: Vec<_> =
             tasks.into_iter().map(|task| TaskOutcome { task, again: None }).collect();
         journal.end_tasks(&done).await.map_err(unreadable)?;

@@ -8,7 +8,7 @@ use crate::consumer::JournalGroup;
 use crate::entity::hold::HeldEntity;
 use crate::history;
 use crate::kind::ending::{self, TaskDetail};
-use crate::registry::Kind;
+use crate::registry::{Kind, Live};
 use crate::retention::outcome::{Batch, DAMAGED, RetentionNode, addresses, with_newest};
 use crate::retention::readers::{FORKED, JournalReaders, feed_of, is_needed_by_forks};
 use stead_common::limits::{IDEMPOTENCY_KEPT, TASKS_AT_ONCE_MAX};
@@ -24,6 +24,7 @@ struct DuePurge {
     /// The entity has no event after the tombstone.
     is_deleted: bool,
     was_purged: bool,
+    has_forks: bool,
 }
 
 pub async fn run(node: &RetentionNode, batch: &mut Batch) -> Result<(), StoreError> {
@@ -50,11 +51,25 @@ pub async fn run(node: &RetentionNode, batch: &mut Batch) -> Result<(), StoreErr
     }
     let listed = addresses(marked.iter().map(|it| &it.task));
     journal.purge(&listed).await?;
-    journal.forget_forks(&listed).await?;
+    // An erasure of its source finds its own forks by way of it.
+    let childless = marked.iter().filter(|it| !it.has_forks).map(|it| &it.task);
+    journal.forget_forks(&addresses(childless)).await?;
     node.count("purged", marked.iter().filter(|it| !it.was_purged).count());
-    let (deleted, begun_again) = marked.into_iter().partition::<Vec<_>, _>(|it| it.is_deleted);
-    begun_again.into_iter().for_each(|purge| batch.done(purge.task));
+    let live = node.registry.live();
+    let is_removed = |it: &DuePurge| it.is_deleted && !is_stream(&live, &it.task);
+    let (deleted, others) = marked.into_iter().partition::<Vec<_>, _>(is_removed);
+    others.into_iter().for_each(|purge| end(&live, batch, purge.task));
     remove(node, batch, deleted).await
+}
+
+fn is_stream(live: &Live, task: &RetentionTask) -> bool {
+    live.by_journal(&task.address.journal).is_some_and(|it| it.has_durable_streams())
+}
+
+/// The offsets of a durable stream are in the hands of its readers and forks. So its numbers never begin again, and the
+/// task stays, to say where the stream after the tombstone begins.
+fn end(live: &Live, batch: &mut Batch, task: RetentionTask) {
+    if is_stream(live, &task) { batch.later(task, ending::NEVER_MS) } else { batch.done(task) }
 }
 
 async fn due_ones(
@@ -76,7 +91,10 @@ async fn due_ones(
         let counts = match &newest {
             Some(newest) if is_deleted => Ok(ending::reason(&newest.event).is_some()),
             // A later purge or a trim has passed it.
-            Some(_) if remains.first > seq => Ok(false),
+            Some(_) if remains.first > seq => {
+                end(&node.registry.live(), batch, task);
+                continue;
+            }
             Some(newest) if newest.seq > seq => {
                 still_counts(journal, &task.address, seq, newest).await
             }
@@ -102,7 +120,7 @@ async fn due_ones(
         {
             batch.wait(task, FORKED);
         } else {
-            due.push(DuePurge { task, is_deleted, was_purged });
+            due.push(DuePurge { task, is_deleted, was_purged, has_forks: remains.has_forks });
         }
     }
     Ok(due)
@@ -136,7 +154,7 @@ async fn remove(
     // Read again: a view may have begun before the purge, and have a row.
     let readers = JournalReaders::read(journal, &live, purged.iter().map(|it| &it.task)).await?;
     let mut held: Vec<(RetentionTask, HeldEntity)> = Vec::new();
-    for DuePurge { task, .. } in purged {
+    for DuePurge { task, has_forks, .. } in purged {
         let address = &task.address;
         // The idempotency keys of steps and of consumers' calls are made of the id and of numbers, which begin again.
         let has_made_keys = readers.groups(address).any(|group| !group.is_view)
@@ -147,6 +165,8 @@ async fn remove(
             batch.later_with(task, ending::later(now_ms, IDEMPOTENCY_KEPT), &detail);
         } else if let Some(reason) = readers.awaited(journal, &task, false) {
             batch.wait(task, &reason);
+        } else if has_forks {
+            batch.wait(task, "their tombstones stay while they have forks");
         } else if let Some(group) = readers.lagging_in(address) {
             let reason = format!("their tombstones stay while they lag behind in {}", group.name);
             batch.wait(task, &reason);

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use prost::Message as _;
+
 use crate::entity::endings::all_forks;
 use crate::entity::hold::{unconfirmed, unreadable};
-use crate::kind::ending;
+use crate::kind::ending::{self, TaskDetail};
 use crate::replicated::Knowledge;
 use crate::request::CallError;
 use crate::retention::erase::Erasing;
@@ -14,7 +16,7 @@ use crate::retention::outcome::fence_of;
 use crate::retention::survey::{self, RetentionRecord};
 use stead_common::limits::LIST_PAGE_MAX;
 use stead_common::{Address, Seq, Status, clock};
-use stead_journal::{Deleted, EntityFilter, EntityWrite, Erasure, Journal, StoreError};
+use stead_journal::{Deleted, EntityFilter, EntityWrite, Erasure, Journal, StoreError, TaskKind};
 
 /// The files to which the last node of the store has written its erasure log: the one that it knew, which may be gone, and
 /// the same file in a directory beside that one, if the directory was renamed.
@@ -44,7 +46,9 @@ pub async fn reapply(journal: &Journal, entries: &[Erasure]) -> Result<(usize, u
     if new.is_empty() {
         return Ok((0, 0));
     }
-    let mut addresses = erased_ones(journal, &ErasureIndex::of(&new)).await.map_err(unreadable)?;
+    let index = ErasureIndex::of(&new);
+    let mut addresses = erased_ones(journal, &index).await.map_err(unreadable)?;
+    addresses.extend(without_events(journal, &index).await.map_err(unreadable)?);
     survey::find_older_ones(journal, None).await.map_err(unreadable)?;
     // An erasure takes the forks with it, unless they were gone by then.
     for address in addresses.clone() {
@@ -86,6 +90,43 @@ async fn erased_ones(
     }
 }
 
+/// The erased entities that have nothing but timers, effects or receipts.
+async fn without_events(
+    journal: &Journal,
+    index: &ErasureIndex,
+) -> Result<Vec<Address>, StoreError> {
+    let mut erased = BTreeSet::new();
+    let mut note = |address: &Address| {
+        if index.erased_ms(address).is_some() {
+            erased.insert(address.clone());
+        }
+    };
+    let mut timers = journal.list_timers(None, LIST_PAGE_MAX).await?;
+    while let Some(last) = timers.last() {
+        timers.iter().for_each(|it| note(&it.address));
+        timers = journal.list_timers(Some((&last.address, &last.name)), LIST_PAGE_MAX).await?;
+    }
+    let mut receipts = journal.receipts(None, 0, LIST_PAGE_MAX).await?;
+    while let Some((address, last)) = receipts.last() {
+        receipts.iter().for_each(|(address, _)| note(address));
+        receipts = journal.receipts(Some((address, &last.key)), 0, LIST_PAGE_MAX).await?;
+    }
+    let shards: Vec<_> =
+        journal.owned_shards().held().into_iter().map(|(shard, _)| shard).collect();
+    let mut effects = journal.outbox(&shards, None, LIST_PAGE_MAX).await?;
+    while let Some(last) = effects.last() {
+        effects.iter().for_each(|it| note(&it.source));
+        effects = journal.outbox(&shards, Some(last.id), LIST_PAGE_MAX).await?;
+    }
+    let mut found = Vec::new();
+    for address in erased {
+        if journal.load(&address, None).await?.seq == Seq::ZERO {
+            found.push(address);
+        }
+    }
+    Ok(found)
+}
+
 async fn erase(journal: &Journal, address: &Address) -> Result<(), CallError> {
     let fence = fence_of(journal, address).ok_or(CallError::NotHere)?;
     let newest = journal.load(address, None).await.map_err(unreadable)?.seq;
@@ -96,6 +137,10 @@ async fn erase(journal: &Journal, address: &Address) -> Result<(), CallError> {
         write.tasks.push(ending::erasure(write.head()));
     } else {
         ending::complete_erasure(&mut write);
+    }
+    let detail = TaskDetail { is_logged: true, ..TaskDetail::default() }.encode_to_vec();
+    for task in write.tasks.iter_mut().filter(|task| task.key.kind == TaskKind::Erase) {
+        task.detail = detail.clone().into();
     }
     journal.append(write).wait().await.map_err(unconfirmed)?;
     Erasing { journal, node: None, log_file: None }.finish(address).await.map(drop)

@@ -125,7 +125,9 @@ async fn first_kept(
         for stored in &page.events {
             let old_at = ending::later(stored.at_ms, age);
             if old_at > now_ms || stored.seq >= newest {
-                return Ok((stored.seq, Some(old_at.max(soonest))));
+                let next_ms =
+                    if old_at > now_ms { old_at.max(soonest) } else { ending::later(now_ms, age) };
+                return Ok((stored.seq, Some(next_ms)));
             }
         }
         match page.events.last() {

@@ -53,7 +53,14 @@ impl Undone {
         let (mut spans, mut gaps, mut next) = (Vec::new(), Vec::new(), 1);
         if let Some(counting) = counting {
             for range in counting.iter().filter(|range| range.entity_id == address.id.as_str()) {
-                gaps.push((next, range.first.saturating_sub(1)));
+                if range.is_trimmed {
+                    // Of the events that are gone, only those that an earlier restore has undone do not count.
+                    let kept_ms = time(range.first + 1).await?;
+                    spans = Self::read(journal, address).await?.spans;
+                    spans.retain(|(_, last)| *last < kept_ms);
+                } else {
+                    gaps.push((next, range.first.saturating_sub(1)));
+                }
                 next = range.last + 1;
             }
         } else {

@@ -6,7 +6,7 @@ use super::loaded_revision::LoadedRevision;
 use crate::registry::live::{Kind, Service};
 use crate::registry::modules::LoadedModule;
 use crate::registry::rule::{Break, Rule};
-use crate::registry::view::ViewSchema;
+use crate::registry::view_definition::ViewDefinition;
 use crate::registry::{Keep, Lifetime, Start};
 use stead_common::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, MIB};
 use stead_common::{Address, JournalName, clock, text};
@@ -29,13 +29,19 @@ pub async fn breaks(
         breaks.extend(expiry(journal, service, old.unwrap_or_default()).await?);
         breaks.extend(trimming(journal, service, old.unwrap_or_default()).await?);
         for (source, reader) in new_readers(journal, service, &live).await? {
-            if journal.has_trimmed(&source).await? {
-                let what = format!(
-                    "{reader} would begin at the first event, but entities of the journal {source} are trimmed, so it \
-                     would get only their newest events"
-                );
-                breaks.push(Break::new(Rule::JournalTrimmed, what));
-            }
+            // The first trim could come before the revision is live.
+            let trims = live.iter().any(|it| it.journal == source && it.lifetime.keep.is_some());
+            let outcome = if journal.has_trimmed(&source).await? {
+                "are trimmed, so it would get only their newest events"
+            } else if trims && journal.count_entities(&source, 1).await? > 0 {
+                "can be trimmed at any moment; none is yet, so it gets all events if it is deployed at once"
+            } else {
+                continue;
+            };
+            let what = format!(
+                "{reader} would begin at the first event, but entities of the journal {source} {outcome}"
+            );
+            breaks.push(Break::new(Rule::JournalTrimmed, what));
         }
     }
     Ok(breaks)
@@ -100,7 +106,7 @@ async fn new_readers(
     let mut readers = Vec::new();
     if let Some(view) = &new.view {
         let old = live.iter().find(|old| old.name == new.name).and_then(|old| old.view.as_ref());
-        if !old.is_some_and(|old| keeps_rows(old, view)) {
+        if !old.is_some_and(|old| ViewDefinition::of(old).covers(&ViewDefinition::of(view))) {
             readers.push((view.journal.clone(), format!("the view {}", new.name)));
         }
     }
@@ -116,12 +122,6 @@ async fn new_readers(
         }
     }
     Ok(readers)
-}
-
-fn keeps_rows(old: &ViewSchema, new: &ViewSchema) -> bool {
-    (&old.journal, old.version, old.row.full_name())
-        == (&new.journal, new.version, new.row.full_name())
-        && new.indexes.iter().all(|index| old.indexes.iter().any(|it| it.name == index.name))
 }
 
 /// What a module needs that nodes of earlier releases lack, if there are such nodes.

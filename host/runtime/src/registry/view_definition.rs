@@ -1,12 +1,12 @@
 //! The definition of a view, as far as its descriptors and settings say it. What its code does is compared by running
-//! it (`comparison.rs`).
+//! it (`consumer/comparison.rs`).
 
 use std::collections::{BTreeMap, HashSet};
 
 use prost_reflect::Kind;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::registry::ViewSchema;
+use crate::registry::view::ViewSchema;
 
 /// Stored. Rows of which nothing is known have an empty one, or only their indexes.
 #[derive(Clone, PartialEq, prost::Message)]
