@@ -5,14 +5,15 @@ use tokio::sync::Semaphore;
 
 use crate::Admin;
 use crate::errors::from_store;
-use stead_common::Status;
+use stead_common::{Status, limits};
 
 /// Each takes one of the few connections for lists, perhaps for minutes.
 static READING: Semaphore = Semaphore::const_new(1);
 
 impl Admin {
     pub(crate) async fn get_store_usage(&self) -> Result<api::StoreUsage, Status> {
-        let Ok(_reading) = READING.try_acquire() else {
+        let Ok(_reading) = tokio::time::timeout(limits::USAGE_AWAITED_FOR, READING.acquire()).await
+        else {
             return Err(Status::resource_exhausted(
                 "this node is adding up the store already; try again later",
             ));

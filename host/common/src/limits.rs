@@ -1,5 +1,4 @@
-//! Every limit of the host, in the order of the crates that have them. The unit is the last part of
-//! a name.
+//! Every limit of the host, in the order of the crates that have them. A name ends with its unit.
 
 mod access;
 mod backups;

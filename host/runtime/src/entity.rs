@@ -37,6 +37,8 @@ mod sharing;
 
 mod receipts;
 
+pub(crate) mod store_errors;
+
 pub mod endings;
 mod instance;
 mod life;

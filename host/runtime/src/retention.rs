@@ -32,7 +32,7 @@ use crate::entity::endings::Clearance;
 use crate::registry::Registry;
 use crate::replicated::Replicated;
 use crate::request::CallError;
-use crate::retention::outcome::{Batch, RetentionNode};
+use crate::retention::outcome::{RetentionNode, TaskBatch};
 use stead_common::limits::{
     ENTITIES_ENDED_AT_ONCE, RETENTION_LOOKS_EVERY, RETENTION_REST, RETENTION_REST_MAX,
     TASKS_AT_ONCE_MAX, TASKS_PER_SHARD_MIN,
@@ -125,7 +125,7 @@ impl Retention {
             stream::iter(erasures).map(async |task| self.finish_erasure(&task.address).await);
         let erased: Vec<bool> = erasing.buffer_unordered(ENTITIES_ENDED_AT_ONCE).collect().await;
 
-        let mut batch = Batch::claim(node, others, shards);
+        let mut batch = TaskBatch::claim(node, others, shards);
         let expired = expire::run(node, &mut batch).await;
         let purged = purge::run(node, &mut batch).await;
         let trimmed = trim::run(node, &mut batch).await;

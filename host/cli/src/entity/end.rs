@@ -12,9 +12,6 @@ use crate::output::{Printer, printable};
 use crate::render;
 use stead_common::text::shell_word;
 
-/// So many of the entities that were not deleted are named.
-const NAMED_MAX: usize = 10;
-
 pub async fn delete(args: EntityDeleteArgs, out: &Printer) -> Result<(), Failed> {
     if let Some(prefix) = args.prefix.clone() {
         return delete_many(args, prefix, out).await;
@@ -77,8 +74,11 @@ async fn delete_many(
         out.say(&format!("deleted {} {which}", entities(count)));
         return Ok(());
     }
-    let reasons: Vec<&str> =
-        undeleted.iter().take(NAMED_MAX).map(|it| it.reason.as_str()).collect();
+    let reasons: Vec<&str> = undeleted
+        .iter()
+        .take(stead_common::limits::ENTITIES_NAMED_MAX)
+        .map(|it| it.reason.as_str())
+        .collect();
     Err(Failed::refused(format!(
         "deleted {}, but not {} more:\n{}",
         entities(count),

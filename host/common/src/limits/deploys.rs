@@ -108,3 +108,5 @@ pub const SHADOW_DEFAULT: Duration = Duration::from_secs(60);
 /// Differences that a report shows of each method.
 pub const SHADOW_SHOWN_MAX: usize = 3;
 pub const SHADOW_IGNORED_MAX: usize = 64;
+/// Release ca77ce74 loads no larger module.
+pub const OLDER_MODULE_BYTES_MAX: u64 = 32 * super::MIB as u64;

@@ -68,3 +68,9 @@ pub const EXPIRING_COUNTED_FOR: Duration = Duration::from_secs(3);
 pub const DELETED_AT_ONCE: usize = 64;
 /// The size of a file with an erasure log.
 pub const ERASURE_LOG_BYTES_MAX: usize = 2_048 * MIB;
+/// A line of it.
+pub const ERASURE_LINE_BYTES_MAX: u64 = 256;
+/// A message names so many forks, or entities that were not deleted.
+pub const ENTITIES_NAMED_MAX: usize = 10;
+/// A request for the store's usage waits so long for an earlier one.
+pub const USAGE_AWAITED_FOR: Duration = Duration::from_secs(10);

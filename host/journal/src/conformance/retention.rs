@@ -58,7 +58,10 @@ pub async fn sets_postpones_and_ends_tasks(mut fixture: impl Fixture) {
 
     let tasks = store.list_tasks(None, 9).await.unwrap();
     let end = store.feed_ends().await.unwrap()[0].offset;
-    assert_eq!(tasks.iter().map(|it| it.offset).collect::<Vec<_>>(), [3, 3, end]);
+    // Each lies behind the events of its write.
+    for (task, least) in tasks.iter().zip([2, 3, 5]) {
+        assert!((least..=end).contains(&task.offset), "{task:?}");
+    }
     assert_eq!(
         store.list_tasks(Some((&cart("a"), TaskKey::EXPIRE)), 1).await.unwrap(),
         tasks[1..2]
@@ -81,6 +84,18 @@ pub async fn sets_postpones_and_ends_tasks(mut fixture: impl Fixture) {
     let cancel = TaskUpdate { due_ms: None, ..task(TaskKey::EXPIRE, 0, "") };
     fixture.commit(&[with_tasks("a", 2, vec![cancel])]).await;
     assert_eq!(fixture.store().tasks_of(&cart("a")).await.unwrap(), []);
+}
+
+pub async fn a_backlog_of_purges_leaves_room_for_expiries(mut fixture: impl Fixture) {
+    let purges = (1..=9).map(|seq| task(purge_of(seq), seq, "")).collect();
+    fixture
+        .commit(&[
+            with_tasks("a", 0, purges),
+            with_tasks("b", 0, vec![task(TaskKey::EXPIRE, 50, "")]),
+        ])
+        .await;
+    let due = fixture.store().due_tasks(&[Shard(0)], 99, 4).await.unwrap();
+    assert_eq!(due.iter().map(|it| it.due_ms).collect::<Vec<_>>(), [1, 2, 3, 50]);
 }
 
 pub async fn ends_the_timers_from_before_a_write(mut fixture: impl Fixture) {

@@ -50,6 +50,8 @@ struct Inner {
     last_write: Option<Commit>,
     /// The instance is to be dropped after the turn that runs.
     retire: bool,
+    /// Gets the right to run turns before the next task of the mailbox. Dropped if the entity comes to rest first.
+    holder: Option<oneshot::Sender<LentGuard>>,
 }
 
 enum Phase {
@@ -149,7 +151,7 @@ impl Actor {
         Self {
             address,
             shard,
-            inner: Mutex::new(Inner { phase: COLD, queue, last_write, retire }),
+            inner: Mutex::new(Inner { phase: COLD, queue, last_write, retire, holder: None }),
             seq: AtomicU64::new(0),
             memory_bytes: AtomicUsize::new(0),
             is_deleted: AtomicBool::new(false),
@@ -219,6 +221,25 @@ impl Actor {
     pub(super) fn seize(self: &Arc<Self>) -> Option<TurnGuard> {
         self.forgive();
         self.load()
+    }
+
+    /// The right to act in an entity's place, ahead of its mailbox. The error gives it after the turn that runs, or ends
+    /// if it is to be asked for again.
+    pub(super) fn interrupt(self: &Arc<Self>) -> Result<TurnGuard, oneshot::Receiver<LentGuard>> {
+        let mut inner = self.inner.lock();
+        if matches!(inner.phase, Phase::Busy { .. } | Phase::Gone) {
+            let (holder, lent) = oneshot::channel();
+            if matches!(inner.phase, Phase::Busy { .. })
+                && inner.holder.as_ref().is_none_or(oneshot::Sender::is_closed)
+            {
+                inner.holder = Some(holder);
+            }
+            return Err(lent);
+        }
+        Ok(match std::mem::replace(&mut inner.phase, Phase::Busy { failures: 0 }) {
+            Phase::Ready(live) => TurnGuard::new(self, Some(live)),
+            Phase::Cold { .. } | Phase::Busy { .. } | Phase::Gone => TurnGuard::new(self, None),
+        })
     }
 
     /// Ends the pause after failed activations: their cause may be gone.
@@ -358,6 +379,7 @@ impl Inner {
         let retire = std::mem::take(&mut self.retire);
         let live = if retire { None } else { live.take() };
         self.phase = live.map_or(COLD, Phase::Ready);
+        self.holder = None;
         // The room of an empty mailbox would be a third of a small entity.
         self.queue.shrink_to_fit();
     }
@@ -369,6 +391,36 @@ pub(super) struct OrderedErasure {
     pub(super) answer: Answer,
     pub(super) synchronous: Vec<EffectId>,
     pub(super) result: oneshot::Sender<TurnResult>,
+}
+
+/// The right to run turns, without an instance, while the host acts in the entity's place. It goes back when this is dropped.
+pub(super) struct LentGuard {
+    guard: Option<TurnGuard>,
+    give_back: Box<dyn Fn(TurnGuard) + Send>,
+}
+
+impl LentGuard {
+    pub(super) fn new(
+        mut guard: TurnGuard,
+        give_back: impl Fn(TurnGuard) + Send + 'static,
+    ) -> Self {
+        guard.live = None;
+        Self { guard: Some(guard), give_back: Box::new(give_back) }
+    }
+
+    pub(super) fn last_write(&self) -> Option<Commit> {
+        self.guard.as_ref().and_then(TurnGuard::last_write)
+    }
+
+    pub(super) fn note_write(&self, commit: &Commit) {
+        self.guard.iter().for_each(|guard| guard.note_write(commit));
+    }
+}
+
+impl Drop for LentGuard {
+    fn drop(&mut self) {
+        self.guard.take().into_iter().for_each(&self.give_back);
+    }
 }
 
 /// The right to run an entity's turns. Exactly one exists while the actor is busy.
@@ -425,6 +477,10 @@ impl TurnGuard {
         (!self.is_finished).then_some(self)
     }
 
+    pub(super) fn take_holder(&self) -> Option<oneshot::Sender<LentGuard>> {
+        self.actor.inner.lock().holder.take()
+    }
+
     /// Whether the instance is to be dropped before the next turn.
     pub(super) fn take_retire(&self) -> bool {
         std::mem::take(&mut self.actor.inner.lock().retire)
@@ -460,6 +516,7 @@ impl TurnGuard {
             let mut inner = self.actor.inner.lock();
             let retry_at = retry_at.map(|at| (at, error.clone().into_status()));
             inner.phase = Phase::Cold { failures, retry_at };
+            inner.holder = None;
             inner.retire = false;
             std::mem::take(&mut inner.queue)
         };

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use crate::entity::endings::Endings;
 use crate::entity::entities::Entities;
-use crate::entity::hold::{HeldEntity, unreadable};
+use crate::entity::hold::HeldEntity;
 use crate::entity::life;
+use crate::entity::store_errors::unreadable;
 use crate::kind::ending::{self, Reason};
 use crate::kind::workflow;
 use crate::output::OutputEntry;

@@ -10,8 +10,8 @@ use tokio::sync::{Notify, mpsc, watch};
 
 use crate::history;
 use stead_common::limits::{
-    ERASURE_LOOKS_EVERY, ERASURE_WAIT_MAX, ERASURES_QUEUED_MAX, FORK_AWAITED_FOR, FORKS_ERASED_MAX,
-    RETENTION_CREDIT_MAX,
+    ENTITIES_NAMED_MAX, ERASURE_LOOKS_EVERY, ERASURE_WAIT_MAX, ERASURES_QUEUED_MAX,
+    FORK_AWAITED_FOR, FORKS_ERASED_MAX, RETENTION_CREDIT_MAX,
 };
 use stead_common::{Address, EntityId, Seq, Status, clock, wait_until};
 use stead_journal::{Fork, Journal, StoreError, TaskKind};
@@ -190,10 +190,9 @@ pub async fn all_forks(journal: &Journal, address: &Address) -> Result<Vec<Entit
 
 /// The refusal of an erasure that would leave these forks.
 pub fn has_forks(address: &Address, forks: &[EntityId]) -> Status {
-    const NAMED_MAX: usize = 10;
     let names: Vec<_> =
-        forks.iter().take(NAMED_MAX).map(|id| format!("{:?}", id.as_str())).collect();
-    let more = if forks.len() > NAMED_MAX { " and more" } else { "" };
+        forks.iter().take(ENTITIES_NAMED_MAX).map(|id| format!("{:?}", id.as_str())).collect();
+    let more = if forks.len() > ENTITIES_NAMED_MAX { " and more" } else { "" };
     Status::failed_precondition(format!(
         "{address} has forks, which have its data too: {}{more}; erase them first, or all together with \
          `stead entity erase --with-forks`. Nothing was changed",

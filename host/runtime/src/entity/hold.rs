@@ -4,56 +4,71 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::entity::actor::TurnGuard;
+use crate::entity::actor::LentGuard;
 use crate::entity::entities::Entities;
 use crate::entity::runner::Runner;
+use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::request::CallError;
 use stead_common::{Address, Fence, Seq, Status, clock, limits};
-use stead_journal::{AppendError, EntityWrite, StoreError};
+use stead_journal::EntityWrite;
 
 /// An entity that is not in memory, and runs no turn until this is dropped. Its earlier writes have ended.
 pub(crate) struct HeldEntity {
     runner: Arc<Runner>,
-    /// None only while it is dropped. An instance is not `Sync`, so its guard is not either.
-    guard: Mutex<Option<TurnGuard>>,
+    /// It is not `Sync`.
+    guard: Mutex<LentGuard>,
     pub(crate) address: Address,
     pub(crate) fence: Fence,
 }
 
 impl Entities {
-    /// Waits until no turn runs, and takes the entity out of memory.
+    /// Waits for the turn that runs, and takes the entity out of memory. Commands in its mailbox come afterwards.
     pub(crate) async fn hold(&self, address: &Address) -> Result<HeldEntity, CallError> {
-        let until = clock::now() + limits::OPERATOR_TURN_WAIT_MAX;
-        loop {
-            if let Some(held) = self.try_hold(address).await? {
-                return Ok(held);
+        let runner = &self.inner.commands.runner;
+        let fence = self.fence_of(address)?;
+        let lent = async {
+            loop {
+                match self.inner.residents.actor_in(fence.shard, address).interrupt() {
+                    Ok(guard) => return runner.lend(guard),
+                    Err(lent) => match lent.await {
+                        Ok(lent) => return lent,
+                        Err(_) => tokio::time::sleep(limits::OPERATOR_TURN_LOOKS_EVERY).await,
+                    },
+                }
             }
-            if clock::now() >= until {
-                return Err(Status::unavailable(format!("{address} is busy; try again")).into());
-            }
-            tokio::time::sleep(limits::OPERATOR_TURN_LOOKS_EVERY).await;
-        }
+        };
+        let lent = tokio::time::timeout(limits::OPERATOR_TURN_WAIT_MAX, lent).await;
+        let lent =
+            lent.map_err(|_| Status::unavailable(format!("{address} is busy; try again")))?;
+        Ok(self.held(lent, address, fence).await)
     }
 
-    /// None if a turn runs.
+    /// None if the entity is in use.
     pub(crate) async fn try_hold(
         &self,
         address: &Address,
     ) -> Result<Option<HeldEntity>, CallError> {
-        let runner = self.inner.commands.runner.clone();
-        let shard = runner.owned_shards.shard_of(address);
-        let epoch = runner.owned_shards.epoch(shard).ok_or(CallError::NotHere)?;
+        let fence = self.fence_of(address)?;
         self.passivate(address).await;
-        let Some(guard) = self.inner.residents.actor_in(shard, address).seize() else {
+        let Some(guard) = self.inner.residents.actor_in(fence.shard, address).seize() else {
             return Ok(None);
         };
-        let (last_write, fence) = (guard.last_write(), Fence { shard, epoch });
-        let held =
-            HeldEntity { runner, guard: Mutex::new(Some(guard)), address: address.clone(), fence };
+        let lent = self.inner.commands.runner.lend(guard);
+        Ok(Some(self.held(lent, address, fence).await))
+    }
+
+    fn fence_of(&self, address: &Address) -> Result<Fence, CallError> {
+        let owned_shards = &self.inner.commands.runner.owned_shards;
+        let shard = owned_shards.shard_of(address);
+        Ok(Fence { shard, epoch: owned_shards.epoch(shard).ok_or(CallError::NotHere)? })
+    }
+
+    async fn held(&self, lent: LentGuard, address: &Address, fence: Fence) -> HeldEntity {
+        let (runner, last_write) = (self.inner.commands.runner.clone(), lent.last_write());
         if let Some(write) = last_write {
             write.ended().await;
         }
-        Ok(Some(held))
+        HeldEntity { runner, guard: Mutex::new(lent), address: address.clone(), fence }
     }
 }
 
@@ -73,34 +88,7 @@ impl HeldEntity {
         let head = write.head();
         self.runner.count_deletion(&write);
         let commit = self.runner.journal.append(write);
-        self.guard.lock().iter().for_each(|guard| guard.note_write(&commit));
+        self.guard.lock().note_write(&commit);
         commit.wait().await.map(|()| head).map_err(unconfirmed)
-    }
-}
-
-impl Drop for HeldEntity {
-    fn drop(&mut self) {
-        let Some(guard) = self.guard.get_mut().take() else { return };
-        let actor = guard.actor.clone();
-        self.runner.finish(guard);
-        // A purge holds thousands in a second.
-        self.runner.activator.residents.forget(&actor);
-    }
-}
-
-pub(crate) fn unconfirmed(error: AppendError) -> CallError {
-    match error {
-        AppendError::Fenced => CallError::NotHere,
-        error => {
-            let reason = format!("the store did not confirm the change: {error}; try again");
-            Status::unavailable(reason).into()
-        }
-    }
-}
-
-pub(crate) fn unreadable(error: StoreError) -> Status {
-    match error {
-        StoreError::Purged { .. } => Status::new(stead_common::Code::OutOfRange, error.to_string()),
-        error => Status::unavailable(format!("the store cannot be read: {error}")),
     }
 }

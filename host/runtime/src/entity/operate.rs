@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::entity::entities::Entities;
-use crate::entity::hold::{unconfirmed, unreadable};
 use crate::entity::outbox;
+use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::kind::workflow;
 use crate::registry::Method;
 use crate::request::{CallError, Request};

@@ -5,7 +5,8 @@ pub(super) mod undone;
 use std::sync::Arc;
 
 use crate::entity::entities::Entities;
-use crate::entity::hold::{HeldEntity, unreadable};
+use crate::entity::hold::HeldEntity;
+use crate::entity::store_errors::unreadable;
 use crate::history;
 use crate::kind::{ending, value};
 use crate::registry::{Kind, Service};

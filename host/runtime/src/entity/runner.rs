@@ -12,16 +12,16 @@ use tokio::sync::oneshot;
 
 use crate::entity::EntitiesConfig;
 use crate::entity::activation::{ActivationFailure, Activator};
-use crate::entity::actor::{OrderedErasure, QueuedTask, TurnGuard, TurnResult};
+use crate::entity::actor::{LentGuard, OrderedErasure, QueuedTask, TurnGuard, TurnResult};
 use crate::entity::crash::{CrashReport, Crashes};
 use crate::entity::due_timer;
 use crate::entity::endings::{self, Endings};
 use crate::entity::heavy::{HeavyEntities, TurnCosts};
-use crate::entity::hold::unreadable;
 use crate::entity::ids::Ids;
 use crate::entity::instance::LiveInstance;
 use crate::entity::receipts;
 use crate::entity::receipts::ReceiptLookup;
+use crate::entity::store_errors::unreadable;
 use crate::entity::stuck::CRASHED;
 use crate::entity::turn::{EntityChange, Turn, TurnOutcome};
 use crate::kind::{ending, workflow};
@@ -113,6 +113,16 @@ impl Runner {
         }
     }
 
+    pub(super) fn lend(self: &Arc<Self>, guard: TurnGuard) -> LentGuard {
+        let runner = self.clone();
+        LentGuard::new(guard, move |guard| {
+            let actor = guard.actor.clone();
+            runner.finish(guard);
+            // A purge holds thousands in a second.
+            runner.activator.residents.forget(&actor);
+        })
+    }
+
     /// Has a task work through the mailbox.
     pub(super) fn spawn(self: &Arc<Self>, guard: TurnGuard) {
         tokio::spawn(self.clone().work(guard));
@@ -134,6 +144,11 @@ impl Runner {
         loop {
             if let Some(erasure) = guard.erasure.take() {
                 Box::pin(self.begin_erasure(&mut guard, *erasure)).await;
+            }
+            if let Some(holder) = guard.take_holder() {
+                // If the holder has gone away, the right comes back at once.
+                let _ = holder.send(self.lend(guard));
+                return;
             }
             let Some(mut envelope) = guard.next() else { return };
             drop(std::mem::take(&mut envelope.wait));

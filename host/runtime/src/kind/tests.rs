@@ -94,7 +94,7 @@ fn an_update_is_one_event_and_the_journal_forgets_now_and_then() {
 #[test]
 fn a_deletion_is_an_event_unless_there_was_never_a_state() {
     let delete = || Outcome { state_change: StateChange::Delete, ..outcome() };
-    assert!(!decided(delete(), Kind::Value, 0).changes_something());
+    assert_eq!(decided(delete(), Kind::Value, 0).events, []);
     let deleted = decided(delete(), Kind::Value, 4);
     assert_eq!(deleted.seq, Seq(5));
     assert_eq!(value::state(&deleted.events[0]), None);

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use crate::consumer::{self, JournalGroup};
-use crate::entity::hold::{unconfirmed, unreadable};
+use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::kind::ending::{self, TaskDetail};
 use crate::registry::Kind;
 use crate::replicated::Knowledge;

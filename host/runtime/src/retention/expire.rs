@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use crate::entity::delete::has_ended;
 use crate::kind::ending::{self, NEVER_MS, Reason, TaskDetail};
 use crate::registry::{Kind, Live};
-use crate::retention::outcome::{BROKEN, Batch, RetentionNode, addresses, with_newest};
+use crate::retention::outcome::{BROKEN, RetentionNode, TaskBatch, addresses, with_newest};
 use stead_common::limits::{RETENTION_BACKOFF_MIN, TASKS_AT_ONCE_MAX};
 use stead_common::{Address, clock};
 use stead_journal::{Journal, RetentionTask, StoreError, StoredEvent, TaskKey, TaskKind};
@@ -43,7 +43,7 @@ pub async fn expiry_of(
     Ok((due_ms < NEVER_MS).then_some(due_ms))
 }
 
-pub async fn run(node: &RetentionNode, batch: &mut Batch) -> Result<(), StoreError> {
+pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), StoreError> {
     let tasks = batch.take(TaskKind::Expire);
     let idle = idle_ones(node, batch, tasks).await?;
     if idle.is_empty() {
@@ -90,7 +90,7 @@ pub async fn run(node: &RetentionNode, batch: &mut Batch) -> Result<(), StoreErr
 /// The tasks whose entities look expired, each with the newest event. The others get their outcome.
 async fn idle_ones(
     node: &RetentionNode,
-    batch: &mut Batch,
+    batch: &mut TaskBatch,
     tasks: Vec<RetentionTask>,
 ) -> Result<Vec<(RetentionTask, StoredEvent)>, StoreError> {
     let (mut idle, now_ms) = (Vec::new(), clock::unix_ms());

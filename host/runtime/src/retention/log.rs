@@ -12,18 +12,17 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::entity::hold::unreadable;
+use crate::entity::store_errors::unreadable;
 use crate::retention::outcome::RetentionNode;
 use stead_common::limits::{
-    ERASURE_LOG_BYTES_MAX, ERASURES_REREAD_FOR, LIST_PAGE_MAX, RETENTION_LOOKS_EVERY,
+    ERASURE_LINE_BYTES_MAX, ERASURE_LOG_BYTES_MAX, ERASURES_REREAD_FOR, LIST_PAGE_MAX,
+    RETENTION_LOOKS_EVERY,
 };
 use stead_common::{Address, Status, clock, text_file};
 use stead_journal::{Erasure, Journal, StoreError};
 
 /// In the data directory, unless the node is told another place.
 pub const FILE: &str = "erasures.jsonl";
-
-const LINE_BYTES_MAX: u64 = 256;
 
 #[derive(Serialize, Deserialize)]
 struct ErasureLine {
@@ -104,7 +103,7 @@ pub fn append_to_file(path: &Path, entries: &[Erasure]) -> io::Result<()> {
     let mut file =
         OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
     let length = file.metadata()?.len();
-    let mut end = vec![0; length.min(LINE_BYTES_MAX) as usize];
+    let mut end = vec![0; length.min(ERASURE_LINE_BYTES_MAX) as usize];
     let from = length - end.len() as u64;
     file.read_exact_at(&mut end, from)?;
     let last = end.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();

@@ -47,7 +47,7 @@ pub fn fence_of(journal: &Journal, address: &Address) -> Option<Fence> {
 }
 
 /// A task without an outcome stays due.
-pub struct Batch {
+pub struct TaskBatch {
     pub shards: Vec<Shard>,
     tasks: Vec<RetentionTask>,
     /// Each fence is older than all that is read about its entity, so it holds only if no other node has changed that.
@@ -57,7 +57,7 @@ pub struct Batch {
     pub removed: usize,
 }
 
-impl Batch {
+impl TaskBatch {
     /// Takes one task of each entity that nobody else is working on.
     pub fn claim(node: &RetentionNode, mut tasks: Vec<RetentionTask>, shards: Vec<Shard>) -> Self {
         let mut claims = HashMap::new();
@@ -122,7 +122,7 @@ pub fn addresses<'a>(tasks: impl IntoIterator<Item = &'a RetentionTask>) -> Vec<
 /// The newest event of each task's entity. A task whose entity is damaged waits, so that it does not stop the others.
 pub async fn with_newest(
     journal: &Journal,
-    batch: &mut Batch,
+    batch: &mut TaskBatch,
     tasks: Vec<RetentionTask>,
 ) -> Result<Vec<(RetentionTask, Option<stead_journal::StoredEvent>)>, StoreError> {
     if tasks.is_empty() {

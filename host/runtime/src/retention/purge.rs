@@ -9,7 +9,7 @@ use crate::entity::hold::HeldEntity;
 use crate::history;
 use crate::kind::ending::{self, TaskDetail};
 use crate::registry::{Kind, Live};
-use crate::retention::outcome::{Batch, DAMAGED, RetentionNode, addresses, with_newest};
+use crate::retention::outcome::{DAMAGED, RetentionNode, TaskBatch, addresses, with_newest};
 use crate::retention::readers::{FORKED, JournalReaders, feed_of, is_needed_by_forks};
 use stead_common::limits::{IDEMPOTENCY_KEPT, TASKS_AT_ONCE_MAX};
 use stead_common::{Address, Fence, Seq, clock};
@@ -27,7 +27,7 @@ struct DuePurge {
     has_forks: bool,
 }
 
-pub async fn run(node: &RetentionNode, batch: &mut Batch) -> Result<(), StoreError> {
+pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), StoreError> {
     let tasks = batch.take(TaskKind::Purge);
     let due = due_ones(node, batch, tasks).await?;
     let journal = &node.journal;
@@ -68,13 +68,13 @@ fn is_stream(live: &Live, task: &RetentionTask) -> bool {
 
 /// The offsets of a durable stream are in the hands of its readers and forks. So its numbers never begin again, and the
 /// task stays, to say where the stream after the tombstone begins.
-fn end(live: &Live, batch: &mut Batch, task: RetentionTask) {
+fn end(live: &Live, batch: &mut TaskBatch, task: RetentionTask) {
     if is_stream(live, &task) { batch.later(task, ending::NEVER_MS) } else { batch.done(task) }
 }
 
 async fn due_ones(
     node: &RetentionNode,
-    batch: &mut Batch,
+    batch: &mut TaskBatch,
     tasks: Vec<RetentionTask>,
 ) -> Result<Vec<DuePurge>, StoreError> {
     let (journal, mut due) = (&node.journal, Vec::new());
@@ -147,7 +147,7 @@ async fn still_counts(
 
 async fn remove(
     node: &RetentionNode,
-    batch: &mut Batch,
+    batch: &mut TaskBatch,
     purged: Vec<DuePurge>,
 ) -> Result<(), StoreError> {
     let (journal, live, now_ms) = (&node.journal, node.registry.live(), clock::unix_ms());

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use prost::Message as _;
 
 use crate::entity::endings::all_forks;
-use crate::entity::hold::{unconfirmed, unreadable};
+use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::kind::ending::{self, TaskDetail};
 use crate::replicated::Knowledge;
 use crate::request::CallError;

@@ -8,7 +8,7 @@ use futures_util::{StreamExt, stream};
 use crate::history;
 use crate::kind::ending;
 use crate::registry::{Keep, Live, Service};
-use crate::retention::outcome::{BROKEN, Batch, DAMAGED, RetentionNode, with_newest};
+use crate::retention::outcome::{BROKEN, DAMAGED, RetentionNode, TaskBatch, with_newest};
 use crate::retention::readers::{FORKED, JournalReaders, is_needed_by_forks};
 use stead_common::limits::{
     ENTITIES_ENDED_AT_ONCE, REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS, RETENTION_BACKOFF_MIN,
@@ -24,7 +24,7 @@ enum TrimEnd {
     Waits(String),
 }
 
-pub async fn run(node: &RetentionNode, batch: &mut Batch) -> Result<(), StoreError> {
+pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), StoreError> {
     let tasks = batch.take(TaskKind::Trim);
     if tasks.is_empty() {
         return Ok(());

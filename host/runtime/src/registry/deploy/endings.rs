@@ -8,12 +8,9 @@ use crate::registry::modules::LoadedModule;
 use crate::registry::rule::{Break, Rule};
 use crate::registry::view_definition::ViewDefinition;
 use crate::registry::{Keep, Lifetime, Start};
-use stead_common::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, MIB};
+use stead_common::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, OLDER_MODULE_BYTES_MAX};
 use stead_common::{Address, JournalName, clock, text};
 use stead_journal::{EntityFilter, Journal, StoreError};
-
-/// Release ca77ce74 loads no larger module.
-const OLDER_MODULE_BYTES_MAX: u64 = 32 * MIB as u64;
 
 /// The rules that it breaks if these modules take the place of the live ones.
 pub async fn breaks(
