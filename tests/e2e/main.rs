@@ -79,6 +79,8 @@ mod verification;
 
 mod histories;
 
+mod endings;
+
 mod protocol_abuse;
 
 mod bad_requests;

@@ -32,3 +32,5 @@ mod updates;
 mod failovers;
 
 mod copies;
+
+mod endings;

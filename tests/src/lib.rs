@@ -25,6 +25,8 @@ pub mod eventually;
 
 pub mod model;
 
+pub mod endings;
+
 pub mod certificates;
 
 pub mod rng;

@@ -33,6 +33,15 @@ pub struct BenchArgs {
     /// Measure remembered answers and live methods instead
     #[arg(long, group = "part")]
     live: bool,
+    /// Measure expiry, purging and erasure instead
+    #[arg(long, group = "part")]
+    endings: bool,
+    /// The number of entities that --endings purges [default: 1000000]
+    #[arg(long, requires = "endings", value_parser = clap::value_parser!(u64).range(1_000..))]
+    entities: Option<u64>,
+    /// For how long --endings creates sessions in each store [default: 600]
+    #[arg(long, requires = "endings", value_parser = clap::value_parser!(u64).range(4..))]
+    seconds: Option<u64>,
     /// Measure one service beside a greedy one instead
     #[arg(long, group = "part")]
     neighbours: bool,
@@ -114,11 +123,14 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--languages", args.languages),
             ("--replicated", args.replicated),
             ("--live", args.live),
+            ("--endings", args.endings),
             ("--neighbours", args.neighbours),
             ("--observability", args.observability),
         ] {
             bench.args(is_given.then_some(flag));
         }
+        bench.args(args.entities.map(|count| format!("--entities={count}")));
+        bench.args(args.seconds.map(|seconds| format!("--seconds={seconds}")));
         for binary in &args.against {
             bench.arg("--against").arg(binary);
         }

@@ -50,17 +50,43 @@ impl Store {
         Self { data: tempfile::tempdir().expect("a directory"), url }
     }
 
+    /// The same database, for another node.
+    pub fn with_another_directory(&self) -> Self {
+        Self { data: tempfile::tempdir().expect("a directory"), url: self.url.clone() }
+    }
+
+    pub fn kind(&self) -> StoreKind {
+        if self.url.is_some() { StoreKind::Postgres } else { StoreKind::Sqlite }
+    }
+
+    pub fn data(&self) -> &Path {
+        self.data.path()
+    }
+
+    /// As the command line names it.
+    pub fn location(&self) -> String {
+        self.url.clone().unwrap_or_else(|| format!("sqlite:{}", self.data().display()))
+    }
+
+    /// The database as SQL; none for SQLite.
+    pub fn dump(&self) -> Option<Vec<u8>> {
+        self.url.is_some().then(|| self.packed())
+    }
+
+    /// Runs SQL in the database.
+    pub async fn execute(&self, sql: Vec<u8>) {
+        let url = self.url.as_ref().expect("the store is PostgreSQL");
+        let mut database = PgConnection::connect(url).await.expect("a connection");
+        let sql = sqlx::raw_sql(AssertSqlSafe(String::from_utf8(sql).expect("SQL")));
+        sql.execute(&mut database).await.expect("the database takes the SQL");
+    }
+
     /// A copy of a recorded store.
     pub async fn recorded(recording: &Path, kind: StoreKind) -> Self {
         let (store, file) = (Self::empty(kind), recording.join(kind.store_file()));
         match &store.url {
             None => unpack(&file, store.data.path()),
-            Some(url) => {
-                let sql = String::from_utf8(output(Command::new("gzip").arg("-dc").arg(file)));
-                let mut database = PgConnection::connect(url).await.expect("a connection");
-                let sql = sqlx::raw_sql(AssertSqlSafe(sql.expect("SQL")));
-                sql.execute(&mut database).await.expect("the dump can be loaded");
-            }
+            Some(_) => store.execute(output(Command::new("gzip").arg("-dc").arg(file))).await,
         }
         store
     }

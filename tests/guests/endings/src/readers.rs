@@ -22,8 +22,9 @@ impl Sink for Clerk {
     }
 
     fn hold(&self, ctx: &mut Context<Self>, _: Text) -> Outcome<Self, ()> {
-        ctx.sleep(Duration::from_secs(3_600))?;
-        ctx.reply(())
+        // The rejection for a deadline would count as a delivery.
+        let _ = ctx.sleep(Duration::from_secs(3_600));
+        reject!(Unavailable, "it takes nothing");
     }
 }
 

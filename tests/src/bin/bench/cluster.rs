@@ -36,18 +36,24 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
 
 /// Starts a PostgreSQL server that syncs its commits, because it is part of the measurement.
 fn server() -> Server {
-    let counts = "shared_preload_libraries=pg_stat_statements";
-    Server::start(&["shared_buffers=512MB", "max_wal_size=4GB", counts])
+    server_with(&["shared_preload_libraries=pg_stat_statements"])
 }
 
-async fn node(url: &str, arguments: &[&str]) -> Host {
-    let options = Options::default()
+pub fn server_with(settings: &[&str]) -> Server {
+    Server::start(&[&["shared_buffers=512MB", "max_wal_size=4GB"], settings].concat())
+}
+
+pub fn options(url: &str) -> Options {
+    Options::default()
         .env("STEAD_STORE", url)
         .env("STEAD_CLUSTER_KEY", "a cluster key for benchmarks")
         .env("STEAD_LOG_FILTER", "warn")
         .argument("--peer")
-        .argument("127.0.0.1:0");
-    arguments.iter().fold(options, |options, argument| options.argument(argument)).start().await
+        .argument("127.0.0.1:0")
+}
+
+async fn node(url: &str, arguments: &[&str]) -> Host {
+    arguments.iter().fold(options(url), |all, argument| all.argument(argument)).start().await
 }
 
 /// Measures the same calls at the node that owns everything, and at one that owns nothing.
@@ -186,7 +192,7 @@ async fn held(node: &Host) -> i64 {
 }
 
 /// Waits until each node holds at least 80 % of its fair share.
-async fn settle(nodes: &[&Host]) -> anyhow::Result<()> {
+pub async fn settle(nodes: &[&Host]) -> anyhow::Result<()> {
     let start = Instant::now();
     loop {
         let mut all = Vec::new();

@@ -4,6 +4,7 @@ mod checks;
 mod cluster;
 mod compare;
 mod deploys;
+mod endings;
 mod functions;
 mod grpc_load;
 mod hello;
@@ -55,6 +56,15 @@ struct Arguments {
     /// Measure remembered answers and live methods instead
     #[arg(long)]
     live: bool,
+    /// Measure expiry, purging and erasure instead
+    #[arg(long)]
+    endings: bool,
+    /// The number of entities that --endings purges
+    #[arg(long)]
+    entities: Option<usize>,
+    /// For how long --endings creates sessions
+    #[arg(long)]
+    seconds: Option<u64>,
     /// Measure one service beside a greedy one instead
     #[arg(long)]
     neighbours: bool,
@@ -95,6 +105,8 @@ pub struct Settings {
     /// As many as a node can have in memory.
     pub many_carts: usize,
     pub live_callers: usize,
+    pub purged_entities: usize,
+    pub sessions_for: Duration,
 }
 
 const FULL: Settings = Settings {
@@ -106,6 +118,8 @@ const FULL: Settings = Settings {
     starts: 10,
     many_carts: 1_000_000,
     live_callers: 100_000,
+    purged_entities: 1_000_000,
+    sessions_for: Duration::from_secs(600),
 };
 
 const QUICK: Settings = Settings {
@@ -117,6 +131,8 @@ const QUICK: Settings = Settings {
     starts: 3,
     many_carts: 20_000,
     live_callers: 10_000,
+    purged_entities: 30_000,
+    sessions_for: Duration::from_secs(30),
 };
 
 /// A machine's speed changes within seconds. So rows that are compared take so many turns in the time of one round.
@@ -137,7 +153,9 @@ fn main() -> anyhow::Result<()> {
     if arguments.simulate {
         return simulated(arguments.quick, arguments.out.as_deref());
     }
-    let settings = if arguments.quick { QUICK } else { FULL };
+    let mut settings = if arguments.quick { QUICK } else { FULL };
+    settings.purged_entities = arguments.entities.unwrap_or(settings.purged_entities);
+    settings.sessions_for = arguments.seconds.map_or(settings.sessions_for, Duration::from_secs);
     // This runtime starts and queries the host. The load generator has its own thread.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
@@ -172,6 +190,7 @@ async fn measure(
             (replicated::all(settings).await?, Some("replicated"))
         }
         Arguments { live: true, .. } => (live::all(settings).await?, Some("live")),
+        Arguments { endings: true, .. } => (endings::all(settings).await?, Some("endings")),
         Arguments { neighbours: true, .. } => {
             (neighbours::all(settings).await?, Some("neighbours"))
         }

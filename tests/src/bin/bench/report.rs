@@ -62,6 +62,10 @@ impl Result {
         self.latencies_ms.push((ms(50), ms(99)));
     }
 
+    pub fn mean(&self) -> f64 {
+        self.values.iter().sum::<f64>() / self.values.len() as f64
+    }
+
     fn median(&self) -> f64 {
         median(self.values.iter().copied())
     }

@@ -1,0 +1,136 @@
+//! An erased person's name is in no file, dump or response, also after a crash, a move and a restore.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+use stead_tests::cli::{Ended, stead};
+use stead_tests::endings::marks::{self, ARGUMENTS, IN_MEMORY, Person, STORED, bytes_below};
+use stead_tests::endings::{Of, Site, number, on_both_stores, start};
+use stead_tests::releases::stores::{Store, StoreKind};
+use stead_tests::rng::Rng;
+
+use super::is_refused;
+
+#[tokio::test]
+async fn an_erasure_reaches_every_place_and_a_restore_repeats_it() {
+    on_both_stores(async |kind| {
+        let site = Site::start(kind, ARGUMENTS).await;
+        let persons = [0, 1].map(Person::new);
+        let [spared, person] = &persons;
+        marks::plant(&site, &persons).await;
+        person.put_into_memory(&site).await;
+        let responses = person.responses(&site).await.into_iter().map(|(_, response)| response);
+        let shown = ["event", "dead-letter", "new-view", "fork", "replica", "trimmed", "deleted"];
+        person.is_in(responses.collect::<String>().as_bytes(), &[&shown[..], &IN_MEMORY].concat());
+        let backups = tempfile::tempdir().expect("a directory");
+        let backup = backups.path().join("backup");
+        match site.store.dump() {
+            Some(sql) => std::fs::write(&backup, sql).expect("a file"),
+            None => {
+                person.is_in(&bytes_below(&site.store.data().join("snapshots")), &["large"]);
+                let data = text(site.store.data());
+                stead(&["store", "backup", text(&backup), "--data", data]).await.ok();
+            }
+        }
+
+        let file = Of("Files", &person.id);
+        is_refused(
+            site.act(file, "erase", json!({})).await,
+            "failed_precondition",
+            &[&person.fork],
+        );
+        is_refused(site.call(file, "Run", &["erase"]).await, "failed_precondition", &["fork"]);
+        has_counted_all(&person.erase(&site).await[0], person);
+        person.is_gone(&site).await;
+        marks::is_spared(&site, spared).await;
+        let once = site.services.with_header("idempotency-key", "once");
+        let repeated = once.post("/endings.v1.Files/Run", &json!({"id": person.id})).await;
+        is_refused(repeated, "failed_precondition", &["erased"]);
+        is_refused(site.act(file, "restore", json!({})).await, "out_of_range", &["erased"]);
+
+        let log = backups.path().join("erasures.jsonl");
+        let export = ["--format", "json", "erasures", "export", text(&log)];
+        assert_eq!(site.stead(&export).await.ok().json()["added"], 8);
+        assert_eq!(site.stead(&export).await.ok().json()["added"], 0);
+        let lines = std::fs::read_to_string(&log).expect("the log");
+        assert!(!lines.contains(&person.id) && !lines.contains("Lovelace"), "{lines}");
+        site.host.kill();
+
+        let store = Store::empty(kind);
+        match kind {
+            StoreKind::Postgres => loads_and_applies(&backup, &log, &store, person).await,
+            StoreKind::Sqlite => {
+                finds_the_log(&backup, &log, site.store.data(), person).await;
+                restore(&backup, store.data(), &["--erasures", text(&log)]).await;
+            }
+        }
+        let restored = Site { host: start(store.options()).await, store };
+        person.is_gone(&restored).await;
+        marks::is_spared(&restored, spared).await;
+    })
+    .await;
+}
+
+fn has_counted_all(report: &Value, person: &Person) {
+    let [fork, file] = [&report["entities"][0], &report["entities"][1]];
+    assert_eq!([&fork["id"], &file["id"]], [&person.fork, &person.id], "{report}");
+    let counts = ["events", "snapshots", "receipts", "timers", "outputEntries"];
+    assert_eq!(counts.map(|name| number(&file[name])), [7, 1, 1, 1, 1], "{report}");
+    // The rows of the older version go a minute after the switch.
+    assert!((2..=3).contains(&number(&file["viewRows"])), "{report}");
+    // The effect that is held becomes a dead letter on a slow machine.
+    let dead_letters = number(&file["deadLetters"]);
+    assert!(dead_letters > 0 && dead_letters + number(&file["effects"]) == 2, "{report}");
+    assert!(report["beyondReach"].to_string().contains("backups"), "{report}");
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().expect("a plain path")
+}
+
+async fn restore(backup: &Path, data: &Path, more: &[&str]) -> Ended {
+    let arguments = ["--format", "json", "store", "restore", text(backup), "--data", text(data)];
+    stead(&[&arguments, more].concat()).await.ok()
+}
+
+async fn loads_and_applies(backup: &Path, log: &Path, store: &Store, person: &Person) {
+    store.execute(std::fs::read(backup).expect("the dump")).await;
+    person.is_in(&store.dump().expect("a dump"), &STORED);
+    let url = store.location();
+    let apply = ["--format", "json", "erasures", "apply", text(log), "--store", &url];
+    assert_eq!(stead(&apply).await.ok().json(), json!({"erasures": 8, "new": 8, "erased": 8}));
+    assert_eq!(person.places(&store.dump().expect("a dump")), [].into());
+    assert_eq!(stead(&apply).await.ok().json(), json!({"erasures": 8, "new": 0, "erased": 0}));
+}
+
+/// Restores while the node's directory is where it was, is renamed, and is gone.
+async fn finds_the_log(backup: &Path, log: &Path, data: &Path, person: &Person) {
+    let other = tempfile::tempdir().expect("a directory");
+    assert_eq!(restore(backup, other.path(), &[]).await.json()["erased"], 8);
+    assert_eq!(person.places(&bytes_below(other.path())), [].into());
+
+    let aside = tempfile::tempdir().expect("a directory");
+    std::fs::rename(data, aside.path()).expect("the directory can be renamed");
+    assert_eq!(restore(backup, data, &[]).await.json()["erased"], 8);
+    assert_eq!(person.places(&bytes_below(data)), [].into());
+
+    drop((other, aside));
+    std::fs::remove_dir_all(data).expect("the directory can be removed");
+    let warned = restore(backup, data, &[]).await.stderr;
+    assert!(warned.contains("erasures apply"), "{warned}");
+    person.is_in(&bytes_below(data), &["event", "timer", "fork"]);
+    stead(&["erasures", "apply", text(log), "--data", text(data)]).await.ok();
+    assert_eq!(person.places(&bytes_below(data)), [].into());
+    std::fs::remove_dir_all(data).expect("the directory can be removed");
+}
+
+#[tokio::test]
+async fn an_erasure_that_a_kill_interrupts_ends_by_itself() {
+    let seed = Rng::from_env().number();
+    on_both_stores(async |kind| marks::erase_between_kills(kind, 3, seed).await).await;
+}
+
+#[tokio::test]
+async fn an_erasure_reaches_every_node_and_ends_although_its_shard_moves() {
+    marks::erase_while_shards_move(libc::SIGTERM, Rng::from_env().number()).await;
+}
