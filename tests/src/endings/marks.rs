@@ -143,7 +143,9 @@ impl Person {
             // The first is deleted from the start, and the second shows no tombstone.
             let is_unclear = ["Ledgers", "Boards"].contains(&of.0);
             if *is_confirmed {
-                assert!(is_unclear || !site.exists(of).await, "{of:?} is back");
+                if !is_unclear && site.exists(of).await {
+                    panic!("{:?}: {of:?} is back: {}", site.store.kind(), site.facts(of).await);
+                }
             } else if is_unclear || site.exists(of).await {
                 site.act(of, "erase", json!({"withForks": true})).await.ok();
             } else {
