@@ -34,6 +34,40 @@ def check_time_zones():
         ZoneInfo("Europe/Atlantis")
 
 
+def check_strftime_is_that_of_glibc():
+    import time
+    from datetime import UTC
+
+    at = datetime(2027, 1, 3, 14, 5, tzinfo=UTC)
+    for format, text in {
+        "%l:%M %p|%k|%I%P": " 2:05 PM|14|02pm",
+        "%-d.%-m.|%_d|%0e|%-l|%0l|%-j|%_5Y|%4d": "3.1.| 3|03|2|02|3| 2027|0003",
+        "%^a %^B %#p %10A %Ey %OH": "SUN JANUARY pm     Sunday 27 14",
+        "%c|%D|%F|%G-%V|%s|%z %Z": "Sun Jan  3 14:05:00 2027|01/03/27|2027-01-03|2026-53|1798985100|+0000 UTC",
+        "%Y年 %Q %%l %é 100%": "2027年 %Q %l %é 100%",
+        "%Y-%m-%d": "2027-01-03",
+    }.items():
+        assert at.strftime(format) == text, at.strftime(format)
+    assert time.strftime("%k %z %Z", time.localtime(0)) == " 0 +0000 UTC"
+    assert time.strftime("%Y", (987, 1, 1, 0, 0, 0, 0, 1, 0)) == "987"
+    assert time.strftime("%P") in ("am", "pm")
+    with raises(ValueError, "month out of range"):
+        time.strftime("%l", (2027, 13, 1, 0, 0, 0, 0, 1, 0))
+
+
+def check_locales():
+    import locale
+
+    before, of_text = locale.setlocale(locale.LC_ALL), locale.getlocale()
+    for name in ("de_DE.UTF-8", "en_US.UTF-8", ("de_DE", "UTF-8")):
+        with raises(locale.Error, "Babel"):
+            locale.setlocale(locale.LC_ALL, name)
+    for name in ("", "C", "POSIX", "C.UTF-8", before):
+        locale.setlocale(locale.LC_ALL, name)
+    locale.setlocale(locale.LC_CTYPE, of_text)
+    assert locale.setlocale(locale.LC_ALL) == before
+
+
 def check_codecs():
     import codecs
     import encodings

@@ -10,6 +10,7 @@ ADJUSTED = {
     "bz2": "bzip2",
     "concurrent.interpreters": "interpreters",
     "hashlib": "hashes",
+    "locale": "locales",
     "socket": "sockets",
     "ssl": "tls",
     "subprocess": "processes",

@@ -13,7 +13,7 @@ from importlib import import_module
 from typing import Any
 
 from stead import _host
-from stead.build.system import files, imports, waiting
+from stead.build.system import files, imports, times, waiting
 
 
 class Printed(io.TextIOBase):
@@ -36,6 +36,7 @@ class Printed(io.TextIOBase):
 def start(ask: files.Ask) -> None:
     files.install(ask)
     imports.install(*marshal.loads(ask("paths", b"") or b""))
+    times.install()
     waiting.install()
 
 
