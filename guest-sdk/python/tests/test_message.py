@@ -52,6 +52,13 @@ class Choice(Message, name="shop.Choice"):
     item: Item | None = field(2, lambda: Item, oneof="value")
 
 
+class Flags(Message, name="shop.Flags"):
+    ok: bool = field(1, "bool")
+    maybe: bool | None = field(2, "bool", optional=True)
+    each: list[bool] = field(3, "bool", repeated=True)
+    named: dict[str, bool] = field(4, "bool", key="string")
+
+
 def test_a_message_is_compared_shown_and_copied_by_its_fields() -> None:
     item = Item(name="kettle", quantity=2, gift=Item())
     assert item == Item(name="kettle", quantity=2, gift=Item())
@@ -106,6 +113,22 @@ def test_a_value_that_does_not_fit_is_named(message: Message, fault: str) -> Non
     with pytest.raises(TypeError) as raised:
         encode(message)
     assert str(raised.value) == fault
+
+
+@pytest.mark.parametrize("value", ["false", "", b"0", 0.5, [False]])
+def test_a_bool_is_not_made_of_any_value(value: Any) -> None:
+    for name, given in {"ok": value, "maybe": value, "each": [value], "named": {"a": value}}.items():
+        with pytest.raises(TypeError, match=rf"Flags\.{name}.* must be a bool"):
+            encode(Flags(**{name: given}))
+
+
+def test_a_bool_takes_integers_and_is_unset_by_none() -> None:
+    for number in (0, 1, 2, -1):
+        given, wanted = (Flags(ok=v, maybe=v, each=[v], named={"a": v}) for v in (number, bool(number)))
+        assert encode(given) == encode(wanted) and decode(Flags, encode(given)) == wanted
+    assert encode(Flags(ok=None)) == b""
+    with pytest.raises(TypeError, match=r"Flags\.each\[0\] is None"):
+        encode(Flags(each=[None]))
 
 
 def test_bytes_that_are_no_message_are_refused() -> None:

@@ -7,6 +7,7 @@ import struct
 from collections.abc import Callable
 from functools import cache
 from math import copysign, inf
+from operator import index
 from typing import Any, cast
 
 from stead.message import Enum, Field, Message
@@ -58,6 +59,11 @@ def _checked(kind: str) -> Callable[[int], bytes]:
         return varint(value << 1 ^ value >> 63 if zigzag else value)
 
     return encode
+
+
+def truth(value: Any) -> bool:
+    """Like Google's library, it takes any integer, and nothing else: the text "false" would be true."""
+    return index(value) != 0
 
 
 def read_varint(data: bytes, at: int) -> tuple[int, int]:
@@ -147,6 +153,7 @@ GLOBALS: dict[str, Any] = {
     "signed64": signed64,
     "unsigned32": unsigned32,
     "zigzag": zigzag,
+    "truth": truth,
     "new": object.__new__,
     **{f"write_{kind}": _checked(kind) for kind in RANGES if "fixed" not in kind},
     **{f"pack_{kind}": struct.Struct(code).pack for kind, (code, _) in FIXED.items()},
@@ -205,7 +212,7 @@ class _Resolved:
     def _bare(self) -> str:
         """The value `v` without its tag; for types without a length."""
         if self.kind == "bool":
-            return "B[1] if v else B[0]"
+            return "B[v] if v is True or v is False else B[truth(v)]"
         if self.kind in FIXED:
             return f"pack_{self.kind}(v)"
         if self.kind.startswith("sint"):
@@ -240,6 +247,9 @@ class _Resolved:
         if self.field.repeated:
             check = [f"if {value}.__class__ is Str: raise TypeError"] if self.kind == "string" else []
             return [*check, f"for v in {value}:", *_indented(self._tagged())]
+        if not self.has_presence and self.kind == "bool":
+            is_true = f"(v := {value}) is True or (v is not False and v is not None and truth(v))"
+            return [f"if {is_true}:", f"    p += {varint(self.field.number << 3)!r}, B[1]"]
         if not self.has_presence:
             # -0.0 is not the default.
             or_signed = " or (v == 0 and copysign(1, v) < 0)" if self.kind in ("float", "double") else ""
@@ -428,7 +438,9 @@ def _fault(where: str, kind: str | type[Message] | type[Enum], value: Any) -> st
         if not isinstance(value, int):
             return f"{where} is {value!r}; it must be an int"
         return None if low <= value < high else f"{where} is {value}, which does not fit into {kind}"
-    wanted: type = {"string": str, "bytes": bytes, "bool": bool}.get(kind, float)
+    if kind == "bool":
+        return None if hasattr(value, "__index__") else f"{where} is {value!r}; it must be a bool"
+    wanted: type = {"string": str, "bytes": bytes}.get(kind, float)
     if not isinstance(value, wanted) and not (wanted is float and isinstance(value, int)):
         return f"{where} is {value!r}; it must be a {wanted.__name__}"
     if isinstance(value, str):
