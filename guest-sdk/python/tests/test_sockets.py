@@ -106,6 +106,15 @@ def test_a_transport_tells_of_a_flush_that_fails(caplog):
     assert "a request to a.test failed: refused" in caplog.text
 
 
+def test_the_error_of_anyio_has_the_text_of_its_cause(monkeypatch):
+    broken = type("BrokenResourceError", (Exception,), {})
+    monkeypatch.setitem(sys.modules, "anyio", SimpleNamespace(BrokenResourceError=broken))
+    run(posting(), refuses)
+    error = broken()
+    error.__cause__ = ConnectionError("refused")
+    assert [str(each) for each in (error, broken("its own"), broken())] == ["refused", "its own", ""]
+
+
 def test_a_transport_cancels_after_a_timeout():
     assert run(posting(True, timeout=2), server(60, []))[1] == 2
 

@@ -217,7 +217,8 @@ def test_a_streamed_request_is_read_with_async_for(host):
 
 def test_an_async_client_needs_a_grant(post, host):
     with serving(Model) as other:
-        assert "httpx.ReadError" in check(post, "CheckAsync", "async_httpx", other)
+        said = check(post, "CheckAsync", "async_httpx", other)
+    assert f"--allow {other}" in said.partition("httpx.ReadError: ")[2], said
     assert f"--allow {other}" in host.run("logs").stdout
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import sys
 from typing import Any
 
 from stead._wire import Connection, network_error, unsupported
@@ -11,6 +12,13 @@ from stead.rejection import Rejected
 
 #: How long a closed connection waits for the head of the response, which alone shows that its request has arrived.
 FLUSH_SECONDS_MAX = 5
+
+
+def _give_anyio_a_text() -> None:
+    """anyio reports a lost connection with an error without any text, and clients such as httpx pass only the text on."""
+    broken: Any = getattr(sys.modules.get("anyio"), "BrokenResourceError", None)
+    if broken is not None:
+        broken.__str__ = lambda self: Exception.__str__(self) or str(self.__cause__ or "")
 
 
 class Peer:
@@ -102,7 +110,8 @@ class Transport(asyncio.Transport):
         self.connection.close()
         reason = network_error(error) if isinstance(error, Rejected) else error
         if isinstance(reason, OSError):
-            # Clients on anyio raise an error without any text.
+            _give_anyio_a_text()
+            # A client that has closed the connection raises no error.
             self._loop.call_exception_handler({"message": f"a request to {self.connection.peer[0]} failed: {reason}"})
         self._loop.call_soon(self._protocol.connection_lost, reason)
 
