@@ -115,20 +115,18 @@ def test_a_value_that_does_not_fit_is_named(message: Message, fault: str) -> Non
     assert str(raised.value) == fault
 
 
-@pytest.mark.parametrize("value", ["false", "", b"0", 0.5, [False]])
-def test_a_bool_is_not_made_of_any_value(value: Any) -> None:
+@pytest.mark.parametrize("value", ["false", "No", b"0"])
+def test_a_text_that_says_no_does_not_become_true(value: Any) -> None:
     for name, given in {"ok": value, "maybe": value, "each": [value], "named": {"a": value}}.items():
         with pytest.raises(TypeError, match=rf"Flags\.{name}.* must be a bool"):
             encode(Flags(**{name: given}))
 
 
-def test_a_bool_takes_integers_and_is_unset_by_none() -> None:
-    for number in (0, 1, 2, -1):
+def test_a_bool_takes_other_values_as_an_if_does_and_is_unset_by_none() -> None:
+    for number in (0, 2, "", "Ada", [1]):
         given, wanted = (Flags(ok=v, maybe=v, each=[v], named={"a": v}) for v in (number, bool(number)))
         assert encode(given) == encode(wanted) and decode(Flags, encode(given)) == wanted
     assert encode(Flags(ok=None)) == b""
-    with pytest.raises(TypeError, match=r"Flags\.each\[0\] is None"):
-        encode(Flags(each=[None]))
 
 
 def test_bytes_that_are_no_message_are_refused() -> None:

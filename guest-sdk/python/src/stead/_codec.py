@@ -7,7 +7,6 @@ import struct
 from collections.abc import Callable
 from functools import cache
 from math import copysign, inf
-from operator import index
 from typing import Any, cast
 
 from stead.message import Enum, Field, Message
@@ -62,8 +61,15 @@ def _checked(kind: str) -> Callable[[int], bytes]:
 
 
 def truth(value: Any) -> bool:
-    """Like Google's library, it takes any integer, and nothing else: the text "false" would be true."""
-    return index(value) != 0
+    """Any value counts as in an `if`, except a text that says no and would be true."""
+    if says_no(value):
+        raise TypeError(value)
+    return bool(value)
+
+
+def says_no(value: Any) -> bool:
+    text = value.decode("latin-1") if isinstance(value, bytes) else value
+    return isinstance(text, str) and text.strip().lower() in ("false", "0", "no", "off", "f", "n")
 
 
 def read_varint(data: bytes, at: int) -> tuple[int, int]:
@@ -439,7 +445,7 @@ def _fault(where: str, kind: str | type[Message] | type[Enum], value: Any) -> st
             return f"{where} is {value!r}; it must be an int"
         return None if low <= value < high else f"{where} is {value}, which does not fit into {kind}"
     if kind == "bool":
-        return None if hasattr(value, "__index__") else f"{where} is {value!r}; it must be a bool"
+        return f"{where} is {value!r}; it must be a bool" if says_no(value) else None
     wanted: type = {"string": str, "bytes": bytes}.get(kind, float)
     if not isinstance(value, wanted) and not (wanted is float and isinstance(value, int)):
         return f"{where} is {value!r}; it must be a {wanted.__name__}"

@@ -59,7 +59,7 @@ def check_locales():
     import locale
 
     before, of_text = locale.setlocale(locale.LC_ALL), locale.getlocale()
-    for name in ("de_DE.UTF-8", "en_US.UTF-8", ("de_DE", "UTF-8")):
+    for name in ("de_DE.UTF-8", "en_GB.UTF-8", ("de_DE", "UTF-8")):
         with raises(locale.Error, "Babel"):
             locale.setlocale(locale.LC_ALL, name)
     for name in ("", "C", "POSIX", "C.UTF-8", before):

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-KNOWN = ("", "C", "POSIX", "C.UTF-8", "C.utf8")
+# Released programs set American English, whose names of months and days are those of C.
+KNOWN = ("", "C", "POSIX", "C.UTF-8", "C.utf8", "en_US", "en_US.UTF-8", "en_US.utf8")
 
 
 def adjust(module: Any) -> None:
