@@ -223,7 +223,10 @@ impl Admin {
     ) -> Result<api::Entity, Status> {
         let found = self.find(&request.entity_type, &request.id).await?;
         let crash = self.entities.crash(&found.address);
-        let hot = self.hot_one(&found.address);
+        // A deleted entity is loaded for a moment when it is read, or when its shard has moved.
+        let is_deleted =
+            found.loaded.seq > Seq::ZERO && found.loaded.seq == found.visible.tombstone;
+        let hot = self.hot_one(&found.address).filter(|_| !is_deleted);
         let (effects, timers) = self.pending(&found.address).await?;
         let is_unknown = found.loaded.seq == found.visible.tombstone
             && crash.is_none()

@@ -42,7 +42,12 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
     let (journal, endings) = (&node.journal, node.entities.endings());
     endings.check_erasable().await?;
     let _claim = endings.claim(address).await;
-    let mut timers = 0;
+    // Views that keep up delete their rows as soon as they read the tombstone.
+    let views = views_of(journal, Some(node), address).await.map_err(unreadable)?;
+    let (mut view_rows, mut timers) = (0, 0);
+    for view in views.iter().filter(|it| it.journal.is_some()) {
+        view_rows += u64::from(has_row(journal, view, address).await);
+    }
     let newest =
         journal.events(address, Seq(1), 1, 0).await.ok().and_then(|mut it| it.events.pop());
     let service = node.registry.live().by_journal(&address.journal).cloned();
@@ -61,7 +66,7 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
     }
     tracing::warn!(target: OPERATOR, %address, "an operator erased an entity");
     match finish_here(node, address).await {
-        Ok(erased) => Ok(Erased { timers, ..erased }),
+        Ok(erased) => Ok(Erased { timers, view_rows, ..erased }),
         Err(error) => Err(Status::unavailable(format!(
             "{address} is deleted, and its erasure goes on by itself, but is not finished: {}. Repeat it to be sure",
             error.into_status().message
@@ -195,18 +200,13 @@ impl Erasing<'_> {
         fence: Fence,
         erased: &mut Erased,
     ) -> Result<(), CallError> {
-        let (journal, live) = (self.journal, self.node.map(|node| node.registry.live()));
-        let mut views = consumer::all_groups(journal, live.as_deref()).await.map_err(unreadable)?;
-        views
-            .retain(|it| it.is_view && it.journal.as_ref().is_none_or(|of| *of == address.journal));
-        for JournalGroup { name, journal: of, .. } in &views {
+        let journal = self.journal;
+        let views = views_of(journal, self.node, address).await.map_err(unreadable)?;
+        for view @ JournalGroup { name, .. } in &views {
             if let Some(node) = self.node {
                 node.consumers.steps_ended(name).await;
             }
-            // A row that is damaged is there too.
-            let has_row = !matches!(journal.view_row(name, address.id.as_str()).await, Ok(None));
-            erased.view_rows += u64::from(has_row && of.is_some());
-            if has_row && of.is_none() {
+            if view.journal.is_none() && has_row(journal, view, address).await {
                 erased.beyond_reach.push(format!(
                     "the view {name} has a row with this id, but is not deployed and its journal is not known; `stead \
                      consumers delete` removes it"
@@ -219,4 +219,21 @@ impl Erasing<'_> {
             None => Ok(()),
         }
     }
+}
+
+/// Those of the entity's journal, and those whose journal is not known.
+async fn views_of(
+    journal: &Journal,
+    node: Option<&RetentionNode>,
+    address: &Address,
+) -> Result<Vec<JournalGroup>, StoreError> {
+    let live = node.map(|node| node.registry.live());
+    let mut views = consumer::all_groups(journal, live.as_deref()).await?;
+    views.retain(|it| it.is_view && it.journal.as_ref().is_none_or(|of| *of == address.journal));
+    Ok(views)
+}
+
+/// A row that is damaged is there too.
+async fn has_row(journal: &Journal, view: &JournalGroup, address: &Address) -> bool {
+    !matches!(journal.view_row(&view.name, address.id.as_str()).await, Ok(None))
 }
