@@ -373,6 +373,10 @@ impl Admin {
         let tasks = self.journal.tasks_of(&address).await.map_err(from_store)?;
         let visible =
             VisibleEvents::of(&self.journal, &address, &tasks).await.map_err(from_store)?;
+        // A removal meanwhile takes the tasks with it, which tell a tombstone from an event.
+        let seq = self.journal.load(&address, Some(Seq::ZERO)).await.map_err(from_store)?.seq;
+        let (loaded, tasks, visible) =
+            if seq < loaded.seq { Default::default() } else { (loaded, tasks, visible) };
         Ok(FoundEntity { address, service, loaded, tasks, visible })
     }
 }

@@ -55,14 +55,15 @@ async fn races_with_deletions(site: &Site) {
 
 /// Each entity is written at about the pace at which it expires.
 async fn races_with_expiry(site: &Site, seed: u64) {
-    let expire = format!("expire:{IDLE_MS}");
+    let (expire, has_raced) = (format!("expire:{IDLE_MS}"), Cell::new(false));
     let write = async |writer: u64| {
         let (id, mut rng) = (format!("idle-{writer}"), Rng::new(seed ^ writer));
         let (mut replies, mut lives) = (Vec::new(), 0);
-        while lives < 2 && replies.len() < 100 {
+        while lives < 2 && replies.len() < if has_raced.get() { 100 } else { 900 } {
             let word = format!("{};", replies.len());
             let reply = site.run(Of("Files", &id), &[&format!("emit:{word}"), &expire]).await;
             lives += usize::from(reply == word);
+            has_raced.set(has_raced.get() || lives == 2);
             replies.push((word, reply));
             tokio::time::sleep(Duration::from_millis(rng.below(IDLE_MS * 8))).await;
         }

@@ -116,8 +116,8 @@ async fn finds_the_log(backup: &Path, log: &Path, data: &Path, person: &Person) 
 
     drop((other, aside));
     std::fs::remove_dir_all(data).expect("the directory can be removed");
-    let warned = restore(backup, data, &[]).await.stderr;
-    assert!(warned.contains("erasures apply"), "{warned}");
+    let missing = restore(backup, data, &[]).await.json()["missing_erasure_log"].take();
+    assert_eq!(missing, text(&data.join("erasures.jsonl")));
     person.is_in(&bytes_below(data), &["event", "timer", "fork"]);
     stead(&["erasures", "apply", text(log), "--data", text(data)]).await.ok();
     assert_eq!(person.places(&bytes_below(data)), [].into());

@@ -73,7 +73,10 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     let contents = &pending.contents;
 
     let (data, paused) = (dir.display().to_string(), args.paused || was_paused);
-    let facts = json!({ "data": data, "unreadable_secrets": unreadable, "paused": paused, "erasure_logs": logs.files, "erased": erased });
+    let facts = json!({
+        "data": data, "unreadable_secrets": unreadable, "paused": paused,
+        "erasure_logs": logs.files, "missing_erasure_log": logs.missing, "erased": erased,
+    });
     out.json(&with_counts(facts, contents));
     out.text(&printable(&format!("checked and restored into {data}: {}", summary(contents))));
     if repeated > 0 {

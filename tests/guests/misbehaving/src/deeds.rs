@@ -58,7 +58,10 @@ pub fn run(state: &mut State, request: &Request) -> Result<Outcome, Rejection> {
             let effect = Effect { call: call(), synchronous: false };
             Ok(Outcome { effects: vec![effect], ..reply(state) })
         }
-        "state-change" => Ok(Outcome { state_change: StateChange::Delete, ..reply(state) }),
+        "state-change" => {
+            let new = Message { type_name: Happened::full_name(), data: Vec::new() };
+            Ok(Outcome { state_change: StateChange::Update(new), ..reply(state) })
+        }
         // If there is an amount, the command of the timer is for another entity.
         "timer" => Ok(Outcome { timers: vec![timer(amount)], ..reply(state) }),
         "many-events" => Ok(emit(state, &vec!["many"; amount])),
