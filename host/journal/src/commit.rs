@@ -76,6 +76,10 @@ impl Commit {
     }
 }
 
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every job is the large one, and a box would cost it"
+)]
 enum CommitJob {
     EntityWrite(EntityWrite, Promise),
     ShardWrite(ShardWrite, Promise),

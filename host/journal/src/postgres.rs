@@ -53,8 +53,9 @@ use crate::postgres::pool::ConnectionPool;
 use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store, StoreTables};
 use stead_common::config::Secret;
 use stead_common::limits::{
-    STORE_CLOSE_MAX, STORE_FEED_READERS, STORE_FENCES_AT_ONCE_MAX, STORE_LANES_MAX,
-    STORE_LANES_MIN, STORE_LIST_READERS, STORE_PRUNE_QUEUE_MAX, STORE_READ_MAX, STORE_READERS,
+    STORE_CLOSE_MAX, STORE_COMMIT_CHECKED_WITHIN, STORE_FEED_READERS, STORE_FENCES_AT_ONCE_MAX,
+    STORE_LANES_MAX, STORE_LANES_MIN, STORE_LIST_READERS, STORE_PRUNE_QUEUE_MAX, STORE_READ_MAX,
+    STORE_READERS,
 };
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Shard};
@@ -84,6 +85,13 @@ impl PgStore {
         let mut lanes: Vec<Lane> = (0..count).map(|_| Lane::new(&database)).collect();
         let first = lanes[0].take().await.map_err(|error| database.failed(error))?;
         lanes[0].put_back(first);
+        // Behind a pooler, reads could otherwise take the connections that commits need later.
+        for lane in &mut lanes[1..] {
+            let taken = tokio::time::timeout(STORE_COMMIT_CHECKED_WITHIN, lane.take()).await;
+            if let Ok(Ok(connection)) = taken {
+                lane.put_back(connection);
+            }
+        }
         let (questions, asked) = mpsc::channel(STORE_FENCES_AT_ONCE_MAX);
         let (superfluous, pruned) = mpsc::channel(STORE_PRUNE_QUEUE_MAX);
         let readers = ConnectionPool::new(&database, STORE_READERS);

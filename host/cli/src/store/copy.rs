@@ -170,7 +170,7 @@ mod tests {
         for meanwhile in [taken, fenced] {
             let failed = closed_after(meanwhile).await.unwrap_err();
             assert_eq!(failed.exit, Exit::Refused);
-            assert!(failed.message.contains("the copy is not complete; stop every"), "{failed}");
+            assert!(failed.message.contains("the work is not complete; stop every"), "{failed}");
         }
     }
 

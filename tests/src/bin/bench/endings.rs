@@ -7,7 +7,6 @@ use anyhow::{Context, ensure};
 use bytes::Bytes;
 use serde_json::json;
 use stead_tests::endings::number;
-use stead_tests::host::Options;
 use stead_tests::postgres::Server;
 use stead_tests::{Host, cart};
 
@@ -50,7 +49,7 @@ impl MeasuredStore {
     /// A host on an empty store.
     async fn host(&self, guest: &str) -> anyhow::Result<Host> {
         let options = self.server.as_ref().map(|server| cluster::options(&server.database()));
-        let host = options.unwrap_or_else(Options::default).start().await;
+        let host = options.unwrap_or_default().start().await;
         self.settle(&host).await?;
         host.deploy(guest).await;
         Ok(host)
