@@ -48,7 +48,7 @@ async fn a_state_comes_back_after_passivation_and_a_deleted_one_does_not() {
     assert!(node.entities.passivate(&address()).await);
     assert_eq!(tell(&node, json!([])).await.unwrap(), "kept");
     assert_eq!(tell(&node, json!([{"delete": {}}])).await.unwrap(), "");
-    assert!(node.entities.passivate(&address()).await);
+    assert!(!node.entities.passivate(&address()).await, "a deletion drops the instance");
     assert_eq!(tell(&node, json!([])).await.unwrap(), "");
     assert_eq!(state(&node, None).await.unwrap(), None);
     assert_eq!(tell(&node, json!([update("new")])).await.unwrap(), "new");
