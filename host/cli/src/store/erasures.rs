@@ -15,7 +15,7 @@ use crate::store::location::{StoreLocation, not_opened, require_database};
 use crate::units::counted;
 use stead_common::limits::{LIST_PAGE_MAX, SHARDS_DEFAULT};
 use stead_common::telemetry::Metrics;
-use stead_journal::postgres::ClusterHome;
+use stead_journal::postgres::{Claim, ClusterHome};
 use stead_journal::sqlite::{SqliteStore, StoreToRead};
 use stead_journal::{Erasure, Journal, OwnedShards};
 use stead_runtime::retention::{log, reapply};
@@ -82,6 +82,7 @@ async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
                 .read()
                 .await
                 .map_err(not_opened)?;
+            Claim::fence_silent_nodes(&url).await.map_err(not_opened)?;
             let cluster = ClaimedCluster::open(&url, SHARDS_DEFAULT).await?;
             let journal = Journal::start(
                 cluster.store.clone(),

@@ -7,7 +7,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::error::OpenError;
 use crate::postgres::database::Database;
 use stead_common::config::Secret;
-use stead_common::limits::{FAST_LEASE, FAST_LEASE_RENEW_EVERY};
+use stead_common::limits::{FAST_LEASE, FAST_LEASE_RENEW_EVERY, LEASE};
 use stead_common::{Epoch, Shard, clock};
 
 /// All shards of a cluster without nodes. The claim renews the lease of the node in whose name it
@@ -33,6 +33,40 @@ impl Claim {
         };
         let renewal = stead_common::spawn(renew(database.clone(), connection, node));
         Ok(Self { database, node, shards, _renewal: AbortOnDropHandle::new(renewal) })
+    }
+
+    /// Declares the nodes dead that do not renew their leases, as another node would. A backup has those that were
+    /// running when it was made.
+    pub async fn fence_silent_nodes(url: &Secret) -> Result<(), OpenError> {
+        let database = Database::parse(url)?;
+        let failed = |error| database.failed(error);
+        let mut connection = database.connect().await.map_err(failed)?;
+        let read = sqlx::query_as(
+            "SELECT node_id, incarnation::bigint, hb FROM node WHERE state IN ('active', 'draining')",
+        );
+        let nodes: Vec<(Vec<u8>, i64, i64)> =
+            read.fetch_all(&mut connection).await.map_err(failed)?;
+        if !nodes.is_empty() {
+            sleep(LEASE).await;
+        }
+        for (node, incarnation, renewals) in nodes {
+            let fence = sqlx::query(
+                "UPDATE node SET state = 'fenced', incarnation = incarnation + 1 \
+                 WHERE node_id = $1 AND incarnation = $2 AND hb = $3 AND state IN ('active', 'draining')",
+            );
+            fence
+                .bind(node)
+                .bind(incarnation)
+                .bind(renewals)
+                .execute(&mut connection)
+                .await
+                .map_err(failed)?;
+        }
+        let free = sqlx::query(
+            "UPDATE shard SET owner = NULL, owner_inc = NULL, epoch = epoch + 1 FROM node \
+             WHERE owner = node_id AND owner_inc <= incarnation AND state IN ('fenced', 'gone')",
+        );
+        free.execute(&mut connection).await.map(drop).map_err(failed)
     }
 
     pub fn shards(&self) -> &[(Shard, Epoch)] {

@@ -47,6 +47,13 @@ impl RetentionStore for SqliteStore {
         until_ms: u64,
         limit: usize,
     ) -> Result<Vec<RetentionTask>, StoreError> {
+        // Most looks find nothing, and need only this statement.
+        let any = sqlx::query(
+            "SELECT 1 FROM retention WHERE kind IN (1, 2, 3, 4) AND due_ms <= ? LIMIT 1",
+        );
+        if self.0.listers.optional(any.bind(number(until_ms))).await?.is_none() {
+            return Ok(Vec::new());
+        }
         let mut tasks = Vec::new();
         for kind in TaskKind::ALL {
             let query =
