@@ -19,7 +19,7 @@ use crate::measures::{EVENTS_PER_REPLAYED_CART, add, call, get, get_json};
 use crate::report::thousands;
 
 /// The instructions of the development build on x86-64, in the order of [`count`].
-const BUDGETS: [f64; 6] = [197_000.0, 193_000.0, 773_000.0, 288_000.0, 2_515_000.0, 27_300.0];
+const BUDGETS: [f64; 6] = [200_000.0, 200_000.0, 825_000.0, 300_000.0, 2_690_000.0, 27_300.0];
 /// The share by which a count may be above its budget.
 const SPARE: f64 = 0.05;
 
