@@ -24,6 +24,7 @@ mod head;
 mod incoming;
 pub mod pages;
 mod protocol;
+mod write_tokens;
 
 mod connect;
 mod durable_stream;

@@ -100,6 +100,19 @@ function testsIn(place) {
     assert.deepEqual(found, [{ free: 99 }, { free: 98 }, { free: 88 }, { free: 88 }, 'InvalidArgument', 'FailedPrecondition']);
   });
 
+  test('a query has the commands before it, and a subscription takes their tokens', async (context) => {
+    const { run } = await setUp(context, place);
+    const found = await run(async (t) => {
+      const found = [];
+      for (const seats of [1, 2, 3]) {
+        await t.client.call(t.reserve(seats));
+        found.push((await t.client.call(t.Listings.get({ show: t.show }))).sold);
+      }
+      for await (const { free } of t.client.watch(t.Shows.watchSeats({ show: t.show }))) return [...found, free];
+    });
+    assert.deepEqual(found, [1, 3, 6, 94]);
+  });
+
   test('a command whose response is lost takes effect once', async (context) => {
     const { loseResponse, free } = await setUp(context, place);
     const start = (t) => void (t.pending = t.outcome(t.client.call(t.reserve(3))));

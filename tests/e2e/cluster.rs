@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// Waits until the condition holds. If it does not, fails with the last state.
-async fn until<S: std::fmt::Debug>(
+pub async fn until<S: std::fmt::Debug>(
     what: &str,
     within: Duration,
     mut look: impl AsyncFnMut() -> S,

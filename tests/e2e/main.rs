@@ -51,6 +51,8 @@ mod pages;
 
 mod views;
 
+mod write_tokens;
+
 mod replicated;
 
 mod lifecycle;

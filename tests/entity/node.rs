@@ -142,6 +142,7 @@ impl TestNode {
             chain: Default::default(),
             has_timeout: false,
             answer_metadata: None,
+            writes: None,
             trace: Default::default(),
             sent_by: SentBy::Client,
             live: None,

@@ -89,3 +89,20 @@ pub fn packages() -> PathBuf {
 pub fn source(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ has a parent").join(path)
 }
+
+/// A project in JavaScript with one .proto file, whose types are in `./gen/app.js`.
+pub fn script_project(proto: &str, script: &str) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (file, text) in [
+        ("package.json", r#"{"name":"app","type":"module","dependencies":{"@stead/sdk":"*"}}"#),
+        ("proto/app.proto", proto),
+        ("src/index.js", script),
+    ] {
+        let path = dir.path().join(file);
+        std::fs::create_dir_all(path.parent().expect("a folder")).expect("created");
+        std::fs::write(path, text).expect("written");
+    }
+    let modules = source("guest-sdk/typescript/node_modules");
+    std::os::unix::fs::symlink(modules, dir.path().join("node_modules")).expect("linked");
+    dir
+}

@@ -207,7 +207,9 @@ impl TestCaller<'_> {
             _ => (name, value.to_owned()),
         });
         let token = self.token.iter().map(|token| ("authorization", format!("Bearer {token}")));
-        let headers: Vec<_> = headers.chain(token).collect();
+        // A query waits for the commands before it.
+        let writes = [("stead-write-token", "all".to_owned())];
+        let headers: Vec<_> = headers.chain(token).chain(writes).collect();
         let sent = Exchange::send(&self.host.url, &path, &headers, &payloads);
         Replies { exchange: sent.expect("the test host takes the call"), reply: PhantomData }
     }

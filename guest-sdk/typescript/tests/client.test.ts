@@ -47,6 +47,30 @@ async function serve(method: Respond, document: Respond, options: ClientOptions 
   return { client, attempts };
 }
 
+const wrote = (tokens: string): Respond => (response) => response.writeHead(200, { "content-type": "application/proto", "stead-write-token": tokens }).end();
+const sentWrites = ({ headers }: IncomingMessage): string[] => String(headers["stead-write-token"] ?? "").split(", ").filter(Boolean);
+
+test("calls and subscriptions send the newest write token of each entity, for a minute", async () => {
+  const failsLater = json(400, { code: "invalid_argument" }, { "stead-error": "other", "stead-write-token": "a.2" });
+  const { client, attempts } = await serve(inTurn(wrote("a.1,b.1,no token"), failsLater, streams, ok), badGateway);
+  await client.call(CALL);
+  await expect(client.call(CALL)).rejects.toMatchObject({ code: Code.InvalidArgument });
+  await client.watch(CALL).next();
+  const clock = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 60_000);
+  await client.call(CALL).finally(() => clock.mockRestore());
+  expect(attempts.map(sentWrites)).toEqual([[], ["a.1", "b.1"], ["b.1", "a.2"], []]);
+});
+
+test("a new token for all writes replaces the oldest of too many", async () => {
+  const many = Array.from({ length: 20 }, (_, entity) => `e${entity}.1`);
+  const { client, attempts } = await serve(inTurn(wrote(many.join()), wrote("f.1"), ok), badGateway);
+  for (let calls = 0; calls < 3; calls++) await client.call(CALL);
+  const [, first, second] = attempts.map(sentWrites);
+  const all: unknown = expect.stringMatching(/^all\.[0-9a-f]{16}$/);
+  expect([first, second]).toEqual([[...many.slice(5), all], [...many.slice(6), "f.1", all]]);
+  expect(first?.at(-1)).not.toBe(second?.at(-1));
+});
+
 test("a failed forward is not repeated", async () => {
   const { client, attempts } = await serve(inTurn(fails(503, "unavailable", "other"), fails(503, "unavailable", "forward"), ok), saysRepeatable(true));
   await expect(client.call(CALL)).rejects.toMatchObject({ code: Code.Unavailable });

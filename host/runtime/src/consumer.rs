@@ -19,6 +19,7 @@ mod target;
 mod adoption;
 mod catching_up;
 mod comparison;
+mod freshness;
 mod live_rows;
 mod query;
 mod rebuild;

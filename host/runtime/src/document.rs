@@ -60,6 +60,7 @@ impl DocumentSession {
             request: Request {
                 idempotency_key: None,
                 answer_metadata: None,
+                writes: None,
                 has_timeout: false,
                 ..request
             },

@@ -10,6 +10,7 @@ mod broadcast;
 mod caller;
 mod publisher;
 mod query;
+mod renewal;
 #[cfg(test)]
 mod tests;
 
@@ -105,8 +106,7 @@ impl LiveQueries {
         };
         let mut claims = request.metadata.clone();
         claims.retain(|(name, _)| name.starts_with(CLAIM));
-        let sees_claims = answering(&request.service, &request.method)
-            .is_some_and(|answering| !answering.is_cacheable);
+        let sees_claims = sees_claims(&request.service, &request.method);
         let service = request.service.name.to_arc();
         let room = AnswerRoom { budget: self.0.answers.clone(), service: service.clone() };
         let key = QueryKey {
@@ -118,8 +118,12 @@ impl LiveQueries {
             claims: (sees_claims || claims.is_empty()).then_some(claims),
             consistency,
         };
+        let has_writes = request.service.kind == Kind::View
+            && request.writes.as_ref().is_some_and(|writes| !writes.is_empty())
+            && Box::pin(self.0.views.wait_for_writes(request)).await?;
+        let since = has_writes.then(clock::now);
         let mut caller = LiveCaller::new(&self.0, key, seen, connection)?;
-        match tokio::time::timeout_at(request.deadline, caller.ready()).await {
+        match tokio::time::timeout_at(request.deadline, caller.ready(since)).await {
             Ok(ready) => ready.map(|()| caller),
             Err(_) => Err(Status::deadline_exceeded("the deadline passed before the first answer")),
         }
@@ -186,19 +190,22 @@ impl Inner {
                 "a deployment has changed who may call this method; call again",
             ));
         }
-        if service.view.is_some() {
-            let publish = |reply| publish(method, reply);
-            return Box::pin(self.views.follow(service, method, &key.payload, self.every, publish))
-                .await;
-        }
-        let Some(answering) = answering(service, method).cloned() else {
-            return Err(undeployed(key));
-        };
-        if key.claims.is_none() && !answering.is_cacheable {
+        if key.claims.is_none() && sees_claims(service, method) {
             return Err(Status::unauthenticated(
                 "since a deployment the answer depends on the caller's token; call again",
             ));
         }
+        if service.view.is_some() {
+            let request = Box::new(Request {
+                metadata: key.claims.clone().unwrap_or_default(),
+                ..Request::new(service.clone(), method.clone(), key.payload.clone())
+            });
+            let publish = |reply| publish(method, reply);
+            return Box::pin(self.views.follow(&request, self.every, publish)).await;
+        }
+        let Some(answering) = answering(service, method).cloned() else {
+            return Err(undeployed(key));
+        };
         let request = Request {
             metadata: key.claims.clone().unwrap_or_default(),
             consistency: key.consistency,
@@ -222,6 +229,14 @@ impl Inner {
 fn answering<'a>(service: &'a Service, live: &'a Arc<Method>) -> Option<&'a Arc<Method>> {
     let unary = live.answered_by.as_ref().and_then(|name| service.methods.get(name));
     unary.or(live.is_durable_stream.then_some(live))
+}
+
+/// Whether the answers of a live method can depend on the caller's claims.
+fn sees_claims(service: &Service, live: &Arc<Method>) -> bool {
+    match service.kind {
+        Kind::View => Views::uses_claims(service, live),
+        _ => answering(service, live).is_some_and(|answering| !answering.is_cacheable),
+    }
 }
 
 fn undeployed(key: &QueryKey) -> Status {

@@ -1,5 +1,7 @@
 //! A call of a function on its way in, for every kind of function and every caller.
 
+mod write_token;
+
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -18,6 +20,8 @@ use stead_common::trace::{Span, SpanKind, Trace};
 use stead_common::{Address, CLAIM, CallChain, Status, limits};
 use stead_journal::{EffectId, Fence, TimerRow};
 use stead_wasm::{AnswerMetadata, Call, Command};
+
+pub use write_token::{KnownWrites, WRITE_TOKEN, WriteToken, WrittenEntity};
 
 #[derive(Clone)]
 pub struct Request {
@@ -40,6 +44,8 @@ pub struct Request {
     pub has_timeout: bool,
     /// Where the function's headers and trailers go, if the caller can take them.
     pub answer_metadata: Option<Arc<AnswerMetadataSlot>>,
+    /// Commands add their write tokens, and queries wait for them. None if nobody could use them.
+    pub writes: Option<Arc<KnownWrites>>,
     /// Only entities ask for it.
     pub sent_by: SentBy,
     /// The call of a live method, which an entity answers with one that only reads.
@@ -187,6 +193,7 @@ impl Request {
             chain: CallChain::default(),
             has_timeout: false,
             answer_metadata: None,
+            writes: None,
             sent_by: SentBy::Function,
             live: None,
             fresh: None,

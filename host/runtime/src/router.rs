@@ -40,7 +40,7 @@ use crate::cluster::routes::{Route, RouteTable};
 use crate::entity::Entities;
 use crate::registry::{Kind, Registry};
 use crate::replicated::Replicated;
-use crate::request::{CallError, Consistency, Request, SentBy};
+use crate::request::{CallError, Consistency, Request, SentBy, WRITE_TOKEN};
 use crate::router::pending::{PendingCall, PendingCalls};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
@@ -303,11 +303,16 @@ impl Clustered {
             has_timeout: request.has_timeout,
             takes_metadata: request.answer_metadata.is_some(),
             live: request.live.map(messages::live_read),
+            write_tokens: request.writes.as_ref().map(|writes| writes.for_node()),
         };
         let payload = request.payload.clone();
         let answer = self.peers.call(owner, address, call, payload, request.deadline).await;
         let answer = answer.map(|answer| match answer {
-            PeerAnswer::WithMetadata(metadata, answer) => {
+            PeerAnswer::WithMetadata(mut metadata, answer) => {
+                let tokens = metadata.headers.pop_if(|(name, _)| name == WRITE_TOKEN);
+                if let (Some(writes), Some((_, tokens))) = (&request.writes, tokens) {
+                    writes.add_list(&tokens);
+                }
                 request.add_answer_metadata(Some(metadata));
                 *answer
             }

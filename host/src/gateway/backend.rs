@@ -25,7 +25,7 @@ use stead_runtime::document::DocumentSession;
 use stead_runtime::entity::RememberedAnswer;
 use stead_runtime::live_query::LiveCaller;
 use stead_runtime::registry::DocumentMethod;
-use stead_runtime::request::{AnswerId, AnswerMetadataSlot, Consistency};
+use stead_runtime::request::{AnswerId, AnswerMetadataSlot, Consistency, KnownWrites};
 
 /// Everything of a call but its payload.
 #[derive(Clone, Debug)]
@@ -40,6 +40,8 @@ pub struct CallContext {
     pub has_timeout: bool,
     /// Where a function's headers and trailers go.
     pub answer_metadata: Option<Arc<AnswerMetadataSlot>>,
+    /// The caller's write tokens, and where new ones go.
+    pub writes: Option<Arc<KnownWrites>>,
     /// As the caller asks for it; none leaves it to the method.
     pub consistency: Option<Consistency>,
     pub connection: ConnectionNumber,

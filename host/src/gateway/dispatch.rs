@@ -17,7 +17,9 @@ use crate::gateway::incoming::RequestContent;
 use crate::gateway::protocol::{Codec, Protocol};
 use crate::gateway::server::Edge;
 use crate::gateway::stream::format::StreamFormat;
-use crate::gateway::{answer_metadata, connect, error, grpc, http_json, pages, socket, stream};
+use crate::gateway::{
+    answer_metadata, connect, error, grpc, http_json, pages, socket, stream, write_tokens,
+};
 use stead_common::{Status, clock};
 
 /// Answers any request. The future is dropped when the client disconnects.
@@ -140,6 +142,7 @@ async fn unary(
         conversions: &edge.conversions,
         converting: None,
         answer_metadata: None,
+        writes: None,
     };
     let mut response = match socket::is_asked(parts) {
         true => Box::pin(socket::serve(&mut exchange, edge.backend.clone())).await,
@@ -148,6 +151,9 @@ async fn unary(
     exchange.span.responded(&response);
     if let Some(slot) = exchange.answer_metadata.take() {
         answer_metadata::write_head(&slot, protocol, response.headers_mut());
+    }
+    if let Some(writes) = &exchange.writes {
+        write_tokens::write(writes, response.headers_mut());
     }
     response
 }

@@ -148,6 +148,7 @@ async fn open(
         trace: Trace::default(),
         has_timeout: false,
         answer_metadata: None,
+        writes: None,
         consistency: exchange.head.consistency,
         connection: exchange.connection,
         role: None,

@@ -11,7 +11,6 @@ use http_body::Body as _;
 use http_body_util::BodyExt;
 use tokio::sync::SemaphorePermit;
 
-use crate::gateway::answer_metadata;
 use crate::gateway::backend::{Backend, CallContext};
 use crate::gateway::connections::ConnectionNumber;
 use crate::gateway::conversions::Conversions;
@@ -20,11 +19,13 @@ use crate::gateway::head::Head;
 use crate::gateway::incoming::RequestContent;
 use crate::gateway::protocol::Protocol;
 use crate::gateway::route::{Callee, Endpoint, Routes};
+use crate::gateway::{answer_metadata, write_tokens};
 use stead_codec::frame;
 use stead_common::budget::{Budget, Reservation};
 use stead_common::clock::{self, Instant};
 use stead_common::{Code, Status, limits};
 use stead_runtime::entity::RememberedAnswer;
+use stead_runtime::request::KnownWrites;
 
 pub struct Exchange<'a> {
     pub backend: &'a dyn Backend,
@@ -47,6 +48,8 @@ pub struct Exchange<'a> {
     pub converting: Option<SemaphorePermit<'a>>,
     /// The headers and trailers that the function adds to its answer, once it is called.
     pub answer_metadata: answer_metadata::Slot,
+    /// The write tokens of the call, once it is made.
+    pub writes: Option<Arc<KnownWrites>>,
 }
 
 /// Such a call compiles and verifies, which on a busy node takes longer than the default deadline of calls.
@@ -161,6 +164,9 @@ impl Exchange<'_> {
         if self.routes.with_answer_metadata && matches!(endpoint.callee, Callee::Function { .. }) {
             self.answer_metadata = Some(Arc::default());
         }
+        if self.routes.with_views {
+            self.writes = Some(write_tokens::read(&self.parts.headers));
+        }
         self.span.calls(endpoint, &self.request_id);
         CallContext {
             trace: self.span.trace(),
@@ -170,6 +176,7 @@ impl Exchange<'_> {
             request_id: self.request_id.clone(),
             has_timeout: self.head.has_timeout(),
             answer_metadata: self.answer_metadata.clone(),
+            writes: self.writes.clone(),
             consistency: self.head.consistency,
             connection: self.connection,
             role: self.parts.extensions.get().copied(),

@@ -136,6 +136,8 @@ pub struct Routes {
     pub generation: u64,
     /// Whether any of the functions may add headers to its answers.
     pub with_answer_metadata: bool,
+    /// Whether any of them is a view. If not, calls need no write tokens.
+    pub with_views: bool,
     services: BTreeMap<Arc<str>, Vec<Arc<str>>>,
     faults: Vec<String>,
     /// Tells callers where to find services that this port will never have.

@@ -121,6 +121,7 @@ fn routes_of(live: &Live) -> Routes {
     let mut routes = Routes::new(endpoints.chain(HostServices::endpoints()));
     routes.with_answer_metadata =
         live.modules.iter().any(|module| module.component.sets_answer_metadata());
+    routes.with_views = live.services.values().any(|service| service.kind == Kind::View);
     for fault in routes.faults() {
         tracing::warn!(revision = %live.revision, "not served by HTTP template: {fault}");
     }
@@ -148,6 +149,7 @@ fn request(
         chain: CallChain::default(),
         has_timeout: context.has_timeout,
         answer_metadata: context.answer_metadata,
+        writes: context.writes,
         sent_by: SentBy::Client,
         live: None,
         fresh: None,
@@ -179,14 +181,11 @@ impl Backend for Services {
             };
             let logged =
                 self.admit(LoggedCall::begin(endpoint, &payload, &context), method, &context)?;
-            let answer = if service.kind == Kind::View {
-                Box::pin(self.views.call(service, method, &payload)).await
-            } else {
-                let request = request(endpoint, service, method, payload, context);
-                match service.kind {
-                    Kind::Action => Box::pin(self.actions.call(request, None)).await,
-                    _ => self.router.call(request).await,
-                }
+            let request = request(endpoint, service, method, payload, context);
+            let answer = match service.kind {
+                Kind::View => Box::pin(async move { self.views.call(&request).await }).await,
+                Kind::Action => Box::pin(self.actions.call(request, None)).await,
+                _ => self.router.call(request).await,
             };
             logged.end(answer)
         })

@@ -1,7 +1,5 @@
 //! A caller gets nothing of another, and cannot pose as the host.
 
-use std::fs;
-
 use serde_json::{Value, json};
 use stead_tests::{Client, Host, files};
 
@@ -71,19 +69,7 @@ export default [
 
 /// A project whose method `Open` has this rule.
 fn project(rule: &str) -> tempfile::TempDir {
-    let dir = tempfile::tempdir().unwrap();
-    for (file, text) in [
-        ("package.json", r#"{"name":"app","type":"module","dependencies":{"@stead/sdk":"*"}}"#),
-        ("proto/app.proto", &PROTO.replace("RULE", rule)),
-        ("src/index.js", SOURCE),
-    ] {
-        let path = dir.path().join(file);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, text).unwrap();
-    }
-    let modules = files::source("guest-sdk/typescript/node_modules");
-    std::os::unix::fs::symlink(modules, dir.path().join("node_modules")).unwrap();
-    dir
+    files::script_project(&PROTO.replace("RULE", rule), SOURCE)
 }
 
 async fn shop() -> (Host, tempfile::NamedTempFile) {

@@ -9,6 +9,7 @@ import { Heartbeat } from "./heartbeat.js";
 import { Backoff, RepeatableMethods } from "./retries.js";
 import { linked, until, within } from "./signals.js";
 import { callerOf, Tokens, type TokenSource } from "./tokens.js";
+import { WriteTokens } from "./write-tokens.js";
 
 export interface ClientOptions {
   /** The services port. In a browser it may be relative, and the default is the origin of the page. */
@@ -60,6 +61,7 @@ export class Client {
   private readonly heartbeat: Heartbeat;
   private readonly methods: RepeatableMethods;
   private readonly timeoutMs: number;
+  private readonly writes = new WriteTokens();
   private readonly closing = new AbortController();
   private readonly running = new Set<AbortController>();
 
@@ -107,7 +109,7 @@ export class Client {
         if (timeoutMs <= 0) throw failure ?? new ConnectError("the deadline has passed", Code.DeadlineExceeded);
         try {
           const onHeader = (found: Headers): void => void (received = found);
-          payload = await until(signal, this.connection.unary({ target: call, headers, token, timeoutMs, signal, onHeader }));
+          payload = await until(signal, this.connection.unary({ target: call, headers, token, writes: this.writes, timeoutMs, signal, onHeader }));
         } catch (error) {
           if (signal.aborted) throw (failure = cancellation(signal));
           const hasNotRun = error instanceof NoResponse ? !error.isSent : markOf(error) === "not-run";
@@ -153,7 +155,7 @@ export class Client {
         try {
           token = await this.tokens.get(signal);
           this.heartbeat.guard(attempt);
-          for await (const payload of this.connection.subscribe({ target: call, token, signal })) {
+          for await (const payload of this.connection.subscribe({ target: call, token, writes: this.writes, signal })) {
             signal.throwIfAborted();
             this.heartbeat.restart();
             liveSince ??= Date.now();
@@ -202,7 +204,7 @@ export class Client {
     let token: string | undefined;
     try {
       token = await this.tokens.get(signal);
-      for await (const payload of this.connection.stream({ target: call, headers, token, timeoutMs, signal, onHeader: options.onHeader })) {
+      for await (const payload of this.connection.stream({ target: call, headers, token, writes: this.writes, timeoutMs, signal, onHeader: options.onHeader })) {
         signal.throwIfAborted();
         yield decode(call, payload);
       }

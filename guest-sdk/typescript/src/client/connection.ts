@@ -3,12 +3,15 @@
 import { create, type DescMethodStreaming, type DescMethodUnary, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { type Empty, EmptySchema } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
+import { WRITE_TOKEN, type WriteTokens } from "./write-tokens.js";
 
 export interface Attempt {
   readonly target: { readonly service: string; readonly method: string; readonly payload: Uint8Array };
   readonly signal: AbortSignal;
   readonly headers?: Headers;
   readonly token?: string | undefined;
+  /** They are sent, and those of the response are added. */
+  readonly writes?: WriteTokens;
   readonly timeoutMs?: number | undefined;
   readonly onHeader?: ((headers: Headers) => void) | undefined;
 }
@@ -45,7 +48,8 @@ export async function unary(transport: Transport, attempt: Attempt): Promise<Uin
   const method = methodOf(attempt, "unary") as DescMethodUnary<typeof EmptySchema, typeof EmptySchema>;
   const response = await transport
     .unary(method, attempt.signal, undefined, headersOf(attempt), carrier(attempt.target.payload))
-    .catch(rethrow);
+    .catch((error: unknown) => rethrow(error, attempt));
+  attempt.writes?.keep(response.header);
   attempt.onHeader?.(response.header);
   return toBinary(EmptySchema, response.message);
 }
@@ -57,14 +61,16 @@ export async function* stream(transport: Transport, attempt: Attempt): AsyncGene
   })();
   const response = await transport.stream(method, attempt.signal, undefined, headersOf(attempt), request).catch((error: unknown) => {
     // Connect does not read this refusal, and calls it unknown.
-    if (ConnectError.from(error).rawMessage !== "HTTP 415") rethrow(error);
+    if (ConnectError.from(error).rawMessage !== "HTTP 415") rethrow(error, attempt);
     throw new ConnectError(`${method.parent.typeName}.${method.name} does not stream; use client.call`, Code.InvalidArgument);
   });
+  attempt.writes?.keep(response.header);
   attempt.onHeader?.(response.header);
   try {
     for await (const message of response.message) yield toBinary(EmptySchema, message);
+    attempt.writes?.keep(response.trailer);
   } catch (error) {
-    rethrow(error);
+    rethrow(error, attempt);
   }
 }
 
@@ -79,8 +85,9 @@ function methodOf({ target }: Attempt, methodKind: string): unknown {
   return { kind: "rpc", parent, name: target.method, methodKind, input: EmptySchema, output: EmptySchema, idempotency: 0 };
 }
 
-function headersOf({ headers, token, timeoutMs }: Attempt): Headers {
+function headersOf({ headers, token, writes, timeoutMs }: Attempt): Headers {
   const all = new Headers(headers);
+  for (const written of writes?.current() ?? []) all.append(WRITE_TOKEN, written);
   if (token !== undefined) all.set("authorization", `Bearer ${token}`);
   // Not the transport's timeout: the client has its own timer for all attempts.
   if (timeoutMs !== undefined) all.set("connect-timeout-ms", String(Math.ceil(timeoutMs)));
@@ -95,9 +102,11 @@ export function markOf(error: unknown): string | null {
 const NOT_CONNECTED = new Set<unknown>(["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN"]);
 
 /** Connect gives broken connections and a proxy's 502 codes by which the host promises that nothing was stored. */
-function rethrow(reason: unknown): never {
+function rethrow(reason: unknown, { writes }: Attempt): never {
   const error = ConnectError.from(reason);
   const { metadata, code, cause } = error;
+  // A call may fail after some of its commands.
+  writes?.keep(metadata);
   const isOfHost = markOf(error) !== null || metadata.get("content-type")?.startsWith("application/connect+");
   const hasResponse = !metadata.keys().next().done;
   if (isOfHost || (hasResponse && code !== Code.Unavailable)) throw error;

@@ -9,11 +9,12 @@ const CLOSED_WELL = 1000;
 const CLOSED_WITH_ERROR = 4000;
 
 /** Returns false if the socket did not open. A slow reader skips messages. */
-export async function* overSocket({ url, heartbeatMs }: Settings, { target, token, signal }: Attempt): AsyncGenerator<Uint8Array, boolean> {
+export async function* overSocket({ url, heartbeatMs }: Settings, { target, token, writes, signal }: Attempt): AsyncGenerator<Uint8Array, boolean> {
   // A subprotocol cannot have these characters, and no JWT does.
   if (token && /[/=]/.test(token)) return false;
   signal.throwIfAborted();
-  const protocols = ["stead.proto", ...(token ? [`stead.bearer.${token}`] : [])];
+  const written = writes?.current().map((it) => `stead.write-token.${it}`) ?? [];
+  const protocols = ["stead.proto", ...written, ...(token ? [`stead.bearer.${token}`] : [])];
   const socket = new WebSocket(`${url.replace(/^http/, "ws")}/${target.service}/${target.method}`, protocols);
   const state: { hasOpened?: true; newest?: Uint8Array | undefined; closed?: CloseEvent; wake?: () => void } = {};
   socket.binaryType = "arraybuffer";

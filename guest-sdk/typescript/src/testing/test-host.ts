@@ -152,7 +152,8 @@ export class TestHost {
     const requests = isGradual ? [] : method.streamsRequest ? [...(request as Iterable<object>)] : [request];
     const payloads = requests.map((message) => method.request.encode(message));
     const opened = (async () => {
-      const headers = { ...metadata };
+      // A query waits for the commands before it.
+      const headers: Record<string, string> = { "stead-write-token": "all", ...metadata };
       if (claims) headers["authorization"] = `Bearer ${await this.token(claims)}`;
       if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
       const url = `${this.url}/${method.service}/${method.method}`;

@@ -53,6 +53,18 @@ pub const VIEW_SERVED_WITHIN: Duration = Duration::from_secs(5);
 /// How long superseded rows stay, for nodes that still serve them.
 pub const VIEW_SUPERSEDED_KEPT: Duration = Duration::from_secs(60);
 
+/// Write tokens in a request, and in a response.
+pub const WRITE_TOKENS_MAX: usize = 64;
+pub const WRITE_TOKENS_SENT_MAX: usize = 16;
+/// How long a query waits until its views have the caller's writes.
+pub const WRITE_TOKEN_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Meanwhile it reads their positions after each of their steps: at least this often, and with this pause.
+pub const WRITE_TOKEN_LOOK_EVERY: Duration = Duration::from_millis(500);
+pub const WRITE_TOKEN_LOOK_PAUSE: Duration = Duration::from_millis(2);
+/// The write tokens that a node remembers, and for how long at least while there is room.
+pub const WRITE_TOKENS_KNOWN_MAX: usize = 100_000;
+pub const WRITE_TOKEN_KNOWN_FOR: Duration = Duration::from_secs(60);
+
 /// The events in one answer of a durable stream, and about their stored bytes.
 pub const DURABLE_STREAM_PAGE_EVENTS: usize = 1_000;
 pub const DURABLE_STREAM_PAGE_BYTES: usize = MIB / 4;

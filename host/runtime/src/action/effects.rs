@@ -125,6 +125,7 @@ impl Inner {
             chain: request.chain.through(&request.method.path),
             consistency: request.consistency,
             has_timeout: request.has_timeout,
+            writes: request.writes.clone(),
             ..target
         });
         call.await

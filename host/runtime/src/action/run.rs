@@ -89,7 +89,7 @@ impl Inner {
     async fn serve(
         self: &Arc<Self>,
         pool: &Pool<ActionInstance>,
-        request: Request,
+        mut request: Request,
         input: Option<Input>,
         output: Option<Output>,
     ) -> Result<Option<Bytes>, Status> {
@@ -103,6 +103,8 @@ impl Inner {
         };
         let (seed, random_id) = (self.seeds.next_u64(), || self.seeds.next_u64());
         let command = request.command(clock::unix_ms(), seed, random_id);
+        // Its queries see its own commands, whoever has called it.
+        request.writes.get_or_insert_default();
         let request = Arc::new(request);
         let output = output.map(Arc::new);
         let broken = Arc::new(Mutex::new(None));

@@ -6,26 +6,32 @@ use bytes::Bytes;
 
 use crate::consumer::query::Views;
 use crate::registry::{Method, Service, ViewMethod};
+use crate::request::Request;
 use stead_common::{Address, Code, Status, clock, limits};
 
 impl Views {
+    /// Whether the answers of a method depend on the caller's claims. If not, live callers with different tokens share
+    /// them, and [`follow`](Self::follow) gets no claims.
+    pub fn uses_claims(_service: &Service, _method: &Method) -> bool {
+        false
+    }
+
     /// Calls a method now and after each change of its rows, and publishes each reply. Returns when other rows are
     /// served. Publishes none while the row of a get method does not exist.
     pub async fn follow(
         &self,
-        service: &Service,
-        method: &Method,
-        payload: &[u8],
+        request: &Request,
         every: Duration,
         mut publish: impl FnMut(Option<Bytes>) -> Result<(), Status>,
     ) -> Result<(), Status> {
+        let Request { service, method, payload, .. } = request;
         let mut serving = self.watch_serving();
         let rows = self.rows_of(service, &[]).await?;
         let changes =
             self.journal.change_watchers().watch(changing(&rows, service, method, payload));
         loop {
             let (began, count) = (clock::now(), changes.count());
-            match self.call(service, method, payload).await {
+            match self.answer(request).await {
                 Err(status) if status.code == Code::NotFound => publish(None)?,
                 reply => publish(Some(reply?))?,
             }

@@ -11,16 +11,19 @@ use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tokio::sync::watch;
 
+use crate::consumer::freshness::Freshness;
 use crate::consumer::record::{RowSet, ViewRecord};
 use crate::registry::view_definition::ViewDefinition;
 use crate::registry::{ListMethod, ListRequest, Method, Service, ViewMethod, ViewSchema};
-use stead_common::{Status, limits};
+use crate::request::Request;
+use stead_common::{JournalName, Status, limits};
 use stead_journal::{Journal, StoreError, ViewQuery, ViewRange};
 
 /// The rows of all views. Cheap to clone.
 #[derive(Clone)]
 pub struct Views {
     pub(super) journal: Journal,
+    freshness: Freshness,
     /// By service.
     serving: Arc<watch::Sender<HashMap<String, ServedView>>>,
     /// Why rows that are being built are not served yet, by their group.
@@ -64,7 +67,8 @@ struct ListToken {
 impl Views {
     /// Nothing is served yet.
     pub fn new(journal: Journal) -> Self {
-        Self { journal, serving: Arc::default(), waiting_reasons: Arc::default() }
+        let freshness = Freshness::new(journal.clone());
+        Self { journal, freshness, serving: Arc::default(), waiting_reasons: Arc::default() }
     }
 
     pub(super) fn serve(&self, service: &str, served: ServedView) {
@@ -85,13 +89,33 @@ impl Views {
     }
 
     /// Calls a method of a view. Events that were acknowledged a moment ago may not be in its rows
-    /// yet.
-    pub async fn call(
-        &self,
-        service: &Service,
-        method: &Method,
-        payload: &[u8],
-    ) -> Result<Bytes, Status> {
+    /// yet, unless the request has their write tokens.
+    pub async fn call(&self, request: &Request) -> Result<Bytes, Status> {
+        loop {
+            let groups = self.groups_of(request).await?;
+            let has_writes = self.freshness.wait(request, &groups).await?;
+            let answer = self.answer(request).await;
+            // Rebuilt rows that have replaced these meanwhile may be a moment behind them.
+            if !has_writes || self.groups_of(request).await? == groups {
+                return answer;
+            }
+        }
+    }
+
+    /// Returns once the rows have the writes that the request knows of, and whether there are any.
+    pub async fn wait_for_writes(&self, request: &Request) -> Result<bool, Status> {
+        self.freshness.wait(request, &self.groups_of(request).await?).await
+    }
+
+    /// The groups whose rows answer a request, each with the journal that it reads.
+    async fn groups_of(&self, request: &Request) -> Result<Vec<(Arc<str>, JournalName)>, Status> {
+        let Some(view) = &request.service.view else { return Ok(Vec::new()) };
+        Ok(vec![(self.rows_of(&request.service, &[]).await?, view.journal.clone())])
+    }
+
+    /// Answers from the rows as they are.
+    pub(super) async fn answer(&self, request: &Request) -> Result<Bytes, Status> {
+        let Request { service, method, payload, .. } = request;
         let Some(view) = &service.view else {
             return Err(Status::internal(format!("{} is no view", service.name)));
         };

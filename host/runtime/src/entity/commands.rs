@@ -17,7 +17,7 @@ use crate::entity::runner::Runner;
 use crate::kind::call::KEY;
 use crate::registry::descriptor::has_no_side_effects;
 use crate::registry::{Kind, Live};
-use crate::request::{CallError, Caller, Consistency, ReplyFuture, Request, SentBy};
+use crate::request::{CallError, Caller, Consistency, ReplyFuture, Request, SentBy, WriteToken};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
 use stead_common::trace::{Span, SpanKind};
@@ -140,6 +140,11 @@ impl Commands {
         }
         if let Some(fence) = leased_fence {
             self.confirm(fence, request.consistency).await?;
+        } else if let (Some(writes), Ok(_)) = (&request.writes, &answer)
+            && self.runner.registry.live().has_view_of(&address.journal)
+        {
+            // An answer that is not from memory has stored something, now or for its receipt.
+            writes.add(WriteToken::of(address, fence.shard));
         }
         match answer? {
             Answer::Reply(reply) if sync_effects.is_empty() => Ok(reply),
@@ -413,6 +418,7 @@ fn forwarded(
         consistency: request.consistency,
         has_timeout: request.has_timeout,
         answer_metadata: request.answer_metadata.clone(),
+        writes: request.writes.clone(),
         ..target
     })
 }

@@ -10,6 +10,7 @@ use crate::live_query::broadcast::BroadcastListener;
 use crate::live_query::query::{LiveQuery, row_is_gone};
 use crate::live_query::{Inner, QueryKey, stopping};
 use crate::request::AnswerId;
+use stead_common::clock::Instant;
 use stead_common::telemetry::Gauged;
 use stead_common::{FairReservation, Status};
 
@@ -19,7 +20,7 @@ pub struct LiveCaller {
     /// An answer that came before the caller asked for it.
     first: Option<Arc<LiveAnswer>>,
     seen: Option<AnswerId>,
-    _query: Arc<LiveQuery>,
+    query: Arc<LiveQuery>,
     _counted: Gauged,
     _reservation: FairReservation,
 }
@@ -44,11 +45,15 @@ impl LiveCaller {
             return Err(stopping());
         }
         let answers = query.answers.listen(connection);
-        Ok(Self { answers, first: None, seen, _query: query, _counted, _reservation })
+        Ok(Self { answers, first: None, seen, query, _counted, _reservation })
     }
 
     /// Returns when there is an answer, even if the caller has seen it, or when the row is known to be missing.
-    pub(super) async fn ready(&mut self) -> Result<(), Status> {
+    /// With `since`, the answer is from that time or later.
+    pub(super) async fn ready(&mut self, since: Option<Instant>) -> Result<(), Status> {
+        if let Some(since) = since {
+            Box::pin(self.query.renewal.answer_since(since)).await;
+        }
         let first = poll_fn(|cx| match self.answers.poll_next(cx) {
             Poll::Pending if self.answers.is_missing() => Poll::Ready(Ok(None)),
             answer => answer.map_ok(Some),

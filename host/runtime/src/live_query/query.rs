@@ -6,12 +6,14 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::live_query::answer::{AnswerRoom, LiveAnswer};
 use crate::live_query::broadcast::Broadcast;
+use crate::live_query::renewal::QueryRenewal;
 use crate::live_query::{Inner, QueryKey};
 use crate::request::AnswerId;
 use stead_common::{Code, Status, backoff, clock, limits};
 
 pub struct LiveQuery {
     pub(super) answers: Arc<Broadcast>,
+    pub(super) renewal: Arc<QueryRenewal>,
     key: QueryKey,
     inner: Weak<Inner>,
     this: Weak<Self>,
@@ -22,9 +24,11 @@ impl LiveQuery {
     pub(super) fn start(inner: &Arc<Inner>, key: QueryKey) -> Arc<Self> {
         Arc::new_cyclic(|this: &Weak<Self>| {
             let answers = Arc::<Broadcast>::default();
-            let task = follow(inner.clone(), key.clone(), answers.clone(), this.clone());
+            let renewal = Arc::<QueryRenewal>::default();
+            let task =
+                follow(inner.clone(), key.clone(), answers.clone(), renewal.clone(), this.clone());
             let _task = AbortOnDropHandle::new(stead_common::spawn(task));
-            Self { answers, key, inner: Arc::downgrade(inner), this: this.clone(), _task }
+            Self { answers, renewal, key, inner: Arc::downgrade(inner), this: this.clone(), _task }
         })
     }
 }
@@ -37,18 +41,29 @@ impl Drop for LiveQuery {
     }
 }
 
-async fn follow(inner: Arc<Inner>, key: QueryKey, answers: Arc<Broadcast>, query: Weak<LiveQuery>) {
+async fn follow(
+    inner: Arc<Inner>,
+    key: QueryKey,
+    answers: Arc<Broadcast>,
+    renewal: Arc<QueryRenewal>,
+    query: Weak<LiveQuery>,
+) {
     let room = AnswerRoom { budget: inner.answers.clone(), service: key.service.clone() };
     let mut seen = None;
     let (mut tries, mut failing_since) = (0, None);
     loop {
         // Only an answer shows that a fault has passed, so after one the owner must not wait for a change.
         let known = seen.filter(|_| failing_since.is_none());
+        let began = clock::now();
         let ended = inner.next_answers(&key, known, |method, reply| {
             let Some(reply) = reply else {
                 (tries, failing_since) = (0, None);
                 answers.note_missing();
-                return if seen.is_some() { Err(row_is_gone()) } else { Ok(()) };
+                if seen.is_some() {
+                    return Err(row_is_gone());
+                }
+                renewal.note_answer(began);
+                return Ok(());
             };
             let id = AnswerId::of(method, &reply);
             if seen != Some(id) {
@@ -57,9 +72,17 @@ async fn follow(inner: Arc<Inner>, key: QueryKey, answers: Arc<Broadcast>, query
                 inner.publisher.publish(&answers, answer);
             }
             (seen, tries, failing_since) = (Some(id), 0, None);
+            renewal.note_answer(began);
             Ok(())
         });
-        match ended.await {
+        let ended = tokio::select! {
+            ended = ended => ended,
+            () = renewal.outdated(began) => {
+                tokio::time::sleep_until(began + inner.every).await;
+                continue;
+            }
+        };
+        match ended {
             // The owner answers at once if the entity has changed again.
             Ok(()) => tokio::time::sleep(inner.every).await,
             Err(status) => {
@@ -68,6 +91,7 @@ async fn follow(inner: Arc<Inner>, key: QueryKey, answers: Arc<Broadcast>, query
                     // Later callers get a new query.
                     inner.forget(&key, &query);
                     answers.send(Err(status));
+                    renewal.note_end();
                     return;
                 }
                 tries += 1;

@@ -278,6 +278,11 @@ impl Method {
 }
 
 impl Live {
+    /// Whether a view reads the journal.
+    pub fn has_view_of(&self, journal: &JournalName) -> bool {
+        self.services.values().flat_map(|it| &it.view).any(|view| view.journal == *journal)
+    }
+
     pub fn method(&self, service: &str, method: &str) -> Option<(&Arc<Service>, &Arc<Method>)> {
         let service = self.services.get(service)?;
         Some((service, service.methods.get(method)?))

@@ -98,7 +98,8 @@ impl Arriving {
 fn metadata_bytes(message: &PeerMessage) -> usize {
     match &message.kind {
         Some(Kind::Call(call)) => {
-            call.metadata.iter().map(|entry| entry.name.len() + entry.value.len()).sum()
+            let entries = call.metadata.iter().map(|entry| entry.name.len() + entry.value.len());
+            entries.chain(call.write_tokens.as_ref().map(String::len)).sum()
         }
         _ => 0,
     }

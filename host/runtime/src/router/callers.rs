@@ -89,6 +89,6 @@ async fn reach(
             let actions = actions.upgrade().ok_or_else(stopping)?;
             actions.call(request, None).await
         }
-        Kind::View => views.call(&request.service, &request.method, &request.payload).await,
+        Kind::View => views.call(&request).await,
     }
 }

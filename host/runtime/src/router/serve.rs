@@ -8,7 +8,7 @@ use stead_proto::peer::v1::Call;
 
 use crate::cluster::routes::Route;
 use crate::registry::{Live, Registry};
-use crate::request::{CallError, Request, SentBy};
+use crate::request::{CallError, KnownWrites, Request, SentBy, WRITE_TOKEN};
 use crate::router::server::Follow;
 use crate::router::{Clustered, PeerAnswer, Router, messages};
 use stead_common::clock::{self, Instant};
@@ -54,8 +54,10 @@ impl Router {
         let shard = cluster.owned_shards.shard_of(&address);
         let answer = self.run_here(cluster, &request, &address, shard, epoch).await;
         span.answered(&answer);
-        let Some(slot) = &request.answer_metadata else { return answer };
-        let metadata = slot.get();
+        let mut metadata = request.answer_metadata.as_ref().map(|it| it.get()).unwrap_or_default();
+        if let Some(tokens) = request.writes.as_ref().and_then(|writes| writes.for_response()) {
+            metadata.headers.push((WRITE_TOKEN.to_owned(), tokens));
+        }
         if metadata == AnswerMetadata::default() {
             return answer;
         }
@@ -163,6 +165,7 @@ impl Clustered {
             chain: CallChain::of(call.functions, call.function_names),
             has_timeout: call.has_timeout,
             answer_metadata: call.takes_metadata.then(Arc::default),
+            writes: call.write_tokens.map(|given| Arc::new(KnownWrites::new(given))),
             sent_by: match call.from_function {
                 true => SentBy::Function,
                 false => SentBy::Client,

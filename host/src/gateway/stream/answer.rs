@@ -19,8 +19,9 @@ use crate::gateway::route::Endpoint;
 use crate::gateway::stream::format::StreamFormat;
 use crate::gateway::stream::keep_alive;
 use crate::gateway::stream::source::{AnswerSource, SentMessage};
-use crate::gateway::{answer_metadata, error, raw_body};
+use crate::gateway::{answer_metadata, error, raw_body, write_tokens};
 use stead_common::{Code, Status, limits};
+use stead_runtime::request::KnownWrites;
 
 pub struct StreamedAnswer {
     format: StreamFormat,
@@ -31,6 +32,7 @@ pub struct StreamedAnswer {
     request_id: Arc<str>,
     path: Arc<str>,
     answer_metadata: answer_metadata::Slot,
+    writes: Option<Arc<KnownWrites>>,
     ended: bool,
 }
 
@@ -49,6 +51,7 @@ impl StreamedAnswer {
             request_id: exchange.request_id.clone(),
             path: endpoint.path.clone(),
             answer_metadata: exchange.answer_metadata.clone(),
+            writes: exchange.writes.clone(),
             ended: false,
         }
     }
@@ -91,6 +94,9 @@ impl StreamedAnswer {
             log_failure(status, &self.request_id, &self.path);
         }
         let mut trailers = answer_metadata::trailers(&self.answer_metadata);
+        if let Some(writes) = &self.writes {
+            write_tokens::write(writes, &mut trailers);
+        }
         if let StreamFormat::Grpc { .. } = self.format {
             let ok = Status::new(Code::Ok, "");
             error::grpc_trailers(status.unwrap_or(&ok), &mut trailers);

@@ -176,6 +176,8 @@ class StartedHost:
     ) -> Generator[bytes]:
         from stead.testing.grpc_web import send
 
+        # A query waits for the commands before it.
+        headers.setdefault("stead-write-token", "all")
         if claims is not None:
             headers["authorization"] = f"Bearer {self.token(claims)}"
         if IDEMPOTENCY_KEY in headers:

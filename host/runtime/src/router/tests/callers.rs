@@ -77,6 +77,7 @@ async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
         chain: Default::default(),
         has_timeout: false,
         answer_metadata: None,
+        writes: None,
         trace: Default::default(),
         sent_by: SentBy::Client,
         live: None,

@@ -313,6 +313,7 @@ impl Node {
             chain: Default::default(),
             has_timeout: false,
             answer_metadata: None,
+            writes: None,
             trace: Default::default(),
             sent_by: SentBy::Client,
             live: None,

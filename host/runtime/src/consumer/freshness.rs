@@ -1,0 +1,243 @@
+//! Has a query wait until its views have the writes of its caller.
+//!
+//! A write token stands for the end that a feed has when this node first sees the token. The node remembers that end,
+//! so that a retry waits for the same one, and it remembers that a view has reached it, so that later queries with the
+//! token read nothing. Queries that wait at the same time share their reads.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+
+use crate::consumer::shard_reader::{FEED_START, is_recovered};
+use crate::request::{Request, WriteToken};
+use stead_common::clock::{self, Instant};
+use stead_common::{Address, JournalName, Shard, Status, limits};
+use stead_journal::{GroupPosition, Journal, StoreError};
+
+type Offsets = HashMap<Shard, u64>;
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Freshness(Arc<Inner>);
+
+struct Inner {
+    journal: Journal,
+    ends: SharedRead,
+    /// Of the groups for which queries wait.
+    positions: Mutex<HashMap<Arc<str>, Weak<SharedRead>>>,
+    known: Mutex<KnownTokens>,
+}
+
+impl Freshness {
+    pub fn new(journal: Journal) -> Self {
+        let known = KnownTokens { new: HashMap::new(), old: HashMap::new(), since: clock::now() };
+        let (ends, positions) = (SharedRead::default(), Mutex::default());
+        Self(Arc::new(Inner { journal, ends, positions, known: known.into() }))
+    }
+
+    /// Returns once each group, which reads the journal beside it, has stored the writes that the request knows of.
+    /// Returns whether there are any in these journals.
+    ///
+    /// # Errors
+    ///
+    /// UNAVAILABLE before the request's deadline, INVALID_ARGUMENT for a malformed token.
+    pub async fn wait(
+        &self,
+        request: &Request,
+        groups: &[(Arc<str>, JournalName)],
+    ) -> Result<bool, Status> {
+        let Some(writes) = &request.writes else { return Ok(false) };
+        let (tokens, arrived) = (writes.tokens()?, clock::now());
+        // The error has to reach the caller in time.
+        let patience = request.deadline.saturating_duration_since(arrived) * 3 / 4;
+        let until = arrived + patience.min(limits::WRITE_TOKEN_WAIT_MAX);
+        let mut has_writes = false;
+        for (group, journal) in groups {
+            let mut tokens = tokens.clone();
+            tokens.retain(|token| token.entity.is_none_or(|entity| entity.is_in(journal)));
+            has_writes |= !tokens.is_empty();
+            self.0.known.lock().keep_open(group, &mut tokens);
+            if tokens.is_empty() {
+                continue;
+            }
+            let reached = Box::pin(self.0.reach(group, &tokens, arrived));
+            let reason = match tokio::time::timeout_at(until, reached).await {
+                Ok(Ok(true)) => continue,
+                Ok(Ok(false)) => "an entity that you wrote lags behind".to_owned(),
+                Ok(Err(error)) => format!("its progress cannot be read: {error}"),
+                Err(_) => {
+                    format!("it has not caught up within {} ms", (until - arrived).as_millis())
+                }
+            };
+            return Err(Status::unavailable(format!(
+                "{group} does not have your writes yet, because {reason}; a retry is safe, a query without write \
+                 tokens gets the older rows, and `stead consumers list` shows the progress"
+            )));
+        }
+        Ok(has_writes)
+    }
+}
+
+impl Inner {
+    /// False if the group has left an entity of the tokens behind.
+    async fn reach(
+        &self,
+        group: &Arc<str>,
+        tokens: &[WriteToken],
+        arrived: Instant,
+    ) -> Result<bool, StoreError> {
+        let steps = self.journal.change_watchers().watch(Address::new(&**group, ""));
+        let positions = self.positions_of(group);
+        let mut goal = self.goal(group, tokens, arrived).await?;
+        loop {
+            let (began, count) = (clock::now(), steps.count());
+            let at = positions.after(began, self.journal.group_positions(group)).await?;
+            goal.retain(|shard, end| at.get(shard).copied().unwrap_or(FEED_START) < *end);
+            if goal.is_empty() {
+                break;
+            }
+            let look = tokio::time::timeout(limits::WRITE_TOKEN_LOOK_EVERY, steps.after(count));
+            if look.await.is_err() {
+                // After a fail-over the feeds may be shorter than they were.
+                let ends = self.ends.after(began, self.journal.feed_ends()).await?;
+                for (shard, end) in &mut goal {
+                    *end = ends.get(shard).map_or(FEED_START, |now| *now.min(end));
+                }
+            }
+            tokio::time::sleep_until(began + limits::WRITE_TOKEN_LOOK_PAUSE).await;
+        }
+        // After the positions: a step stores both, so an entity that one has passed over is listed by now.
+        if self.has_laggard(group, tokens).await? {
+            return Ok(false);
+        }
+        let mut known = self.known.lock();
+        tokens.iter().for_each(|token| known.set(group, *token, TokenState::Reached));
+        Ok(true)
+    }
+
+    /// The offset that the group has to reach in each feed.
+    async fn goal(
+        &self,
+        group: &Arc<str>,
+        tokens: &[WriteToken],
+        arrived: Instant,
+    ) -> Result<Offsets, StoreError> {
+        let mut goal = Offsets::new();
+        let mut raise = |shard, end: u64| {
+            let offset = goal.entry(shard).or_default();
+            *offset = end.max(*offset);
+        };
+        for token in tokens {
+            let known = self.known.lock().get(group, *token);
+            let ends = || self.ends.after(arrived, self.journal.feed_ends());
+            match (token.entity.map(|entity| self.feed_of(entity.shard)), known) {
+                (_, Some(TokenState::Reached)) => {}
+                (Some(feed), Some(TokenState::Before(end))) => raise(feed, end),
+                (Some(feed), None) => {
+                    let end = ends().await?.get(&feed).copied().unwrap_or(FEED_START);
+                    self.known.lock().set(group, *token, TokenState::Before(end));
+                    raise(feed, end);
+                }
+                (None, _) => ends().await?.iter().for_each(|(feed, end)| raise(*feed, *end)),
+            }
+        }
+        Ok(goal)
+    }
+
+    /// A token for all entities has none, or one failing entity would stop the queries of strangers.
+    async fn has_laggard(&self, group: &str, tokens: &[WriteToken]) -> Result<bool, StoreError> {
+        let entities: Vec<_> = tokens.iter().filter_map(|token| token.entity).collect();
+        let mut feeds: Vec<Shard> = entities.iter().map(|it| self.feed_of(it.shard)).collect();
+        feeds.sort_unstable();
+        feeds.dedup();
+        if feeds.is_empty() {
+            return Ok(false);
+        }
+        let most = feeds.len() * limits::LAGGARDS_MAX;
+        let laggards = self.journal.laggards(group, &feeds, most).await?;
+        let mut lagging = laggards.iter().filter(|laggard| !is_recovered(laggard));
+        Ok(lagging.any(|laggard| entities.iter().any(|entity| entity.is_at(&laggard.address))))
+    }
+
+    /// A store may have a single feed for all shards.
+    fn feed_of(&self, shard: Shard) -> Shard {
+        Shard(shard.0 % self.journal.feeds().max(1))
+    }
+
+    fn positions_of(&self, group: &Arc<str>) -> Arc<SharedRead> {
+        let mut all = self.positions.lock();
+        all.get(group).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let read = Arc::default();
+            all.retain(|_, read| read.strong_count() > 0);
+            all.insert(group.clone(), Arc::downgrade(&read));
+            read
+        })
+    }
+}
+
+/// Offsets that one query at a time reads for all, and when the last read began.
+#[derive(Default)]
+struct SharedRead(tokio::sync::Mutex<Option<(Instant, Arc<Offsets>)>>);
+
+impl SharedRead {
+    /// The result of a read that began after `since`.
+    async fn after(
+        &self,
+        since: Instant,
+        read: impl Future<Output = Result<Vec<GroupPosition>, StoreError>>,
+    ) -> Result<Arc<Offsets>, StoreError> {
+        let mut last = self.0.lock().await;
+        if let Some((_, offsets)) = last.as_ref().filter(|(began, _)| *began > since) {
+            return Ok(offsets.clone());
+        }
+        let began = clock::now();
+        let offsets: Offsets = read.await?.into_iter().map(|it| (it.shard, it.offset)).collect();
+        Ok(last.insert((began, Arc::new(offsets))).1.clone())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TokenState {
+    /// The write is before this offset of its feed.
+    Before(u64),
+    Reached,
+}
+
+/// By group and token, in two generations. A token that was forgotten only costs its reads again.
+struct KnownTokens {
+    new: HashMap<(Arc<str>, WriteToken), TokenState>,
+    old: HashMap<(Arc<str>, WriteToken), TokenState>,
+    /// When `new` began.
+    since: Instant,
+}
+
+impl KnownTokens {
+    /// Removes the tokens that the group has reached.
+    fn keep_open(&mut self, group: &Arc<str>, tokens: &mut Vec<WriteToken>) {
+        let age = self.since.elapsed();
+        if age >= limits::WRITE_TOKEN_KNOWN_FOR * 2 {
+            self.new.clear();
+        }
+        if age >= limits::WRITE_TOKEN_KNOWN_FOR {
+            self.next_generation();
+        }
+        tokens.retain(|token| self.get(group, *token) != Some(TokenState::Reached));
+    }
+
+    fn get(&self, group: &Arc<str>, token: WriteToken) -> Option<TokenState> {
+        let key = (group.clone(), token);
+        self.new.get(&key).or_else(|| self.old.get(&key)).copied()
+    }
+
+    fn set(&mut self, group: &Arc<str>, token: WriteToken, state: TokenState) {
+        if self.new.len() >= limits::WRITE_TOKENS_KNOWN_MAX / 2 {
+            self.next_generation();
+        }
+        self.new.insert((group.clone(), token), state);
+    }
+
+    fn next_generation(&mut self) {
+        (self.old, self.since) = (std::mem::take(&mut self.new), clock::now());
+    }
+}
