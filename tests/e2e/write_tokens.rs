@@ -1,9 +1,10 @@
 //! A query with the write token of a command has that command.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::SinkExt;
 use serde_json::{Value, json};
+use stead_common::limits::LIVE_VIEW_LOOK_EVERY;
 use stead_journal::sqlite::pause_file;
 use stead_tests::cluster::Setup;
 use stead_tests::{Answer, Client, Host, cart, files};
@@ -20,6 +21,8 @@ import "stead/options.proto";
 message Note { string id = 1 [(stead.entity_key) = true]; string text = 2; }
 message Id { string id = 1 [(stead.entity_key) = true]; }
 message Row { string text = 1; }
+message Query {}
+message Page { repeated Row rows = 1; }
 message Many { repeated string ids = 1; string text = 2; }
 service Notes {
   rpc Write(Note) returns (Row);
@@ -33,6 +36,7 @@ service Front {
 service Rows {
   rpc Get(Id) returns (Row);
   rpc Watch(Id) returns (stream Row) { option (google.api.http).get = "/rows/{id}"; }
+  rpc WatchAll(Query) returns (stream Page) { option (google.api.http).get = "/rows"; }
 }
 service Desk {
   rpc WriteAndGet(Many) returns (Row);
@@ -204,4 +208,31 @@ async fn every_node_of_a_cluster_sees_the_writes_of_the_others() {
     // One node owns the entity, so it is written and read both there and elsewhere.
     reads_every_write(&nodes[0], &nodes[1], "ada").await;
     reads_every_write(&nodes[1], &nodes[0], "ada").await;
+    changes_wake_the_live_queries_of_all_nodes(&nodes).await;
+}
+
+async fn changes_wake_the_live_queries_of_all_nodes(nodes: &[Client]) {
+    let written = write(&nodes[0], "live", "0").await;
+    let mut callers = Vec::new();
+    for node in nodes {
+        for path in ["/rows/live", "/rows"] {
+            let mut lines = node.lines(path, &[(HEADER, &written)]).await;
+            lines.next().await.expect("the first result");
+            callers.push(lines);
+        }
+    }
+    let mut delays = Vec::new();
+    for change in 1..=9 {
+        write(&nodes[0], "live", &change.to_string()).await;
+        let acknowledged = Instant::now();
+        for lines in &mut callers {
+            let line = lines.next().await.expect("a result");
+            assert!(line.contains(&row(&change.to_string()).to_string()), "{line}");
+        }
+        delays.push(acknowledged.elapsed());
+    }
+    // A query that polled would find each change a whole period after the one before.
+    delays.sort();
+    println!("{delays:?}");
+    assert!(delays[4] < LIVE_VIEW_LOOK_EVERY / 2, "{delays:?}");
 }

@@ -6,16 +6,23 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 use std::hash::RandomState;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::store::{EntityWrite, ShardChange, ShardWrite};
-use stead_common::{Address, wait_until};
+use stead_common::{Address, JournalName, wait_until};
 
 const PARTS: usize = 64;
+/// In the place of a key: any row of a view. A row with this key only wakes in vain.
+const ANY_ROW: &str = "\0";
+
+/// Passes the steps of views on to other nodes. It must not wait.
+pub trait ViewRelay: Send + Sync + 'static {
+    fn relay(&self, group: &str, keys: &[&str]);
+}
 
 /// Costs a write one read of a counter while nobody watches. Cheap to clone.
 #[derive(Clone, Default)]
@@ -26,6 +33,7 @@ struct Inner {
     hasher: RandomState,
     /// Divided by the hash of the address, so that few wait for the same lock.
     parts: [Mutex<HashMap<Address, Arc<Watched>>>; PARTS],
+    relay: OnceLock<Box<dyn ViewRelay>>,
 }
 
 #[derive(Default)]
@@ -46,13 +54,18 @@ pub struct ChangeWatch {
 impl Default for Inner {
     fn default() -> Self {
         let parts = std::array::from_fn(|_| Mutex::default());
-        Self { count: AtomicUsize::new(0), hasher: RandomState::new(), parts }
+        Self {
+            count: AtomicUsize::new(0),
+            hasher: RandomState::new(),
+            parts,
+            relay: OnceLock::new(),
+        }
     }
 }
 
 impl ChangeWatchers {
     /// Changes count from now on. A row of a view has the name of its rows in the place of the journal; an
-    /// empty key stands for all rows.
+    /// empty key stands for every step of the view, also one that changes no row.
     pub fn watch(&self, address: Address) -> ChangeWatch {
         let mut part = self.part(&address).lock();
         let watched = part.entry(address.clone()).or_default().clone();
@@ -60,6 +73,36 @@ impl ChangeWatchers {
         drop(part);
         self.0.count.fetch_add(1, Ordering::SeqCst);
         ChangeWatch { address, watched, watchers: self.clone() }
+    }
+
+    /// Counts only those steps of a view that have changed rows.
+    pub fn watch_rows(&self, group: &str) -> ChangeWatch {
+        self.watch(Address::new(group, ANY_ROW))
+    }
+
+    /// Only the first call counts.
+    pub fn relay_through(&self, relay: impl ViewRelay) {
+        let _ = self.0.relay.set(Box::new(relay));
+    }
+
+    /// Wakes who waits for a view, here and at other nodes, once it has stored a step that changed the rows with these
+    /// keys. Never waits.
+    pub fn view_stored(&self, group: &str, keys: &[&str]) {
+        self.wake_view(group, !keys.is_empty(), keys);
+        if let Some(relay) = self.0.relay.get() {
+            relay.relay(group, keys);
+        }
+    }
+
+    /// The same for this node alone. Further rows than those of `keys` may have changed.
+    pub fn wake_view(&self, group: &str, has_changed_rows: bool, keys: &[&str]) {
+        if self.count() == 0 {
+            return;
+        }
+        let journal = JournalName::from(group);
+        for key in keys.iter().copied().chain(has_changed_rows.then_some(ANY_ROW)).chain([""]) {
+            self.tell(&Address { journal: journal.clone(), id: key.into() });
+        }
     }
 
     /// How many watches there are.
@@ -75,22 +118,13 @@ impl ChangeWatchers {
         }
     }
 
-    /// Counts the rows of views that were stored.
+    /// Counts the rows of views that were stored outside of a step.
     pub(crate) fn stored(&self, writes: &[ShardWrite]) {
-        if self.count() == 0 {
-            return;
-        }
         for write in writes {
-            let rows = match &write.change {
-                ShardChange::Checkpoint(checkpoint) => &checkpoint.rows,
-                ShardChange::ViewRows(rows) => rows,
-                _ => continue,
-            };
-            for row in rows {
-                self.tell(&Address::new(row.view.as_str(), row.key.as_str()));
-            }
-            for view in rows.chunk_by(|a, b| a.view == b.view) {
-                self.tell(&Address::new(view[0].view.as_str(), ""));
+            let ShardChange::ViewRows(rows) = &write.change else { continue };
+            for rows in rows.chunk_by(|a, b| a.view == b.view) {
+                let keys: Vec<&str> = rows.iter().map(|row| row.key.as_str()).collect();
+                self.view_stored(&rows[0].view, &keys);
             }
         }
     }

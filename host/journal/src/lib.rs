@@ -23,7 +23,7 @@ mod stored_row;
 #[cfg(test)]
 mod conformance;
 
-pub use change_watchers::{ChangeWatch, ChangeWatchers};
+pub use change_watchers::{ChangeWatch, ChangeWatchers, ViewRelay};
 pub use commit::{Commit, Journal};
 pub use error::{AppendError, OpenError, StoreError};
 pub use feed_notifier::FeedNotifier;

@@ -25,6 +25,7 @@ mod requests;
 mod serve;
 mod server;
 pub mod tls;
+mod view_news;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -55,6 +56,7 @@ pub use messenger::PeerMessenger;
 pub use peers::Peers;
 pub use replicas::PeerReplicas;
 pub use server::{AdminHandler, Follow, MemberCheck, PeerService, TakeHandler, serve};
+pub use view_news::ViewNews;
 
 /// Cheap to clone.
 #[derive(Clone)]

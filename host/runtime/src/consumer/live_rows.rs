@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::consumer::query::Views;
 use crate::registry::{Method, Service, ViewMethod};
 use crate::request::Request;
-use stead_common::{Address, Code, Status, clock, limits};
+use stead_common::{Address, Code, EntityId, Status, clock, limits};
 
 impl Views {
     /// Whether the answers of a method depend on the caller's claims. If not, live callers with different tokens share
@@ -27,15 +27,18 @@ impl Views {
         let Request { service, method, payload, .. } = request;
         let mut serving = self.watch_serving();
         let rows = self.rows_of(service, &[]).await?;
-        let changes =
-            self.journal.change_watchers().watch(changing(&rows, service, method, payload));
+        let watchers = self.journal.change_watchers();
+        let changes = match row_key(service, method, payload) {
+            Some(id) => watchers.watch(Address { journal: (*rows).into(), id }),
+            None => watchers.watch_rows(&rows),
+        };
         loop {
             let (began, count) = (clock::now(), changes.count());
             match self.answer(request).await {
                 Err(status) if status.code == Code::NotFound => publish(None)?,
                 reply => publish(Some(reply?))?,
             }
-            // Other nodes store rows, too.
+            // The news of other nodes may be lost.
             let is_alone = self.journal.owned_shards().is_alone();
             tokio::select! {
                 () = changes.after(count) => {}
@@ -48,12 +51,11 @@ impl Views {
     }
 }
 
-/// The row of a get method, or all rows.
-fn changing(rows: &str, service: &Service, method: &Method, payload: &[u8]) -> Address {
+/// None unless it is a get method.
+fn row_key(service: &Service, method: &Method, payload: &[u8]) -> Option<EntityId> {
     let view = service.view.as_ref();
     let gets = view
         .and_then(|view| view.methods.get(&method.name))
         .is_some_and(|method| matches!(method, ViewMethod::Get));
-    let key = method.key.as_ref().filter(|_| gets).and_then(|key| key.read(payload).ok());
-    Address::new(rows, key.map(|key| key.as_str().to_owned()).unwrap_or_default().as_str())
+    method.key.as_ref().filter(|_| gets)?.read(payload).ok()
 }

@@ -191,6 +191,7 @@ impl ShardReader {
         checkpoint: Checkpoint,
     ) -> Result<(), StepError> {
         let (laggards, caught_up) = (checkpoint.laggards.clone(), checkpoint.caught_up.clone());
+        let keys: Vec<String> = checkpoint.rows.iter().map(|row| row.key.clone()).collect();
         let change = ShardChange::Checkpoint(Checkpoint {
             group: self.subscription.group.to_string(),
             shard: position.shard(),
@@ -200,6 +201,10 @@ impl ShardReader {
         });
         let commit = self.journal.shard_write(ShardWrite { fence: position.fence, change });
         commit.wait().await.map_err(|_| StepError::Lost)?;
+        if self.subscription.service.view.is_some() {
+            let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
+            self.journal.change_watchers().view_stored(&self.subscription.group, &keys);
+        }
         position.offset = offset;
         position.is_stored = true;
         for laggard in laggards {

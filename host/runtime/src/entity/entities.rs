@@ -27,7 +27,7 @@ use stead_common::telemetry::Metrics;
 use stead_common::{
     Address, Code, FairPermits, JournalName, PoolSizes, Revision, Shard, clock, limits,
 };
-use stead_journal::{EntityFilter, Journal, OutboxRow, StoreError};
+use stead_journal::{ChangeWatchers, EntityFilter, Journal, OutboxRow, StoreError};
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -177,6 +177,10 @@ impl Entities {
     pub fn memory_bytes(&self, address: &Address) -> usize {
         let actor = self.inner.residents.find(address).filter(|actor| actor.is_hot());
         actor.map_or(0, |actor| actor.memory_bytes())
+    }
+
+    pub(crate) fn change_watchers(&self) -> &ChangeWatchers {
+        self.inner.commands.runner.journal.change_watchers()
     }
 
     pub fn downgrade(&self) -> WeakEntities {

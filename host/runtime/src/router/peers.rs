@@ -85,6 +85,17 @@ impl Peers {
         self.ask(node, address, Kind::Exchange(()), request, deadline).await
     }
 
+    /// Tells a node of the steps of views.
+    pub async fn view_steps(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+        steps: Bytes,
+        deadline: Instant,
+    ) -> Result<(), Status> {
+        self.ask(node, address, Kind::ViewSteps(()), steps, deadline).await.map(drop)
+    }
+
     /// Whether a node answers.
     #[cfg(test)]
     pub async fn ping(

@@ -30,7 +30,7 @@ use crate::router::arriving::{Arrived, Arriving};
 use crate::router::contact::STATUS_METHOD;
 use crate::router::outgoing::{OutgoingMessages, OutgoingQueue};
 use crate::router::requests::Requests;
-use crate::router::{PeerAnswer, Peers, Router, messages, messenger};
+use crate::router::{PeerAnswer, Peers, Router, messages, messenger, view_news};
 use stead_common::budget::Budget;
 use stead_common::telemetry::PeerLabels;
 use stead_common::{LogThrottle, NodeId, Revision, Status, clock, limits};
@@ -251,6 +251,7 @@ async fn answer(
             Some(replicated) => replicated.answer(payload).await,
             None => Err(Status::unavailable("the node is starting")),
         },
+        Some(Kind::ViewSteps(())) => view_news::receive(router.entities.change_watchers(), payload),
         _ => Err(Status::unimplemented("nodes of this version do not know this request")),
     };
     answered.map_or_else(PeerAnswer::Refused, PeerAnswer::Reply)
