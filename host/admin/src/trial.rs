@@ -42,7 +42,7 @@ impl Admin {
         let metadata = metadata(&request.claims)?;
         let denied = match metadata.is_empty() {
             true => None,
-            false => method.access.check(&method.path, &metadata, true).err(),
+            false => method.access.check(&method.path, &metadata, &payload, true).err(),
         };
         let command = Request {
             sent_by: SentBy::Client,

@@ -2,6 +2,7 @@
 
 mod access;
 pub mod canary;
+mod claimed_field;
 pub mod comments;
 pub mod compatibility;
 pub mod declarations;

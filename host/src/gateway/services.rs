@@ -101,9 +101,11 @@ impl Services {
         &self,
         logged: LoggedCall,
         method: &Method,
+        payload: &[u8],
         context: &CallContext,
     ) -> Result<LoggedCall, Status> {
-        match method.access.check(&method.path, &context.metadata, self.checks_tokens_of(method)) {
+        let checks_tokens = self.checks_tokens_of(method);
+        match method.access.check(&method.path, &context.metadata, payload, checks_tokens) {
             Ok(()) => Ok(logged),
             Err(status) => logged.end(Err(status)),
         }
@@ -179,8 +181,12 @@ impl Backend for Services {
             let Callee::Function { service, method } = &endpoint.callee else {
                 return self.host.call(endpoint, payload);
             };
-            let logged =
-                self.admit(LoggedCall::begin(endpoint, &payload, &context), method, &context)?;
+            let logged = self.admit(
+                LoggedCall::begin(endpoint, &payload, &context),
+                method,
+                &payload,
+                &context,
+            )?;
             let request = request(endpoint, service, method, payload, context);
             let answer = match service.kind {
                 Kind::View => Box::pin(async move { self.views.call(&request).await }).await,
@@ -207,7 +213,8 @@ impl Backend for Services {
         {
             return None;
         }
-        method.access.check(&method.path, &head.metadata, self.checks_tokens_of(method)).ok()?;
+        let checks_tokens = self.checks_tokens_of(method);
+        method.access.check(&method.path, &head.metadata, payload, checks_tokens).ok()?;
         self.router.entities().remembered(service, method, payload, generation, arrived)
     }
 
@@ -226,7 +233,7 @@ impl Backend for Services {
             true => LoggedCall::default(),
             false => LoggedCall::begin(endpoint, &payload, &context),
         };
-        let admitted = self.admit(logged, method, &context);
+        let admitted = self.admit(logged, method, &payload, &context);
         let connection = context.connection;
         let request = request(endpoint, service, method, payload, context);
         let live_queries = self.live_queries.clone();
@@ -246,8 +253,12 @@ impl Backend for Services {
         let Callee::Function { service, method } = &endpoint.callee else {
             return Err(Status::internal("a method of the host has no document"));
         };
-        let logged =
-            self.admit(LoggedCall::begin(endpoint, &payload, &context), method, &context)?;
+        let logged = self.admit(
+            LoggedCall::begin(endpoint, &payload, &context),
+            method,
+            &payload,
+            &context,
+        )?;
         let request = request(endpoint, service, method, payload, context);
         let (router, registry) = (self.router.clone(), self.registry.clone());
         let draining = self.draining.clone();
@@ -267,7 +278,7 @@ impl Backend for Services {
         };
         let Streamed { payload, input, replies } = call;
         let logged = LoggedCall::begin(endpoint, &payload, &context);
-        let logged = match self.admit(logged, method, &context) {
+        let logged = match self.admit(logged, method, &payload, &context) {
             Ok(logged) => logged,
             Err(status) => return Box::pin(ready(Err(status))),
         };

@@ -3,6 +3,7 @@
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, MethodDescriptor, ServiceDescriptor};
 
+use crate::registry::claimed_field::ClaimedField;
 use crate::registry::consume::Consume;
 use crate::registry::descriptor;
 use stead_common::{CLAIM, Status};
@@ -12,6 +13,8 @@ pub struct Access {
     /// Only functions may call the method.
     pub is_internal: bool,
     allow: Option<Allow>,
+    /// For each claim of the rule, the field that it must equal. A claim whose field is missing here refuses everybody.
+    fields: Vec<Option<ClaimedField>>,
     /// It consumes events, and has no `(stead.allow)` of its own.
     is_for_events: bool,
 }
@@ -42,10 +45,13 @@ struct AllowedClaim {
     name: String,
     #[prost(string, repeated, tag = "2")]
     values: Vec<String>,
+    #[prost(string, tag = "3")]
+    equals_field: String,
 }
 
 impl AllowedClaim {
-    fn is_in(&self, metadata: &[(String, String)]) -> bool {
+    /// Whether the caller has the claim, with one of the values if there are any.
+    fn is_in(&self, metadata: &[(String, String)], values: &[String]) -> bool {
         let claims =
             metadata.iter().filter_map(|(name, value)| Some((name.strip_prefix(CLAIM)?, value)));
         claims.filter(|(name, _)| *name == self.name).any(|(name, value)| {
@@ -54,7 +60,7 @@ impl AllowedClaim {
                 let is_scopes = matches!(name, "scope" | "scp");
                 value == wanted || is_scopes && value.split_whitespace().any(|it| it == wanted)
             };
-            self.values.is_empty() || self.values.iter().any(is)
+            values.is_empty() || values.iter().any(is)
         })
     }
 }
@@ -76,9 +82,14 @@ impl Allow {
         if ![WITH_TOKEN, ANYONE].contains(&self.callers) {
             return Some(format!("has the callers {}; write WITH_TOKEN or ANYONE", self.callers));
         }
-        self.claims.iter().find_map(|AllowedClaim { name, values }| {
+        self.claims.iter().find_map(|AllowedClaim { name, values, equals_field }| {
             if name.trim().is_empty() {
                 return Some("has claims without a name; name one, such as \"roles\"".into());
+            }
+            if !values.is_empty() && !equals_field.is_empty() {
+                return Some(format!(
+                    "has both values and equals_field for the claim {name:?}; remove one, or list the claim twice"
+                ));
             }
             let has_empty = values.iter().any(|value| value.trim().is_empty());
             has_empty.then(|| format!("has an empty text among the values of the claim {name:?}"))
@@ -98,14 +109,56 @@ impl Access {
     pub fn of(method: &MethodDescriptor) -> Self {
         let own = AccessOptions::of(&method.options());
         let service = AccessOptions::of(&method.parent_service().options());
+        let is_for_events = own.allow.is_none() && matches!(Consume::of(method), Ok(Some(_)));
+        let allow = own.allow.or(service.allow);
+        let claims = allow.iter().flat_map(|allow| &allow.claims);
         Self {
             is_internal: own.internal.or(service.internal).unwrap_or_default(),
-            is_for_events: own.allow.is_none() && matches!(Consume::of(method), Ok(Some(_))),
-            allow: own.allow.or(service.allow),
+            is_for_events,
+            fields: claims
+                .map(|claim| ClaimedField::new(method, &claim.equals_field).ok())
+                .collect(),
+            allow,
         }
     }
 
-    /// The rules of a service that are empty or contradict themselves, in a sentence each.
+    /// The claims that must equal a field, each with that field. None for a method that no client can call.
+    fn field_claims(&self) -> impl Iterator<Item = (&AllowedClaim, &Option<ClaimedField>)> {
+        let allow = self.allow.iter().filter(|_| !self.is_internal && !self.is_for_events);
+        let claims = allow.flat_map(|allow| &allow.claims).zip(&self.fields);
+        claims.filter(|(claim, _)| !claim.equals_field.is_empty())
+    }
+
+    /// Whether the rule has `equals_field`, which hosts of earlier releases ignore.
+    pub(super) fn compares_fields(&self) -> bool {
+        self.field_claims().next().is_some()
+    }
+
+    /// The comparisons of a claim with a field that clients no longer have to pass under the `new` rule, in words.
+    pub(super) fn lost_in(&self, new: &Self) -> Vec<String> {
+        let is_kept = |claim: &AllowedClaim, field| {
+            new.is_internal
+                || new.is_for_events
+                || new.field_claims().any(|(it, of)| it.name == claim.name && of == field)
+        };
+        let lost = self.field_claims().filter(|(claim, field)| !is_kept(claim, *field));
+        lost.map(|(it, _)| format!("the claim {} equals the field {}", it.name, it.equals_field))
+            .collect()
+    }
+
+    /// Why the request of a method cannot be compared with a claim, in a sentence.
+    fn field_fault(method: MethodDescriptor) -> Option<String> {
+        Self::of(&method).field_claims().find_map(|(AllowedClaim { name, equals_field, .. }, _)| {
+            let fault = ClaimedField::new(&method, equals_field).err()?;
+            Some(descriptor::shorten(format!(
+                "{}: its rule compares the claim {name} with the field {equals_field}, but {fault}; name a field \
+                 that its one request has, or give the method another (stead.allow)",
+                method.full_name()
+            )))
+        })
+    }
+
+    /// The rules of a service that are empty, contradict themselves or do not fit a request, in a sentence each.
     pub(super) fn faults(service: &ServiceDescriptor) -> Vec<String> {
         let fault = |name: &str, option: &str, options: DynamicMessage| {
             let fault = AccessOptions::of(&options).allow?.fault()?;
@@ -113,7 +166,8 @@ impl Access {
         };
         let of_service = fault(service.full_name(), "service_allow", service.options());
         let of_methods = service.methods().map(|it| fault(it.full_name(), "allow", it.options()));
-        [of_service].into_iter().chain(of_methods).flatten().collect()
+        let of_fields = service.methods().map(Self::field_fault);
+        [of_service].into_iter().chain(of_methods).chain(of_fields).flatten().collect()
     }
 
     /// Whether the method or its service says who may call.
@@ -161,7 +215,11 @@ impl Access {
 
     /// The same in words.
     pub fn wanted_claims(&self, checks_tokens: bool) -> Option<String> {
-        let claims = self.claims(checks_tokens)?.iter().map(|AllowedClaim { name, values }| {
+        let claims = self.claims(checks_tokens)?.iter().map(|claim| {
+            let AllowedClaim { name, values, equals_field } = claim;
+            if !equals_field.is_empty() {
+                return format!("`{name}` equal to the field `{equals_field}`");
+            }
             let values: Vec<_> = values.iter().map(|value| format!("`{value}`")).collect();
             let is = if values.is_empty() { "" } else { " " };
             format!("`{name}`{is}{}", values.join(" or "))
@@ -175,6 +233,7 @@ impl Access {
         &self,
         path: &str,
         metadata: &[(String, String)],
+        payload: &[u8],
         checks_tokens: bool,
     ) -> Result<(), Status> {
         if self.is_closed(checks_tokens) {
@@ -194,16 +253,26 @@ impl Access {
                 "{path} is for callers with a token; send it as `authorization: Bearer TOKEN`"
             )));
         }
-        match claims.iter().find(|claim| !claim.is_in(metadata)) {
-            None => Ok(()),
-            Some(AllowedClaim { name, values }) if values.is_empty() => Err(
-                Status::permission_denied(format!("{path} is for callers with the claim {name}")),
-            ),
-            Some(AllowedClaim { name, values }) => Err(Status::permission_denied(format!(
-                "{path} is for callers whose claim {name} is {}",
-                values.join(" or ")
-            ))),
+        for (place, claim) in claims.iter().enumerate() {
+            let AllowedClaim { name, values, equals_field } = claim;
+            let equals = || {
+                let value = self.fields.get(place)?.as_ref()?.read(payload)?;
+                Some(claim.is_in(metadata, &[value]))
+            };
+            let whom = if !equals_field.is_empty() && equals() != Some(true) {
+                format!(
+                    "whose claim {name} equals the field {equals_field} of the request, which must not be empty"
+                )
+            } else if claim.is_in(metadata, values) {
+                continue;
+            } else if values.is_empty() {
+                format!("with the claim {name}")
+            } else {
+                format!("whose claim {name} is {}", values.join(" or "))
+            };
+            return Err(Status::permission_denied(format!("{path} is for callers {whom}")));
         }
+        Ok(())
     }
 }
 
@@ -262,6 +331,7 @@ mod tests {
             (r#"{callers: ANYONE, claims: {name: "roles", values: "admin"}}"#, "contradict"),
             (r#"{claims: {}}"#, "without a name"),
             (r#"{claims: {name: "scope", values: ""}}"#, "an empty text"),
+            (r#"{claims: {name: "scope", equals_field: "id"}}"#, "M has no field \"id\"; name a"),
         ] {
             let on_method = service("", &format!("option (stead.allow) = {rule};"));
             let on_service = service(&format!("option (stead.service_allow) = {rule};"), "");
@@ -270,11 +340,18 @@ mod tests {
                 assert!(matches!(&faults[..], [fault] if fault.contains(reason)), "{faults:?}");
                 let access = Access::of(&service.methods().next().unwrap());
                 let ada = [(format!("{CLAIM}scope"), "a  b".to_owned())];
-                assert!(access.check("/S/Get", &[], true).is_err(), "{rule}");
-                assert!(access.check("/S/Get", &ada, true).is_err(), "{rule}");
+                assert!(access.check("/S/Get", &[], &[], true).is_err(), "{rule}");
+                assert!(access.check("/S/Get", &ada, &[], true).is_err(), "{rule}");
             }
         }
         assert_eq!(Access::faults(&service("", "option (stead.allow) = {};")), [""; 0]);
+    }
+
+    #[test]
+    fn a_claim_has_values_or_a_field() {
+        let rule =
+            r#"option (stead.allow) = {claims: {name: "sub", values: "a", equals_field: "id"}};"#;
+        assert!(Access::faults(&service("", rule))[0].contains("both values and equals_field"));
     }
 
     #[test]
@@ -283,7 +360,7 @@ mod tests {
         let is_closed = |of_service, of_method: &str, checks_tokens| {
             let method = service(of_service, of_method).methods().next().unwrap();
             let ada = [(format!("{CLAIM}sub"), "ada".to_owned())];
-            Access::of(&method).check("/S/Get", &ada, checks_tokens).is_err()
+            Access::of(&method).check("/S/Get", &ada, &[], checks_tokens).is_err()
         };
         assert!(is_closed("", consume, true));
         assert!(is_closed("option (stead.service_allow) = {callers: ANYONE};", consume, true));
@@ -293,7 +370,11 @@ mod tests {
 
     #[test]
     fn the_scopes_of_entra_id_are_one_text_too() {
-        let claims = vec![AllowedClaim { name: "scp".into(), values: vec!["read".into()] }];
+        let claims = vec![AllowedClaim {
+            name: "scp".into(),
+            values: vec!["read".into()],
+            equals_field: String::new(),
+        }];
         let allow = Some(Allow { callers: WITH_TOKEN, claims });
         assert_eq!(refused(allow.clone(), &[("scp", "write read")], true), None);
         assert_eq!(refused(allow, &[("scp", "reader")], true), Some(Code::PermissionDenied));
@@ -303,7 +384,7 @@ mod tests {
         let access = Access { allow, ..Access::default() };
         let claim = |(name, value): &(&str, &str)| (format!("{CLAIM}{name}"), value.to_string());
         let metadata: Vec<_> = claims.iter().map(claim).collect();
-        access.check("/t.S/M", &metadata, checks_tokens).err().map(|status| status.code)
+        access.check("/t.S/M", &metadata, &[], checks_tokens).err().map(|status| status.code)
     }
 
     #[test]
@@ -323,6 +404,7 @@ mod tests {
         let claim = |name: &str, values: &[&str]| AllowedClaim {
             name: name.into(),
             values: values.iter().map(ToString::to_string).collect(),
+            equals_field: String::new(),
         };
         let allow = Allow {
             callers: 0,

@@ -32,7 +32,13 @@ impl SchemaComparison {
             };
             for (name, method) in &was.methods {
                 match is.methods.get(name) {
-                    Some(now) => self.methods(&method.descriptor, &now.descriptor),
+                    Some(now) => {
+                        self.methods(&method.descriptor, &now.descriptor);
+                        for lost in method.access.lost_in(&now.access) {
+                            let what = format!("{}.{name} no longer demands that {lost}", is.name);
+                            self.broken(Rule::AccessLoosened, what);
+                        }
+                    }
                     None => self.broken(
                         Rule::MethodRemoved,
                         format!("the method {name} of {} is gone", was.name),

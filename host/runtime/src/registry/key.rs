@@ -153,6 +153,18 @@ impl KeyReader {
         Ok(Self { message: request.full_name().into(), within, fields: fields.into() })
     }
 
+    /// Reads the last field of a path as if it were the key, but without a default of its own. None if it cannot be one.
+    pub(super) fn of_field(request: &MessageDescriptor, path: &[FieldDescriptor]) -> Option<Self> {
+        let (field, within) = path.split_last()?;
+        let default =
+            if field.kind() == Kind::String { Value::String(String::new()) } else { Value::U32(0) };
+        Some(Self {
+            message: request.full_name().into(),
+            within: within.iter().map(FieldDescriptor::number).collect(),
+            fields: [KeyField { default, ..KeyField::new(field).ok()? }].into(),
+        })
+    }
+
     /// Walks only the messages that lead to the key, so a fault in another one goes unseen here.
     pub fn read(&self, payload: &[u8]) -> Result<EntityId, KeyError> {
         let mut parts = [KeyPart::Text(""); KEY_FIELDS_MAX];

@@ -31,6 +31,7 @@ rules! {
     MethodRemoved = "method-removed",
     MethodStreams = "method-streams",
     KeyMoved = "key-moved",
+    AccessLoosened = "access-loosened",
     ServiceRenamed = "service-renamed",
     EntitiesOrphaned = "entities-orphaned",
     // Messages.

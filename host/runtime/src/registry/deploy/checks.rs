@@ -122,6 +122,10 @@ pub async fn check_rollback(
 fn misreads(rule: Rule) -> bool {
     !matches!(
         rule,
-        Rule::EnumValueRemoved | Rule::MethodRemoved | Rule::MethodStreams | Rule::KeyMoved
+        Rule::EnumValueRemoved
+            | Rule::MethodRemoved
+            | Rule::MethodStreams
+            | Rule::KeyMoved
+            | Rule::AccessLoosened
     )
 }

@@ -128,7 +128,10 @@ pub async fn beside_older_nodes(
     bytes: u64,
     has_settings: bool,
 ) -> Result<Option<Break>, StoreError> {
+    let mut methods = new.services.iter().flat_map(|it| it.methods.values());
+    let compares_fields = methods.any(|it| it.access.compares_fields());
     let needs = [
+        (compares_fields, "has a rule with equals_field"),
         (
             new.services.iter().any(|it| it.lifetime != Lifetime::default()),
             "expires, purges or trims",
