@@ -70,6 +70,8 @@ async function setUp(context, place, options = {}) {
     async loseResponse(start, hasHadEffect, meanwhile = () => {}) {
       // A rehearsal with another show opens the connection, and leaves a browser with the response to its preflight.
       await run((t) => void (t.show += '-rehearsal'));
+      // A request with a write token has a preflight of its own, so the client gets one first.
+      await run((t) => t.client.call(t.reserve(1)));
       await run(start);
       await run((t, show) => ((t.show = show), t.pending), show);
       relay.mute();
