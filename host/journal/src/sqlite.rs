@@ -15,6 +15,7 @@ mod entities;
 mod fault;
 mod feed;
 mod files;
+mod gaps;
 mod index;
 mod inner;
 mod keys;
@@ -59,6 +60,7 @@ use stead_common::limits::{
 use stead_common::{Address, Shard, clock};
 
 pub use backup::{BackupContents, BackupError, PendingRestore, back_up};
+pub use gaps::{are_all_gaps_found, clear_gaps, clearing_vfs};
 pub use inner::{SqliteOptions, SqliteStore};
 pub use open::FILE;
 pub use open_to_read::StoreToRead;

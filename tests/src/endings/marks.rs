@@ -329,46 +329,20 @@ pub async fn erase_while_shards_move(signal: i32, seed: u64) {
 }
 
 impl Site {
-    /// All files of a running node, and a dump of the database if there is one. Leaves out what an erasure reports as
-    /// beyond its reach: the gaps in SQLite's pages, which only `stead store compact` and a restore clear.
+    /// All files of a running node, and a dump of the database if there is one.
     pub fn store_bytes(&self) -> Vec<u8> {
-        [files_below(self.store.data(), without_gaps), self.store.dump().unwrap_or_default()]
-            .concat()
+        [bytes_below(self.store.data()), self.store.dump().unwrap_or_default()].concat()
     }
 }
 
 pub fn bytes_below(dir: &Path) -> Vec<u8> {
-    files_below(dir, |file| file)
-}
-
-/// In the pages of SQLite's trees, clears the space between the pointers and the rows. Free pages and blocks stay.
-fn without_gaps(mut file: Vec<u8>) -> Vec<u8> {
-    if !file.starts_with(b"SQLite format 3\0") {
-        return file;
-    }
-    let number =
-        |bytes: &[u8], at: usize| usize::from(u16::from_be_bytes([bytes[at], bytes[at + 1]]));
-    let page_bytes = number(&file, 16);
-    for page in file.chunks_exact_mut(page_bytes) {
-        let header = match page[0] {
-            2 | 5 => 12,
-            10 | 13 => 8,
-            _ => continue,
-        };
-        let gap = header + 2 * number(page, 3)..number(page, 5);
-        page.get_mut(gap).into_iter().for_each(|gap| gap.fill(0));
-    }
-    file
-}
-
-fn files_below(dir: &Path, keep: fn(Vec<u8>) -> Vec<u8>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for entry in std::fs::read_dir(dir).expect("a directory") {
         let path = entry.expect("an entry").path();
         // The host may have removed it since.
         bytes.extend(match path.is_dir() {
-            true => files_below(&path, keep),
-            false => keep(std::fs::read(&path).unwrap_or_default()),
+            true => bytes_below(&path),
+            false => std::fs::read(&path).unwrap_or_default(),
         });
     }
     bytes

@@ -16,6 +16,7 @@ use crate::directory::{self, DirectoryLock};
 use crate::error::{OpenError, StoreError};
 use crate::sqlite::backup_file::{self, BackupFault};
 use crate::sqlite::fault::{self, SqliteFault};
+use crate::sqlite::gaps::clear_gaps;
 use crate::sqlite::open::{self, FILE, LOG};
 use crate::sqlite::open_to_read::StoreToRead;
 use crate::sqlite::segment::seal;
@@ -112,6 +113,7 @@ impl PendingRestore {
             BackupFault::Io(error) => unwritten(error),
         })?;
         drop(copy);
+        clear_gaps(&staged.file).map_err(unwritten)?;
         let contents = staged.check(backup).await?;
         Ok(Self { contents, had_checksum, target, staged, _lock: lock, created })
     }
@@ -224,6 +226,8 @@ fn settings(path: &Path) -> SqliteConnectOptions {
     SqliteConnectOptions::new()
         .filename(path)
         .pragma("fullfsync", "on")
+        // Else the free space of a copy has rows that were moved, which an erasure after its restore would miss.
+        .pragma("secure_delete", "on")
         .busy_timeout(JOURNAL_BUSY_WAIT_MAX)
         .disable_statement_logging()
 }

@@ -16,6 +16,7 @@ use crate::error::OpenError;
 use crate::migrations;
 use crate::sqlite::fault::{self, SqliteFault};
 use crate::sqlite::files::DatabaseFiles;
+use crate::sqlite::gaps::clearing_vfs;
 use crate::sqlite::index::{TailIndex, TailRow, Types};
 use crate::sqlite::inner::{Inner, SqliteOptions, Writer};
 use crate::sqlite::lookup::EntityLookups;
@@ -43,6 +44,7 @@ pub async fn open(data_dir: &Path, options: SqliteOptions) -> Result<Inner, Open
     refuse_if_emptied(data_dir, &path)?;
     let settings = SqliteConnectOptions::new()
         .filename(&path)
+        .vfs(clearing_vfs())
         .create_if_missing(true)
         .page_size(4096)
         .auto_vacuum(SqliteAutoVacuum::None)

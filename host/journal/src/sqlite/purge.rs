@@ -6,6 +6,7 @@ use std::collections::HashMap;
 
 use crate::error::{StoreError, damaged};
 use crate::sqlite::fault;
+use crate::sqlite::gaps::are_all_gaps_found;
 use crate::sqlite::index::EntityHead;
 use crate::sqlite::inner::{Inner, SqliteStore, closed};
 use crate::sqlite::keys::{address_list, listed_entities, place};
@@ -22,9 +23,8 @@ use stead_common::{Address, clock};
 
 const LEFTOVERS: &str = "the database has free pages from an earlier release, which did not overwrite what it \
                          deleted; `stead store compact` removes them for good";
-/// It does not clear the gap that is left in a page whose rows it has moved.
-const FRAGMENTS: &str = "SQLite can keep a copy of a short row in an unused part of a page, where no query \
-                         finds it; `stead store compact` removes those";
+const FRAGMENTS: &str = "in a database of 128 GiB or more, SQLite can keep a copy of a short row in an unused part \
+                         of a page, where no query finds it";
 
 /// The parameters are the numbers of the entities and the offsets of their rows in the tail. The newest offset
 /// stays in the feed, as new offsets follow it.
@@ -217,9 +217,7 @@ impl Inner {
         if failed_at.is_none_or(|at| at.elapsed() >= LOG_EMPTIED_AGAIN_AFTER) {
             for attempt in 0..LOG_EMPTIED_TRIES_MAX {
                 if self.empty_log().await? {
-                    let state = sqlx::query("SELECT has_leftovers FROM file_state");
-                    let has_leftovers = get::<bool>(&self.readers.one(state).await?, 0)?;
-                    return Ok(vec![if has_leftovers { LEFTOVERS } else { FRAGMENTS }.to_owned()]);
+                    return self.beyond_reach().await;
                 }
                 tokio::time::sleep(LOG_EMPTIED_WAIT * (1 << attempt)).await;
             }
@@ -227,6 +225,15 @@ impl Inner {
         }
         let reason = "its log cannot be emptied while it is being read, as by a backup".into();
         Err(StoreError::Unavailable { reason })
+    }
+
+    async fn beyond_reach(&self) -> Result<Vec<String>, StoreError> {
+        let state =
+            sqlx::query("SELECT has_leftovers, page_count FROM file_state, pragma_page_count");
+        let state = self.readers.one(state).await?;
+        let leftovers = get::<bool>(&state, 0)?.then_some(LEFTOVERS);
+        let fragments = (!are_all_gaps_found(get::<i64>(&state, 1)? as u64)).then_some(FRAGMENTS);
+        Ok(leftovers.into_iter().chain(fragments).map(String::from).collect())
     }
 
     /// False if a reader still needs the log. Commits wait meanwhile, so it does not wait for long.
@@ -240,6 +247,11 @@ impl Inner {
         let checkpoint = sqlx::query_scalar::<_, bool>("PRAGMA wal_checkpoint(TRUNCATE)");
         let is_busy = checkpoint.fetch_one(&mut *connection).await;
         waits(usual).execute(&mut *connection).await.map_err(fault::read)?;
+        // The cache has the pages with their gaps, and would bring them back into the log.
+        sqlx::raw_sql("PRAGMA shrink_memory")
+            .execute(&mut *connection)
+            .await
+            .map_err(fault::read)?;
         Ok(!is_busy.map_err(fault::read)?)
     }
 }
