@@ -1,6 +1,6 @@
 //! The state that all parts of the store share: connections, the index in memory, and options.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -75,6 +75,8 @@ pub struct Inner {
     pub snapshot_writing: Mutex<()>,
     /// Held while the log is emptied after an erasure. Has the time at which that failed last.
     pub log_emptying: Mutex<Option<tokio::time::Instant>>,
+    /// No retention task is due before this time. Only the holder of the writer changes it: to 0 before it writes a task.
+    pub no_task_before_ms: AtomicU64,
     pub lock: SyncMutex<Option<DirectoryLock>>,
 }
 

@@ -113,6 +113,7 @@ pub(super) async fn read_in(
         snapshot_files,
         snapshot_writing: ().into(),
         log_emptying: None.into(),
+        no_task_before_ms: 0.into(),
         lock: Some(lock).into(),
     })
 }

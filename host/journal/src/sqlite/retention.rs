@@ -1,5 +1,7 @@
 //! Retention tasks, forks and the erasure log, and what the host reads to decide about a task.
 
+use std::sync::atomic::Ordering;
+
 use async_trait::async_trait;
 use sqlx::sqlite::SqliteRow;
 
@@ -39,6 +41,22 @@ pub fn task_row(address: &Address, update: &TaskUpdate, due_ms: u64, offset: u64
     [journal, id, kind, seq, due_ms.into(), offset.into(), SqlValue::Blob(update.detail.to_vec())]
 }
 
+impl Inner {
+    /// Asks the connection that writes, which has seen the end of every write, also of one that nobody has awaited.
+    async fn note_next_task(&self) {
+        let Ok(mut writer) = self.writer.try_lock() else { return };
+        let Some(connection) = &mut writer.connection else { return };
+        let next = sqlx::query_scalar::<_, Option<i64>>(
+            "SELECT min((SELECT min(due_ms) FROM retention WHERE kind = column1)) \
+             FROM (VALUES (1), (2), (3), (4))",
+        );
+        if let Ok(due_ms) = next.fetch_one(connection).await {
+            let due_ms = due_ms.map_or(u64::MAX, |due_ms| due_ms.max(0) as u64);
+            self.no_task_before_ms.store(due_ms, Ordering::SeqCst);
+        }
+    }
+}
+
 #[async_trait]
 impl RetentionStore for SqliteStore {
     async fn due_tasks(
@@ -47,11 +65,15 @@ impl RetentionStore for SqliteStore {
         until_ms: u64,
         limit: usize,
     ) -> Result<Vec<RetentionTask>, StoreError> {
-        // Most looks find nothing, and need only this statement.
+        // Most looks find nothing, and need no statement or only this one.
+        if until_ms < self.0.no_task_before_ms.load(Ordering::SeqCst) {
+            return Ok(Vec::new());
+        }
         let any = sqlx::query(
             "SELECT 1 FROM retention WHERE kind IN (1, 2, 3, 4) AND due_ms <= ? LIMIT 1",
         );
         if self.0.listers.optional(any.bind(number(until_ms))).await?.is_none() {
+            self.0.note_next_task().await;
             return Ok(Vec::new());
         }
         let mut tasks = Vec::new();
@@ -333,5 +355,43 @@ impl Inner {
         let last = events.ok_or_else(|| damaged(format!("the newest segment of entity {no}")))?;
         let event = self.message(last.type_no, last.data)?;
         Ok(Some(StoredEvent { seq, at_ms: last.at_ms, event }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::conformance::write;
+    use crate::store::{EntityWrite, Store, TaskAgain};
+
+    #[tokio::test]
+    async fn a_look_reads_nothing_until_a_task_is_due_or_stored() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = SqliteStore::open(dir.path()).await.unwrap();
+        let due = async |until_ms| store.due_tasks(&[], until_ms, 9).await.unwrap();
+        // A look learns nothing while another has the writer.
+        let learns = async |due_ms| {
+            while store.0.no_task_before_ms.load(Ordering::SeqCst) == 0 {
+                assert_eq!(due(1).await, []);
+            }
+            assert_eq!(store.0.no_task_before_ms.load(Ordering::SeqCst), due_ms);
+        };
+        let task = |key, due_ms| TaskUpdate { key, due_ms: Some(due_ms), detail: "".into() };
+        learns(u64::MAX).await;
+
+        let tasks = vec![task(TaskKey::EXPIRE, 50)];
+        store.commit(&[EntityWrite { tasks, ..write("a", 0, 1) }], &[]).await.unwrap();
+        assert_eq!(due(50).await.len(), 1);
+        learns(50).await;
+        store.add_tasks(&[(Address::new("carts", "a"), task(TaskKey::TRIM, 40))]).await.unwrap();
+        let task = due(40).await.remove(0);
+        learns(40).await;
+        let again = Some(TaskAgain { due_ms: 30, ..TaskAgain::default() });
+        store.end_tasks(&[TaskOutcome { task, again }]).await.unwrap();
+        assert_eq!(due(30).await.len(), 1);
+        learns(30).await;
+
+        store.0.listers.close().await;
+        assert_eq!(due(29).await, []);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use sqlx::{Connection, SqliteConnection};
 
@@ -53,6 +54,9 @@ impl Inner {
                     resolve_on(Some(&mut *connection), self, address).await?,
                 );
             }
+        }
+        if !changes.tasks.is_empty() {
+            self.no_task_before_ms.store(0, Ordering::SeqCst);
         }
         let first_offset = writer.next_offset;
         let mut rows = self.batch_rows(&mut writer, batch, heads);
@@ -130,6 +134,7 @@ impl Inner {
     pub async fn write_rows(&self, tables: Vec<TableRows>) -> Result<(), StoreError> {
         let mut writer = self.writer.lock().await;
         self.refuse_if_poisoned()?;
+        self.no_task_before_ms.store(0, Ordering::SeqCst);
         let Writer { connection, statements, .. } = &mut *writer;
         let Some(connection) = connection else { return Err(closed()) };
         match statements.change_all(connection, tables).await {
