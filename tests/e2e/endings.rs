@@ -3,6 +3,7 @@
 mod commands;
 mod deletions;
 mod erasures;
+mod forks;
 mod older_releases;
 mod trimming;
 

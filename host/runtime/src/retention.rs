@@ -8,6 +8,7 @@ mod outcome;
 mod readers;
 
 mod expire;
+mod late_forks;
 mod purge;
 mod trim;
 
@@ -153,7 +154,7 @@ impl Retention {
         finished.is_ok()
     }
 
-    /// Erases an entity of this node, whatever forks it has. Goes on if the future is dropped.
+    /// Erases an entity of this node, with the forks that it still has. Goes on if the future is dropped.
     pub async fn erase(&self, address: &Address) -> Result<Erased, CallError> {
         let (node, address) = (self.node.clone(), address.clone());
         let erasing = stead_common::spawn(async move { erase::run(&node, &address).await });

@@ -51,6 +51,9 @@ pub struct TaskDetail {
     /// Of an erasure that is repeated in a restored store: a second entry would have a later time, and erase more.
     #[prost(bool, tag = "5")]
     pub is_logged: bool,
+    /// Of an erasure that has not begun: the entity is erased if it is still a fork of the one with this id.
+    #[prost(string, tag = "6")]
+    pub erased_source: String,
 }
 
 impl TaskDetail {

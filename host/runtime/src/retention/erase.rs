@@ -11,10 +11,10 @@ use crate::kind::ending::{self, TaskDetail};
 use crate::registry::Kind;
 use crate::replicated::Knowledge;
 use crate::request::CallError;
-use crate::retention::log;
 use crate::retention::outcome::{RetentionNode, fence_of};
 use crate::retention::purge::row_deletion;
 use crate::retention::readers::JournalReaders;
+use crate::retention::{late_forks, log};
 use stead_common::limits::LIST_PAGE_MAX;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, Seq, Status, clock};
@@ -79,7 +79,11 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
 pub async fn finish_here(node: &RetentionNode, address: &Address) -> Result<Erased, CallError> {
     let erasure =
         Erasing { journal: &node.journal, node: Some(node), log_file: node.log_file.as_deref() };
-    erasure.finish(address).await
+    let erased = erasure.finish(address).await?;
+    match late_forks::begin_requested(node, address).await? {
+        true => erasure.finish(address).await,
+        false => Ok(erased),
+    }
 }
 
 pub struct Erasing<'a> {
@@ -94,7 +98,7 @@ impl Erasing<'_> {
         let journal = self.journal;
         let fence = fence_of(journal, address).ok_or(CallError::NotHere)?;
         let mut tasks = journal.tasks_of(address).await.map_err(unreadable)?;
-        tasks.retain(|task| task.key.kind == TaskKind::Erase);
+        tasks.retain(|task| task.key.kind == TaskKind::Erase && !late_forks::is_request(task));
         let mut erased = Erased::default();
         let Some(task) = tasks.last() else { return Ok(erased) };
         let detail = TaskDetail::of(&task.detail);
@@ -104,13 +108,13 @@ impl Erasing<'_> {
         erased.receipts =
             journal.blank_receipts(address, &detail.kept_receipt).await.map_err(unreadable)?;
         self.delete_rows(address, fence, &mut erased).await?;
+        if self.node.is_some() {
+            late_forks::request(journal, address).await?;
+        }
+        // Not earlier: the erasure of its own source waits for this.
         journal.forget_forks(std::slice::from_ref(address)).await.map_err(unreadable)?;
         let Some(node) = self.node else { return Ok(erased) };
 
-        for id in crate::entity::endings::all_forks(journal, address).await.map_err(unreadable)? {
-            tracing::warn!(%address, fork = id.as_str(), "the fork of an erased entity has its data; erase it too");
-            erased.beyond_reach.push(format!("its fork {:?} is not erased", id.as_str()));
-        }
         erased.output_entries = node.entities.forget_erased(address, u64::MAX);
         erased.beyond_reach.extend(journal.overwrite_deleted().await.map_err(unreadable)?);
         if !detail.is_logged {
