@@ -161,7 +161,10 @@ fn main() -> anyhow::Result<()> {
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     match (runtime.block_on(measure(&arguments, &settings))?, &arguments.out) {
         (Some((name, table)), Some(out)) => {
-            let origin = report::origin((name != MAIN).then_some(name));
+            let entities = arguments.entities.map(|count| format!("entities {count}"));
+            let seconds = arguments.seconds.map(|seconds| format!("seconds {seconds}"));
+            let flags = [(name != MAIN).then_some(name), entities.as_deref(), seconds.as_deref()];
+            let origin = report::origin(flags.into_iter().flatten());
             page::write(out, name, &format!("{origin}\n\n{table}"))
         }
         _ => Ok(()),

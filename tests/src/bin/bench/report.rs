@@ -174,8 +174,8 @@ impl Report {
 }
 
 /// The command and the machine of a table. `part` is the flag that selects it, if it needs one.
-pub fn origin(part: Option<&str>) -> String {
-    let flags = part.into_iter().chain(std::env::var_os("STEAD_BENCH_PGO").map(|_| "pgo"));
+pub fn origin<'a>(flags: impl Iterator<Item = &'a str>) -> String {
+    let flags = flags.chain(std::env::var_os("STEAD_BENCH_PGO").map(|_| "pgo"));
     let flags: String = flags.flat_map(|flag| [" --", flag]).collect();
     format!("`cargo xtask bench{flags}` on {}:", process::machine())
 }
