@@ -15,7 +15,7 @@ use stead_common::clock::{self, Instant};
 use stead_common::{Address, JournalName, Shard, Status, limits};
 use stead_journal::{GroupPosition, Journal, StoreError};
 
-type Offsets = HashMap<Shard, u64>;
+type FeedOffsets = HashMap<Shard, u64>;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -122,8 +122,8 @@ impl Inner {
         group: &Arc<str>,
         tokens: &[WriteToken],
         arrived: Instant,
-    ) -> Result<Offsets, StoreError> {
-        let mut goal = Offsets::new();
+    ) -> Result<FeedOffsets, StoreError> {
+        let mut goal = FeedOffsets::new();
         let mut raise = |shard, end: u64| {
             let offset = goal.entry(shard).or_default();
             *offset = end.max(*offset);
@@ -178,7 +178,7 @@ impl Inner {
 
 /// Offsets that one query at a time reads for all, and when the last read began.
 #[derive(Default)]
-struct SharedRead(tokio::sync::Mutex<Option<(Instant, Arc<Offsets>)>>);
+struct SharedRead(tokio::sync::Mutex<Option<(Instant, Arc<FeedOffsets>)>>);
 
 impl SharedRead {
     /// The result of a read that began after `since`.
@@ -186,13 +186,14 @@ impl SharedRead {
         &self,
         since: Instant,
         read: impl Future<Output = Result<Vec<GroupPosition>, StoreError>>,
-    ) -> Result<Arc<Offsets>, StoreError> {
+    ) -> Result<Arc<FeedOffsets>, StoreError> {
         let mut last = self.0.lock().await;
         if let Some((_, offsets)) = last.as_ref().filter(|(began, _)| *began > since) {
             return Ok(offsets.clone());
         }
         let began = clock::now();
-        let offsets: Offsets = read.await?.into_iter().map(|it| (it.shard, it.offset)).collect();
+        let offsets: FeedOffsets =
+            read.await?.into_iter().map(|it| (it.shard, it.offset)).collect();
         Ok(last.insert((began, Arc::new(offsets))).1.clone())
     }
 }
