@@ -11,6 +11,7 @@ mod documents;
 mod live;
 mod outgoing;
 mod postgres;
+mod queries;
 mod retention;
 mod sandbox;
 mod tools;
@@ -29,6 +30,7 @@ pub use documents::*;
 pub use live::*;
 pub use outgoing::*;
 pub use postgres::*;
+pub use queries::*;
 pub use retention::*;
 pub use sandbox::*;
 pub use tools::*;
@@ -101,9 +103,6 @@ pub const COMMIT_STALLED_AFTER: Duration = Duration::from_secs(3);
 pub const SNAPSHOTS_KEPT: usize = 2;
 /// Limits one read of rows that carry calls or payloads.
 pub const ROWS_READ_BYTES_MAX: usize = 8 * MIB;
-/// The part of a value by which the rows of a view are sorted. Together with names and key it has
-/// to fit into a page of an index.
-pub const VIEW_VALUE_BYTES_MAX: usize = KIB;
 /// Rows of a view that one statement deletes.
 pub const VIEW_DELETE_ROWS: i64 = 2_000;
 /// Lagging entities of a group that is copied. They are held in memory.

@@ -49,7 +49,6 @@ use crate::error::{OpenError, StoreError};
 use crate::owned_shards::OwnedShards;
 use crate::postgres::inner::Inner;
 use crate::postgres::lane::Lane;
-use crate::postgres::pool::ConnectionPool;
 use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store, StoreTables};
 use stead_common::config::Secret;
 use stead_common::limits::{
@@ -68,6 +67,7 @@ pub use fault::reason;
 pub use home::{ClusterHome, HomeRecord, LEASE_CONNECTION, RecordedNode};
 pub use inner::PgStore;
 pub use open::{ClusterRecord, admit, prepare};
+pub use pool::ConnectionPool;
 pub use slot::ConnectionSlot;
 
 impl PgStore {

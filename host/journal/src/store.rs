@@ -24,7 +24,7 @@ pub use entities::{
     Deleted, EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity,
     Snapshot, StoredEvent,
 };
-pub use feed::{Checkpoint, FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
+pub use feed::{Checkpoint, FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, Laggard, WritersPage};
 pub use outbox::{EffectId, NewEffect, OutboxRow, OutboxStore, StoredCall};
 pub(crate) use retention::fair_share;
 pub use retention::{

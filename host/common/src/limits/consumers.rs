@@ -10,6 +10,16 @@ pub const FEED_PAGE_BYTES: usize = 4 * MIB;
 /// Entities of a page whose events are consumed at the same time.
 pub const CONSUMED_AT_ONCE_MAX: usize = 64;
 pub const SHARDS_CONSUMED_AT_ONCE: usize = 8;
+/// The events that a view asks of one feed: few of a quiet one, and more each time that it gets them all.
+pub const VIEW_PAGE_EVENTS_MIN: usize = 16;
+pub const VIEW_PAGE_EVENTS_MAX: usize = 4_096;
+/// The events that one step of a view asks of all feeds, and the steps that it takes at the same time.
+pub const VIEW_STEP_EVENTS_MAX: usize = 16_384;
+pub const VIEW_STEPS_AT_ONCE: usize = 2;
+/// A view begins a step at most once in this time, unless it is behind. Large steps cost less for each event.
+pub const VIEW_STEP_EVERY: Duration = Duration::from_millis(20);
+/// The longest pause of a view whose database has failed.
+pub const VIEW_RETRY_AFTER_MAX: Duration = Duration::from_secs(2);
 /// The time for the call with an event.
 pub const CONSUME_CALL_MAX: Duration = Duration::from_secs(30);
 /// Entities of a shard whose events fail. If there are more, the group stops instead of leaving
@@ -33,9 +43,6 @@ pub const CONSUMER_TICK: Duration = Duration::from_millis(500);
 /// The pauses after a group failed. They double.
 pub const CONSUMER_RETRY_AFTER: Duration = Duration::from_millis(250);
 pub const CONSUMER_RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
-/// Queries for one page of a list, and rows of each, if filters leave out rows.
-pub const VIEW_READS_MAX: usize = 16;
-pub const VIEW_ROWS_READ: usize = 500;
 /// The part of an answer that is reserved for the token of the next page: values and a key.
 pub const VIEW_TOKEN_BYTES_MAX: usize = 8 * KIB;
 /// Fields by which one list is ordered. All of their values are part of the token.

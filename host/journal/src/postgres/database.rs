@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use sqlx::{Connection, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -42,6 +42,8 @@ pub struct Database {
     servers: Arc<PgServers>,
     /// What the server shows as the name of a connection.
     application: String,
+    /// Statements that change the host's settings for each connection.
+    settings: String,
     /// Database, hosts and ports, without credentials.
     pub name: String,
 }
@@ -65,13 +67,18 @@ impl Database {
         hosts.sort();
         let name = format!("{} on {}", target.database, hosts.join(","));
         let (servers, application) = (PgServers::of(&name), target.application.clone());
-        Ok(Self { target: Arc::new(target), servers, application, name })
+        Ok(Self { target: Arc::new(target), servers, application, settings: String::new(), name })
     }
 
     /// Adds the purpose of the connections to the name that the server shows for them.
     pub fn named(mut self, purpose: &str) -> Self {
         self.application = format!("{} {purpose}", self.target.application);
         self
+    }
+
+    /// Has each new connection run these statements.
+    pub fn with_settings(self, settings: String) -> Self {
+        Self { settings, ..self }
     }
 
     /// A connection to the primary with this host's settings. Each address has `connect_timeout`
@@ -191,6 +198,9 @@ impl Database {
         }
         session::refuse_read_only(&mut connection).await?;
         session::set_up(&mut connection).await?;
+        if !self.settings.is_empty() {
+            connection.execute(AssertSqlSafe(self.settings.clone())).await?;
+        }
         let lacks_characters = session::lacks_characters(&mut connection).await?;
         self.servers.lacks_characters.store(lacks_characters, Ordering::Relaxed);
         let backend = session::backend(&mut connection).await?;

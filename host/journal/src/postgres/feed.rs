@@ -5,20 +5,22 @@ use async_trait::async_trait;
 use crate::error::StoreError;
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::{changed, get, message, rows, shard_numbers, text};
-use crate::store::{FeedEntry, FeedPage, FeedStore, GroupPosition, Laggard, WritersPage};
+use crate::store::{FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, Laggard, WritersPage};
 use crate::stored_row::{StoredRow, laggard, number, position, writers_page};
 use stead_common::{Seq, Shard};
 
-/// Reads the shard's next offset and its events in one snapshot of the database, so no event below
-/// that offset can appear later.
-const FEED: &str = "\
-SELECT s.next_off, p.off, p.journal, p.id, p.seq, p.at_ms, p.type, p.data
-FROM shard s LEFT JOIN LATERAL (
-    SELECT r.*, sum(octet_length(r.type) + octet_length(r.data))
-        OVER (ORDER BY r.off ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
-    FROM journal r WHERE r.shard_id = s.shard_id AND r.off >= $2 ORDER BY r.off LIMIT $3
-) p ON p.before IS NULL OR p.before < $4
-WHERE s.shard_id = $1 ORDER BY p.off";
+/// Reads the next offset of each shard and its events in one snapshot of the database, so no event below that offset can
+/// appear later.
+const FEEDS: &str = "\
+SELECT p.next_off, p.off, p.journal, p.id, p.seq, p.at_ms, p.type, p.data, p.place FROM (
+    SELECT w.place, s.next_off, r.*, sum(octet_length(r.type) + octet_length(r.data))
+        OVER (ORDER BY w.place, r.off ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+    FROM unnest($1::int[], $2::bigint[], $3::bigint[]) WITH ORDINALITY AS w (shard_id, off, most, place)
+    CROSS JOIN LATERAL (SELECT next_off FROM shard WHERE shard_id = w.shard_id LIMIT 1) s
+    LEFT JOIN LATERAL (
+        SELECT * FROM journal j WHERE j.shard_id = w.shard_id AND j.off >= w.off ORDER BY j.off LIMIT w.most
+    ) r ON TRUE
+) p WHERE p.before IS NULL OR p.before < $4 ORDER BY p.place, p.off";
 
 const WRITERS: &str = "\
 SELECT journal, id, min(off), count(*) FROM (
@@ -38,35 +40,52 @@ impl FeedStore for PgStore {
         limit: usize,
         bytes_max: usize,
     ) -> Result<FeedPage, StoreError> {
-        let (from, limit) = (from_offset.max(1), limit.max(1));
-        let query = sqlx::query(FEED)
-            .bind(shard.0 as i32)
-            .bind(number(from))
-            .bind(number(limit as u64))
+        let page = self.feed_pages(&[FeedRead { shard, from_offset, limit }], bytes_max).await?.pop();
+        let empty = FeedPage { entries: Vec::new(), next_offset: from_offset.max(1) };
+        Ok(page.map_or(empty, |(page, _)| page))
+    }
+
+    async fn feed_pages(
+        &self,
+        reads: &[FeedRead],
+        bytes_max: usize,
+    ) -> Result<Vec<(FeedPage, bool)>, StoreError> {
+        let from = |read: &FeedRead| read.from_offset.max(1);
+        let query = sqlx::query(FEEDS)
+            .bind(reads.iter().map(|read| read.shard.0 as i32).collect::<Vec<_>>())
+            .bind(reads.iter().map(|read| number(from(read))).collect::<Vec<_>>())
+            .bind(reads.iter().map(|read| number(read.limit.max(1) as u64)).collect::<Vec<_>>())
             .bind(number(bytes_max as u64));
         let rows = rows(&self.0.feeders, query).await?;
-        let mut page = FeedPage { entries: Vec::with_capacity(rows.len()), next_offset: from };
-        let mut bytes = 0;
-        let mut end = from;
-        for row in &rows {
-            end = get::<i64>(row, 0)? as u64;
-            let Some(offset) = get::<Option<i64>>(row, 1)? else { continue };
-            let event = message(row, 6)?;
-            bytes += event.size();
-            page.next_offset = offset as u64 + 1;
-            page.entries.push(FeedEntry {
-                offset: offset as u64,
-                address: row.address(2)?,
-                seq: Seq(get::<i64>(row, 4)? as u64),
-                at_ms: get::<i64>(row, 5)? as u64,
-                event,
-            });
+        let (mut rows, mut pages, mut bytes) = (rows.iter().peekable(), Vec::new(), 0);
+        for (read, place) in reads.iter().zip(1i64..) {
+            let mut page = FeedPage { entries: Vec::new(), next_offset: from(read) };
+            let mut end = from(read);
+            while let Some(row) = rows.next_if(|row| get::<i64>(row, 8).is_ok_and(|it| it == place)) {
+                end = end.max(get::<i64>(row, 0)? as u64);
+                let Some(offset) = get::<Option<i64>>(row, 1)? else { continue };
+                let event = message(row, 6)?;
+                bytes += event.size();
+                page.next_offset = offset as u64 + 1;
+                page.entries.push(FeedEntry {
+                    offset: offset as u64,
+                    address: row.address(2)?,
+                    seq: Seq(get::<i64>(row, 4)? as u64),
+                    at_ms: get::<i64>(row, 5)? as u64,
+                    event,
+                });
+            }
+            let is_cut = bytes >= bytes_max && !page.entries.is_empty();
+            let is_last = page.entries.len() < read.limit.max(1) && !is_cut;
+            if is_last {
+                page.next_offset = end;
+            }
+            pages.push((page, is_last));
+            if is_cut {
+                break;
+            }
         }
-        let is_all = page.entries.len() < limit && (bytes < bytes_max || page.entries.is_empty());
-        if is_all {
-            page.next_offset = end.max(from);
-        }
-        Ok(page)
+        Ok(pages)
     }
 
     async fn writers(

@@ -120,6 +120,22 @@ impl ConnectionPool {
         Ok(done.rows_affected())
     }
 
+    /// Lends a connection for several statements, which must leave no transaction open. An error of the database keeps the
+    /// connection.
+    pub async fn run<T>(
+        &self,
+        wait_max: Duration,
+        work_max: Duration,
+        work: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<T, sqlx::Error>>,
+    ) -> Result<T, sqlx::Error> {
+        let (loan, mut connection) = self.lend(clock::now() + wait_max).await?;
+        let done = loan.answered(clock::now() + work_max, work(&mut connection)).await;
+        if !done.as_ref().is_err_and(|error| fault::of(error) == fault::PgFault::Unknown) {
+            loan.put_back(connection);
+        }
+        done
+    }
+
     pub fn is_closed(&self) -> bool {
         self.0.ready.is_closed()
     }

@@ -25,6 +25,14 @@ pub struct FeedPage {
     pub next_offset: u64,
 }
 
+/// Where to read in one of several feeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FeedRead {
+    pub shard: Shard,
+    pub from_offset: u64,
+    pub limit: usize,
+}
+
 /// Who wrote the newest events of a feed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WritersPage {
@@ -109,6 +117,25 @@ pub trait FeedStore {
         limit: usize,
         bytes_max: usize,
     ) -> Result<FeedPage, StoreError>;
+
+    /// As [`feed`](Self::feed) for the first of several shards, with about `bytes_max` bytes together. Each page comes with
+    /// whether it is known to reach the end of its feed.
+    async fn feed_pages(
+        &self,
+        reads: &[FeedRead],
+        mut bytes_max: usize,
+    ) -> Result<Vec<(FeedPage, bool)>, StoreError> {
+        let mut pages = Vec::new();
+        for read in reads {
+            let page = self.feed(read.shard, read.from_offset, read.limit, bytes_max).await?;
+            let bytes: usize = page.entries.iter().map(|entry| entry.event.size()).sum();
+            let is_last = page.next_offset <= read.from_offset;
+            pages.push((page, is_last));
+            let Some(left) = bytes_max.checked_sub(bytes) else { break };
+            bytes_max = left;
+        }
+        Ok(pages)
+    }
 
     /// The entities that wrote the newest `limit` events of a shard's feed, from the offset `from` on and below
     /// the offset `below`. Reads no events.

@@ -1,0 +1,101 @@
+//! A query that an operator has typed. Its rows are JSON.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost_reflect::Kind;
+use serde_json::Value as Json;
+
+use crate::input::QueryInput;
+use crate::page::{PageRead, QueryRows, page_size};
+use crate::parse::{ParsedQuery, Selected, parse};
+use crate::schema::ViewTables;
+use crate::tree::Term;
+use crate::value::{MICROS_PER_SECOND, SqlType, SqlValue};
+use stead_common::limits::{QUERY_AD_HOC_COLUMNS_MAX, REPLY_BYTES_MAX};
+use stead_common::{Status, clock};
+
+pub struct AdHocQuery {
+    pub read: PageRead,
+    /// The name and the type of each column. No two have the same name.
+    pub columns: Vec<(String, &'static str)>,
+}
+
+pub struct AdHocPage {
+    /// Each is a JSON array.
+    pub rows: Vec<String>,
+    pub next_page_token: Option<String>,
+}
+
+impl AdHocQuery {
+    pub fn new(text: &str, views: &[Arc<ViewTables>], size: u32, token: &str) -> Result<Self, Status> {
+        let ParsedQuery { mut query, selected, uses } = parse(text, views, &[]).map_err(Status::invalid_argument)?;
+        if uses.claims {
+            return Err(Status::invalid_argument("only the query of a method has a caller; write the claim's value"));
+        }
+        let mut named: Vec<(String, Term)> = Vec::new();
+        for item in selected {
+            match item {
+                Selected::Named(name, term) => named.push((name, term)),
+                Selected::All(at) => {
+                    let (source, table) = (&query.sources[at], query.sources[at].schema());
+                    named.extend(source.key().iter().map(|it| (table.own_name(it), source.own(at, it))));
+                    named.extend(table.columns.iter().map(|it| (it.name.clone(), source.column(at, it))));
+                }
+            }
+        }
+        if named.len() > QUERY_AD_HOC_COLUMNS_MAX {
+            return Err(Status::invalid_argument(format!("a query selects at most {QUERY_AD_HOC_COLUMNS_MAX} columns")));
+        }
+        let mut columns: Vec<(String, &str)> = Vec::new();
+        for (mut name, term) in named {
+            while columns.iter().any(|(taken, _)| *taken == name) {
+                name.push('_');
+            }
+            columns.push((name, if term.enumeration.is_some() { "enum" } else { term.kind.name() }));
+            query.outputs.push(term);
+        }
+        let input = QueryInput { now_ms: clock::unix_ms(), ..QueryInput::default() };
+        Ok(Self { read: PageRead::new(Arc::new(query), input, page_size(size.into())?, token)?, columns })
+    }
+
+    pub fn page(&self, read: QueryRows) -> Result<AdHocPage, Status> {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let next_page_token = self.read.take(read, |values| {
+            let values = values.into_iter().zip(&self.read.query().outputs);
+            let row = format!("[{}]", values.map(|(value, term)| json(value, term)).collect::<Vec<_>>().join(","));
+            bytes += row.len();
+            let has_room = rows.is_empty() || bytes < REPLY_BYTES_MAX / 2;
+            rows.extend(has_room.then_some(row));
+            Ok(has_room)
+        })?;
+        Ok(AdHocPage { rows, next_page_token })
+    }
+}
+
+/// As in protobuf's JSON, except that an integer is a string only if a double would round it.
+fn json(value: SqlValue, term: &Term) -> String {
+    let text = |text: String| Json::String(text).to_string();
+    match value {
+        SqlValue::Null => "null".into(),
+        SqlValue::Bool(value) => value.to_string(),
+        SqlValue::Int(number) => {
+            let named = term.enumeration.clone().map(Kind::Enum).zip(i32::try_from(number).ok());
+            match named.and_then(|(kind, number)| kind.as_enum()?.get_value(number)) {
+                Some(value) => text(value.name().into()),
+                None if number.unsigned_abs() < 1 << f64::MANTISSA_DIGITS => number.to_string(),
+                None => text(number.to_string()),
+            }
+        }
+        SqlValue::Float(number) if number.is_finite() => Json::from(number).to_string(),
+        SqlValue::Float(number) => text(number.to_string().replace("inf", "Infinity")),
+        SqlValue::Text(json) if term.kind == SqlType::Json => json,
+        value @ SqlValue::Text(_) => text(value.into_text().unwrap_or_default()),
+        SqlValue::Bytes(bytes) => text(STANDARD.encode(bytes)),
+        SqlValue::Time(micros) => {
+            let (seconds, rest) = (micros.div_euclid(MICROS_PER_SECOND), micros.rem_euclid(MICROS_PER_SECOND));
+            text(prost_reflect::prost_types::Timestamp { seconds, nanos: rest as i32 * 1_000 }.to_string())
+        }
+    }
+}

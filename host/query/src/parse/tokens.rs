@@ -1,0 +1,74 @@
+//! From text to syntax, within bounds.
+
+use sqlparser::ast::Query;
+use sqlparser::dialect::Dialect;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, Tokenizer};
+
+use crate::parse::scope::fault_at;
+use stead_common::limits::{QUERY_BYTES_MAX, QUERY_NESTING_MAX, QUERY_TOKENS_MAX};
+
+/// Reserves fewer words than a database does, so that fields like `user` need no quotes.
+#[derive(Debug)]
+struct ViewDialect;
+
+impl Dialect for ViewDialect {
+    fn is_identifier_start(&self, character: char) -> bool {
+        character.is_ascii_alphabetic() || character == '_'
+    }
+
+    fn is_identifier_part(&self, character: char) -> bool {
+        character.is_ascii_alphanumeric() || character == '_'
+    }
+
+    fn supports_filter_during_aggregation(&self) -> bool {
+        true
+    }
+}
+
+pub(super) fn syntax_of(text: &str) -> Result<Box<Query>, String> {
+    if text.len() > QUERY_BYTES_MAX {
+        return Err(format!("the query has {} bytes; the limit is {QUERY_BYTES_MAX}", text.len()));
+    }
+    let tokens = Tokenizer::new(&ViewDialect, text).tokenize_with_location().map_err(|error| {
+        format!("line {}, column {}: {}", error.location.line, error.location.column, error.message)
+    })?;
+    let mut words = tokens.iter().filter(|it| !matches!(it.token, Token::Whitespace(_)));
+    if !words.next().is_some_and(|first| first.to_string().eq_ignore_ascii_case("select")) {
+        return Err("a query begins with SELECT; it only reads".into());
+    }
+    if words.count() >= QUERY_TOKENS_MAX {
+        return Err(format!("the query has more than {QUERY_TOKENS_MAX} words and signs"));
+    }
+    let parser = Parser::new(&ViewDialect).with_recursion_limit(QUERY_NESTING_MAX);
+    let mut parser = parser.with_tokens_with_locations(tokens);
+    let query = parser.parse_query().map_err(reason)?;
+    _ = parser.consume_token(&Token::SemiColon);
+    match parser.next_token() {
+        next if next.token == Token::EOF => Ok(query),
+        next => Err(fault_at(
+            next.span,
+            &format!(
+                "{} is not expected here; if the query is several strings, each must end with a space",
+                excerpt(&next.to_string())
+            ),
+        )),
+    }
+}
+
+fn reason(error: ParserError) -> String {
+    let (ParserError::ParserError(text) | ParserError::TokenizerError(text)) = error else {
+        return "the query is nested too deeply".into();
+    };
+    let text = text.replace("Expected: ", "expected ").replace("found: EOF", "found the end");
+    match text.rsplit_once(" at Line: ") {
+        Some((what, at)) => format!("line {}: {what}", at.replace("Column:", "column")),
+        None => text,
+    }
+}
+
+/// The beginning of a part of the query, in quotes.
+pub(super) fn excerpt(text: &str) -> String {
+    let shown: String = text.chars().take(40).collect();
+    format!("`{shown}{}`", if shown.len() < text.len() { ".." } else { "" })
+}

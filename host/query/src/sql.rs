@@ -1,0 +1,159 @@
+//! Writes the statement for one page of a query. It is written for each call, because what is known by then, such as a
+//! filter that is not given, changes which index serves it.
+
+mod condition;
+mod keyset;
+mod writer;
+
+use crate::input::QueryInput;
+use crate::layout::table_name;
+use crate::tree::{SelectQuery, Term};
+use crate::value::{SqlType, SqlValue};
+use stead_common::Status;
+use stead_common::limits::QUERY_PARAMETERS_MAX;
+use writer::SqlWriter;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SqlDialect {
+    Sqlite,
+    Postgres,
+    /// For a database whose encoding lacks characters: text is stored as bytes.
+    PostgresBytes,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct SqlStatement {
+    pub text: String,
+    /// The text need not name them all.
+    pub parameters: Vec<SqlValue>,
+    /// Of the result.
+    pub columns: Vec<SqlType>,
+}
+
+impl SqlDialect {
+    /// The type of a column in the database.
+    pub fn type_name(self, kind: SqlType) -> &'static str {
+        match (self, kind) {
+            (Self::Sqlite, SqlType::Bool | SqlType::Int | SqlType::Time) => "INTEGER",
+            // SQLite would round the digits of a large integer in a column of numbers.
+            (Self::Sqlite, SqlType::Wide | SqlType::Bytes) => "BLOB",
+            (Self::Sqlite, SqlType::Float) => "REAL",
+            (Self::Sqlite, SqlType::Text | SqlType::Json) => "TEXT",
+            (Self::Postgres, SqlType::Text | SqlType::Json) => "text",
+            (_, SqlType::Text | SqlType::Json | SqlType::Bytes) => "bytea",
+            (_, SqlType::Bool) => "boolean",
+            (_, SqlType::Int) => "bigint",
+            (_, SqlType::Wide) => "numeric",
+            (_, SqlType::Float) => "float8",
+            (_, SqlType::Time) => "timestamptz",
+        }
+    }
+
+    /// The parameter with this number, from 1.
+    pub fn parameter(self, number: usize) -> String {
+        format!("{}{number}", if self == Self::Sqlite { '?' } else { '$' })
+    }
+
+    /// A column in which null counts as zero.
+    pub fn defaulted(self, column: &str, kind: SqlType) -> String {
+        let zero = match (self, kind) {
+            (Self::Sqlite, SqlType::Bytes) => "x''",
+            (_, SqlType::Text | SqlType::Bytes | SqlType::Json) => "''",
+            (Self::Sqlite, _) | (_, SqlType::Int | SqlType::Wide | SqlType::Float) => "0",
+            (_, SqlType::Bool) => "false",
+            (_, SqlType::Time) => "'epoch'",
+        };
+        format!("coalesce({column}, {zero})")
+    }
+
+    /// What follows an expression in an order or an index. Null is the least value.
+    pub fn direction(self, is_descending: bool, is_nullable: bool) -> &'static str {
+        match (is_descending, is_nullable && self != Self::Sqlite) {
+            (false, false) => "",
+            (true, false) => " DESC",
+            (false, true) => " NULLS FIRST",
+            (true, true) => " DESC NULLS LAST",
+        }
+    }
+
+    /// A value from its head and its rest.
+    pub fn joined(self, head: &str, rest: &str, kind: SqlType) -> String {
+        match (self, kind) {
+            (Self::Sqlite, SqlType::Bytes) => format!("CAST({head} || {rest} AS BLOB)"),
+            _ => format!("({head} || {rest})"),
+        }
+    }
+}
+
+/// The rows have the outputs, and then the values by which they are ordered. `ids` name the tables of the sources. `after`
+/// has those values of the row before the page.
+pub(crate) fn statement(
+    query: &SelectQuery,
+    (dialect, ids): (SqlDialect, &[u64]),
+    input: &QueryInput,
+    after: Option<&[SqlValue]>,
+    limit: usize,
+) -> Result<SqlStatement, Status> {
+    let mut writer = SqlWriter::new(query, dialect, ids, input);
+    let keys = || query.order.iter().map(|(term, _)| term);
+    let terms: Vec<&Term> = query.outputs.iter().chain(keys()).collect();
+    let mut selected = Vec::new();
+    for (at, term) in terms.iter().enumerate() {
+        selected.push(format!("{} AS o{at}", writer.term(term)?));
+    }
+    let select = format!("SELECT {} FROM {}", selected.join(", "), sources(&mut writer)?);
+    let filter = writer.optional_condition(query.filter.as_ref())?;
+    let directed = query.order.iter().zip(query.outputs.len()..).map(|((term, is_descending), at)| {
+        format!("o{at}{}", dialect.direction(*is_descending, term.is_nullable))
+    });
+    let mut end = directed.collect::<Vec<_>>().join(", ");
+    if !end.is_empty() {
+        end.insert_str(0, " ORDER BY ");
+    }
+    end += &format!(" LIMIT {limit}");
+    let ranges = match after {
+        Some(after) => keyset::ranges_after(&mut writer, after)?,
+        None => vec!["TRUE".into()],
+    };
+    let text = match (&query.group, &ranges[..]) {
+        (Some(group), _) => {
+            let group = group_by(&mut writer, group)?;
+            let having = writer.optional_condition(query.having.as_ref())?;
+            format!("{select} WHERE {filter}{group} HAVING {having} AND ({}){end}", ranges.join(" OR "))
+        }
+        (None, [range]) => format!("{select} WHERE {filter} AND {range}{end}"),
+        // An index finds the beginning of each range, but not that of their disjunction.
+        (None, ranges) => {
+            let part = |range| format!("SELECT * FROM ({select} WHERE {filter} AND {range}{end}) AS part");
+            format!("{}{end}", ranges.iter().map(part).collect::<Vec<_>>().join(" UNION ALL "))
+        }
+    };
+    let parameters = writer.parameters;
+    if parameters.len() > QUERY_PARAMETERS_MAX {
+        return Err(Status::invalid_argument(format!(
+            "the lists of this request have more than {QUERY_PARAMETERS_MAX} values together"
+        )));
+    }
+    Ok(SqlStatement { text, parameters, columns: terms.iter().map(|term| term.kind).collect() })
+}
+
+fn sources(writer: &mut SqlWriter) -> Result<String, Status> {
+    let mut text = String::new();
+    for (at, source) in writer.query.sources.iter().enumerate() {
+        let table = table_name(writer.id_of(at), source.schema().field());
+        text += &match (&source.on, source.is_left_joined) {
+            (None, _) => format!("{table} t{at}"),
+            (on, is_left) => {
+                let on = writer.optional_condition(on.as_ref())?;
+                format!("{} JOIN {table} t{at} ON {on}", if is_left { " LEFT" } else { "" })
+            }
+        };
+    }
+    Ok(text)
+}
+
+fn group_by(writer: &mut SqlWriter, group: &[Term]) -> Result<String, Status> {
+    let parts = group.iter().flat_map(|term| term.halves().map_or_else(|| vec![term.clone()], Vec::from));
+    let parts = parts.map(|term| writer.term(&term)).collect::<Result<Vec<_>, _>>()?;
+    Ok(if parts.is_empty() { String::new() } else { format!(" GROUP BY {}", parts.join(", ")) })
+}

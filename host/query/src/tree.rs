@@ -1,0 +1,377 @@
+//! A query whose names and types are checked.
+
+use std::sync::Arc;
+
+use prost_reflect::EnumDescriptor;
+
+use crate::bucket::TimeUnit;
+use crate::column::RowColumn;
+use crate::layout::{ENTITY_ID, POSITION, ROW, StoredColumn, ViewLayout};
+use crate::schema::{TableSchema, ViewTables};
+use crate::value::{SqlType, SqlValue};
+
+#[derive(Clone, Debug, Default)]
+pub struct SelectQuery {
+    pub(crate) sources: Vec<QuerySource>,
+    pub(crate) filter: Option<QueryCondition>,
+    /// Empty for totals of all rows.
+    pub(crate) group: Option<Vec<Term>>,
+    pub(crate) having: Option<QueryCondition>,
+    /// Each with whether the greatest comes first. No two rows of the result agree in all of them.
+    pub(crate) order: Vec<(Term, bool)>,
+    pub(crate) limit: Option<Constant>,
+    pub(crate) outputs: Vec<Term>,
+}
+
+/// A table after FROM or JOIN.
+#[derive(Clone, Debug)]
+pub(crate) struct QuerySource {
+    pub view: Arc<ViewTables>,
+    pub table: usize,
+    pub alias: String,
+    pub is_left_joined: bool,
+    pub on: Option<QueryCondition>,
+}
+
+/// An expression with its type.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Term {
+    pub form: TermForm,
+    pub kind: SqlType,
+    pub is_nullable: bool,
+    pub enumeration: Option<EnumDescriptor>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum TermForm {
+    Column(ColumnRef),
+    Constant(Constant),
+    Aggregate(Box<AggregateCall>),
+    Bucket(TimeUnit, Box<Term>, Constant),
+    Arithmetic(Arithmetic, Box<[Term; 2]>),
+    Coalesce(Vec<Term>),
+    ToFloat(Box<Term>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ColumnRef {
+    pub source: usize,
+    /// In the database.
+    pub name: String,
+    /// Whether the value continues in a second column.
+    pub has_rest: bool,
+    /// Whether null counts as the type's zero.
+    pub is_defaulted: bool,
+}
+
+/// A value that is known before the database is asked.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Constant {
+    Literal(SqlValue),
+    /// Of the request.
+    Field(RowColumn),
+    Claim(String),
+    Now,
+    /// By microseconds.
+    Shifted(Box<Constant>, i64),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct AggregateCall {
+    pub function: AggregateFunction,
+    /// None for `count(*)`.
+    pub of: Option<Term>,
+    pub is_distinct: bool,
+    pub filter: Option<QueryCondition>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AggregateFunction {
+    Count,
+    Sum,
+    Min,
+    Max,
+    Avg,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Arithmetic {
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Comparator {
+    Equal,
+    NotEqual,
+    Less,
+    AtMost,
+    Greater,
+    AtLeast,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum QueryCondition {
+    And(Vec<Self>),
+    Or(Vec<Self>),
+    Not(Box<Self>),
+    /// If only one side is a column, it is the first.
+    Compare(Comparator, Box<[Term; 2]>),
+    IsNull(Term),
+    In(Term, Vec<ListItem>),
+    StartsWith(Term, Constant),
+    /// A source, the names of its columns in the database, and the search.
+    Matches(usize, Vec<String>, Constant),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum ListItem {
+    One(Constant),
+    /// A repeated field of the request.
+    Field(RowColumn),
+    /// All values of a claim.
+    Claims(String),
+}
+
+impl SelectQuery {
+    /// The service of each table that it reads.
+    pub fn services(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.sources.iter().map(|source| &source.view.service)
+    }
+
+    /// Whether rows of a view that are stored like this have all that the query reads of them.
+    pub fn can_read(&self, service: &str, layout: &ViewLayout) -> bool {
+        let table = |source: &QuerySource| layout.table(source.schema().field());
+        let is_own = |source: &QuerySource| *source.view.service == *service;
+        let mut has_columns = true;
+        self.visit(&mut |term| {
+            if let TermForm::Column(ColumnRef { source, name, .. }) = &term.form {
+                let source = &self.sources[*source];
+                has_columns &= !is_own(source)
+                    || table(source).is_some_and(|it| name == ROW || it.has(name));
+            }
+        });
+        let has_words = |(source, column): (&QuerySource, &String)| {
+            !is_own(source) || table(source).is_some_and(|it| it.searched.contains(column))
+        };
+        let has_tables = self.sources.iter().all(|it| !is_own(it) || table(it).is_some());
+        has_columns && has_tables && self.searched().all(has_words)
+    }
+
+    /// The columns whose words it needs.
+    pub(crate) fn searched(&self) -> impl Iterator<Item = (&QuerySource, &String)> {
+        let mut found = Vec::new();
+        let mut open: Vec<&QueryCondition> = self.conditions().collect();
+        while let Some(condition) = open.pop() {
+            match condition {
+                QueryCondition::And(all) | QueryCondition::Or(all) => open.extend(all),
+                QueryCondition::Not(inner) => open.push(inner),
+                QueryCondition::Matches(source, columns, _) => {
+                    found.extend(columns.iter().map(|column| (&self.sources[*source], column)));
+                }
+                _ => {}
+            }
+        }
+        found.into_iter()
+    }
+
+    /// Those of WHERE and of the joins.
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = &QueryCondition> {
+        self.filter.iter().chain(self.sources.iter().flat_map(|source| &source.on))
+    }
+
+    fn visit(&self, each: &mut dyn FnMut(&Term)) {
+        let ordered = self.order.iter().map(|(term, _)| term);
+        for term in self.outputs.iter().chain(self.group.iter().flatten()).chain(ordered) {
+            term.visit(each);
+        }
+        for condition in self.conditions().chain(&self.having) {
+            condition.terms().into_iter().for_each(|term| term.visit(each));
+        }
+    }
+}
+
+impl QuerySource {
+    pub fn schema(&self) -> &TableSchema {
+        &self.view.tables[self.table]
+    }
+
+    /// `at` is the number of this source.
+    pub fn column(&self, at: usize, column: &RowColumn) -> Term {
+        let name = StoredColumn::of(column).name();
+        let has_rest = column.kind.is_long();
+        Term {
+            form: TermForm::Column(ColumnRef { source: at, name, has_rest, is_defaulted: false }),
+            kind: column.kind,
+            is_nullable: column.is_nullable || self.is_left_joined,
+            enumeration: column.enumeration.clone(),
+        }
+    }
+
+    /// One of the columns that the host adds.
+    pub fn own(&self, at: usize, name: &str) -> Term {
+        let kind = match name {
+            ENTITY_ID => SqlType::Text,
+            ROW => SqlType::Bytes,
+            _ => SqlType::Int,
+        };
+        let column = ColumnRef { source: at, name: name.into(), has_rest: false, is_defaulted: false };
+        Term::new(TermForm::Column(column), kind, self.is_left_joined)
+    }
+
+    /// The columns that tell its rows apart.
+    pub fn key(&self) -> &'static [&'static str] {
+        if self.table == 0 { &[ENTITY_ID] } else { &[ENTITY_ID, POSITION] }
+    }
+}
+
+impl Term {
+    pub fn new(form: TermForm, kind: SqlType, is_nullable: bool) -> Self {
+        Self { form, kind, is_nullable, enumeration: None }
+    }
+
+    pub fn literal(value: SqlValue, kind: SqlType) -> Self {
+        Self::new(TermForm::Constant(Constant::Literal(value)), kind, false)
+    }
+
+    pub fn as_column(&self) -> Option<&ColumnRef> {
+        if let TermForm::Column(column) = &self.form { Some(column) } else { None }
+    }
+
+    pub fn as_constant(&self) -> Option<&Constant> {
+        if let TermForm::Constant(constant) = &self.form { Some(constant) } else { None }
+    }
+
+    /// For a column that may continue: its head and its rest.
+    pub fn halves(&self) -> Option<[Self; 2]> {
+        let column = self.as_column().filter(|column| column.has_rest)?;
+        Some(["", "_rest"].map(|end| {
+            let name = format!("{}{end}", column.name);
+            let form = TermForm::Column(ColumnRef { name, has_rest: false, ..column.clone() });
+            Self { form, ..self.clone() }
+        }))
+    }
+
+    /// The part by which rows are ordered.
+    pub fn head(&self) -> Self {
+        self.halves().map_or_else(|| self.clone(), |[head, _]| head)
+    }
+
+    pub fn parts(&self) -> Vec<&Self> {
+        match &self.form {
+            TermForm::Column(_) | TermForm::Constant(_) => Vec::new(),
+            TermForm::Aggregate(call) => {
+                call.of.iter().chain(call.filter.iter().flat_map(QueryCondition::terms)).collect()
+            }
+            TermForm::Bucket(_, inner, _) | TermForm::ToFloat(inner) => vec![inner],
+            TermForm::Arithmetic(_, both) => both.iter().collect(),
+            TermForm::Coalesce(all) => all.iter().collect(),
+        }
+    }
+
+    pub fn visit(&self, each: &mut dyn FnMut(&Self)) {
+        each(self);
+        self.parts().into_iter().for_each(|part| part.visit(each));
+    }
+
+    pub fn has_aggregate(&self) -> bool {
+        matches!(self.form, TermForm::Aggregate(_))
+            || self.parts().into_iter().any(Self::has_aggregate)
+    }
+
+    pub fn has_column(&self) -> bool {
+        self.as_column().is_some() || self.parts().into_iter().any(Self::has_column)
+    }
+}
+
+impl QueryCondition {
+    pub fn terms(&self) -> Vec<&Term> {
+        match self {
+            Self::And(all) | Self::Or(all) => all.iter().flat_map(Self::terms).collect(),
+            Self::Not(inner) => inner.terms(),
+            Self::Compare(_, both) => both.iter().collect(),
+            Self::IsNull(term) | Self::In(term, _) | Self::StartsWith(term, _) => vec![term],
+            Self::Matches(..) => Vec::new(),
+        }
+    }
+
+    /// The conditions that all must hold.
+    pub fn conjuncts(&self) -> Vec<&Self> {
+        match self {
+            Self::And(all) => all.iter().flat_map(Self::conjuncts).collect(),
+            other => vec![other],
+        }
+    }
+
+    /// The two columns that it says are equal.
+    pub fn equated(&self) -> Option<[&ColumnRef; 2]> {
+        let Self::Compare(Comparator::Equal, both) = self else { return None };
+        Some([both[0].as_column()?, both[1].as_column()?])
+    }
+}
+
+impl Comparator {
+    pub fn sign(self) -> &'static str {
+        ["=", "<>", "<", "<=", ">", ">="][self as usize]
+    }
+
+    /// With its sides exchanged.
+    pub fn mirrored(self) -> Self {
+        match self {
+            Self::Less => Self::Greater,
+            Self::AtMost => Self::AtLeast,
+            Self::Greater => Self::Less,
+            Self::AtLeast => Self::AtMost,
+            symmetric => symmetric,
+        }
+    }
+
+    pub fn holds(self, order: std::cmp::Ordering) -> bool {
+        match self {
+            Self::Equal => order.is_eq(),
+            Self::NotEqual => order.is_ne(),
+            Self::Less => order.is_lt(),
+            Self::AtMost => order.is_le(),
+            Self::Greater => order.is_gt(),
+            Self::AtLeast => order.is_ge(),
+        }
+    }
+}
+
+impl Arithmetic {
+    pub const ALL: [Self; 4] = [Self::Add, Self::Subtract, Self::Multiply, Self::Divide];
+
+    /// The function that SQLite is given for it, because its own operators lose digits.
+    pub fn function(self) -> &'static str {
+        ["stead_add", "stead_subtract", "stead_multiply", "stead_divide"][self as usize]
+    }
+
+    /// As PostgreSQL computes it, except that a division by zero is null. None if the result is out of range.
+    pub fn apply(self, one: &SqlValue, other: &SqlValue) -> Option<SqlValue> {
+        Some(match (one, other) {
+            (_, SqlValue::Int(0) | SqlValue::Float(0.0)) if self == Self::Divide => SqlValue::Null,
+            (&SqlValue::Int(one), &SqlValue::Int(other)) => SqlValue::Int(match self {
+                Self::Add => one.checked_add(other)?,
+                Self::Subtract => one.checked_sub(other)?,
+                Self::Multiply => one.checked_mul(other)?,
+                Self::Divide => one.checked_div(other)?,
+            }),
+            (&SqlValue::Float(one), &SqlValue::Float(other)) => {
+                let (result, is_never_zero) = match self {
+                    Self::Add => (one + other, false),
+                    Self::Subtract => (one - other, false),
+                    Self::Multiply => (one * other, one != 0.0 && other != 0.0),
+                    Self::Divide => (one / other, one != 0.0 && other.is_finite()),
+                };
+                let overflows = result.is_infinite() && one.is_finite() && other.is_finite();
+                if overflows || is_never_zero && result == 0.0 {
+                    return None;
+                }
+                SqlValue::float(result)
+            }
+            _ => SqlValue::Null,
+        })
+    }
+}

@@ -1,0 +1,134 @@
+//! Writes the statements that change many rows at once, and simple reads.
+
+use bytes::Bytes;
+
+use crate::backend::TableChange;
+use crate::error::{TableError, damaged};
+use stead_query::{SqlDialect, SqlStatement, SqlType, SqlValue};
+
+/// The statements of one transaction. Those without rows are left out.
+pub(crate) struct ChangeList {
+    pub dialect: SqlDialect,
+    pub all: Vec<TableChange>,
+}
+
+pub(crate) type CellRows = Vec<Vec<SqlValue>>;
+
+impl ChangeList {
+    pub fn new(dialect: SqlDialect) -> Self {
+        Self { dialect, all: Vec::new() }
+    }
+
+    pub fn run(&mut self, text: String) {
+        self.all.push(TableChange { text, rows: vec![Vec::new()], ..TableChange::default() });
+    }
+
+    /// A row replaces the one that is equal in the first `key` columns. With all columns as the key, that one stays.
+    pub fn upsert(&mut self, table: &str, columns: &[(impl AsRef<str>, SqlType)], key: usize, rows: CellRows) {
+        let names: Vec<&str> = columns.iter().map(|(name, _)| name.as_ref()).collect();
+        let kinds: Vec<SqlType> = columns.iter().map(|(_, kind)| *kind).collect();
+        let values = (1..=names.len()).map(|at| self.cell(at)).collect::<Vec<_>>().join(", ");
+        let values = match self.dialect {
+            SqlDialect::Sqlite => format!("VALUES ({values})"),
+            _ => format!("SELECT {values} FROM {}", self.arrays(&kinds)),
+        };
+        let set: Vec<String> = names[key..].iter().map(|name| format!("{name} = excluded.{name}")).collect();
+        let conflict = match set.is_empty() {
+            true => "DO NOTHING".into(),
+            false => format!("({}) DO UPDATE SET {}", names[..key].join(", "), set.join(", ")),
+        };
+        self.add(format!("INSERT INTO {table} ({}) {values} ON CONFLICT {conflict}", names.join(", ")), kinds, rows);
+    }
+
+    /// Each condition is a column with an operator, which a value follows.
+    pub fn delete(&mut self, table: &str, conditions: &[(&str, SqlType)], rows: CellRows) {
+        let kinds: Vec<SqlType> = conditions.iter().map(|(_, kind)| *kind).collect();
+        let using = self.joined("USING", &kinds);
+        let conditions = self.each(conditions, 1).join(" AND ");
+        self.add(format!("DELETE FROM {table}{using} WHERE {conditions}"), kinds, rows);
+    }
+
+    /// Each row has the values of `set`, and then those of the conditions. Fails unless each changes one.
+    pub fn update(&mut self, table: &str, set: &[(&str, SqlType)], conditions: &[(&str, SqlType)], rows: CellRows) {
+        let kinds: Vec<SqlType> = set.iter().chain(conditions).map(|(_, kind)| *kind).collect();
+        let from = self.joined("FROM", &kinds);
+        let (assigned, conditions) = (self.each(set, 1).join(", "), self.each(conditions, set.len() + 1).join(" AND "));
+        let is_empty = rows.is_empty();
+        self.add(format!("UPDATE {table} SET {assigned}{from} WHERE {conditions}"), kinds, rows);
+        if !is_empty {
+            self.check();
+        }
+    }
+
+    /// Has the last statement fail unless each row changes one.
+    pub fn check(&mut self) {
+        self.all.last_mut().into_iter().for_each(|last| last.is_checked = true);
+    }
+
+    fn add(&mut self, text: String, kinds: Vec<SqlType>, rows: CellRows) {
+        if !rows.is_empty() {
+            self.all.push(TableChange { text, kinds, rows, is_checked: false });
+        }
+    }
+
+    fn each(&self, beginnings: &[(&str, SqlType)], first: usize) -> Vec<String> {
+        beginnings.iter().zip(first..).map(|((text, _), at)| format!("{text} {}", self.cell(at))).collect()
+    }
+
+    fn cell(&self, at: usize) -> String {
+        if self.dialect == SqlDialect::Sqlite { format!("?{at}") } else { format!("e.v{at}") }
+    }
+
+    fn joined(&self, word: &str, kinds: &[SqlType]) -> String {
+        if self.dialect == SqlDialect::Sqlite { String::new() } else { format!(" {word} {}", self.arrays(kinds)) }
+    }
+
+    fn arrays(&self, kinds: &[SqlType]) -> String {
+        let arrays = kinds.iter().zip(1..).map(|(kind, at)| format!("unnest(${at}::{}[])", self.dialect.type_name(*kind)));
+        let names = (1..=kinds.len()).map(|at| format!("v{at}"));
+        format!("ROWS FROM ({}) AS e ({})", arrays.collect::<Vec<_>>().join(", "), names.collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// `?` in the text stands for the next parameter.
+pub(crate) fn select(dialect: SqlDialect, text: &str, parameters: Vec<SqlValue>, columns: &[SqlType]) -> SqlStatement {
+    let mut parts = text.split('?');
+    let first = parts.next().unwrap_or_default().to_owned();
+    let text = parts.zip(1..).fold(first, |text, (part, at)| text + &dialect.parameter(at) + part);
+    SqlStatement { text, parameters, columns: columns.to_vec() }
+}
+
+/// Keeps the bits of a number that has no sign.
+pub(crate) fn int(number: u64) -> SqlValue {
+    SqlValue::Int((number as i64).into())
+}
+
+pub(crate) fn blob(text: &str) -> SqlValue {
+    SqlValue::Bytes(Bytes::copy_from_slice(text.as_bytes()))
+}
+
+/// Takes the values of a row of the host's own tables, in order.
+pub(crate) struct OwnRow(std::vec::IntoIter<SqlValue>);
+
+impl OwnRow {
+    pub fn new(row: Vec<SqlValue>) -> Self {
+        Self(row.into_iter())
+    }
+
+    pub fn int(&mut self) -> Result<u64, TableError> {
+        self.0.next().and_then(|it| it.as_int()).map(|it| it as u64).ok_or_else(|| damaged("a number"))
+    }
+
+    pub fn bytes(&mut self) -> Result<Bytes, TableError> {
+        self.0.next().and_then(SqlValue::into_bytes).ok_or_else(|| damaged("a row"))
+    }
+
+    /// What [`blob`] has made.
+    pub fn name(&mut self) -> Result<String, TableError> {
+        String::from_utf8(self.bytes()?.into()).map_err(|_| damaged("a name"))
+    }
+
+    pub fn text(&mut self) -> Result<String, TableError> {
+        self.0.next().and_then(SqlValue::into_text).ok_or_else(|| damaged("an id"))
+    }
+}
