@@ -6,6 +6,7 @@ use tokio::sync::Semaphore;
 use crate::Admin;
 use crate::errors::from_store;
 use stead_common::{Status, limits};
+use stead_runtime::consumer::all_groups;
 
 /// Each takes one of the few connections for lists, perhaps for minutes.
 static READING: Semaphore = Semaphore::const_new(1);
@@ -18,7 +19,17 @@ impl Admin {
                 "this node is adding up the store already; try again later",
             ));
         };
-        let (usage, live) = (self.journal.usage().await.map_err(from_store)?, self.registry.live());
+        let (mut usage, live) = (self.journal.usage().await.map_err(from_store)?, self.registry.live());
+        let database = &self.consumers.views().stores().database;
+        for group in all_groups(&self.journal, None).await.map_err(from_store)? {
+            // A table may not exist yet, and its database may be away.
+            if let Some(table) = &group.table
+                && let Ok((rows, bytes)) = database.usage(table).await
+            {
+                let both = usage.views.entry(group.name).or_default();
+                *both = (rows, both.1 + bytes);
+            }
+        }
         let journals = usage.journals.into_iter().map(|(journal, it)| api::JournalUsage {
             service: live
                 .by_journal(&journal.as_str().into())
@@ -47,7 +58,7 @@ impl Admin {
         }
         Ok(api::StoreUsage {
             store: self.facts.store.into(),
-            disk_bytes: usage.disk_bytes,
+            disk_bytes: usage.disk_bytes + database.file_bytes(),
             free_bytes: usage.free_bytes,
             journals: journals.collect(),
             views: views.collect(),

@@ -204,6 +204,10 @@ pub struct ServeArgs {
     #[arg(long, value_name = "FILE", help_heading = "Limits")]
     pub erasure_log: Option<String>,
 
+    /// Another PostgreSQL for the tables of views, the same for all nodes. If it has a password, use the environment [env: STEAD_QUERY_STORE] [default: views.db in the data directory, or the cluster's database]
+    #[arg(long, value_name = "URL", help_heading = "Limits")]
+    pub query_store: Option<String>,
+
     /// Database that the nodes of a cluster share: postgres://user@host/database. If it has a password, use
     /// the environment [env: STEAD_STORE]
     #[arg(long, value_name = "URL", help_heading = "Cluster")]

@@ -27,6 +27,7 @@
 //! | `--live-every`           | `STEAD_LIVE_EVERY`         | `live_every`           |
 //! | `--purge-after`          | `STEAD_PURGE_AFTER`        | `purge_after`          |
 //! | `--erasure-log`          | `STEAD_ERASURE_LOG`        | `erasure_log`          |
+//! | `--query-store`          | `STEAD_QUERY_STORE`        | `query_store`          |
 //! | `--store`                | `STEAD_STORE`              | `store`                |
 //! | `--peer`                 | `STEAD_PEER`               | `peer`                 |
 //! | `--advertise`            | `STEAD_ADVERTISE`          | `advertise`            |
@@ -118,6 +119,8 @@ pub struct Config {
     pub purge_after: Duration,
     /// None: a single node has the file in its data directory, and a member of a cluster has none.
     pub erasure_log: Option<PathBuf>,
+    /// None: the tables of views are in the data directory, or in the cluster's database.
+    pub query_store: Option<Secret>,
     pub log_json: bool,
     /// A `tracing` filter.
     pub log_filter: String,
@@ -207,6 +210,7 @@ impl Default for Config {
             live_every: limits::LIVE_EVERY_DEFAULT,
             purge_after: limits::PURGE_AFTER_DEFAULT,
             erasure_log: None,
+            query_store: None,
             log_json: false,
             log_filter: "info".into(),
             otlp: OtlpConfig::default(),
@@ -290,6 +294,7 @@ impl Config {
                 .get("purge_after", value::duration(limits::RETENTION_MAX))?
                 .unwrap_or(default.purge_after),
             erasure_log: layers.get("erasure_log", value::path)?,
+            query_store: layers.get("query_store", value::store)?,
             log_json: layers.get("log.format", value::log_format)?.unwrap_or(default.log_json),
             log_filter: layers.get("log.filter", value::log_filter)?.unwrap_or(default.log_filter),
             otlp: OtlpConfig::default(),

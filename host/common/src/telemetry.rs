@@ -258,6 +258,8 @@ metrics! {
     consumed_events: Family<GroupLabels, Counter>,
     /// Events that a group failed to consume, each try counted.
     consumer_faults: Family<GroupLabels, Counter>,
+    /// Steps of a group that stored nothing, as when the query database is away or locked.
+    consumer_step_failures: Family<GroupLabels, Counter>,
     /// Entities that lag behind in a group, in the shards of this node.
     consumer_laggards: Family<GroupLabels, Gauge>,
     /// Spans of traces, by what became of them: exported, refused, queue_full, not_delivered.

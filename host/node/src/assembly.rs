@@ -35,6 +35,7 @@ use stead_runtime::secrets::{SECRETS_KEY_FILE, Secrets};
 use stead_runtime::test_clock::StartedNode;
 use stead_runtime::verification::Verifier;
 use stead_runtime::verification::shadow::ShadowSlot;
+use stead_tables::QueryDatabase;
 use stead_wasm::Engine;
 use stead_wasm::engine::EngineConfig;
 
@@ -88,6 +89,12 @@ impl RunningNode {
                 let (bootstrap, journal) = opened;
                 (journal, None, Some(bootstrap))
             }
+        };
+        let tables = match (&config.query_store, &config.cluster) {
+            (Some(url), _) => QueryDatabase::postgres(url, &bootstrap.as_ref().map_or([0; 16], ClusterBootstrap::cluster_id))
+                .context("--query-store cannot be used")?,
+            (None, Some(cluster)) => QueryDatabase::postgres(&cluster.store, &[])?,
+            (None, None) => QueryDatabase::sqlite(&data_dir),
         };
         phases.done("journal");
 
@@ -149,7 +156,7 @@ impl RunningNode {
             metrics.clone(),
         );
         router.serve_replicated(replicated.clone());
-        let views = Views::new(journal.clone());
+        let views = Views::new(journal.clone(), tables);
         let callers = Callers::new(&router, actions.downgrade(), views.clone());
         let callers: Arc<dyn Caller> = Arc::new(callers);
         actions.calls_through(callers.clone());
@@ -264,6 +271,7 @@ impl RunningNode {
         }
         ports.admin.stop.cancel();
         ports.admin.end(limits::ADMIN_DRAIN_MAX).await;
+        admin.consumers.views().stores().database.close().await;
         admin.journal.close().await;
         otlp.stop().await;
     }

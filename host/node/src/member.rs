@@ -47,6 +47,10 @@ pub struct ClusterBootstrap {
 }
 
 impl ClusterBootstrap {
+    pub fn cluster_id(&self) -> [u8; 16] {
+        self.record.cluster_id
+    }
+
     /// Locks the data directory and opens the cluster's journal, creating what a new cluster needs.
     pub async fn open(
         config: &ClusterConfig,

@@ -1,9 +1,8 @@
 //! Consumer groups: actions that consume events, and views.
 //!
 //! A group reads the events of one journal in the order of the feed. The owner of a shard reads the
-//! shard's feed and stores the group's position under the shard's fence, together with the changed
-//! rows of a view. Events of one entity are consumed in order, those of different entities at the
-//! same time.
+//! shard's feed. It stores a consumer's position under the shard's fence, and a view's in the query
+//! database, together with the changed rows. Events of one entity are consumed in order.
 //!
 //! An entity whose event fails becomes a *laggard*. The group goes on without it and tries the
 //! event again, less and less often, until the entity has caught up or an operator skips the event.
@@ -13,7 +12,11 @@ mod subscription;
 mod entity_events;
 mod group;
 mod operator;
+mod projection;
+mod resumption;
+mod shard_position;
 mod shard_reader;
+mod stores;
 mod target;
 
 mod adoption;
@@ -24,6 +27,8 @@ mod live_rows;
 mod query;
 mod rebuild;
 mod record;
+mod served;
+mod table_upkeep;
 
 mod all_groups;
 mod delete;
@@ -51,6 +56,7 @@ pub use all_groups::{JournalGroup, all_groups};
 pub use feed::{FedEvent, Feed, FeedFilter, FeedStart};
 pub use query::Views;
 pub use status::GroupStatus;
+pub use stores::GroupStores;
 pub use target::cloud_event;
 
 /// The consumer groups on this node. Cheap to clone.
@@ -89,8 +95,8 @@ impl Consumers {
         let (groups, view_groups) = watch::channel(ViewGroups::new());
         let rebuild = Rebuild {
             registry: registry.clone(),
-            journal: journal.clone(),
-            views: views.clone(),
+            stores: views.stores.clone(),
+            served: views.served.clone(),
             groups,
         };
         let inner = Arc::new(Inner {
@@ -170,10 +176,8 @@ impl Consumers {
         Ok(work)
     }
 
-    /// Returns once the steps have ended that a group is taking on this node.
-    pub(crate) async fn steps_ended(&self, group: &str) {
-        // A group that does not run takes none.
-        let _ = self.request(group, |done| OperatorRequest::NextWork { done }).await;
+    pub fn views(&self) -> &Views {
+        &self.inner.views
     }
 
     async fn request<T>(
@@ -221,7 +225,8 @@ impl Inner {
         let wanted = self.subscriptions();
         let mut groups = self.groups.lock();
         let Some(groups) = groups.as_mut() else { return };
-        groups.retain(|group, _| wanted.contains_key(group));
+        // A name may come back for another table.
+        groups.retain(|group, it| wanted.get(group).is_some_and(|new| new.table() == it.subscription.borrow().table()));
         for (group, subscription) in wanted {
             if let Some(running) = groups.get(&group) {
                 let is_same = running.subscription.borrow().is_same(&subscription);
@@ -241,7 +246,8 @@ impl Inner {
         let group = ConsumerGroup {
             subscription: subscription.subscribe(),
             caller: self.caller.clone(),
-            journal: self.journal.clone(),
+            stores: self.views.stores.clone(),
+            served: self.views.served.clone(),
             metrics: self.metrics.clone(),
             operator_requests: received,
         };

@@ -29,6 +29,7 @@ pub mod key;
 pub mod message_schema;
 mod view;
 pub(crate) mod view_definition;
+mod view_queries;
 pub(crate) mod wire;
 
 #[cfg(any(test, feature = "testing"))]
@@ -48,4 +49,4 @@ pub use modules::LoadedModule;
 pub use plan::{ChangeKind, DeployPlan, ServiceChange, TypeName};
 pub use rule::{Allowed, Break, Rule};
 pub use validate::is_journal_name;
-pub use view::{ListMethod, ListRequest, ViewMethod, ViewSchema};
+pub use view::{ViewMethod, ViewSchema};

@@ -11,12 +11,23 @@ use stead_query::SqlType::Int;
 use stead_query::SqlValue;
 
 impl QueryDatabase {
-    /// For entities that have no events any more, and that no step is consuming.
-    pub async fn delete_rows(&self, table: &ViewTable, ids: &[&str]) -> Result<(), TableError> {
-        let deletions: Vec<RowWrite> = ids.iter().map(|id| RowWrite::deletion((*id).into())).collect();
-        let mut changes = self.changes().await?;
-        rows::add_changes(&mut changes, table, &deletions.iter().collect::<Vec<_>>());
-        self.write(WriteKind::Durable, changes).await
+    /// For entities that have no events any more, and that no step is consuming. `tell` gets the group of each table that
+    /// had rows, and their ids.
+    pub async fn remove(&self, addresses: &[&Address], tell: impl Fn(&str, &[&str])) -> Result<(), TableError> {
+        for TableEntry { table, .. } in self.tables().await? {
+            let ids: Vec<&str> = addresses.iter().filter(|it| it.journal == table.journal).map(|it| it.id.as_str()).collect();
+            // A view that keeps up has deleted them.
+            let (found, looked) = self.rows(ReadKind::Own, &table, &ids).await?;
+            let ids: Vec<&str> = found.keys().map(String::as_str).chain(ids[looked..].iter().copied()).collect();
+            if !ids.is_empty() {
+                let deletions: Vec<RowWrite> = ids.iter().map(|id| RowWrite::deletion((*id).into())).collect();
+                let mut changes = self.changes().await?;
+                rows::add_changes(&mut changes, &table, &deletions.iter().collect::<Vec<_>>());
+                self.write(WriteKind::Durable, changes).await?;
+                tell(&table.group, &ids);
+            }
+        }
+        Ok(())
     }
 
     /// Deletes an entity whose events are gone from every table of its journal. Steps that have read them earlier, on any

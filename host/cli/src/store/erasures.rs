@@ -18,6 +18,8 @@ use stead_common::telemetry::Metrics;
 use stead_journal::postgres::{Claim, ClusterHome};
 use stead_journal::sqlite::{SqliteStore, StoreToRead};
 use stead_journal::{Erasure, Journal, OwnedShards};
+use stead_runtime::consumer::GroupStores;
+use stead_tables::QueryDatabase;
 use stead_runtime::retention::{log, reapply};
 
 pub async fn run(command: ErasuresCommand, out: &Printer) -> Result<(), Failed> {
@@ -89,7 +91,10 @@ async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
                 cluster.owned_shards.clone(),
                 Metrics::default(),
             );
-            let done = reapply::reapply(&journal, &entries).await;
+            // A node that starts repeats them in a query database that is elsewhere.
+            let database = QueryDatabase::postgres(&url, &[]).map_err(not_opened)?;
+            let done = reapply::reapply(&GroupStores { journal, database: database.clone() }, &entries).await;
+            database.close().await;
             cluster.close(done.map_err(|status| Failed::local(status.message))).await?
         }
     };
@@ -110,15 +115,17 @@ pub fn summary(new: usize, erased: usize) -> String {
 pub async fn apply_in(dir: &Path, entries: &[Erasure]) -> Result<(usize, usize), Failed> {
     let store = SqliteStore::open(dir).await.map_err(not_opened)?;
     let journal = Journal::start(store.clone(), OwnedShards::alone(), Metrics::default());
+    let stores = GroupStores { journal: journal.clone(), database: QueryDatabase::sqlite(dir) };
     let applied = async {
         let (new, erased) =
-            reapply::reapply(&journal, entries).await.map_err(|status| status.message)?;
+            reapply::reapply(&stores, entries).await.map_err(|status| status.message)?;
         if erased > 0 {
             store.compact().await.map_err(|error| error.to_string())?;
         }
         Ok::<_, String>((new, erased))
     };
     let applied = applied.await;
+    stores.database.close().await;
     journal.close().await;
     applied.map_err(Failed::local)
 }

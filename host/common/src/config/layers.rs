@@ -17,7 +17,7 @@ pub(super) struct RawSetting {
 }
 
 /// The keys of all settings in `stead.toml`. The names of flag and variable follow from the key.
-pub const SETTING_KEYS: [&str; 42] = [
+pub const SETTING_KEYS: [&str; 43] = [
     "data",
     "cache",
     "listen",
@@ -43,6 +43,7 @@ pub const SETTING_KEYS: [&str; 42] = [
     "live_every",
     "purge_after",
     "erasure_log",
+    "query_store",
     "store",
     "peer",
     "advertise",

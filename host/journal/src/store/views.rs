@@ -4,10 +4,13 @@
 use std::ops::Bound;
 
 use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, StreamExt};
 
 use crate::error::StoreError;
-use stead_common::Message;
-use stead_common::limits::VIEW_VALUE_BYTES_MAX;
+use crate::store::feed::{FeedStore, GroupPosition, Laggard};
+use stead_common::limits::{LAGGARDS_MAX, VIEW_COPY_ROWS, VIEW_VALUE_BYTES_MAX};
+use stead_common::{Message, Shard};
 
 /// The name under which the host keeps a row about each view. No view has it.
 pub const VIEW_RECORDS: &str = "stead.views";
@@ -122,8 +125,32 @@ pub(crate) fn indexed(value: &[u8]) -> &[u8] {
     &value[..value.len().min(VIEW_VALUE_BYTES_MAX)]
 }
 
+/// What an earlier release has stored of a view, at one moment.
+pub struct OldViewRows<'s> {
+    pub positions: Vec<GroupPosition>,
+    pub laggards: Vec<Laggard>,
+    /// Keys with their encoded rows.
+    pub pages: BoxStream<'s, Result<Vec<(String, Bytes)>, StoreError>>,
+}
+
 #[async_trait]
-pub trait ViewStore {
+pub trait ViewStore: FeedStore + Sync {
+    /// As it is, it serves a store in which no earlier release can write meanwhile.
+    async fn old_rows<'s>(&'s self, view: &'s str) -> Result<OldViewRows<'s>, StoreError> {
+        let shards: Vec<Shard> = (0..self.feeds()).map(Shard).collect();
+        let pages = stream::try_unfold(None, move |after: Option<String>| async move {
+            let page = self.list_view(view, after.as_deref(), VIEW_COPY_ROWS).await?;
+            let last = page.last().map(|row| row.key.clone());
+            let page = page.into_iter().filter_map(|it| Some((it.key, it.row?.message.data))).collect();
+            Ok(last.map(|last| (page, Some(last))))
+        });
+        Ok(OldViewRows {
+            positions: self.group_positions(view).await?,
+            laggards: self.laggards(view, &shards, shards.len() * LAGGARDS_MAX * 2).await?,
+            pages: pages.boxed(),
+        })
+    }
+
     async fn view_row(&self, view: &str, key: &str) -> Result<Option<ViewRow>, StoreError>;
 
     /// At most `query.limit` rows. Fewer if they have [`ROWS_READ_BYTES_MAX`](stead_common::limits::ROWS_READ_BYTES_MAX)

@@ -1,12 +1,14 @@
 //! Every consumer group and every version of a view that the store has or a live service names, with its journal.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use crate::consumer::record::{StoredRecord, service_of};
+use crate::consumer::record::{self, service_of};
 use crate::registry::Live;
 use stead_common::JournalName;
 use stead_common::limits::LIST_PAGE_MAX;
 use stead_journal::{Journal, StoreError};
+use stead_tables::ViewTable;
 
 #[derive(Clone, Debug)]
 pub struct JournalGroup {
@@ -16,6 +18,10 @@ pub struct JournalGroup {
     pub is_view: bool,
     /// It reads, or is about to.
     pub is_live: bool,
+    /// That of a view, unless only an earlier release has stored its rows.
+    pub table: Option<Arc<ViewTable>>,
+    /// An earlier release has stored rows of it beside the journal.
+    pub has_old_rows: bool,
 }
 
 /// `live` is none if no node runs.
@@ -32,40 +38,34 @@ pub async fn all_groups(
             break;
         }
     }
-    let mut groups = BTreeMap::new();
-    let mut add = |name: &str, journal: Option<JournalName>, is_view, is_live| {
-        groups.insert(
-            name.to_owned(),
-            JournalGroup { name: name.to_owned(), journal, is_view, is_live },
-        );
-    };
-    // Each view, with its journal if it is live.
-    let mut views: BTreeMap<&str, Option<&JournalName>> = BTreeMap::new();
-    views.extend(names.iter().filter_map(|name| service_of(name)).map(|service| (service, None)));
     let services = || live.into_iter().flat_map(|live| live.services.values());
-    views.extend(
-        services().filter_map(|it| Some((it.name.as_str(), Some(&it.view.as_ref()?.journal)))),
-    );
+    let journal_of = |service: &str| Some(live?.services.get(service)?.view.as_ref()?.journal.clone());
+    let mut groups = BTreeMap::new();
+    let mut add = |name: &str, journal, is_live, table| {
+        let is_view = name.starts_with("view:");
+        let has_old_rows = is_view && names.iter().any(|it| it == name);
+        groups.insert(name.to_owned(), JournalGroup { name: name.into(), journal, is_view, is_live, table, has_old_rows });
+    };
     for name in &names {
         match service_of(name) {
-            Some(service) => add(name, views.get(service).copied().flatten().cloned(), true, false),
-            None => add(name, name.split_once('/').map(|(of, _)| of.into()), false, false),
+            Some(service) => add(name, journal_of(service), false, None),
+            None => add(name, name.split_once('/').map(|(of, _)| of.into()), false, None),
         }
     }
-    for consume in
-        services().flat_map(|it| it.methods.values()).filter_map(|it| it.consume.as_ref())
-    {
-        add(&consume.full_group(), Some(consume.journal.as_str().into()), false, true);
+    for consume in services().flat_map(|it| it.methods.values()).filter_map(|it| it.consume.as_ref()) {
+        add(&consume.full_group(), Some(consume.journal.as_str().into()), true, None);
     }
-    for (service, of_live) in views {
-        let record = StoredRecord::read(journal, service).await?.record;
+    let records = record::all(journal).await?;
+    for (service, record) in &records {
         for rows in record.all() {
             let stated = Some(rows.definition.journal.as_str()).filter(|it| !it.is_empty());
-            let is_live = of_live.is_some() && !record.retired.contains(rows);
-            add(&rows.group, stated.map(JournalName::from).or(of_live.cloned()), true, is_live);
+            let is_live = journal_of(service).is_some() && !record.retired.contains(rows);
+            add(&rows.group, stated.map(JournalName::from).or(journal_of(service)), is_live, rows.table());
         }
-        if record.newest().is_none() && of_live.is_some() {
-            add(&format!("view:{service}"), of_live.cloned(), true, true);
+    }
+    for service in services().filter(|it| it.view.is_some()).map(|it| it.name.as_str()) {
+        if !records.iter().any(|(of, record)| of == service && record.newest().is_some()) {
+            add(&format!("view:{service}"), journal_of(service), true, None);
         }
     }
     Ok(groups.into_values().collect())

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use crate::consumer::shard_reader::{FEED_START, behind};
+use crate::consumer::shard_position::{FEED_START, behind};
 use stead_common::clock::Instant;
 use stead_common::{Shard, limits};
 use stead_journal::GroupPosition;

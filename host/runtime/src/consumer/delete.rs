@@ -1,6 +1,7 @@
 //! Deletes the rows of a group that no live service uses.
 
 use crate::consumer::Consumers;
+use crate::consumer::all_groups::all_groups;
 use crate::consumer::record::{self, StoredRecord};
 use stead_common::Status;
 use stead_common::log::OPERATOR;
@@ -21,24 +22,30 @@ impl Consumers {
                 "{group} is used by {user}, which is deployed; deploy a module without it first"
             )));
         }
-        let positions = inner.journal.group_positions(group).await.map_err(failed)?;
-        if positions.is_empty() {
+        let groups = all_groups(&inner.journal, None).await.map_err(failed)?;
+        let Some(found) = groups.into_iter().find(|it| it.name == group) else {
             return Err(Status::not_found(format!(
                 "the store has no group {group:?}; `stead consumers list` shows what it has"
             )));
-        }
-        // The positions go last, so that an interrupted deletion can be repeated.
+        };
+        // The positions and the record go last, so that an interrupted deletion can be repeated.
         if let Some(service) = record::service_of(group) {
-            self.forget_rows(service, group).await?;
+            self.forget_rows(service, group, false).await?;
+            if let Some(table) = &found.table {
+                inner.views.stores.database.drop_table(table).await.map_err(|error| failed(error.into()))?;
+            }
             inner.journal.delete_view(group).await.map_err(failed)?;
         }
         inner.journal.delete_group(group).await.map_err(failed)?;
+        if let Some(service) = record::service_of(group) {
+            self.forget_rows(service, group, true).await?;
+        }
         tracing::warn!(target: OPERATOR, group, "an operator deleted a group");
         Ok(())
     }
 
     /// Retires the rows in the record of their view, so that nothing serves or continues what is left of them.
-    async fn forget_rows(&self, service: &str, group: &str) -> Result<(), Status> {
+    async fn forget_rows(&self, service: &str, group: &str, are_gone: bool) -> Result<(), Status> {
         let journal = &self.inner.journal;
         let mut stored = StoredRecord::read(journal, service).await.map_err(failed)?;
         let record = &mut stored.record;
@@ -46,6 +53,7 @@ impl Consumers {
         record.retired.extend(record.building.take_if(|rows| rows.group == group));
         let deleted = record.retired.iter_mut().filter(|rows| rows.group == group);
         deleted.for_each(|rows| rows.modules.clear());
+        record.retired.retain(|rows| !are_gone || rows.group != group);
         if stored.is_new() || stored.store(journal, service).await.map_err(failed)? {
             return Ok(());
         }

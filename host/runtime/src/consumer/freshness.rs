@@ -9,11 +9,13 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use crate::consumer::shard_reader::{FEED_START, is_recovered};
+use crate::consumer::shard_position::{FEED_START, is_recovered};
+use crate::consumer::stores::GroupStores;
 use crate::request::{Request, WriteToken};
 use stead_common::clock::{self, Instant};
-use stead_common::{Address, JournalName, Shard, Status, limits};
-use stead_journal::{GroupPosition, Journal, StoreError};
+use stead_common::{Address, Shard, Status, limits};
+use stead_journal::{GroupPosition, StoreError};
+use stead_tables::ViewTable;
 
 type FeedOffsets = HashMap<Shard, u64>;
 
@@ -22,21 +24,21 @@ type FeedOffsets = HashMap<Shard, u64>;
 pub struct Freshness(Arc<Inner>);
 
 struct Inner {
-    journal: Journal,
+    stores: GroupStores,
     ends: SharedRead,
-    /// Of the groups for which queries wait.
-    positions: Mutex<HashMap<Arc<str>, Weak<SharedRead>>>,
+    /// Of the tables for which queries wait.
+    positions: Mutex<HashMap<u64, Weak<SharedRead>>>,
     known: Mutex<KnownTokens>,
 }
 
 impl Freshness {
-    pub fn new(journal: Journal) -> Self {
+    pub fn new(stores: GroupStores) -> Self {
         let known = KnownTokens { new: HashMap::new(), old: HashMap::new(), since: clock::now() };
         let (ends, positions) = (SharedRead::default(), Mutex::default());
-        Self(Arc::new(Inner { journal, ends, positions, known: known.into() }))
+        Self(Arc::new(Inner { stores, ends, positions, known: known.into() }))
     }
 
-    /// Returns once each group, which reads the journal beside it, has stored the writes that the request knows of.
+    /// Returns once each table has stored the writes that the request knows of.
     /// Returns whether there are any in these journals.
     ///
     /// # Errors
@@ -45,7 +47,7 @@ impl Freshness {
     pub async fn wait(
         &self,
         request: &Request,
-        groups: &[(Arc<str>, JournalName)],
+        tables: &[Arc<ViewTable>],
     ) -> Result<bool, Status> {
         let Some(writes) = &request.writes else { return Ok(false) };
         let (tokens, arrived) = (writes.tokens()?, clock::now());
@@ -53,15 +55,16 @@ impl Freshness {
         let patience = request.deadline.saturating_duration_since(arrived) * 3 / 4;
         let until = arrived + patience.min(limits::WRITE_TOKEN_WAIT_MAX);
         let mut has_writes = false;
-        for (group, journal) in groups {
+        for table in tables {
+            let ViewTable { id, group, journal, .. } = &**table;
             let mut tokens = tokens.clone();
             tokens.retain(|token| token.entity.is_none_or(|entity| entity.is_in(journal)));
             has_writes |= !tokens.is_empty();
-            self.0.known.lock().keep_open(group, &mut tokens);
+            self.0.known.lock().keep_open(*id, &mut tokens);
             if tokens.is_empty() {
                 continue;
             }
-            let reached = Box::pin(self.0.reach(group, &tokens, arrived));
+            let reached = Box::pin(self.0.reach(table, &tokens, arrived));
             let reason = match tokio::time::timeout_at(until, reached).await {
                 Ok(Ok(true)) => continue,
                 Ok(Ok(false)) => "an entity that you wrote lags behind".to_owned(),
@@ -83,16 +86,17 @@ impl Inner {
     /// False if the group has left an entity of the tokens behind.
     async fn reach(
         &self,
-        group: &Arc<str>,
+        table: &ViewTable,
         tokens: &[WriteToken],
         arrived: Instant,
     ) -> Result<bool, StoreError> {
-        let steps = self.journal.change_watchers().watch(Address::new(&**group, ""));
-        let positions = self.positions_of(group);
-        let mut goal = self.goal(group, tokens, arrived).await?;
+        let (id, name) = (table.id, table.group.as_str());
+        let steps = self.stores.journal.change_watchers().watch(Address::new(name, ""));
+        let positions = self.positions_of(id);
+        let mut goal = self.goal(id, tokens, arrived).await?;
         loop {
             let (began, count) = (clock::now(), steps.count());
-            let at = positions.after(began, self.journal.group_positions(group)).await?;
+            let at = positions.after(began, self.stores.positions(name, Some(table))).await?;
             goal.retain(|shard, end| at.get(shard).copied().unwrap_or(FEED_START) < *end);
             if goal.is_empty() {
                 break;
@@ -100,7 +104,7 @@ impl Inner {
             let look = tokio::time::timeout(limits::WRITE_TOKEN_LOOK_EVERY, steps.after(count));
             if look.await.is_err() {
                 // After a fail-over the feeds may be shorter than they were.
-                let ends = self.ends.after(began, self.journal.feed_ends()).await?;
+                let ends = self.ends.after(began, self.stores.journal.feed_ends()).await?;
                 for (shard, end) in &mut goal {
                     *end = ends.get(shard).map_or(FEED_START, |now| *now.min(end));
                 }
@@ -108,18 +112,18 @@ impl Inner {
             tokio::time::sleep_until(began + limits::WRITE_TOKEN_LOOK_PAUSE).await;
         }
         // After the positions: a step stores both, so an entity that one has passed over is listed by now.
-        if self.has_laggard(group, tokens).await? {
+        if self.has_laggard(table, tokens).await? {
             return Ok(false);
         }
         let mut known = self.known.lock();
-        tokens.iter().for_each(|token| known.set(group, *token, TokenState::Reached));
+        tokens.iter().for_each(|token| known.set(id, *token, TokenState::Reached));
         Ok(true)
     }
 
     /// The offset that the group has to reach in each feed.
     async fn goal(
         &self,
-        group: &Arc<str>,
+        id: u64,
         tokens: &[WriteToken],
         arrived: Instant,
     ) -> Result<FeedOffsets, StoreError> {
@@ -129,14 +133,14 @@ impl Inner {
             *offset = end.max(*offset);
         };
         for token in tokens {
-            let known = self.known.lock().get(group, *token);
-            let ends = || self.ends.after(arrived, self.journal.feed_ends());
+            let known = self.known.lock().get(id, *token);
+            let ends = || self.ends.after(arrived, self.stores.journal.feed_ends());
             match (token.entity.map(|entity| self.feed_of(entity.shard)), known) {
                 (_, Some(TokenState::Reached)) => {}
                 (Some(feed), Some(TokenState::Before(end))) => raise(feed, end),
                 (Some(feed), None) => {
                     let end = ends().await?.get(&feed).copied().unwrap_or(FEED_START);
-                    self.known.lock().set(group, *token, TokenState::Before(end));
+                    self.known.lock().set(id, *token, TokenState::Before(end));
                     raise(feed, end);
                 }
                 (None, _) => ends().await?.iter().for_each(|(feed, end)| raise(*feed, *end)),
@@ -146,7 +150,7 @@ impl Inner {
     }
 
     /// A token for all entities has none, or one failing entity would stop the queries of strangers.
-    async fn has_laggard(&self, group: &str, tokens: &[WriteToken]) -> Result<bool, StoreError> {
+    async fn has_laggard(&self, table: &ViewTable, tokens: &[WriteToken]) -> Result<bool, StoreError> {
         let entities: Vec<_> = tokens.iter().filter_map(|token| token.entity).collect();
         let mut feeds: Vec<Shard> = entities.iter().map(|it| self.feed_of(it.shard)).collect();
         feeds.sort_unstable();
@@ -155,22 +159,22 @@ impl Inner {
             return Ok(false);
         }
         let most = feeds.len() * limits::LAGGARDS_MAX;
-        let laggards = self.journal.laggards(group, &feeds, most).await?;
+        let laggards = self.stores.database.laggards(table, &feeds, most).await?;
         let mut lagging = laggards.iter().filter(|laggard| !is_recovered(laggard));
         Ok(lagging.any(|laggard| entities.iter().any(|entity| entity.is_at(&laggard.address))))
     }
 
     /// A store may have a single feed for all shards.
     fn feed_of(&self, shard: Shard) -> Shard {
-        Shard(shard.0 % self.journal.feeds().max(1))
+        Shard(shard.0 % self.stores.journal.feeds().max(1))
     }
 
-    fn positions_of(&self, group: &Arc<str>) -> Arc<SharedRead> {
+    fn positions_of(&self, id: u64) -> Arc<SharedRead> {
         let mut all = self.positions.lock();
-        all.get(group).and_then(Weak::upgrade).unwrap_or_else(|| {
+        all.get(&id).and_then(Weak::upgrade).unwrap_or_else(|| {
             let read = Arc::default();
             all.retain(|_, read| read.strong_count() > 0);
-            all.insert(group.clone(), Arc::downgrade(&read));
+            all.insert(id, Arc::downgrade(&read));
             read
         })
     }
@@ -205,17 +209,17 @@ enum TokenState {
     Reached,
 }
 
-/// By group and token, in two generations. A token that was forgotten only costs its reads again.
+/// By table and token, in two generations. A token that was forgotten only costs its reads again.
 struct KnownTokens {
-    new: HashMap<(Arc<str>, WriteToken), TokenState>,
-    old: HashMap<(Arc<str>, WriteToken), TokenState>,
+    new: HashMap<(u64, WriteToken), TokenState>,
+    old: HashMap<(u64, WriteToken), TokenState>,
     /// When `new` began.
     since: Instant,
 }
 
 impl KnownTokens {
     /// Removes the tokens that the group has reached.
-    fn keep_open(&mut self, group: &Arc<str>, tokens: &mut Vec<WriteToken>) {
+    fn keep_open(&mut self, id: u64, tokens: &mut Vec<WriteToken>) {
         let age = self.since.elapsed();
         if age >= limits::WRITE_TOKEN_KNOWN_FOR * 2 {
             self.new.clear();
@@ -223,19 +227,19 @@ impl KnownTokens {
         if age >= limits::WRITE_TOKEN_KNOWN_FOR {
             self.next_generation();
         }
-        tokens.retain(|token| self.get(group, *token) != Some(TokenState::Reached));
+        tokens.retain(|token| self.get(id, *token) != Some(TokenState::Reached));
     }
 
-    fn get(&self, group: &Arc<str>, token: WriteToken) -> Option<TokenState> {
-        let key = (group.clone(), token);
+    fn get(&self, id: u64, token: WriteToken) -> Option<TokenState> {
+        let key = (id, token);
         self.new.get(&key).or_else(|| self.old.get(&key)).copied()
     }
 
-    fn set(&mut self, group: &Arc<str>, token: WriteToken, state: TokenState) {
+    fn set(&mut self, id: u64, token: WriteToken, state: TokenState) {
         if self.new.len() >= limits::WRITE_TOKENS_KNOWN_MAX / 2 {
             self.next_generation();
         }
-        self.new.insert((group.clone(), token), state);
+        self.new.insert((id, token), state);
     }
 
     fn next_generation(&mut self) {

@@ -1,6 +1,6 @@
 //! The task of one group on this node. It reads the feeds of the shards that the node owns.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,19 +8,23 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinError, JoinSet};
 
 use crate::consumer::operator::OperatorRequest;
-use crate::consumer::record;
-use crate::consumer::shard_reader::{FEED_START, ShardPosition, ShardReader, StepError};
+use crate::consumer::resumption;
+use crate::consumer::served::ServedViews;
+use crate::consumer::shard_position::ShardPosition;
+use crate::consumer::shard_reader::{ShardReader, StepError};
+use crate::consumer::stores::GroupStores;
 use crate::consumer::subscription::Subscription;
-use crate::registry::Start;
 use crate::request::Caller;
+use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{GroupLabels, Metrics};
-use stead_common::{Address, Shard, backoff, clock, limits};
-use stead_journal::{Fence, GroupPosition, Journal, Laggard, ShardEvent, StoreError};
+use stead_common::{Shard, limits};
+use stead_journal::{Fence, ShardEvent, StoreError};
 
 pub struct ConsumerGroup {
     pub subscription: watch::Receiver<Subscription>,
     pub caller: Arc<dyn Caller>,
-    pub journal: Journal,
+    pub stores: GroupStores,
+    pub served: Arc<ServedViews>,
     pub metrics: Metrics,
     pub operator_requests: mpsc::Receiver<OperatorRequest>,
 }
@@ -34,7 +38,9 @@ struct Positions {
     at_work: HashMap<Shard, task::Id>,
     /// Tasks, since steps hold connections of the store and must go on while the group waits for
     /// one.
-    work: JoinSet<(ShardPosition, AfterWork)>,
+    work: JoinSet<(Vec<ShardPosition>, AfterWork)>,
+    /// A view that is not behind waits until then.
+    next_step_at: Option<Instant>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -45,37 +51,41 @@ enum AfterWork {
 
 impl ConsumerGroup {
     pub async fn run(mut self) {
+        let journal = self.stores.journal.clone();
+        let is_view = self.subscription.borrow().table().is_some();
         let mut positions = Positions::default();
-        let mut shards = self.journal.owned_shards().follow();
-        let mut news = self.journal.feed_notifier().watch();
+        let mut shards = journal.owned_shards().follow();
+        let mut news = journal.feed_notifier().watch();
         loop {
             news.mark_unchanged();
             if let Err(error) = self.read_positions(&mut positions).await {
                 let group = &*self.subscription.borrow().group.clone();
                 tracing::warn!(group, %error, "the positions of a group cannot be read yet");
-                tokio::time::sleep(limits::CONSUMER_RETRY_AFTER).await;
+                if is_view {
+                    self.served.look_again.notify_one();
+                }
+                tokio::time::sleep(if is_view { limits::VIEW_RETRY_AFTER_MAX } else { limits::CONSUMER_RETRY_AFTER }).await;
                 continue;
             }
             // Operators can reset a paused group.
             let mut idle = limits::CONSUMER_TICK;
-            if !self.journal.pause().is_on() {
-                self.begin_work(&mut positions);
+            if !journal.pause().is_on() {
+                self.begin_work(&mut positions, is_view);
                 idle = wait(&positions.at_rest);
             }
             self.gauge(&positions);
+            let pause = positions.next_step_at.and_then(|at| at.checked_duration_since(clock::now()));
             tokio::select! {
-                events = shards.next() => positions.follow(events, self.journal.feeds()),
+                events = shards.next() => positions.follow(events, journal.feeds()),
                 Some(ended) = positions.work.join_next() => positions.end_work(ended),
-                changed = news.changed() => if changed.is_err() { return },
+                changed = news.changed(), if pause.is_none() => if changed.is_err() { return },
                 changed = self.subscription.changed() => {
                     if changed.is_err() {
                         return;
                     }
                     // Steps that still run have the old code, and their laggards must be forgiven too.
-                    if self.subscription.borrow().service.view.is_some() {
-                        while let Some(ended) = positions.work.join_next().await {
-                            positions.end_work(ended);
-                        }
+                    while is_view && let Some(ended) = positions.work.join_next().await {
+                        positions.end_work(ended);
                     }
                     positions.at_rest.values_mut().for_each(ShardPosition::forgive);
                 }
@@ -86,83 +96,61 @@ impl ConsumerGroup {
                     }
                     self.obey(&mut positions.at_rest, request).await;
                 }
-                () = tokio::time::sleep(idle) => {}
+                () = tokio::time::sleep(pause.unwrap_or(idle)) => {}
             }
         }
     }
 
     pub fn reader(&self) -> ShardReader {
         let subscription = self.subscription.borrow().clone();
-        ShardReader {
-            subscription,
-            caller: self.caller.clone(),
-            journal: self.journal.clone(),
-            metrics: self.metrics.clone(),
-        }
+        ShardReader { subscription, caller: self.caller.clone(), stores: self.stores.clone(), metrics: self.metrics.clone() }
     }
 
     /// Reads the positions in shards that are new here, and in those whose position was lost.
     async fn read_positions(&self, positions: &mut Positions) -> Result<(), StoreError> {
         let Positions { owned, at_rest, at_work, .. } = positions;
         let is_known = |shard: &Shard| at_rest.contains_key(shard) || at_work.contains_key(shard);
-        let new: Vec<Fence> =
-            owned.values().filter(|fence| !is_known(&fence.shard)).copied().collect();
-        if new.is_empty() {
-            return Ok(());
-        }
-        let subscription = self.subscription.borrow().clone();
-        let group = &*subscription.group;
-        let stored = by_shard(self.journal.group_positions(group).await?);
-        let shards: Vec<Shard> = new.iter().map(|fence| fence.shard).collect();
-        let mut laggards: HashMap<Shard, BTreeMap<Address, Laggard>> = HashMap::new();
-        let laggards_max = new.len() * limits::LAGGARDS_MAX;
-        for laggard in self.journal.laggards(group, &shards, laggards_max).await? {
-            let of_shard = laggards.entry(laggard.shard).or_default();
-            of_shard.insert(laggard.address.clone(), laggard);
-        }
-        let begins_now = subscription.start == Start::Now
-            && new.iter().any(|fence| !stored.contains_key(&fence.shard));
-        let ends = match begins_now {
-            true => by_shard(self.journal.feed_ends().await?),
-            false => HashMap::new(),
-        };
-        for fence in new {
-            let shard = fence.shard;
-            let offset = stored.get(&shard).or(ends.get(&shard)).copied().unwrap_or(FEED_START);
-            let position = ShardPosition {
-                fence,
-                offset,
-                is_stored: stored.contains_key(&shard),
-                is_announced: record::is_numbered(group),
-                laggards: laggards.remove(&shard).unwrap_or_default(),
-                at_end: None,
-                retry_at: None,
-                failures: 0,
-            };
-            at_rest.insert(shard, position);
+        let new: Vec<Fence> = owned.values().filter(|fence| !is_known(&fence.shard)).copied().collect();
+        if !new.is_empty() {
+            let subscription = self.subscription.borrow().clone();
+            at_rest.extend(resumption::positions(&self.stores, &subscription, &new).await?);
         }
         Ok(())
     }
 
     /// Starts tasks for shards that have something to do, up to a limit.
-    fn begin_work(&self, positions: &mut Positions) {
-        let free = limits::SHARDS_CONSUMED_AT_ONCE.saturating_sub(positions.work.len());
-        if free == 0 {
+    fn begin_work(&self, positions: &mut Positions, is_view: bool) {
+        let at_once = if is_view { limits::VIEW_STEPS_AT_ONCE } else { limits::SHARDS_CONSUMED_AT_ONCE };
+        let now = clock::now();
+        let is_early = positions.next_step_at.is_some_and(|at| now < at);
+        if positions.work.len() >= at_once || is_early && !positions.at_rest.values().any(|it| it.is_behind) {
             return;
         }
-        let news = self.journal.feed_notifier();
-        let now = clock::now();
-        let is_ready = |position: &ShardPosition| {
+        let news = self.stores.journal.feed_notifier();
+        let is_ready = |position: &&ShardPosition| {
             let has_news = position.at_end != Some(news.of(position.shard()));
             let has_work = has_news || position.must_store_beginning() || position.is_due();
             has_work && position.retry_at.is_none_or(|at| at <= now)
         };
-        let ready = positions.at_rest.values().filter(|position| is_ready(position));
-        let ready: Vec<Shard> = ready.map(ShardPosition::shard).take(free).collect();
-        for shard in ready {
-            let Some(position) = positions.at_rest.remove(&shard) else { continue };
-            let task = positions.work.spawn(work(self.reader(), position));
-            positions.at_work.insert(shard, task.id());
+        // The last is the one that has waited longest.
+        let ready = positions.at_rest.values().filter(is_ready);
+        let mut ready: Vec<_> = ready.map(|it| (it.stepped_at, it.shard(), it.is_suspect || !is_view, it.page_events)).collect();
+        ready.sort_unstable_by(|one, other| other.cmp(one));
+        while positions.work.len() < at_once
+            && let Some((_, first, is_alone, mut events)) = ready.pop()
+        {
+            let mut shards = vec![first];
+            while let Some((_, shard, _, more)) =
+                ready.pop_if(|(.., is_apart, more)| !is_alone && !*is_apart && events + *more <= limits::VIEW_STEP_EVENTS_MAX)
+            {
+                shards.push(shard);
+                events += more;
+            }
+            let mut taken: Vec<_> = shards.iter().filter_map(|shard| positions.at_rest.remove(shard)).collect();
+            taken.iter_mut().for_each(|position| position.stepped_at = Some(now));
+            let task = positions.work.spawn(work(self.reader(), taken, self.served.clone())).id();
+            positions.at_work.extend(shards.into_iter().map(|shard| (shard, task)));
+            positions.next_step_at = is_view.then(|| now + limits::VIEW_STEP_EVERY);
         }
     }
 
@@ -190,14 +178,15 @@ impl Positions {
         }
     }
 
-    fn end_work(&mut self, ended: Result<(ShardPosition, AfterWork), JoinError>) {
+    fn end_work(&mut self, ended: Result<(Vec<ShardPosition>, AfterWork), JoinError>) {
         match ended {
-            Ok((position, after)) => {
-                let shard = position.shard();
-                self.at_work.remove(&shard);
-                let is_owned = self.owned.get(&shard) == Some(&position.fence);
-                if after == AfterWork::Rest && is_owned {
-                    self.at_rest.insert(shard, position);
+            Ok((positions, after)) => {
+                for position in positions {
+                    let shard = position.shard();
+                    self.at_work.remove(&shard);
+                    if after == AfterWork::Rest && self.owned.get(&shard) == Some(&position.fence) {
+                        self.at_rest.insert(shard, position);
+                    }
                 }
             }
             Err(error) => {
@@ -208,31 +197,31 @@ impl Positions {
     }
 }
 
-/// Takes steps in one shard until there is nothing to do, or other shards have to have their turn.
-async fn work(reader: ShardReader, mut position: ShardPosition) -> (ShardPosition, AfterWork) {
-    for _ in 0..limits::CONSUMER_STEPS_AT_ONCE {
-        let news = reader.journal.feed_notifier().of(position.shard());
-        let reason = match reader.step(&mut position, news).await {
-            Ok(true) => {
-                position.failures = 0;
-                continue;
-            }
-            Ok(false) => {
-                position.failures = 0;
-                break;
-            }
-            Err(StepError::Lost) => return (position, AfterWork::ReadAgain),
-            Err(StepError::Stuck(reason)) => reason,
+/// Takes steps until there is nothing to do, or other shards have to have their turn. A view chooses its shards for each.
+async fn work(
+    reader: ShardReader,
+    mut positions: Vec<ShardPosition>,
+    served: Arc<ServedViews>,
+) -> (Vec<ShardPosition>, AfterWork) {
+    let is_view = reader.subscription.table().is_some();
+    for _ in 0..if is_view { 1 } else { limits::CONSUMER_STEPS_AT_ONCE } {
+        let (reason, is_suspect) = match reader.step(&mut positions).await {
+            Ok(true) => continue,
+            Ok(false) => break,
+            Err(StepError::Lost) => return (positions, AfterWork::ReadAgain),
+            Err(StepError::Away(reason)) => (reason, false),
+            Err(StepError::Stuck(reason)) => (reason, true),
         };
-        position.failures = position.failures.saturating_add(1);
-        let (first, max) = (limits::CONSUMER_RETRY_AFTER, limits::CONSUMER_RETRY_AFTER_MAX);
-        let wait = backoff(position.failures, first, max);
-        position.retry_at = Some(clock::now() + wait);
-        let (group, shard) = (&*reader.subscription.group, position.shard());
-        tracing::warn!(group, %shard, reason, ?wait, "a group makes no progress");
+        let max = if is_view && !is_suspect { limits::VIEW_RETRY_AFTER_MAX } else { limits::CONSUMER_RETRY_AFTER_MAX };
+        let wait = positions.iter_mut().map(|it| it.back_off(is_suspect, max)).max();
+        positions.first().into_iter().for_each(|first| reader.log_failure(first, &reason, wait.unwrap_or_default()));
+        if is_view {
+            // Its table may be gone.
+            served.look_again.notify_one();
+        }
         break;
     }
-    (position, AfterWork::Rest)
+    (positions, AfterWork::Rest)
 }
 
 /// How long nothing is due.
@@ -241,8 +230,4 @@ fn wait(positions: &HashMap<Shard, ShardPosition>) -> Duration {
     let due = positions.values().filter_map(ShardPosition::next_due_ms).min();
     let due = due.map(|due| Duration::from_millis(due.saturating_sub(now_ms)));
     due.unwrap_or(limits::CONSUMER_TICK).clamp(Duration::from_millis(10), limits::CONSUMER_TICK)
-}
-
-pub fn by_shard(positions: Vec<GroupPosition>) -> HashMap<Shard, u64> {
-    positions.into_iter().map(|position| (position.shard, position.offset)).collect()
 }

@@ -3,59 +3,53 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::select_all;
 
 use crate::consumer::query::Views;
-use crate::registry::{Method, Service, ViewMethod};
 use crate::request::Request;
-use stead_common::{Address, Code, EntityId, Status, clock, limits};
+use stead_common::{Address, Code, Status, clock, limits};
+use stead_journal::ChangeWatch;
 
 impl Views {
-    /// Whether the answers of a method depend on the caller's claims. If not, live callers with different tokens share
-    /// them, and [`follow`](Self::follow) gets no claims.
-    pub fn uses_claims(_service: &Service, _method: &Method) -> bool {
-        false
-    }
-
     /// Calls a method now and after each change of its rows, and publishes each reply. Returns when other rows are
-    /// served. Publishes none while the row of a get method does not exist.
+    /// served. Publishes none while the one row of its response does not exist.
     pub async fn follow(
         &self,
         request: &Request,
         every: Duration,
         mut publish: impl FnMut(Option<Bytes>) -> Result<(), Status>,
     ) -> Result<(), Status> {
-        let Request { service, method, payload, .. } = request;
-        let mut serving = self.watch_serving();
-        let rows = self.rows_of(service, &[]).await?;
-        let watchers = self.journal.change_watchers();
-        let changes = match row_key(service, method, payload) {
-            Some(id) => watchers.watch(Address { journal: (*rows).into(), id }),
-            None => watchers.watch_rows(&rows),
-        };
+        let (mut served, journal) = (self.served.watch(), &self.stores.journal);
+        let call = self.prepare(request).await?;
+        let key = call.key().transpose()?;
+        let changes = call.tables.iter().map(|table| match key.clone() {
+            Some(id) => journal.change_watchers().watch(Address { journal: table.group.as_str().into(), id }),
+            None => journal.change_watchers().watch_rows(&table.group),
+        });
+        let changes: Vec<ChangeWatch> = changes.collect();
+        // The news of other nodes may be lost.
+        let unheard = (!journal.owned_shards().is_alone()).then_some(limits::LIVE_VIEW_LOOK_EVERY);
+        let look = call.uses_clock().then_some(limits::QUERY_CLOCK_LOOK_EVERY).into_iter().chain(unheard).min();
         loop {
-            let (began, count) = (clock::now(), changes.count());
-            match self.answer(request).await {
+            let turn = self.live_reads.acquire().await;
+            let began = clock::now();
+            let changed = changes.iter().map(|it| (it, it.count())).map(|(it, count)| Box::pin(it.after(count)));
+            let changed = select_all(changed);
+            let answer = self.answer(&call).await;
+            drop(turn);
+            // A total that takes long must not take the database for itself.
+            let next = (began + every).max(clock::now() + began.elapsed() * limits::QUERY_LIVE_REST);
+            match answer {
                 Err(status) if status.code == Code::NotFound => publish(None)?,
                 reply => publish(Some(reply?))?,
             }
-            // The news of other nodes may be lost.
-            let is_alone = self.journal.owned_shards().is_alone();
             tokio::select! {
-                () = changes.after(count) => {}
+                _ = changed => {}
                 // An error means that the node stops.
-                _ = serving.changed() => return Ok(()),
-                () = tokio::time::sleep(limits::LIVE_VIEW_LOOK_EVERY), if !is_alone => {}
+                _ = served.changed() => return Ok(()),
+                () = tokio::time::sleep(look.unwrap_or_default()), if look.is_some() => {}
             }
-            tokio::time::sleep_until(began + every).await;
+            tokio::time::sleep_until(next).await;
         }
     }
-}
-
-/// None unless it is a get method.
-fn row_key(service: &Service, method: &Method, payload: &[u8]) -> Option<EntityId> {
-    let view = service.view.as_ref();
-    let gets = view
-        .and_then(|view| view.methods.get(&method.name))
-        .is_some_and(|method| matches!(method, ViewMethod::Get));
-    method.key.as_ref().filter(|_| gets)?.read(payload).ok()
 }

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use tokio::sync::oneshot;
 
-use crate::consumer::group::{ConsumerGroup, by_shard};
-use crate::consumer::shard_reader::{FEED_START, ShardPosition, is_recovered};
+use crate::consumer::group::ConsumerGroup;
+use crate::consumer::shard_position::{FEED_START, ShardPosition, by_shard, is_recovered};
 use crate::registry::Start;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Seq, Shard, Status};
@@ -45,7 +45,7 @@ impl ConsumerGroup {
                 let _ = done.send(self.skip(positions, &address, seq).await);
             }
             OperatorRequest::NextWork { done } => {
-                let news = self.journal.feed_notifier();
+                let news = self.stores.journal.feed_notifier();
                 let has_news = |it: &ShardPosition| it.at_end != Some(news.of(it.shard()));
                 let _ =
                     done.send(Ok(match positions.is_empty() || positions.values().any(has_news) {
@@ -67,7 +67,7 @@ impl ConsumerGroup {
         let (from, ends) = match to {
             Start::Beginning => ("the beginning", HashMap::new()),
             Start::Now => {
-                let ends = self.journal.feed_ends().await.map_err(|error: StoreError| {
+                let ends = self.stores.journal.feed_ends().await.map_err(|error: StoreError| {
                     Status::unavailable(format!(
                         "the feed cannot be read; a retry is safe: {error}"
                     ))

@@ -11,25 +11,28 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::consumer::catching_up::CatchingUp;
-use crate::consumer::group::by_shard;
-use crate::consumer::query::{ServedView, Views};
 use crate::consumer::record::{self, RowSet, StoredRecord, ViewRecord};
-use crate::consumer::shard_reader::is_recovered;
+use crate::consumer::served::{ServedView, ServedViews};
+use crate::consumer::shard_position::{by_shard, is_recovered};
+use crate::consumer::stores::GroupStores;
 use crate::consumer::subscription::{Subscription, view_of};
+use crate::consumer::table_upkeep::{self, TableStates, TableUpkeep, ViewUpkeep};
 use crate::consumer::{adoption, comparison};
-use crate::registry::view_definition::ViewDefinition;
-use crate::registry::{DeployError, Registry, Service};
+use crate::registry::{DeployError, Live, Registry, Service, ViewSchema};
 use stead_common::clock::{self, Instant};
-use stead_common::{Revision, Shard, limits};
-use stead_journal::{Journal, StoreError};
+use stead_common::{Shard, limits};
+use stead_journal::StoreError;
+use stead_tables::TableState;
+
+const LOST: &str = "its table is missing in the query database, or has events that the journal lacks";
 
 /// The groups of each live view, by its service.
 pub type ViewGroups = HashMap<String, Vec<Subscription>>;
 
 pub struct Rebuild {
     pub registry: Registry,
-    pub journal: Journal,
-    pub views: Views,
+    pub stores: GroupStores,
+    pub served: Arc<ServedViews>,
     pub groups: watch::Sender<ViewGroups>,
 }
 
@@ -37,20 +40,24 @@ pub struct Rebuild {
 #[derive(Default)]
 struct ViewProgress {
     building: Option<CatchingUp>,
-    /// The group that is being built, and why it is not served.
-    waiting: Option<(String, String)>,
+    /// Why rows are not served, complete or deleted, by their group.
+    waiting: HashMap<String, String>,
+    /// By their ids.
+    tables: HashMap<u64, TableUpkeep>,
     /// When the rebuild began, or the log said last what it waits for.
     told_at: Option<Instant>,
     /// When the node saw that a group was retired.
     retired: HashMap<String, Instant>,
     comparison: Option<(RowSet, AbortOnDropHandle<bool>)>,
-    deletion: Option<AbortOnDropHandle<Result<String, StoreError>>>,
+    deletion: Option<(String, AbortOnDropHandle<Result<(), StoreError>>)>,
+    /// Of each group whose deletion has failed, why and when.
+    undeleted: HashMap<String, (String, Instant)>,
 }
 
 impl Rebuild {
     pub async fn run(self) {
         let mut progress: HashMap<String, ViewProgress> = HashMap::new();
-        let mut has_adopted = false;
+        let (mut has_adopted, mut sweep) = (false, None::<AbortOnDropHandle<()>>);
         let mut revisions = self.registry.watch();
         let mut pause = limits::VIEW_FIRST_LOOK_AFTER;
         loop {
@@ -58,27 +65,34 @@ impl Rebuild {
             let is_live = |name: &str| live.services.get(name).is_some_and(|it| it.view.is_some());
             progress.retain(|name, _| is_live(name));
             self.groups.send_modify(|groups| groups.retain(|name, _| is_live(name)));
-            self.views.retain(is_live);
-            let mut is_busy = false;
+            self.served.retain(is_live);
+            let (mut is_busy, mut has_failed) = (false, false);
             for service in live.services.values().filter(|service| service.view.is_some()) {
                 let progress = progress.entry(service.name.to_string()).or_default();
-                is_busy |=
-                    self.step(service, live.revision, progress).await.unwrap_or_else(|error| {
-                        tracing::warn!(%error, "cannot read yet which rows of views to serve");
-                        true
-                    });
+                is_busy |= self.step(service, &live, progress).await.unwrap_or_else(|error| {
+                    tracing::warn!(%error, "cannot read yet which rows of views to serve");
+                    has_failed = true;
+                    true
+                });
             }
             drop(live);
-            let reasons = progress.values().filter_map(|view| view.waiting.clone()).collect();
-            *self.views.waiting_reasons.lock() = reasons;
+            *self.served.waiting_reasons.lock() = progress.values().flat_map(|view| view.waiting.clone()).collect();
             has_adopted = has_adopted || self.adopt_undeployed().await.is_ok();
+            if !is_busy && self.is_leader() && sweep.as_ref().is_none_or(|it| it.is_finished()) {
+                let swept = table_upkeep::sweep(self.stores.clone()).map(|swept| {
+                    _ = swept.inspect_err(|error| tracing::warn!(%error, "cannot delete unused rows of views yet"));
+                });
+                sweep = Some(AbortOnDropHandle::new(stead_common::spawn(swept)));
+            }
             // A small view is built in a moment.
             pause = (pause * 2).min(limits::VIEW_BUILDING_LOOK_EVERY);
-            let wait = if is_busy { pause } else { limits::VIEW_LOOK_EVERY };
-            match tokio::time::timeout(wait, revisions.changed()).await {
-                Ok(Ok(())) => pause = limits::VIEW_FIRST_LOOK_AFTER,
-                Ok(Err(_)) => return,
-                Err(_) => {}
+            tokio::select! {
+                changed = revisions.changed() => match changed {
+                    Ok(()) => pause = limits::VIEW_FIRST_LOOK_AFTER,
+                    Err(_) => return,
+                },
+                () = self.served.look_again.notified(), if !has_failed => {}
+                () = tokio::time::sleep(if is_busy { pause } else { limits::VIEW_LOOK_EVERY }) => {}
             }
         }
     }
@@ -89,44 +103,44 @@ impl Rebuild {
         let services: BTreeSet<&str> =
             groups.iter().filter_map(|it| record::service_of(it)).collect();
         for service in services {
-            let mut stored = StoredRecord::read(&self.journal, service).await?;
+            let mut stored = StoredRecord::read(&self.stores.journal, service).await?;
             if !stored.is_new() {
                 continue;
             }
             self.registry.follow().await?;
             if self.registry.live().module_of(service).is_none() {
-                stored.record = adoption::adopt(&self.journal, &groups, service, None).await?;
-                stored.store(&self.journal, service).await?;
+                stored.record = adoption::adopt(&groups, service, None);
+                stored.store(&self.stores.journal, service).await?;
             }
         }
         Ok(())
     }
 
     async fn stored_groups(&self) -> Result<Vec<String>, StoreError> {
-        self.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await
+        self.stores.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await
     }
 
     /// Returns whether rows are being compared or built, or have to be deleted.
-    async fn step(
-        &self,
-        service: &Arc<Service>,
-        revision: Revision,
-        progress: &mut ViewProgress,
-    ) -> Result<bool, StoreError> {
+    async fn step(&self, service: &Arc<Service>, live: &Arc<Live>, progress: &mut ViewProgress) -> Result<bool, StoreError> {
         let Some(view) = &service.view else { return Ok(false) };
-        let (name, module) = (service.name.as_str(), service.module.digest);
-        let definition = ViewDefinition::of(view);
-        let mut stored = StoredRecord::read(&self.journal, name).await?;
+        let (name, module, definition) = (service.name.as_str(), service.module.digest, &*view.definition);
+        let mut stored = StoredRecord::read(&self.stores.journal, name).await?;
         if stored.is_new() {
-            let (groups, live) = (self.stored_groups().await?, Some((&definition, module)));
-            stored.record = adoption::adopt(&self.journal, &groups, name, live).await?;
+            stored.record = adoption::adopt(&self.stored_groups().await?, name, Some((definition, module)));
         }
+        // After the record: a table that it calls created is among these, or lost.
+        let states: TableStates = self.stores.database.tables().await?.iter().map(|it| (it.table.id, it.state)).collect();
         let before = stored.record.clone();
         let record = &mut stored.record;
+        progress.waiting.clear();
+        for rows in record.all() {
+            progress.tables.get_mut(&rows.table_id).into_iter().for_each(|it| it.note_end(&rows.group));
+        }
         // A node that is behind leaves the record to the others.
-        if record.revision <= revision.0 {
-            record.revision = revision.0;
-            record.follow(name, &definition, module);
+        if record.revision <= live.revision.0 {
+            record.revision = live.revision.0;
+            self.note_losses(record, view, &states, progress).await?;
+            record.follow(name, definition, module);
             match self.has_same_rows(name, record, progress) {
                 Some(true) => {
                     tracing::info!(
@@ -136,36 +150,82 @@ impl Rebuild {
                     record.confirm();
                 }
                 // Rows that are built of the remaining events would be wrong for all trimmed entities.
-                Some(false) if self.journal.has_trimmed(&view.journal).await? => {
+                Some(false) if self.stores.journal.has_trimmed(&view.journal).await? => {
                     tracing::warn!(
                         service = name,
                         "new code gives a view other rows, but its journal is trimmed; the code continues the old rows"
                     );
                     record.confirm();
                 }
-                Some(false) => record.rebuild(name, &definition, module),
+                Some(false) => record.rebuild(name, definition, module),
                 None => {}
             }
-            if self.is_complete(record, progress).await? {
+            record.lay_out(name, (definition, &view.layout), module);
+            if self.is_complete(record, service, &states, progress).await? {
                 record.serve_new_rows();
             }
             self.note_deletions(record, progress);
         }
-        if !stored.store(&self.journal, name).await? {
+        if !stored.store(&self.stores.journal, name).await? {
             return Ok(true);
         }
         let record = stored.record;
         log_changes(&before, &record);
         self.delete(&record, progress);
-        self.views.serve(name, ServedView::of(&record));
-        self.run_groups(service, &record).await;
-        let is_compared = record.newest().is_some_and(|rows| rows.modules.len() > 1);
-        Ok(is_compared || record.building.is_some() || !record.retired.is_empty())
+        let served = record.served.as_ref().filter(|rows| is_ready(rows, &states));
+        self.served.serve(name, served.and_then(|rows| ServedView::of(rows, service, view)));
+        self.run_groups(service, &record, &states).await;
+        let upkeep = ViewUpkeep { stores: &self.stores, served: &self.served, live, service, record: &record };
+        let in_use = || record.served.iter().chain(&record.building);
+        progress.tables.retain(|id, _| in_use().any(|rows| rows.table_id == *id));
+        let mut is_busy = record.newest().is_some_and(|rows| rows.modules.len() > 1);
+        for rows in in_use() {
+            let (table, state) = (progress.tables.entry(rows.table_id).or_default(), states.get(&rows.table_id));
+            is_busy |= table.step(&upkeep, rows, state.copied()).await? || !is_ready(rows, &states);
+            let copied = matches!(state, Some(TableState::Filling(_))).then(|| "its rows are being copied".to_owned());
+            if let Some(reason) = table.problem.as_ref().map(|(reason, _)| reason.clone()).or(copied) {
+                progress.waiting.insert(rows.group.clone(), reason);
+            }
+        }
+        Ok(is_busy || record.building.is_some() || !record.retired.is_empty())
+    }
+
+    /// Only one node gives a table up, or one with a wrong `--query-store` would undo the rows of all.
+    async fn note_losses(
+        &self,
+        record: &mut ViewRecord,
+        view: &ViewSchema,
+        states: &TableStates,
+        progress: &mut ViewProgress,
+    ) -> Result<(), StoreError> {
+        for rows in record.served.iter_mut().chain(&mut record.building) {
+            rows.is_created |= states.contains_key(&rows.table_id);
+        }
+        let is_lost = |rows: &RowSet| rows.is_created && states.get(&rows.table_id).is_none_or(|it| *it == TableState::Lost);
+        let lost = record.served.iter().chain(&record.building).filter(|rows| is_lost(rows));
+        let lost: Vec<String> = lost.map(|rows| rows.group.clone()).collect();
+        if lost.is_empty() {
+            return Ok(());
+        }
+        let is_trimmed = self.stores.journal.has_trimmed(&view.journal).await?;
+        let reason = match is_trimmed {
+            true => format!("{LOST}, and the journal is trimmed; restore the table, or raise the view's version"),
+            false => format!("{LOST}; it is rebuilt, unless nodes differ in --query-store"),
+        };
+        if progress.told_at.is_none_or(|at| at.elapsed() >= limits::VIEW_LOOK_EVERY) {
+            tracing::warn!(group = lost.join(", "), reason, "the rows of a view are lost");
+            progress.told_at = Some(clock::now());
+        }
+        progress.waiting.extend(lost.into_iter().map(|group| (group, reason.clone())));
+        if self.is_leader() {
+            record.forget(is_lost, !is_trimmed);
+        }
+        Ok(())
     }
 
     /// Some work is done by only one node of a cluster.
     fn is_leader(&self) -> bool {
-        self.journal.owned_shards().epoch(Shard(0)).is_some()
+        self.stores.journal.owned_shards().epoch(Shard(0)).is_some()
     }
 
     /// Whether the newest module agrees with the others that wrote the rows, once that is known.
@@ -181,7 +241,7 @@ impl Rebuild {
             Some((_, task)) if task.is_finished() => return task.now_or_never()?.ok(),
             Some((_, task)) => task,
             None if self.is_leader() => {
-                let (registry, journal) = (self.registry.clone(), self.journal.clone());
+                let (registry, journal) = (self.registry.clone(), self.stores.journal.clone());
                 let agrees = comparison::agrees(registry, journal, service.into(), rows.clone());
                 AbortOnDropHandle::new(stead_common::spawn(agrees))
             }
@@ -195,26 +255,28 @@ impl Rebuild {
     async fn is_complete(
         &self,
         record: &ViewRecord,
+        service: &Service,
+        states: &TableStates,
         progress: &mut ViewProgress,
     ) -> Result<bool, StoreError> {
         let before = progress.building.take();
-        progress.waiting = None;
         let Some(rows) = &record.building else {
-            progress.told_at = None;
+            progress.told_at.take_if(|_| progress.waiting.is_empty());
             return Ok(false);
         };
-        let (journal, group) = (&self.journal, &rows.group);
-        let source = rows.definition.journal.as_str().into();
+        let has_indexes = progress.tables.get(&rows.table_id).is_some_and(|it| it.has_tried(service.module.digest));
+        let Some(table) = rows.table().filter(|_| has_indexes && is_ready(rows, states)) else { return Ok(false) };
+        let (journal, group) = (&self.stores.journal, &rows.group);
         let is_compared = rows.modules.len() != 1;
-        if !is_compared && record.served.is_none() && journal.count_entities(&source, 1).await? == 0
-        {
+        if !is_compared && record.served.is_none() && journal.count_entities(&table.journal, 1).await? == 0 {
             return Ok(true);
         }
-        let served = match &record.served {
-            Some(served) => Some(by_shard(journal.group_positions(&served.group).await?)),
+        let old = record.served.as_ref().and_then(RowSet::table);
+        let served = match &old {
+            Some(old) => Some(by_shard(self.stores.positions(&old.group, Some(old)).await?)),
             None => None,
         };
-        let positions = by_shard(journal.group_positions(group).await?);
+        let positions = by_shard(self.stores.positions(group, Some(&table)).await?);
         let (ends, now) = (journal.feed_ends().await?, clock::now());
         let before = before.filter(|it| it.group == *group);
         let building =
@@ -222,18 +284,15 @@ impl Rebuild {
         let unread =
             progress.building.insert(building).check(now, &ends, &positions, served.as_ref());
         let shards: Vec<Shard> = ends.iter().map(|end| end.shard).collect();
-        // The owner of a shard without a position may not know the group.
-        let unknown = shards.iter().filter(|shard| !positions.contains_key(shard)).count();
-        let laggards = journal.laggards(group, &shards, limits::LAGGARDS_MAX).await?;
+        let laggards = self.stores.database.laggards(&table, &shards, limits::LAGGARDS_MAX).await?;
         let reason = if let Some(laggard) = laggards.iter().find(|it| !is_recovered(it)) {
             let (id, seq) = (&laggard.address.id, laggard.next);
             format!("it has not got past event {seq} of {id}; deploy a fix, or skip the event")
-        } else if record::is_numbered(group) && unknown > 0 {
-            format!(
-                "no node has begun it in {unknown} shards; if that lasts, update the nodes that run an older host"
-            )
         } else if let Some(unread) = unread {
-            unread
+            match &journal.outdated_nodes().await?[..] {
+                [] => unread,
+                nodes => format!("{unread}; update the nodes that run an older host: {}", nodes.join(", ")),
+            }
         } else if is_compared {
             "its new code is being compared with the code that began the rows".to_owned()
         } else if laggards.len() >= limits::LAGGARDS_MAX {
@@ -246,18 +305,24 @@ impl Rebuild {
             tracing::warn!(group, reason, "the new rows of a view are not served yet");
             progress.told_at = Some(now);
         }
-        progress.waiting = Some((group.clone(), reason));
+        progress.waiting.insert(group.clone(), reason);
         Ok(false)
     }
 
     /// Marks rows that have been retired for long enough, so that no rollback takes them, and forgets deleted ones.
     fn note_deletions(&self, record: &mut ViewRecord, progress: &mut ViewProgress) {
-        if let Some(task) = progress.deletion.take_if(|task| task.is_finished()) {
+        if let Some((group, task)) = progress.deletion.take_if(|(_, task)| task.is_finished()) {
             match task.now_or_never() {
-                Some(Ok(Ok(group))) => record.retired.retain(|rows| rows.group != group),
-                error => tracing::warn!(?error, "cannot delete the old rows of a view yet"),
+                Some(Ok(Ok(()))) => record.retired.retain(|rows| rows.group != group),
+                Some(Ok(Err(error))) => {
+                    tracing::warn!(group, %error, "cannot delete the old rows of a view yet");
+                    progress.undeleted.insert(group, (format!("it cannot be deleted: {error}"), clock::now()));
+                }
+                _ => {}
             }
         }
+        progress.undeleted.retain(|group, _| record.retired.iter().any(|it| it.group == *group));
+        progress.waiting.extend(progress.undeleted.iter().map(|(group, (reason, _))| (group.clone(), reason.clone())));
         progress.retired.retain(|group, _| record.retired.iter().any(|it| it.group == *group));
         for rows in &mut record.retired {
             progress.retired.entry(rows.group.clone()).or_insert_with(clock::now);
@@ -268,36 +333,45 @@ impl Rebuild {
     }
 
     fn delete(&self, record: &ViewRecord, progress: &mut ViewProgress) {
-        let due = record.retired.iter().find(|it| it.modules.is_empty() && is_due(it, progress));
+        let has_rested = |it: &RowSet| progress.undeleted.get(&it.group).is_none_or(|(_, at)| at.elapsed() >= limits::VIEW_LOOK_EVERY);
+        let due = record.retired.iter().find(|it| it.modules.is_empty() && is_due(it, progress) && has_rested(it));
         let Some(rows) = due.filter(|_| progress.deletion.is_none() && self.is_leader()) else {
             return;
         };
-        let (journal, group) = (self.journal.clone(), rows.group.clone());
-        progress.deletion = Some(AbortOnDropHandle::new(stead_common::spawn(async move {
+        let (GroupStores { journal, database }, group, table) = (self.stores.clone(), rows.group.clone(), rows.table());
+        let task = stead_common::spawn(async move {
+            if let Some(table) = table {
+                database.drop_table(&table).await?;
+            }
             journal.delete_view(&group).await?;
             journal.delete_group(&group).await?;
             tracing::info!(group, "deleted the old rows of a view");
-            Ok(group)
-        })));
+            Ok(())
+        });
+        progress.deletion = Some((rows.group.clone(), AbortOnDropHandle::new(task)));
     }
 
     /// The live module writes the newest rows. The served ones change only as their first module would change them.
-    async fn run_groups(&self, service: &Arc<Service>, record: &ViewRecord) {
+    async fn run_groups(&self, service: &Arc<Service>, record: &ViewRecord, states: &TableStates) {
         let (name, module) = (service.name.as_str(), service.module.digest);
         let author = match &record.served {
             Some(rows) => self.author(service, rows).await,
             None => None,
         };
         let mut groups = Vec::new();
+        let mut run = |code: &Arc<Service>, rows: &RowSet, author| {
+            let table = rows.table().filter(|_| is_ready(rows, states));
+            groups.extend(table.and_then(|table| Subscription::view(code, table, author)));
+        };
         if let Some(rows) =
             record.newest().filter(|rows| rows.digests().next_back() == Some(module))
         {
             let has_say =
                 |it: &Arc<Service>| record.building.is_none() && it.module.digest != module;
-            groups.extend(Subscription::view(service, &rows.group, author.clone().filter(has_say)));
+            run(service, rows, author.clone().filter(has_say));
         }
         if let (Some(rows), Some(_), Some(author)) = (&record.served, &record.building, &author) {
-            groups.extend(Subscription::view(author, &rows.group, None));
+            run(author, rows, None);
         }
         self.groups.send_modify(|all| _ = all.insert(name.to_owned(), groups));
     }
@@ -319,6 +393,10 @@ impl Rebuild {
         }
         loaded.ok()
     }
+}
+
+fn is_ready(rows: &RowSet, states: &TableStates) -> bool {
+    states.get(&rows.table_id) == Some(&TableState::Ready)
 }
 
 /// Other nodes may serve retired rows for a moment longer.

@@ -4,12 +4,18 @@
 //! Rows are stored under the name of their group. That is `view:SERVICE@VERSION` unless other rows have the name, because
 //! nodes without records know only that one. The other names are `view:SERVICE#NUMBER`, which such nodes leave alone.
 
+use std::sync::Arc;
+
 use prost::Message as _;
 
 use crate::registry::view_definition::ViewDefinition;
-use stead_common::limits::VIEW_MODULES_MAX;
+use stead_common::limits::{LIST_PAGE_MAX, VIEW_MODULES_MAX};
 use stead_common::{Digest, Message};
 use stead_journal::{Journal, StoreError, VIEW_RECORDS};
+use stead_query::ViewLayout;
+use stead_tables::ViewTable;
+
+const RECORD_TYPE: &str = "stead.ViewRecord";
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ViewRecord {
@@ -41,6 +47,19 @@ pub struct RowSet {
     /// of the rows has begun.
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub modules: Vec<Vec<u8>>,
+    /// Random, so that a store which is restored takes no later table for its own. 0 for rows that an earlier release has
+    /// stored beside the journal.
+    #[prost(fixed64, tag = "4")]
+    pub table_id: u64,
+    #[prost(message, required, tag = "5")]
+    pub layout: ViewLayout,
+    /// The group whose rows the table begins with, or else it begins with the first event. Its own group stands for the rows
+    /// of an earlier release.
+    #[prost(string, tag = "6")]
+    pub copy_of: String,
+    /// The table has been seen. If it is missing after that, it is lost.
+    #[prost(bool, tag = "7")]
+    pub is_created: bool,
 }
 
 /// The name that rows get if it is free.
@@ -53,12 +72,16 @@ pub fn service_of(group: &str) -> Option<&str> {
     Some(group.strip_prefix("view:")?.rsplit_once(['@', '#'])?.0)
 }
 
-/// Whether only nodes that keep records write the group.
-pub fn is_numbered(group: &str) -> bool {
-    group.starts_with("view:") && group.contains('#')
+fn new_table_id() -> u64 {
+    getrandom::u64().unwrap_or_else(|_| stead_common::clock::unix_nanos()).max(1)
 }
 
 impl RowSet {
+    pub fn table(&self) -> Option<Arc<ViewTable>> {
+        let (id, group, layout) = (self.table_id, self.group.clone(), self.layout.clone());
+        (id != 0).then(|| Arc::new(ViewTable { id, group, journal: self.definition.journal.as_str().into(), layout }))
+    }
+
     pub fn digests(&self) -> impl DoubleEndedIterator<Item = Digest> {
         self.modules.iter().filter_map(|module| Some(Digest(module[..].try_into().ok()?)))
     }
@@ -119,13 +142,46 @@ impl ViewRecord {
             self.building = Some(self.retired.remove(own));
             return;
         }
+        self.begin(service, definition, module);
+    }
+
+    fn begin(&mut self, service: &str, definition: &ViewDefinition, module: Digest) -> &mut RowSet {
         self.begun += 1;
         let mut group = versioned_group(service, definition.version);
         if self.all().any(|rows| rows.group == group) {
             group = format!("view:{service}#{}", self.begun);
         }
-        let modules = vec![module.0.to_vec()];
-        self.building = Some(RowSet { group, definition: definition.clone(), modules });
+        let (definition, modules) = (definition.clone(), vec![module.0.to_vec()]);
+        self.building.insert(RowSet { group, definition, modules, table_id: new_table_id(), ..RowSet::default() })
+    }
+
+    /// Decides on the tables of new rows, and of those of an earlier release. Served rows that are right, but lack a column
+    /// or its words, are copied into a new table.
+    pub fn lay_out(&mut self, service: &str, (definition, layout): (&ViewDefinition, &ViewLayout), module: Digest) {
+        let is_outgrown = |it: &&RowSet| it.is_created && it.is_only_of(module) && !it.layout.covers(layout);
+        if let Some(served) = self.served.as_ref().filter(is_outgrown).filter(|_| self.building.is_none()) {
+            let source = served.group.clone();
+            self.begin(service, definition, module).copy_of = source;
+        }
+        for rows in self.served.iter_mut().chain(&mut self.building) {
+            if rows.table_id == 0 {
+                (rows.table_id, rows.copy_of) = (new_table_id(), rows.group.clone());
+            }
+            if rows.definition.journal.is_empty() {
+                rows.definition.journal = definition.journal.clone();
+            }
+            if rows.layout.tables.is_empty() {
+                rows.layout = layout.clone();
+                rows.layout.tables.retain(|it| !it.is_appended || rows.definition.appended.contains(&it.field));
+            }
+        }
+    }
+
+    /// Retires rows whose table is lost. Served ones stay, unanswering, if nothing may replace them.
+    pub fn forget(&mut self, is_lost: impl Fn(&RowSet) -> bool, may_rebuild: bool) {
+        let building = self.building.take_if(|rows| is_lost(rows));
+        let served = self.served.take_if(|rows| is_lost(rows) && (may_rebuild || self.building.is_some()));
+        self.retired.extend(building.into_iter().chain(served).map(|rows| RowSet { modules: Vec::new(), ..rows }));
     }
 
     /// The newest module computes the same rows as those before it.
@@ -142,6 +198,27 @@ impl ViewRecord {
     }
 }
 
+fn decode(service: &str, stored: &Message) -> Result<ViewRecord, StoreError> {
+    ViewRecord::decode(stored.data.clone()).map_err(|error| StoreError::Corrupt {
+        reason: format!("the record of the view {service} cannot be read: {error}").into(),
+    })
+}
+
+/// The record of each view that has ever been deployed, with its service.
+pub async fn all(journal: &Journal) -> Result<Vec<(String, ViewRecord)>, StoreError> {
+    let (mut records, mut after) = (Vec::new(), None);
+    loop {
+        let page = journal.list_view(VIEW_RECORDS, after.as_deref(), LIST_PAGE_MAX).await?;
+        let Some(last) = page.last() else { return Ok(records) };
+        after = Some(last.key.clone());
+        for change in page {
+            if let Some(stored) = change.row.map(|it| it.message).filter(|it| *it.type_name == *RECORD_TYPE) {
+                records.push((change.key.clone(), decode(&change.key, &stored)?));
+            }
+        }
+    }
+}
+
 /// A record, and what the store has of it.
 pub struct StoredRecord {
     pub record: ViewRecord,
@@ -151,10 +228,7 @@ pub struct StoredRecord {
 impl StoredRecord {
     pub async fn read(journal: &Journal, service: &str) -> Result<Self, StoreError> {
         let stored = journal.view_row(VIEW_RECORDS, service).await?.map(|row| row.message);
-        let record = stored.as_ref().map(|stored| ViewRecord::decode(stored.data.clone()));
-        let record = record.transpose().map_err(|error| StoreError::Corrupt {
-            reason: format!("the record of the view {service} cannot be read: {error}").into(),
-        })?;
+        let record = stored.as_ref().map(|stored| decode(service, stored)).transpose()?;
         Ok(Self { record: record.unwrap_or_default(), stored })
     }
 
@@ -164,7 +238,7 @@ impl StoredRecord {
 
     /// Stores the changes. False if another node has changed the record since it was read.
     pub async fn store(&mut self, journal: &Journal, service: &str) -> Result<bool, StoreError> {
-        let new = Message::new("stead.ViewRecord", self.record.encode_to_vec());
+        let new = Message::new(RECORD_TYPE, self.record.encode_to_vec());
         let old = self.stored.as_ref();
         let is_stored =
             old == Some(&new) || journal.swap_view_row(VIEW_RECORDS, service, old, &new).await?;

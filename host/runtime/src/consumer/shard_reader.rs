@@ -1,50 +1,48 @@
-//! Reads the feed of one shard for one group, step by step. A step consumes a page of events, or
-//! tries laggards again, and stores the result as one checkpoint.
+//! Reads the feeds of shards for one group, step by step. A step consumes a page of events, or tries laggards again, and
+//! stores the result in one transaction. A consumer takes one shard at a time, and a view many.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::consumer::entity_events::{self, EntityEvents};
+use crate::consumer::projection::ConsumeResult;
+use crate::consumer::shard_position::{ShardPosition, is_recovered};
+use crate::consumer::stores::GroupStores;
 use crate::consumer::subscription::Subscription;
-use crate::consumer::target::{self, ConsumeResult};
+use crate::consumer::target;
 use crate::request::Caller;
 use stead_common::telemetry::{GroupLabels, Metrics};
-use stead_common::{Address, Seq, Shard, backoff, clock, limits};
-use stead_journal::{
-    Checkpoint, Fence, GroupPosition, Journal, Laggard, ShardChange, ShardWrite, StoreError,
-};
-
-/// The first offset of every feed.
-pub const FEED_START: u64 = 1;
-
-/// How far a group has read the feed of a shard.
-pub struct ShardPosition {
-    pub fence: Fence,
-    /// All events below it are consumed, except those of laggards.
-    pub offset: u64,
-    /// Whether the store has a position of the group in this shard.
-    pub is_stored: bool,
-    /// Whether the position is stored even before the first event, to show that the shard is read.
-    pub is_announced: bool,
-    pub laggards: BTreeMap<Address, Laggard>,
-    /// The shard's count of news when the feed was read to its end; none: not yet.
-    pub at_end: Option<u64>,
-    /// Set after a fault of the store or the journal.
-    pub retry_at: Option<clock::Instant>,
-    pub failures: u32,
-}
+use stead_common::{Address, Seq, clock, limits};
+use stead_journal::{Checkpoint, FeedPage, FeedRead, Laggard, ShardChange, ShardWrite, StoreError};
+use stead_tables::{FeedMark, RowWrite, TableError, TablePosition, TableStep};
 
 /// Why a step made no progress.
 pub enum StepError {
     /// The stored position is another one than expected: read it again.
     Lost,
-    /// The store cannot be read, or too many entities would lag behind if the group went on.
+    /// A database does not answer.
+    Away(String),
+    /// Something in one of the shards cannot be read or stored.
     Stuck(String),
 }
 
 impl From<StoreError> for StepError {
     fn from(error: StoreError) -> Self {
-        Self::Stuck(error.to_string())
+        match error {
+            StoreError::Read { .. } | StoreError::Unavailable { .. } => Self::Away(error.to_string()),
+            _ => Self::Stuck(error.to_string()),
+        }
+    }
+}
+
+impl From<TableError> for StepError {
+    fn from(error: TableError) -> Self {
+        match error {
+            TableError::Moved => Self::Lost,
+            TableError::Unavailable(_) => Self::Away(error.to_string()),
+            _ => Self::Stuck(error.to_string()),
+        }
     }
 }
 
@@ -53,50 +51,120 @@ impl From<StoreError> for StepError {
 pub struct ShardReader {
     pub subscription: Subscription,
     pub caller: Arc<dyn Caller>,
-    pub journal: Journal,
+    pub stores: GroupStores,
     pub metrics: Metrics,
 }
 
+/// What a step changes in one shard.
+struct ShardStep<'p> {
+    position: &'p mut ShardPosition,
+    change: TableStep,
+    rows: Vec<RowWrite>,
+    /// The count of news, if the step reaches the end of the feed.
+    reaches: Option<u64>,
+}
+
+impl<'p> ShardStep<'p> {
+    fn new(position: &'p mut ShardPosition) -> Self {
+        let change = TableStep { position: position.at, laggards: Vec::new(), caught_up: Vec::new() };
+        Self { position, change, rows: Vec::new(), reaches: None }
+    }
+}
+
 impl ShardReader {
-    /// `news` is the shard's count of news from before the call. Returns whether there may be more to
-    /// do at once.
-    pub async fn step(&self, position: &mut ShardPosition, news: u64) -> Result<bool, StepError> {
-        if position.must_store_beginning() {
-            self.store(position, position.offset, Checkpoint::default()).await?;
+    /// Returns whether there may be more to do at once.
+    pub async fn step(&self, positions: &mut [ShardPosition]) -> Result<bool, StepError> {
+        let mut has_retried = false;
+        for position in positions.iter_mut() {
+            (position.retry_at, position.is_behind) = (None, false);
+            if position.must_store_beginning() {
+                self.store(vec![ShardStep::new(position)]).await?;
+            }
+            has_retried |= self.retry(position).await?;
         }
-        let has_retried = self.retry(position).await?;
-        if position.at_end == Some(news) {
-            return Ok(has_retried);
+        let has_read = self.next_pages(positions).await?;
+        for position in positions.iter_mut().filter(|it| it.retry_at.is_none()) {
+            (position.failures, position.is_suspect) = (0, false);
         }
-        self.next_page(position, news).await
+        Ok((has_retried || has_read) && positions.iter().all(|it| it.retry_at.is_none()))
     }
 
-    async fn next_page(&self, position: &mut ShardPosition, news: u64) -> Result<bool, StepError> {
-        let (limit, bytes) = (limits::FEED_PAGE_EVENTS, limits::FEED_PAGE_BYTES);
-        let page = self.journal.feed(position.shard(), position.offset, limit, bytes).await?;
-        if page.next_offset == position.offset {
-            position.at_end = Some(news);
-            return self.forget_recovered(position).await.map(|()| false);
+    async fn next_pages(&self, positions: &mut [ShardPosition]) -> Result<bool, StepError> {
+        let journal = &self.stores.journal;
+        let is_careful = positions.iter().any(|it| it.is_suspect);
+        // The count is from before the read.
+        let open = positions.iter_mut().map(|it| (journal.feed_notifier().of(it.shard()), it));
+        let open: Vec<_> = open.filter(|(news, it)| it.at_end != Some(*news)).collect();
+        let is_view = self.subscription.table().is_some();
+        let read = |(_, it): &(u64, &mut ShardPosition)| {
+            let limit = if is_view { it.page_events } else { limits::FEED_PAGE_EVENTS };
+            FeedRead { shard: it.shard(), from_offset: it.at.offset, limit }
+        };
+        let reads: Vec<FeedRead> = open.iter().map(read).collect();
+        if reads.is_empty() {
+            return Ok(false);
         }
-        let mut entities = entity_events::by_entity(&self.subscription.journal, page.entries);
-        entities.retain_mut(|events| position.takes(events));
-        let mut checkpoint = Checkpoint::default();
-        for ConsumeResult { address, next, fault, row, .. } in self.consume(entities).await {
-            checkpoint.rows.extend(row);
+        let pages = journal.feed_pages(&reads, limits::FEED_PAGE_BYTES).await?;
+        let (mut steps, mut entities, mut places) = (Vec::new(), Vec::new(), HashMap::new());
+        for ((news, position), (FeedPage { entries, next_offset }, is_last)) in open.into_iter().zip(pages) {
+            let mut step = ShardStep { reaches: is_last.then_some(news), ..ShardStep::new(position) };
+            step.change.position.offset = next_offset;
+            if let Some(last) = entries.last().filter(|_| is_view) {
+                step.change.position.mark = FeedMark::of(last);
+            }
+            let mut found = entity_events::by_entity(&self.subscription.journal, entries);
+            found.retain_mut(|events| step.position.takes(events));
+            places.extend(found.iter().map(|it| (it.address.clone(), steps.len())));
+            entities.extend(found);
+            steps.push(step);
+        }
+        let results = self.consume(entities, is_careful).await?;
+        let bytes: usize = results.iter().map(|it| it.bytes).sum();
+        for ConsumeResult { address, next, fault, row, .. } in results {
+            let Some(step) = places.get(&address).and_then(|at| steps.get_mut(*at)) else { continue };
+            step.rows.extend(row);
             match fault {
-                Some(error) => checkpoint.laggards.push(position.failed(address, next, 1, error)),
-                None if position.laggards.contains_key(&address) => {
-                    checkpoint.caught_up.push(address);
-                }
+                Some(error) => step.change.laggards.push(step.position.failed(address, next, 1, error)),
+                None if step.position.laggards.contains_key(&address) => step.change.caught_up.push(address),
                 None => {}
             }
         }
-        if position.laggards.len() + checkpoint.laggards.len() > limits::LAGGARDS_MAX
-            && let Some(laggard) = checkpoint.laggards.first()
+        steps.retain_mut(|step| self.complete(step, bytes));
+        let has_more = steps.iter().any(|step| step.reaches.is_none());
+        self.store(steps).await.map(|()| has_more)
+    }
+
+    /// Returns whether the step is to be stored. `bytes` are those of the rows of all shards.
+    fn complete(&self, step: &mut ShardStep, bytes: usize) -> bool {
+        let ShardStep { position, change, reaches, .. } = step;
+        if position.laggards.len() + change.laggards.len() > limits::LAGGARDS_MAX
+            && let Some(laggard) = change.laggards.first()
         {
-            return Err(StepError::Stuck(laggard.error.clone()));
+            let wait = position.back_off(true, limits::CONSUMER_RETRY_AFTER_MAX);
+            self.log_failure(position, &laggard.error, wait);
+            return false;
         }
-        self.store(position, page.next_offset, checkpoint).await.map(|()| true)
+        let read = (change.position.offset - position.at.offset) as usize;
+        position.is_behind = reaches.is_none() && read >= position.page_events;
+        let wanted = if bytes > limits::VIEW_STEP_ROW_BYTES_MAX / 8 { read / 2 } else { read.saturating_mul(4) };
+        position.page_events = wanted.clamp(limits::VIEW_PAGE_EVENTS_MIN, limits::VIEW_PAGE_EVENTS_MAX);
+        if reaches.is_some() {
+            // At the end of the feed, recovered laggards are like all other entities.
+            let has_failed = |address: &Address| change.laggards.iter().any(|it| it.address == *address);
+            let recovered = position.laggards.values().filter(|it| is_recovered(it) && !has_failed(&it.address));
+            change.caught_up = recovered.map(|it| it.address.clone()).collect();
+        }
+        let is_change = read > 0 || !change.caught_up.is_empty();
+        if !is_change {
+            position.at_end = *reaches;
+        }
+        is_change
+    }
+
+    pub fn log_failure(&self, position: &ShardPosition, reason: &str, wait: Duration) {
+        let group = self.subscription.group.clone();
+        tracing::warn!(group = &*group, shard = %position.shard(), reason, ?wait, "a group makes no progress");
+        self.metrics.consumer_step_failures.get_or_create(&GroupLabels { group }).inc();
     }
 
     /// Tries the laggards that are due, with events from their own journals. Returns whether any were.
@@ -112,37 +180,36 @@ impl ShardReader {
         let mut unfinished = HashSet::new();
         for (address, next) in due {
             let (limit, bytes) = (limits::LAGGARD_PAGE_EVENTS, limits::FEED_PAGE_BYTES);
-            let page = self.journal.events(&address, next, limit, bytes).await?;
+            let page = self.stores.journal.events(&address, next, limit, bytes).await?;
             if page.more {
                 unfinished.insert(address.clone());
             }
             entities.push(EntityEvents { address, next, events: page.events });
         }
-        let mut checkpoint = Checkpoint::default();
-        for ConsumeResult { address, next, fault, row, .. } in self.consume(entities).await {
-            checkpoint.rows.extend(row);
+        let mut step = ShardStep::new(position);
+        for ConsumeResult { address, next, fault, row, .. } in self.consume(entities, true).await? {
+            step.rows.extend(row);
             let laggard = match fault {
                 Some(error) => {
                     // Tries are counted for one event.
-                    let same = position.laggards.get(&address).filter(|before| before.next == next);
+                    let same = step.position.laggards.get(&address).filter(|before| before.next == next);
                     let tries = same.map_or(1, |before| before.tries.saturating_add(1));
-                    position.failed(address, next, tries, error)
+                    step.position.failed(address, next, tries, error)
                 }
                 None => {
                     let tries = u32::from(unfinished.contains(&address));
-                    let shard = position.shard();
+                    let shard = step.position.shard();
                     Laggard { shard, address, next, tries, due_ms: 0, error: String::new() }
                 }
             };
-            checkpoint.laggards.push(laggard);
+            step.change.laggards.push(laggard);
         }
-        self.store(position, position.offset, checkpoint).await.map(|()| true)
+        self.store(vec![step]).await.map(|()| true)
     }
 
-    async fn consume(&self, entities: Vec<EntityEvents>) -> Vec<ConsumeResult> {
+    async fn consume(&self, entities: Vec<EntityEvents>, is_careful: bool) -> Result<Vec<ConsumeResult>, StepError> {
         let events: usize = entities.iter().map(|entity| entity.events.len()).sum();
-        let results =
-            target::consume(&self.subscription, &self.caller, &self.journal, entities).await;
+        let results = target::consume(&self.subscription, &self.caller, &self.stores, entities, is_careful).await?;
         let left: usize = results.iter().map(|result| result.left).sum();
         let labels = GroupLabels { group: self.subscription.group.clone() };
         self.metrics.consumed_events.get_or_create(&labels).inc_by((events - left) as u64);
@@ -150,139 +217,55 @@ impl ShardReader {
         if faults > 0 {
             self.metrics.consumer_faults.get_or_create(&labels).inc_by(faults as u64);
         }
-        results
+        Ok(results)
     }
 
     /// Goes on at another offset, without the laggards.
     pub async fn reset(&self, position: &mut ShardPosition, offset: u64) -> Result<(), StepError> {
-        let caught_up = position.laggards.keys().cloned().collect();
-        position.at_end = None;
-        position.retry_at = None;
-        self.store(position, offset, Checkpoint { caught_up, ..Checkpoint::default() }).await
+        (position.at_end, position.retry_at) = (None, None);
+        let mut step = ShardStep::new(position);
+        step.change.position.offset = offset;
+        step.change.caught_up = step.position.laggards.keys().cloned().collect();
+        self.store(vec![step]).await
     }
 
     /// Goes on behind the event at which a laggard fails.
-    pub async fn skip(
-        &self,
-        position: &mut ShardPosition,
-        laggard: Laggard,
-    ) -> Result<(), StepError> {
-        let laggard = Laggard { next: laggard.next.plus(1), tries: 1, due_ms: 0, ..laggard };
-        let checkpoint = Checkpoint { laggards: vec![laggard], ..Checkpoint::default() };
-        self.store(position, position.offset, checkpoint).await
+    pub async fn skip(&self, position: &mut ShardPosition, laggard: Laggard) -> Result<(), StepError> {
+        let mut step = ShardStep::new(position);
+        step.change.laggards.push(Laggard { next: laggard.next.plus(1), tries: 1, due_ms: 0, ..laggard });
+        self.store(vec![step]).await
     }
 
-    /// At the end of the feed, recovered laggards are like all other entities.
-    async fn forget_recovered(&self, position: &mut ShardPosition) -> Result<(), StepError> {
-        let recovered = position.laggards.values().filter(|laggard| is_recovered(laggard));
-        let caught_up: Vec<Address> = recovered.map(|laggard| laggard.address.clone()).collect();
-        if caught_up.is_empty() {
-            return Ok(());
+    async fn store(&self, steps: Vec<ShardStep<'_>>) -> Result<(), StepError> {
+        let GroupStores { journal, database } = &self.stores;
+        if let Some(table) = self.subscription.table().filter(|_| !steps.is_empty()) {
+            let changes: Vec<TableStep> = steps.iter().map(|step| step.change.clone()).collect();
+            let rows: Vec<&RowWrite> = steps.iter().flat_map(|step| &step.rows).collect();
+            // After an unknown outcome, the next step finds out by the positions.
+            database.store(table, &changes, &rows).await?;
+            let keys: Vec<&str> = rows.iter().map(|row| row.entity_id.as_str()).collect();
+            journal.change_watchers().view_stored(&table.group, &keys);
         }
-        let checkpoint = Checkpoint { caught_up, ..Checkpoint::default() };
-        self.store(position, position.offset, checkpoint).await
-    }
-
-    /// Moves the position to `offset`, with the laggards and rows of the checkpoint.
-    async fn store(
-        &self,
-        position: &mut ShardPosition,
-        offset: u64,
-        checkpoint: Checkpoint,
-    ) -> Result<(), StepError> {
-        let (laggards, caught_up) = (checkpoint.laggards.clone(), checkpoint.caught_up.clone());
-        let keys: Vec<String> = checkpoint.rows.iter().map(|row| row.key.clone()).collect();
-        let change = ShardChange::Checkpoint(Checkpoint {
-            group: self.subscription.group.to_string(),
-            shard: position.shard(),
-            expected_offset: if position.is_stored { position.offset } else { 0 },
-            offset,
-            ..checkpoint
-        });
-        let commit = self.journal.shard_write(ShardWrite { fence: position.fence, change });
-        commit.wait().await.map_err(|_| StepError::Lost)?;
-        if self.subscription.service.view.is_some() {
-            let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
-            self.journal.change_watchers().view_stored(&self.subscription.group, &keys);
-        }
-        position.offset = offset;
-        position.is_stored = true;
-        for laggard in laggards {
-            position.laggards.insert(laggard.address.clone(), laggard);
-        }
-        for address in caught_up {
-            position.laggards.remove(&address);
+        for ShardStep { position, change, reaches, .. } in steps {
+            let TableStep { position: at, laggards, caught_up } = change;
+            if self.subscription.table().is_none() {
+                let change = ShardChange::Checkpoint(Checkpoint {
+                    group: self.subscription.group.to_string(),
+                    shard: at.shard,
+                    expected_offset: if position.is_stored { position.at.offset } else { 0 },
+                    offset: at.offset,
+                    laggards: laggards.clone(),
+                    caught_up: caught_up.clone(),
+                    ..Checkpoint::default()
+                });
+                let commit = journal.shard_write(ShardWrite { fence: position.fence, change });
+                commit.wait().await.map_err(|_| StepError::Lost)?;
+            }
+            (position.at, position.is_stored) = (TablePosition { step: at.step + 1, ..at }, true);
+            position.at_end = reaches.or(position.at_end);
+            position.laggards.extend(laggards.into_iter().map(|it| (it.address.clone(), it)));
+            caught_up.iter().for_each(|address| _ = position.laggards.remove(address));
         }
         Ok(())
     }
-}
-
-impl ShardPosition {
-    pub fn shard(&self) -> Shard {
-        self.fence.shard
-    }
-
-    /// A group that begins in the middle would begin elsewhere after a restart.
-    pub fn must_store_beginning(&self) -> bool {
-        !self.is_stored && (self.is_announced || self.offset != FEED_START)
-    }
-
-    /// Whether to consume events of the feed now. Removes those that were consumed already.
-    fn takes(&self, entity: &mut EntityEvents) -> bool {
-        match self.laggards.get(&entity.address) {
-            None => true,
-            Some(laggard) if is_recovered(laggard) => {
-                entity.events.retain(|event| event.seq >= laggard.next);
-                entity.next = entity.next.max(laggard.next);
-                !entity.events.is_empty()
-            }
-            // A laggard's events are read from its own journal.
-            Some(_) => false,
-        }
-    }
-
-    fn waiting(&self) -> impl Iterator<Item = &Laggard> {
-        self.laggards.values().filter(|laggard| !is_recovered(laggard))
-    }
-
-    /// How many entities lag behind.
-    pub fn lagging(&self) -> usize {
-        self.waiting().count()
-    }
-
-    /// Ends all pauses after failures: a newer module may have repaired their cause.
-    pub fn forgive(&mut self) {
-        (self.retry_at, self.failures) = (None, 0);
-        self.laggards.values_mut().for_each(|laggard| laggard.due_ms = 0);
-    }
-
-    /// When the next laggard is due, milliseconds since 1970.
-    pub fn next_due_ms(&self) -> Option<u64> {
-        self.waiting().map(|laggard| laggard.due_ms).min()
-    }
-
-    pub fn is_due(&self) -> bool {
-        self.next_due_ms().is_some_and(|due| due <= clock::unix_ms())
-    }
-
-    fn failed(&self, address: Address, next: Seq, tries: u32, mut error: String) -> Laggard {
-        error.truncate(error.floor_char_boundary(limits::LAGGARD_ERROR_BYTES_MAX));
-        let wait = backoff(tries, limits::LAGGARD_BACKOFF_MIN, limits::LAGGARD_BACKOFF_MAX);
-        let wait_ms = wait.as_millis() as u64;
-        tracing::warn!(%address, event = %next, tries, wait_ms, error, "an event could not be consumed");
-        let due_ms = clock::unix_ms() + wait_ms;
-        Laggard { shard: self.shard(), address, next, tries, due_ms, error }
-    }
-}
-
-/// Whether the entity has caught up with its own journal. The feed may still bring events that it
-/// has consumed.
-pub fn is_recovered(laggard: &Laggard) -> bool {
-    laggard.tries == 0
-}
-
-/// How many events of the feeds a group has not read.
-pub fn behind(ends: &[GroupPosition], positions: &HashMap<Shard, u64>) -> u64 {
-    let position = |end: &GroupPosition| positions.get(&end.shard).copied().unwrap_or(FEED_START);
-    ends.iter().map(|end| end.offset.saturating_sub(position(end))).sum()
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::consumer::Consumers;
-use crate::consumer::group::by_shard;
-use crate::consumer::shard_reader::behind;
-use crate::consumer::subscription::Subscription;
+use crate::consumer::record;
+use crate::consumer::shard_position::{behind, by_shard};
 use stead_common::{Shard, limits};
 use stead_journal::{Laggard, StoreError};
+use stead_tables::ViewTable;
 
 /// A group over all shards, as the store has it.
 #[derive(Clone, Debug)]
@@ -19,7 +19,7 @@ pub struct GroupStatus {
     pub is_view: bool,
     /// Whether this node serves the rows of this view.
     pub is_serving: bool,
-    /// Why rows that are being built are not served yet.
+    /// Why the rows of a view are not served, complete or deleted yet.
     pub waiting_reason: Option<String>,
     /// Events of all journals that the group has not read yet.
     pub behind: u64,
@@ -43,31 +43,55 @@ impl Consumers {
         });
         _ = tokio::time::timeout(limits::VIEW_SERVED_WITHIN, known).await.is_ok();
         let live = inner.subscriptions();
-        let mut groups: BTreeMap<Arc<str>, Option<Subscription>> = BTreeMap::new();
+        let stores = inner.views.stores();
+        // Each with its table, and with the journal and the service that it has if it is live.
+        let mut groups: BTreeMap<Arc<str>, (Option<Arc<ViewTable>>, Option<(String, String)>)> = BTreeMap::new();
         for group in inner.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await? {
-            groups.insert(group.into(), None);
+            groups.entry(group.into()).or_default();
         }
-        groups.extend(live.into_iter().map(|(group, subscription)| (group, Some(subscription))));
+        for (service, record) in record::all(&inner.journal).await? {
+            let view = services.get(service.as_str()).and_then(|it| it.view.as_ref());
+            for rows in record.all().filter(|rows| rows.table_id != 0) {
+                let live = view.filter(|_| !record.retired.contains(rows));
+                let live = live.map(|view| (view.journal.to_string(), service.clone()));
+                groups.insert(rows.group.as_str().into(), (rows.table(), live));
+            }
+        }
+        for (group, live) in live {
+            groups.entry(group).or_default().1 = Some((live.journal.to_string(), live.service.name.to_string()));
+        }
         let ends = inner.journal.feed_ends().await?;
         let shards: Vec<Shard> = ends.iter().map(|end| end.shard).collect();
-        let mut status = Vec::with_capacity(groups.len());
-        for (group, subscription) in groups {
-            let positions = by_shard(inner.journal.group_positions(&group).await?);
-            let most = limits::LAGGARDS_SHOWN_MAX;
-            let mut laggards = inner.journal.laggards(&group, &shards, most + 1).await?;
+        let (mut status, mut away) = (Vec::with_capacity(groups.len()), None);
+        for (group, (table, live)) in groups {
+            let (table, most) = (table.as_deref(), limits::LAGGARDS_SHOWN_MAX);
+            let read = async {
+                let positions = stores.positions(&group, table).await?;
+                Ok((positions, stores.laggards(&group, table, &shards, most + 1).await?))
+            };
+            // The other groups go on without the query database.
+            let read: Result<_, StoreError> = match away.clone().filter(|_| table.is_some()) {
+                Some(error) => Err(error),
+                None => read.await,
+            };
+            let (positions, mut laggards) = match read {
+                Err(error) if table.is_some() => {
+                    away = Some(error);
+                    Default::default()
+                }
+                read => read?,
+            };
             let more_laggards = laggards.len() > most;
             laggards.truncate(most);
             laggards.retain(|laggard| laggard.tries > 0);
-            let is_serving = inner.views.is_serving(&group);
-            let waiting_reason = inner.views.waiting_reasons.lock().get(&*group).cloned();
+            let served = &inner.views.served;
+            let waiting_reason = served.waiting_reasons.lock().get(&*group).cloned();
             status.push(GroupStatus {
-                live: subscription
-                    .as_ref()
-                    .map(|live| (live.journal.to_string(), live.service.name.to_string())),
+                live,
                 is_view: group.starts_with("view:"),
-                is_serving,
-                waiting_reason: waiting_reason.filter(|_| !is_serving),
-                behind: behind(&ends, &positions),
+                is_serving: served.is_serving(&group),
+                waiting_reason: table.and(away.as_ref()).map(StoreError::to_string).or(waiting_reason),
+                behind: behind(&ends, &by_shard(positions)),
                 laggards,
                 more_laggards,
                 group,

@@ -7,6 +7,7 @@ use crate::history;
 use crate::kind::{ending, value};
 use crate::registry::{DeployError, Kind, Live, Method, Registry, Service, Start};
 use stead_common::{Digest, JournalName, Message, limits};
+use stead_tables::ViewTable;
 
 /// A consumer group, and where its events go.
 #[derive(Clone)]
@@ -26,6 +27,7 @@ pub enum EventTarget {
     View {
         /// The code that began the rows, while it is not known whether the view's code agrees with it.
         author: Option<Arc<Service>>,
+        table: Arc<ViewTable>,
     },
 }
 
@@ -78,15 +80,23 @@ impl Subscription {
         all
     }
 
-    /// A group that has a view write the rows of this name.
-    pub fn view(service: &Arc<Service>, group: &str, author: Option<Arc<Service>>) -> Option<Self> {
+    /// A group that has a view write this table.
+    pub fn view(service: &Arc<Service>, table: Arc<ViewTable>, author: Option<Arc<Service>>) -> Option<Self> {
         Some(Self {
-            group: group.into(),
+            group: table.group.as_str().into(),
             journal: service.view.as_ref()?.journal.clone(),
             start: Start::Beginning,
             service: service.clone(),
-            target: EventTarget::View { author },
+            target: EventTarget::View { author, table },
         })
+    }
+
+    /// Only a view has one.
+    pub fn table(&self) -> Option<&ViewTable> {
+        match &self.target {
+            EventTarget::View { table, .. } => Some(table),
+            EventTarget::Action(_) => None,
+        }
     }
 
     /// Whether two subscriptions of a group run the same code.
@@ -103,7 +113,7 @@ impl Subscription {
     /// The services whose code runs.
     pub fn services(&self) -> impl Iterator<Item = &Arc<Service>> {
         let author = match &self.target {
-            EventTarget::View { author } => author.as_ref(),
+            EventTarget::View { author, .. } => author.as_ref(),
             EventTarget::Action(_) => None,
         };
         [&self.service].into_iter().chain(author)

@@ -18,7 +18,7 @@ async fn owner() -> (Node, LiveQueries) {
     let queries = LiveQueries::new(
         node.registry.clone(),
         node.router.clone(),
-        Views::new(node.journal.clone()),
+        Views::new(node.journal.clone(), stead_tables::QueryDatabase::sqlite("/nonexistent".as_ref())),
         node.metrics.clone(),
         limits::LIVE_EVERY_DEFAULT,
     );

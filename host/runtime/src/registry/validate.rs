@@ -22,6 +22,7 @@ use crate::registry::message_schema::MessageSchemas;
 use crate::registry::plan::TypeName;
 use crate::registry::validate::settings::Settings;
 use crate::registry::view::ViewSchema;
+use crate::registry::view_queries;
 use stead_common::limits::{
     ENTITY_TYPES_PER_MODULE_MAX, FAULTS_TOLD_MAX, JOURNAL_NAME_BYTES_MAX, METHODS_PER_SERVICE_MAX,
     PASSIVATE_AFTER_DEFAULT, SDK_NAME_BYTES_MAX, SNAPSHOT_EVERY_DEFAULT, TEMPLATES_PER_METHOD_MAX,
@@ -76,6 +77,11 @@ pub fn check(description: &Description) -> Result<CheckedDescription, Vec<String
             &mut routes,
             &mut faults,
         ));
+    }
+    // A query that names a view with a fault would only add confusion.
+    if let Some(pool) = pool.as_ref().filter(|_| faults.is_empty()) {
+        let mut views: Vec<_> = checked.iter_mut().filter_map(|it| it.view.as_mut()).collect();
+        view_queries::link(&mut views, pool).into_iter().for_each(|fault| faults.add(fault));
     }
     let unknown = faults.unknown.as_deref();
     if let Some(fault) = unknown.and_then(|does| needs_newer_host(&description.sdk, does)) {
@@ -373,7 +379,12 @@ fn check_method(
         }),
         _ => None,
     };
+    let has_query = stead_query::declared_query(&descriptor).is_some();
+    if has_query && kind.is_some_and(|kind| kind != Kind::View) {
+        add("only a method of a view can have a (stead.query); move it to the view's service".into());
+    }
     let is_get = kind == Some(Kind::View)
+        && !has_query
         && descriptor.input().fields().any(|field| descriptor::is_entity_key(&field));
     let has_key = has_entities || is_get;
     let key = match has_key.then(|| KeyReader::new(&descriptor.input())).transpose() {

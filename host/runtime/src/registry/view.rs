@@ -1,29 +1,33 @@
-//! The schema of a view, read from its service: the row, its indexed fields, and its get and list
-//! methods.
+//! The schema of a view, read from its service: the row, its tables, and its methods.
 //!
 //! A *get* method's request has the entity key, and its response is the row. A *list* method's
 //! response has one repeated field of rows, and perhaps `next_page_token`; its request may have
 //! `page_size`, `page_token` and `order_by` (as in AIP-132 and AIP-158), and filters: fields that
-//! are named as an indexed field of the row and have its type.
+//! are named as an indexed field of the row and have its type. Every other method declares its query.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use prost::Message as _;
 use prost_reflect::{
     Cardinality, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
-    ServiceDescriptor, Value,
+    ServiceDescriptor,
 };
+use tokio::sync::Semaphore;
 
 use crate::registry::descriptor::{is_entity_key, is_marked};
-use stead_common::limits::{VIEW_INDEXES_MAX, VIEW_ORDERS_MAX, VIEW_VALUE_BYTES_MAX};
-use stead_common::{JournalName, Message};
+use crate::registry::view_definition::ViewDefinition;
+use stead_common::limits::{QUERY_READERS_OF_METHOD, VIEW_INDEXES_MAX, VIEW_ORDERS_MAX};
+use stead_common::{JournalName, Message, Status};
+use stead_query::{
+    ListShape, QueryMethod, SelectQuery, TableIndex, TableOption, ViewLayout, ViewTables,
+    declared_query,
+};
+use stead_tables::NewViewRow;
 
 /// `(stead.indexed)`
 const INDEXED_OPTION: u32 = 50803;
 const TIMESTAMP: &str = "google.protobuf.Timestamp";
-
-/// Names of fields, and their values as bytes that sort like the values.
-pub type IndexValues = Vec<(Arc<str>, Vec<u8>)>;
 
 #[derive(Clone, Debug)]
 pub struct ViewSchema {
@@ -35,49 +39,60 @@ pub struct ViewSchema {
     pub indexes: Vec<IndexedField>,
     /// By method name.
     pub methods: BTreeMap<Arc<str>, ViewMethod>,
+    pub tables: Arc<ViewTables>,
+    pub definition: Arc<ViewDefinition>,
+    /// These two follow from the queries of all views in the module.
+    pub layout: ViewLayout,
+    pub table_indexes: Vec<TableIndex>,
 }
 
 /// A field of the row by which lists can be filtered and ordered.
 #[derive(Clone, Debug)]
 pub struct IndexedField {
     pub name: Arc<str>,
-    field: FieldDescriptor,
+    pub(super) field: FieldDescriptor,
 }
 
 #[derive(Clone, Debug)]
 pub enum ViewMethod {
     Get,
     List(ListMethod),
+    Query(DeclaredQuery),
 }
 
 /// The fields of a list method's request and response.
 #[derive(Clone, Debug)]
 pub struct ListMethod {
-    pub request: MessageDescriptor,
+    pub query: QueryMethod,
     /// The number of the response's repeated field.
     pub rows: u32,
-    pub next_page_token: Option<u32>,
-    page_size: Option<FieldDescriptor>,
-    page_token: Option<FieldDescriptor>,
     order_by: Option<FieldDescriptor>,
-    /// A field of the request, and which index it filters by.
-    filters: Vec<(FieldDescriptor, usize)>,
+    /// A field of the request, and the number of the row's field that it filters by.
+    filters: Vec<(FieldDescriptor, u32)>,
+    /// Its share of the connections.
+    pub readers: Arc<Semaphore>,
 }
 
-/// The request of one call.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ListRequest {
-    /// 0 for the host's default.
-    pub page_size: i64,
-    pub page_token: String,
-    /// The indexes to order by, and whether the greatest comes first; none: by key.
-    pub order: Vec<(usize, bool)>,
-    /// Indexes and the values that they must have.
-    pub filters: Vec<(usize, Vec<u8>)>,
+#[derive(Clone, Debug)]
+pub struct DeclaredQuery {
+    pub query: QueryMethod,
+    /// Of the view of each table that it reads.
+    pub definitions: Vec<Arc<ViewDefinition>>,
+    pub readers: Arc<Semaphore>,
+}
+
+impl ViewMethod {
+    pub fn query(&self) -> Option<&QueryMethod> {
+        match self {
+            Self::Get => None,
+            Self::List(list) => Some(&list.query),
+            Self::Query(declared) => Some(&declared.query),
+        }
+    }
 }
 
 impl ViewSchema {
-    /// Faults are sentences for the author of the service.
+    /// Without the methods that declare their query. Faults are sentences for the author of the service.
     pub fn of(
         service: &ServiceDescriptor,
         journal: JournalName,
@@ -86,6 +101,10 @@ impl ViewSchema {
         let mut faults = Vec::new();
         let Some(row) = row_of(service, &mut faults) else { return Err(faults) };
         let indexes = indexes_of(&row, &mut faults);
+        let tables = match ViewTables::of(service, row.clone()) {
+            Ok(tables) => Arc::new(tables),
+            Err(found) => return Err([faults, found].concat()),
+        };
         let mut methods = BTreeMap::new();
         for method in service.methods() {
             let name = method.full_name().to_owned();
@@ -93,65 +112,80 @@ impl ViewSchema {
                 faults.push(format!(
                     "{name}: its request streams, which a view cannot take; make it unary"
                 ));
+            } else if declared_query(&method).is_some() {
+                continue;
             } else if method.output() == row {
                 methods.insert(method.name().into(), ViewMethod::Get);
             } else {
-                let list = ListMethod::of(&method, &row, &indexes);
+                let list = ListMethod::of(&method, &tables, &indexes);
                 let list = list.map_err(|fault| faults.push(format!("{name}: {fault}")));
                 methods
                     .extend(list.ok().map(|list| (method.name().into(), ViewMethod::List(list))));
             }
         }
-        match faults.is_empty() {
-            true => Ok(Self { journal, version, row, indexes, methods }),
-            false => Err(faults),
+        if !faults.is_empty() {
+            return Err(faults);
         }
+        let definition = Arc::new(ViewDefinition::of(&tables, &journal, version));
+        let (layout, table_indexes) = (ViewLayout::of(&tables, std::iter::empty()), Vec::new());
+        Ok(Self { journal, version, row, indexes, methods, tables, definition, layout, table_indexes })
     }
 
-    /// As [`index_values`](Self::index_values), for a row that a guest has returned.
-    pub fn index_of(&self, row: &Message) -> Result<IndexValues, String> {
+    /// A row that a guest has returned, as the rows of tables. An error says why it is none of this view, or fits no column.
+    pub fn cells(&self, layout: &ViewLayout, row: &Message) -> Result<NewViewRow, String> {
         let row_type = self.row.full_name();
         if *row.type_name != *row_type {
             return Err(format!("the row is a {}, not a {row_type}", row.type_name));
         }
-        self.index_values(&row.data)
+        let mut unfit = Vec::new();
+        let cells = NewViewRow::of(layout, &self.row, row.data.clone(), &mut unfit);
+        unfit.into_iter().next().map_or(Ok(cells), Err)
     }
 
-    /// The values of the row's indexed fields, as bytes that sort like them. A missing field has
-    /// its default value.
-    ///
-    /// # Errors
-    ///
-    /// A sentence, if the row is not a message of this view.
-    pub fn index_values(&self, row: &[u8]) -> Result<IndexValues, String> {
-        let row = DynamicMessage::decode(self.row.clone(), row)
-            .map_err(|error| format!("the row is not a valid {}: {error}", self.row.full_name()))?;
-        let value = |index: &IndexedField| {
-            Some((index.name.clone(), ordered(&row.get_field(&index.field))?))
-        };
-        Ok(self.indexes.iter().filter_map(value).collect())
+    /// Whether `update` adds rows to a child table.
+    pub fn appends(&self) -> bool {
+        !self.definition.appended.is_empty()
+    }
+
+    /// The row as `update` gets it: without what it has appended.
+    pub fn without_appended(&self, row: &Message) -> Message {
+        let decoded = self.appends().then(|| DynamicMessage::decode(self.row.clone(), row.data.clone()).ok());
+        let Some(mut decoded) = decoded.flatten() else { return row.clone() };
+        self.tables.appended().for_each(|field| decoded.clear_field(field));
+        Message { type_name: row.type_name.clone(), data: decoded.encode_to_vec().into() }
     }
 }
 
 fn row_of(service: &ServiceDescriptor, faults: &mut Vec<String>) -> Option<MessageDescriptor> {
     let name = service.full_name();
-    let mut rows = service.methods().filter_map(|method| {
+    let mut declared = None;
+    if let Some(row) = TableOption::of(service).map(|it| it.row).filter(|it| !it.is_empty()) {
+        let names = [format!("{}.{row}", service.package_name()), row.trim_start_matches('.').to_owned()];
+        declared = names.iter().find_map(|name| service.parent_pool().get_message_by_name(name));
+        if declared.is_none() {
+            faults.push(format!("{name}: the row {row:?} in its (stead.table) is no message of the module"));
+            return None;
+        }
+    }
+    let plain = service.methods().filter(|method| declared_query(method).is_none());
+    let mut rows = declared.into_iter().chain(plain.filter_map(|method| {
         let has_key = method.input().fields().any(|field| is_entity_key(&field));
         match has_key {
             true => Some(method.output()),
             false => repeated(&method.output()).map(|(_, row)| row),
         }
-    });
+    }));
     let Some(row) = rows.next() else {
         faults.push(format!(
-            "{name}: a view has methods that return its row, for a request with an entity key, or a \
-             message with one repeated field of rows"
+            "{name}: a view names its row by `option (stead.table) = {{row: \"MESSAGE\"}};`, or has methods that \
+             return its row, for a request with an entity key, or a message with one repeated field of rows"
         ));
         return None;
     };
     for other in rows.filter(|other| *other != row) {
         faults.push(format!(
-            "{name}: a view has one type of row, and this has two: {} and {}",
+            "{name}: a view has one type of row, and this has two: {} and {}; a method that returns anything else \
+             needs a (stead.query)",
             row.full_name(),
             other.full_name()
         ));
@@ -200,36 +234,32 @@ fn indexes_of(row: &MessageDescriptor, faults: &mut Vec<String>) -> Vec<IndexedF
 impl ListMethod {
     fn of(
         method: &MethodDescriptor,
-        row: &MessageDescriptor,
+        tables: &Arc<ViewTables>,
         indexes: &[IndexedField],
     ) -> Result<Self, String> {
-        let (request, response) = (method.input(), method.output());
+        let (request, response, row) = (method.input(), method.output(), &tables.row);
         let Some((rows, _)) = repeated(&response).filter(|(_, found)| found == row) else {
             return Err(format!(
-                "its response {} is neither the row {} nor a message with one repeated field of it",
+                "its response {} is neither the row {} nor a message with one repeated field of it; \
+                 for anything else, give the method a (stead.query)",
                 response.full_name(),
                 row.full_name()
             ));
         };
-        let token = response.get_field_by_name("next_page_token");
         let mut list = Self {
+            query: QueryMethod::list(method, tables, rows)?,
             rows,
-            next_page_token: token.filter(is_string).map(|field| field.number()),
-            page_size: None,
-            page_token: None,
             order_by: None,
             filters: Vec::new(),
-            request: request.clone(),
+            readers: Arc::new(Semaphore::new(QUERY_READERS_OF_METHOD)),
         };
         for field in request.fields() {
             match field.name() {
-                "page_size" if matches!(field.kind(), Kind::Int32 | Kind::Uint32 | Kind::Int64) => {
-                    list.page_size = Some(field);
-                }
-                "page_token" if is_string(&field) => list.page_token = Some(field),
+                "page_size" if matches!(field.kind(), Kind::Int32 | Kind::Uint32 | Kind::Int64) => {}
+                "page_token" if is_string(&field) => {}
                 "order_by" if is_string(&field) => list.order_by = Some(field),
                 name => {
-                    let index = indexes.iter().position(|index| {
+                    let index = indexes.iter().find(|index| {
                         *index.name == *name
                             && index.field.kind() == field.kind()
                             && !field.is_list()
@@ -238,47 +268,30 @@ impl ListMethod {
                         return Err(format!(
                             "the field {name} of its request filters nothing; it must be page_size, \
                              page_token, order_by, or have name and type of a field of {} that is marked \
-                             (stead.indexed)",
+                             (stead.indexed), unless the method has a (stead.query)",
                             row.full_name()
                         ));
                     };
-                    list.filters.push((field, index));
+                    list.filters.push((field, index.field.number()));
                 }
             }
         }
         Ok(list)
     }
 
-    /// Reads a request.
-    ///
-    /// # Errors
-    ///
-    /// A sentence that names the field.
-    pub fn read(&self, view: &ViewSchema, request: &[u8]) -> Result<ListRequest, String> {
-        let name = self.request.full_name();
-        let message = DynamicMessage::decode(self.request.clone(), request)
-            .map_err(|error| format!("the request is not a valid {name}: {error}"))?;
-        let text = |field: &Option<FieldDescriptor>| {
-            let value = field.as_ref().map(|field| message.get_field(field).into_owned());
-            value.and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
-        };
-        let page_size = self.page_size.as_ref().map(|field| message.get_field(field).into_owned());
-        let mut filters = Vec::new();
-        for (field, index) in &self.filters {
-            if message.has_field(field) {
-                filters.extend(ordered(&message.get_field(field)).map(|value| (*index, value)));
-            }
-        }
-        Ok(ListRequest {
-            page_size: match page_size {
-                Some(Value::I32(size)) => size.into(),
-                Some(Value::U32(size)) => size.into(),
-                Some(Value::I64(size)) => size,
-                _ => 0,
-            },
-            page_token: text(&self.page_token),
-            order: order(view, &text(&self.order_by))?,
-            filters,
+    /// The request, and the query that it asks for.
+    pub fn read(&self, view: &ViewSchema, payload: &[u8]) -> Result<(DynamicMessage, SelectQuery), Status> {
+        let request = self.query.decode(payload)?;
+        let query = self.shape(view, &request).map_err(Status::invalid_argument)?.query(&view.tables)?;
+        Ok((request, query))
+    }
+
+    fn shape(&self, view: &ViewSchema, request: &DynamicMessage) -> Result<ListShape, String> {
+        let order_by = self.order_by.as_ref().map(|field| request.get_field(field));
+        let set = self.filters.iter().filter(|(field, _)| request.has_field(field));
+        Ok(ListShape {
+            filters: set.map(|(field, number)| (*number, request.get_field(field).into_owned())).collect(),
+            order: order(view, order_by.as_ref().and_then(|it| it.as_str()).unwrap_or_default())?,
         })
     }
 }
@@ -288,7 +301,7 @@ fn is_string(field: &FieldDescriptor) -> bool {
 }
 
 /// `count desc, name`: names of indexed fields, each perhaps with `asc` or `desc`.
-fn order(view: &ViewSchema, text: &str) -> Result<Vec<(usize, bool)>, String> {
+fn order(view: &ViewSchema, text: &str) -> Result<Vec<(u32, bool)>, String> {
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
@@ -300,11 +313,11 @@ fn order(view: &ViewSchema, text: &str) -> Result<Vec<(usize, bool)>, String> {
             (Some("desc"), None) => true,
             _ => return None,
         };
-        Some((view.indexes.iter().position(|index| *index.name == *name)?, descending))
+        Some((view.indexes.iter().find(|index| *index.name == *name)?.field.number(), descending))
     };
-    let fields: Option<Vec<(usize, bool)>> = text.split(',').map(field).collect();
-    let is_once = |fields: &Vec<(usize, bool)>| {
-        let indexes: BTreeSet<usize> = fields.iter().map(|(index, _)| *index).collect();
+    let fields: Option<Vec<(u32, bool)>> = text.split(',').map(field).collect();
+    let is_once = |fields: &Vec<(u32, bool)>| {
+        let indexes: BTreeSet<u32> = fields.iter().map(|(index, _)| *index).collect();
         indexes.len() == fields.len() && fields.len() <= VIEW_ORDERS_MAX
     };
     fields.filter(is_once).ok_or_else(|| {
@@ -316,45 +329,6 @@ fn order(view: &ViewSchema, text: &str) -> Result<Vec<(usize, bool)>, String> {
             names.join(", ")
         )
     })
-}
-
-/// Encodes a value as bytes that sort like the values. Long strings and bytes are cut.
-fn ordered(value: &Value) -> Option<Vec<u8>> {
-    let signed = |number: i64| (number as u64 ^ 1 << 63).to_be_bytes().to_vec();
-    let float = |number: f64| {
-        let bits = number.to_bits();
-        let flipped = if bits >> 63 == 1 { !bits } else { bits ^ 1 << 63 };
-        flipped.to_be_bytes().to_vec()
-    };
-    let cut = |bytes: &[u8]| bytes[..bytes.len().min(VIEW_VALUE_BYTES_MAX)].to_vec();
-    Some(match value {
-        Value::Bool(value) => vec![u8::from(*value)],
-        Value::I32(value) => signed((*value).into()),
-        Value::I64(value) => signed(*value),
-        Value::U32(value) => u64::from(*value).to_be_bytes().to_vec(),
-        Value::U64(value) => value.to_be_bytes().to_vec(),
-        Value::F32(value) => float((*value).into()),
-        Value::F64(value) => float(*value),
-        Value::EnumNumber(value) => signed((*value).into()),
-        Value::String(value) => cut(value.as_bytes()),
-        Value::Bytes(value) => cut(value),
-        Value::Message(message) => timestamp(message)?,
-        Value::List(_) | Value::Map(_) => return None,
-    })
-}
-
-fn timestamp(message: &DynamicMessage) -> Option<Vec<u8>> {
-    let number = |name| {
-        message.get_field_by_name(name).and_then(|value| match *value {
-            Value::I64(value) => Some(value),
-            Value::I32(value) => Some(value.into()),
-            _ => None,
-        })
-    };
-    let (seconds, nanos) = (number("seconds")?, number("nanos")?);
-    let mut bytes = (seconds as u64 ^ 1 << 63).to_be_bytes().to_vec();
-    bytes.extend((nanos as u32).to_be_bytes());
-    Some(bytes)
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, HashSet};
 use prost_reflect::Kind;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::registry::view::ViewSchema;
+use stead_common::JournalName;
+use stead_query::ViewTables;
 
-/// Stored. Rows of which nothing is known have an empty one, or only their indexes.
+/// Stored. Rows of which nothing is known have an empty one.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ViewDefinition {
     #[prost(string, tag = "1")]
@@ -18,16 +19,16 @@ pub struct ViewDefinition {
     /// The type of the rows.
     #[prost(string, tag = "3")]
     pub row: String,
-    /// The names of the indexed fields.
-    #[prost(string, repeated, tag = "4")]
-    pub indexes: Vec<String>,
     /// Hashes of the names and numbers in a row, each with a hash of what it stands for.
     #[prost(btree_map = "fixed64, fixed64", tag = "5")]
     meanings: BTreeMap<u64, u64>,
+    /// The numbers of the fields whose elements are added to child tables.
+    #[prost(uint32, repeated, tag = "6")]
+    pub appended: Vec<u32>,
 }
 
 impl ViewDefinition {
-    pub fn of(view: &ViewSchema) -> Self {
+    pub fn of(view: &ViewTables, journal: &JournalName, version: u32) -> Self {
         let mut meanings = BTreeMap::new();
         let mut means = |what: String, meaning: &str| {
             meanings.insert(xxh3_64(what.as_bytes()), xxh3_64(meaning.as_bytes()));
@@ -59,11 +60,11 @@ impl ViewDefinition {
             }
         }
         Self {
-            journal: view.journal.to_string(),
-            version: view.version,
+            journal: journal.to_string(),
+            version,
             row: view.row.full_name().into(),
-            indexes: view.indexes.iter().map(|index| index.name.to_string()).collect(),
             meanings,
+            appended: view.appended().map(|field| field.number()).collect(),
         }
     }
 
@@ -76,7 +77,7 @@ impl ViewDefinition {
     /// Whether rows of this definition are also rows of the other, provided that the code agrees.
     pub fn covers(&self, other: &Self) -> bool {
         (&self.journal, self.version, &self.row) == (&other.journal, other.version, &other.row)
-            && other.indexes.iter().all(|index| self.indexes.contains(index))
+            && self.appended == other.appended
             && self.can_be_read_as(other)
     }
 }
@@ -84,7 +85,7 @@ impl ViewDefinition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registry::{descriptor, testing};
+    use crate::registry::{ViewSchema, descriptor, testing};
 
     fn definition(row: &str) -> ViewDefinition {
         let source = format!(
@@ -94,16 +95,18 @@ mod tests {
         );
         let pool = descriptor::read(&testing::compile(source.leak())).unwrap();
         let service = pool.get_service_by_name("V").unwrap();
-        ViewDefinition::of(&ViewSchema::of(&service, "j".into(), 1).unwrap())
+        (*ViewSchema::of(&service, "j".into(), 1).unwrap().definition).clone()
     }
 
     #[test]
-    fn rows_stay_for_a_new_field_but_not_for_a_new_index_or_journal() {
+    fn rows_stay_for_a_new_field_or_index_but_not_for_another_journal_or_appended_rows() {
         let (plain, indexed) = ("string a = 1;", "string a = 1 [(stead.indexed) = true];");
         assert!(definition(plain).covers(&definition("string a = 1; Row b = 2;")));
         assert!(definition(indexed).covers(&definition(plain)));
-        assert!(!definition(plain).covers(&definition(indexed)));
-        assert!(definition(plain).can_be_read_as(&definition(indexed)));
+        assert!(definition(plain).covers(&definition(indexed)));
+        let list = |mode| definition(&format!("repeated Row b = 2 [(stead.child_table) = {mode}];"));
+        assert!(definition("repeated Row b = 2;").covers(&list("REPLACE")));
+        assert!(!list("REPLACE").covers(&list("APPEND")));
         let elsewhere = ViewDefinition { journal: "k".into(), ..definition(plain) };
         assert!(!definition(plain).covers(&elsewhere));
     }

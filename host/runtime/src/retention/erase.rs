@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::consumer::{self, JournalGroup};
+use crate::consumer::{self, GroupStores, JournalGroup};
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::kind::ending::{self, TaskDetail};
 use crate::registry::Kind;
@@ -13,7 +13,7 @@ use crate::replicated::Knowledge;
 use crate::request::CallError;
 use crate::retention::outcome::{RetentionNode, fence_of};
 use crate::retention::purge::row_deletion;
-use crate::retention::readers::JournalReaders;
+use crate::retention::readers::{JournalReaders, feed_of};
 use crate::retention::{late_forks, log};
 use stead_common::limits::LIST_PAGE_MAX;
 use stead_common::log::OPERATOR;
@@ -21,6 +21,7 @@ use stead_common::{Address, Fence, Seq, Status, clock};
 use stead_journal::{
     Journal, RetentionTask, ShardChange, ShardWrite, StoreError, TaskKind, TaskOutcome,
 };
+use stead_tables::{TableError, ViewTable};
 
 /// What an erasure has removed.
 #[derive(Clone, Debug, Default)]
@@ -45,8 +46,12 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
     // Views that keep up delete their rows as soon as they read the tombstone.
     let views = views_of(journal, Some(node), address).await.map_err(unreadable)?;
     let (mut view_rows, mut timers) = (0, 0);
-    for view in views.iter().filter(|it| it.journal.is_some()) {
+    for view in views.iter().filter(|it| it.journal.is_some() && it.table.is_none()) {
         view_rows += u64::from(has_row(journal, view, address).await);
+    }
+    if views.iter().any(|it| it.table.is_some()) {
+        // A database that is away keeps the erasure from ending, but not from beginning.
+        view_rows += node.stores().database.count_rows(address).await.unwrap_or(0);
     }
     let newest =
         journal.events(address, Seq(1), 1, 0).await.ok().and_then(|mut it| it.events.pop());
@@ -78,7 +83,7 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
 /// Finishes the erasure of an entity whose history the caller has claimed, if one is unfinished.
 pub async fn finish_here(node: &RetentionNode, address: &Address) -> Result<Erased, CallError> {
     let erasure =
-        Erasing { journal: &node.journal, node: Some(node), log_file: node.log_file.as_deref() };
+        Erasing { stores: node.stores(), node: Some(node), log_file: node.log_file.as_deref() };
     let erased = erasure.finish(address).await?;
     match late_forks::begin_requested(node, address).await? {
         true => erasure.finish(address).await,
@@ -87,7 +92,7 @@ pub async fn finish_here(node: &RetentionNode, address: &Address) -> Result<Eras
 }
 
 pub struct Erasing<'a> {
-    pub journal: &'a Journal,
+    pub stores: &'a GroupStores,
     /// None if no node runs on the store. The task then stays, for what only a node knows.
     pub node: Option<&'a RetentionNode>,
     pub log_file: Option<&'a Path>,
@@ -95,7 +100,7 @@ pub struct Erasing<'a> {
 
 impl Erasing<'_> {
     pub async fn finish(&self, address: &Address) -> Result<Erased, CallError> {
-        let journal = self.journal;
+        let journal = &self.stores.journal;
         let fence = fence_of(journal, address).ok_or(CallError::NotHere)?;
         let mut tasks = journal.tasks_of(address).await.map_err(unreadable)?;
         tasks.retain(|task| task.key.kind == TaskKind::Erase && !late_forks::is_request(task));
@@ -128,7 +133,7 @@ impl Erasing<'_> {
     }
 
     async fn change(&self, fence: Fence, change: ShardChange) -> Result<(), CallError> {
-        self.journal.shard_write(ShardWrite { fence, change }).wait().await.map_err(unconfirmed)
+        self.stores.journal.shard_write(ShardWrite { fence, change }).wait().await.map_err(unconfirmed)
     }
 
     async fn drop_effects(
@@ -141,7 +146,7 @@ impl Erasing<'_> {
         loop {
             // Those that stay are the newest, so they come last.
             let mut rows =
-                self.journal.outbox_of(address, LIST_PAGE_MAX).await.map_err(unreadable)?;
+                self.stores.journal.outbox_of(address, LIST_PAGE_MAX).await.map_err(unreadable)?;
             rows.retain(|row| !detail.kept_effects.iter().any(|kept| *kept == row.id.0));
             if rows.is_empty() {
                 return Ok(());
@@ -161,7 +166,7 @@ impl Erasing<'_> {
         erased: &mut Erased,
     ) -> Result<(), StoreError> {
         let Some(node) = self.node else { return Ok(()) };
-        let readers = JournalReaders::read(self.journal, &node.registry.live(), [task]).await?;
+        let readers = JournalReaders::read(self.stores, &node.registry.live(), [task]).await?;
         let consumers = readers.groups(&task.address).filter(|group| !group.is_view);
         erased.beyond_reach.extend(consumers.map(|group| {
             format!(
@@ -181,7 +186,7 @@ impl Erasing<'_> {
     ) -> Result<(), CallError> {
         // Damaged events must go too.
         let oldest = self
-            .journal
+            .stores.journal
             .events(address, Seq(1), 1, 0)
             .await
             .ok()
@@ -193,23 +198,20 @@ impl Erasing<'_> {
                 .await?;
         }
         erased.snapshots =
-            self.journal.purge(std::slice::from_ref(address)).await.map_err(unreadable)?;
+            self.stores.journal.purge(std::slice::from_ref(address)).await.map_err(unreadable)?;
         Ok(())
     }
 
-    /// After the purge, no step of a view can read the entity's events. Those that have read them are awaited.
+    /// After the purge, no step of a view can read the entity's events. Those that have read them fail.
     async fn delete_rows(
         &self,
         address: &Address,
         fence: Fence,
         erased: &mut Erased,
     ) -> Result<(), CallError> {
-        let journal = self.journal;
+        let journal = &self.stores.journal;
         let views = views_of(journal, self.node, address).await.map_err(unreadable)?;
         for view @ JournalGroup { name, .. } in &views {
-            if let Some(node) = self.node {
-                node.consumers.steps_ended(name).await;
-            }
             if view.journal.is_none() && has_row(journal, view, address).await {
                 erased.beyond_reach.push(format!(
                     "the view {name} has a row with this id, but is not deployed and its journal is not known; `stead \
@@ -217,11 +219,21 @@ impl Erasing<'_> {
                 ));
             }
         }
-        match row_deletion(journal, views.iter().filter(|it| it.journal.is_some()), address, fence)
-        {
-            Some(write) => self.change(write.fence, write.change).await,
-            None => Ok(()),
+        if let Some(write) = row_deletion(journal, views.iter().filter(|it| it.journal.is_some()), address, fence) {
+            self.change(write.fence, write.change).await?;
         }
+        let tables: Vec<_> = views.iter().filter_map(|it| Some((it.table.as_deref()?, it.is_live))).collect();
+        if !tables.is_empty() {
+            let database = &self.stores.database;
+            let is_awaited = |table: &ViewTable| tables.iter().any(|(it, is_live)| it.id == table.id && *is_live);
+            let unerased = |error: TableError| Status::unavailable(error.to_string());
+            database.erase(address, feed_of(journal, address), is_awaited).await.map_err(unerased)?;
+            for (table, _) in &tables {
+                journal.change_watchers().view_stored(&table.group, &[address.id.as_str()]);
+            }
+            erased.beyond_reach.extend(database.overwrite_deleted().await.map_err(unerased)?);
+        }
+        Ok(())
     }
 }
 

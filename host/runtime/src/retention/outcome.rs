@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 
-use crate::consumer::Consumers;
+use crate::consumer::{Consumers, GroupStores};
 use crate::entity::Entities;
 use crate::entity::endings::HistoryClaim;
 use crate::kind::ending::{self, TaskDetail};
@@ -29,6 +29,10 @@ pub struct RetentionNode {
 }
 
 impl RetentionNode {
+    pub fn stores(&self) -> &GroupStores {
+        self.consumers.views().stores()
+    }
+
     pub fn count(&self, result: &'static str, count: usize) {
         let purges = &self.journal.metrics().purges;
         purges.get_or_create(&ResultLabels { result }).inc_by(count as u64);

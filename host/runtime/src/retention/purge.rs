@@ -84,7 +84,7 @@ async fn due_ones(
     }
     let tasks = || found.iter().map(|(task, _)| task);
     let remains = journal.remains(&addresses(tasks())).await?;
-    let readers = JournalReaders::read(journal, &node.registry.live(), tasks()).await?;
+    let readers = JournalReaders::read(node.stores(), &node.registry.live(), tasks()).await?;
     for ((task, newest), remains) in found.into_iter().zip(remains) {
         let (seq, was_purged) = (task.key.seq, remains.first >= task.key.seq);
         let is_deleted = newest.as_ref().is_some_and(|it| it.seq == seq);
@@ -152,7 +152,7 @@ async fn remove(
 ) -> Result<(), StoreError> {
     let (journal, live, now_ms) = (&node.journal, node.registry.live(), clock::unix_ms());
     // Read again: a view may have begun before the purge, and have a row.
-    let readers = JournalReaders::read(journal, &live, purged.iter().map(|it| &it.task)).await?;
+    let readers = JournalReaders::read(node.stores(), &live, purged.iter().map(|it| &it.task)).await?;
     let mut held: Vec<(RetentionTask, HeldEntity)> = Vec::new();
     for DuePurge { task, has_forks, .. } in purged {
         let address = &task.address;
@@ -204,6 +204,12 @@ async fn remove(
             entities.push(entity);
         }
     }
+    let has_table = |it: &&Address| readers.groups(it).any(|group| group.table.is_some());
+    let in_tables: Vec<&Address> = removals.iter().map(|it| &it.address).filter(has_table).collect();
+    if !in_tables.is_empty() {
+        let tell = |group: &str, ids: &[&str]| journal.change_watchers().view_stored(group, ids);
+        node.stores().database.remove(&in_tables, tell).await?;
+    }
     let rows: Vec<_> = rows.into_iter().map(|write| journal.shard_write(write)).collect();
     let deleted = join_all(rows.iter().map(|commit| commit.wait())).await;
     if !removals.is_empty() && deleted.iter().all(Result::is_ok) {
@@ -214,7 +220,7 @@ async fn remove(
     Ok(())
 }
 
-/// The write that deletes an entity's row in all views among these groups. It follows the writes of their steps.
+/// The write that deletes an entity among the rows that an earlier release has stored for these groups.
 pub fn row_deletion<'a>(
     journal: &Journal,
     groups: impl Iterator<Item = &'a JournalGroup>,
@@ -226,7 +232,7 @@ pub fn row_deletion<'a>(
         key: address.id.to_string(),
         row: None,
     };
-    let rows: Vec<RowChange> = groups.filter(|it| it.is_view).map(gone).collect();
+    let rows: Vec<RowChange> = groups.filter(|it| it.has_old_rows).map(gone).collect();
     let fence = Fence { shard: feed_of(journal, address), ..fence };
     (!rows.is_empty()).then_some(ShardWrite { fence, change: ShardChange::ViewRows(rows) })
 }

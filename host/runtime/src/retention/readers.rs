@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::consumer::{self, JournalGroup};
+use crate::consumer::{self, GroupStores, JournalGroup};
 use crate::entity::endings::needed_by;
 use crate::registry::Live;
 use stead_common::limits::{FORKS_ERASED_MAX, LAGGARDS_MAX};
@@ -26,10 +26,11 @@ pub fn feed_of(journal: &Journal, address: &Address) -> Shard {
 impl JournalReaders {
     /// Those of the entities of these tasks.
     pub async fn read<'a>(
-        journal: &Journal,
+        stores: &GroupStores,
         live: &Live,
         tasks: impl IntoIterator<Item = &'a RetentionTask>,
     ) -> Result<Self, StoreError> {
+        let journal = &stores.journal;
         let mut feeds: HashMap<JournalName, HashSet<Shard>> = HashMap::new();
         for RetentionTask { address, .. } in tasks {
             feeds.entry(address.journal.clone()).or_default().insert(feed_of(journal, address));
@@ -38,6 +39,7 @@ impl JournalReaders {
         if feeds.is_empty() {
             return Ok(Self(readers));
         }
+        let mut is_away = false;
         for group in consumer::all_groups(journal, Some(live)).await? {
             let Some((of, shards)) = group.journal.as_ref().and_then(|it| feeds.get_key_value(it))
             else {
@@ -45,9 +47,20 @@ impl JournalReaders {
             };
             let shards: Vec<Shard> = shards.iter().copied().collect();
             // In this order: an entity that the position has passed is among the laggards by then, if it lags.
-            let positions = journal.group_positions(&group.name).await?;
-            let laggards =
-                journal.laggards(&group.name, &shards, shards.len() * LAGGARDS_MAX).await?;
+            let (name, table) = (&group.name, group.table.as_deref());
+            let read = async {
+                let positions = stores.positions(name, table).await?;
+                Ok((positions, stores.laggards(name, table, &shards, shards.len() * LAGGARDS_MAX).await?))
+            };
+            let read: Result<_, StoreError> = if is_away && table.is_some() { Ok(Default::default()) } else { read.await };
+            // A view whose database is away counts as one that has read nothing.
+            let (positions, laggards) = match read {
+                Err(_) if table.is_some() => {
+                    is_away = true;
+                    Default::default()
+                }
+                read => read?,
+            };
             readers.entry(of.clone()).or_default().push(GroupProgress {
                 group,
                 positions: positions.into_iter().map(|it| (it.shard, it.offset)).collect(),

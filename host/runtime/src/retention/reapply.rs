@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
+use crate::consumer::GroupStores;
 use crate::entity::endings::all_forks;
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::kind::ending::{self, TaskDetail};
@@ -38,7 +39,8 @@ pub async fn log_files_of(journal: &Journal) -> Result<Vec<PathBuf>, StoreError>
 
 /// Erases what the store's own log lacks of these entries, and adds them to it. Returns the number of new entries, and of
 /// the entities that were erased. It can be repeated after an interruption.
-pub async fn reapply(journal: &Journal, entries: &[Erasure]) -> Result<(usize, usize), Status> {
+pub async fn reapply(stores: &GroupStores, entries: &[Erasure]) -> Result<(usize, usize), Status> {
+    let journal = &stores.journal;
     let known: BTreeSet<Erasure> =
         log::all(journal, None).await.map_err(unreadable)?.into_iter().collect();
     let new: BTreeSet<Erasure> = entries.iter().filter(|it| !known.contains(it)).copied().collect();
@@ -57,7 +59,7 @@ pub async fn reapply(journal: &Journal, entries: &[Erasure]) -> Result<(usize, u
             .extend(forks.into_iter().map(|id| Address { journal: address.journal.clone(), id }));
     }
     for address in &addresses {
-        erase(journal, address).await.map_err(CallError::into_status)?;
+        erase(stores, address).await.map_err(CallError::into_status)?;
     }
     for entry in &new {
         journal.add_erasure(entry).await.map_err(unreadable)?;
@@ -127,7 +129,8 @@ async fn without_events(
     Ok(found)
 }
 
-async fn erase(journal: &Journal, address: &Address) -> Result<(), CallError> {
+async fn erase(stores: &GroupStores, address: &Address) -> Result<(), CallError> {
+    let journal = &stores.journal;
     let fence = fence_of(journal, address).ok_or(CallError::NotHere)?;
     let newest = journal.load(address, None).await.map_err(unreadable)?.seq;
     let last = journal.events(address, newest, 1, 0).await.ok().and_then(|mut it| it.events.pop());
@@ -143,5 +146,5 @@ async fn erase(journal: &Journal, address: &Address) -> Result<(), CallError> {
         task.detail = detail.clone().into();
     }
     journal.append(write).wait().await.map_err(unconfirmed)?;
-    Erasing { journal, node: None, log_file: None }.finish(address).await.map(drop)
+    Erasing { stores, node: None, log_file: None }.finish(address).await.map(drop)
 }

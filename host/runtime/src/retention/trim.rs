@@ -30,7 +30,7 @@ pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), Stor
         return Ok(());
     }
     let Some(live) = node.newest_revision().await else { return Ok(()) };
-    let readers = JournalReaders::read(&node.journal, &live, &tasks).await?;
+    let readers = JournalReaders::read(node.stores(), &live, &tasks).await?;
     let found = with_newest(&node.journal, batch, tasks).await?.into_iter();
     let found: Vec<_> = found.map(|(task, newest)| (batch.fence(&task), task, newest)).collect();
     let trims = stream::iter(found).map(async |(fence, task, newest)| {

@@ -140,7 +140,9 @@ struct RowPair<'a> {
 
 impl RowPair<'_> {
     async fn fold(&mut self, events: &[StoredEvent]) -> Result<(), StoreError> {
-        if matches!(self.verdict, RowVerdict::Fails(_)) || self.step(events).await? == Ok(true) {
+        // A view that appends rows gets one event at a time.
+        let appends = self.new.view.as_ref().is_some_and(|view| view.appends());
+        if matches!(self.verdict, RowVerdict::Fails(_)) || !appends && self.step(events).await? == Ok(true) {
             return Ok(());
         }
         for stored in events {
@@ -217,11 +219,13 @@ async fn after(
     events: &[Message],
 ) -> Result<Result<Option<Message>, String>, StoreError> {
     tokio::task::yield_now().await;
+    let kept = row.zip(view.view.as_ref()).map(|(row, schema)| schema.without_appended(row));
+    let row = kept.as_ref().or(row);
     Ok(match update(view, key, row, events, drop).await {
         Ok(Ok(StateChange::None)) => Ok(row.cloned()),
         Ok(Ok(StateChange::Delete)) => Ok(None),
         Ok(Ok(StateChange::Update(row))) => match &view.view {
-            Some(schema) => schema.index_of(&row).map(|_| Some(row)),
+            Some(schema) => schema.cells(&schema.layout, &row).map(|_| Some(row)),
             None => Ok(Some(row)),
         },
         Ok(Err(reason)) => Err(reason),

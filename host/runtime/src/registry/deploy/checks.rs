@@ -9,7 +9,7 @@ use crate::registry::compatibility::{self, Schema, SchemaComparison};
 use crate::registry::error::DeployError;
 use crate::registry::modules::LoadedModule;
 use crate::registry::rule::{Allowed, Break, Rule};
-use crate::registry::{needs, plan, schema_history};
+use crate::registry::{needs, plan, schema_history, view_queries};
 use stead_common::limits::FAULTS_TOLD_MAX;
 use stead_journal::{Journal, ModuleRecord};
 
@@ -91,6 +91,8 @@ pub async fn check_deploy(
     notes.dedup();
     let methods = new.iter().flat_map(|new| &new.services).flat_map(|it| it.methods.values());
     notes.extend(methods.filter_map(|it| crate::registry::Consume::unpublished(&it.descriptor)));
+    let views = new.iter().flat_map(|new| &new.services).flat_map(|it| &it.view);
+    notes.extend(views.flat_map(view_queries::scans));
     notes.truncate(FAULTS_TOLD_MAX);
     Ok(notes)
 }

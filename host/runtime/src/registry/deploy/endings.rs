@@ -6,8 +6,8 @@ use super::loaded_revision::LoadedRevision;
 use crate::registry::live::{Kind, Service};
 use crate::registry::modules::LoadedModule;
 use crate::registry::rule::{Break, Rule};
-use crate::registry::view_definition::ViewDefinition;
 use crate::registry::{Keep, Lifetime, Start};
+use crate::registry::view::{ViewMethod, ViewSchema};
 use stead_common::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, OLDER_MODULE_BYTES_MAX};
 use stead_common::{Address, JournalName, clock, text};
 use stead_journal::{EntityFilter, Journal, StoreError};
@@ -103,7 +103,7 @@ async fn new_readers(
     let mut readers = Vec::new();
     if let Some(view) = &new.view {
         let old = live.iter().find(|old| old.name == new.name).and_then(|old| old.view.as_ref());
-        if !old.is_some_and(|old| ViewDefinition::of(old).covers(&ViewDefinition::of(view))) {
+        if !old.is_some_and(|old| old.definition.covers(&view.definition)) {
             readers.push((view.journal.clone(), format!("the view {}", new.name)));
         }
     }
@@ -130,7 +130,14 @@ pub async fn beside_older_nodes(
 ) -> Result<Option<Break>, StoreError> {
     let mut methods = new.services.iter().flat_map(|it| it.methods.values());
     let compares_fields = methods.any(|it| it.access.compares_fields());
+    let has_tables = |view: &ViewSchema| {
+        let service = new.module.pool.get_service_by_name(&view.tables.service);
+        view.tables.tables.len() > 1
+            || view.methods.values().any(|it| matches!(it, ViewMethod::Query(_)))
+            || service.is_some_and(|it| stead_query::TableOption::of(&it).is_some())
+    };
     let needs = [
+        (new.services.iter().flat_map(|it| &it.view).any(has_tables), "declares queries or child tables"),
         (compares_fields, "has a rule with equals_field"),
         (
             new.services.iter().any(|it| it.lifetime != Lifetime::default()),

@@ -1,4 +1,4 @@
-use prost::Message as _;
+use prost_reflect::Value;
 
 use super::*;
 use crate::registry::{descriptor, testing};
@@ -20,7 +20,7 @@ fn view(source: &'static str) -> Result<ViewSchema, Vec<String>> {
 fn list(view: &ViewSchema) -> &ListMethod {
     match &view.methods["List"] {
         ViewMethod::List(list) => list,
-        ViewMethod::Get => panic!("a list is expected"),
+        _ => panic!("a list is expected"),
     }
 }
 
@@ -36,9 +36,9 @@ struct ListItems {
     name: String,
 }
 
-fn read(request: &ListItems) -> Result<ListRequest, String> {
+fn read(request: &ListItems) -> Result<ListShape, String> {
     let view = view(ITEMS).expect("valid");
-    list(&view).read(&view, &request.encode_to_vec())
+    list(&view).shape(&view, &list(&view).query.decode(&request.encode_to_vec()).unwrap())
 }
 
 #[test]
@@ -46,33 +46,28 @@ fn a_service_with_get_and_list_is_a_view() {
     let view = view(ITEMS).expect("valid");
     assert_eq!(view.row.full_name(), "t.Item");
     assert!(matches!(view.methods["Get"], ViewMethod::Get));
-    assert_eq!((list(&view).rows, list(&view).next_page_token), (1, Some(2)));
+    assert_eq!(list(&view).rows, 1);
     let names: Vec<&str> = view.indexes.iter().map(|index| &*index.name).collect();
     assert_eq!(names, ["count", "name"]);
 }
 
 #[test]
 fn a_request_says_what_to_list() {
-    assert_eq!(read(&ListItems::default()), Ok(ListRequest::default()));
+    assert_eq!(read(&ListItems::default()), Ok(ListShape::default()));
     let request = ListItems {
         page_size: 5,
         page_token: "x".into(),
         order_by: "count desc".into(),
         name: "tea".into(),
     };
-    let expected = ListRequest {
-        page_size: 5,
-        page_token: "x".into(),
-        order: vec![(0, true)],
-        filters: vec![(1, b"tea".to_vec())],
-    };
+    let expected = ListShape { order: vec![(2, true)], filters: vec![(3, Value::String("tea".into()))] };
     assert_eq!(read(&request), Ok(expected));
 }
 
 #[test]
 fn an_order_by_what_is_not_indexed_is_refused_with_what_is() {
     let request = ListItems { order_by: "name,count desc".into(), ..ListItems::default() };
-    assert_eq!(read(&request).expect("valid").order, [(1, false), (0, true)]);
+    assert_eq!(read(&request).expect("valid").order, [(3, false), (2, true)]);
     for order_by in ["id", "count down", "count desc desc", "nothing", "count,", "name, name desc"]
     {
         let request = ListItems { order_by: order_by.into(), ..ListItems::default() };
@@ -104,26 +99,10 @@ fn what_cannot_be_a_view_is_refused_with_every_fault() {
 }
 
 #[test]
-fn ordered_bytes_have_the_order_of_their_values() {
-    let ascending = |values: &[Value]| {
-        let bytes: Vec<_> = values.iter().map(|value| ordered(value).expect("ordered")).collect();
-        assert!(bytes.is_sorted() && bytes.windows(2).all(|pair| pair[0] != pair[1]), "{values:?}");
-    };
-    ascending(&[Value::I64(i64::MIN), Value::I64(-1), Value::I64(0), Value::I64(i64::MAX)]);
-    ascending(&[Value::I32(i32::MIN), Value::I32(-7), Value::I32(7)]);
-    ascending(&[Value::U64(0), Value::U64(255), Value::U64(256), Value::U64(u64::MAX)]);
-    let floats = [f64::NEG_INFINITY, -1.5, -0.5, 0.0, 0.25, 1e300, f64::INFINITY];
-    ascending(&floats.map(Value::F64));
-    ascending(&["", "a", "aa", "b", "ä"].map(|text| Value::String(text.into())));
-    ascending(&[Value::Bool(false), Value::Bool(true)]);
-}
-
-#[test]
-fn a_row_gives_its_index_values_and_what_is_no_row_gives_none() {
+fn what_is_no_row_gives_no_cells() {
     let view = view(ITEMS).expect("valid");
-    // count = 3
-    let values = view.index_values(&[0x10, 3]).expect("a row");
-    assert_eq!(values[0], ("count".into(), (3u64 ^ 1 << 63).to_be_bytes().to_vec()));
-    assert_eq!(values[1], ("name".into(), Vec::new()));
-    assert!(view.index_values(&[0x10]).expect_err("refused").contains("t.Item"));
+    let cells = |kind, bytes: &'static [u8]| view.cells(&view.layout, &Message::new(kind, bytes));
+    assert_eq!(cells("t.Item", &[0x10, 3]).expect("a row").message(), [0x10, 3][..]);
+    assert!(cells("t.Item", &[0x10]).expect_err("refused").contains("not a valid t.Item"));
+    assert!(cells("t.Items", &[]).expect_err("refused").contains("a t.Items, not a t.Item"));
 }

@@ -60,7 +60,7 @@ async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
     let entities = Entities::new(registry.clone(), journal.clone(), metrics.clone(), config);
     let actions = Actions::new(registry.clone(), metrics.clone());
     let router = Router::local(entities);
-    let views = Views::new(journal);
+    let views = Views::new(journal, stead_tables::QueryDatabase::sqlite("/nonexistent".as_ref()));
     let callers = Callers::new(&router, actions.downgrade(), views);
     actions.calls_through(Arc::new(callers));
     let live = registry.live();

@@ -1,0 +1,178 @@
+//! Consumes events as changes of a view's rows.
+
+use std::sync::Arc;
+
+use crate::consumer::entity_events::EntityEvents;
+use crate::history::{self, History, HistoryStep};
+use crate::output::OutputEntry;
+use crate::registry::{Service, ViewSchema};
+use crate::verification::rows;
+use stead_common::limits::VIEW_STEP_ROW_BYTES_MAX;
+use stead_common::{Address, Message, Seq};
+use stead_journal::{Journal, StoreError, StoredEvent};
+use stead_tables::{NewViewRow, RowWrite, StoredViewRow, ViewTable};
+use stead_wasm::{PoolError, StateChange};
+
+const HELD_BACK: &str =
+    "new code gives another row, so the event waits until the old and the new code are compared";
+pub const STEP_IS_FULL: &str = "its rows did not fit into one step with the others; it continues by itself";
+
+/// How far the events of one entity were consumed.
+pub struct ConsumeResult {
+    pub address: Address,
+    /// The next event to consume.
+    pub next: Seq,
+    /// How many of the given events were not consumed.
+    pub left: usize,
+    /// Why the next event failed.
+    pub fault: Option<String>,
+    pub row: Option<RowWrite>,
+    /// About the size of the rows that were read and computed.
+    pub bytes: usize,
+}
+
+impl ConsumeResult {
+    /// No event is consumed.
+    pub fn before(entity: &EntityEvents, fault: Option<String>) -> Self {
+        let (address, next, left) = (entity.address.clone(), entity.next, entity.events.len());
+        Self { address, next, left, fault, row: None, bytes: 0 }
+    }
+}
+
+/// The code of a view.
+pub struct Projection<'a> {
+    pub service: &'a Service,
+    pub view: &'a ViewSchema,
+    /// A change is stored only if this code agrees, so that no row is partly of the one code and partly of the other.
+    pub author: Option<&'a Service>,
+    pub table: &'a ViewTable,
+    pub journal: &'a Journal,
+}
+
+/// The rows of an entity while its events are consumed.
+#[derive(Default)]
+struct FoldedRow {
+    /// What `update` gets next.
+    message: Option<Message>,
+    /// None while the stored rows stand.
+    new: Option<NewViewRow>,
+    /// The stored rows are deleted.
+    is_reset: bool,
+}
+
+impl Projection<'_> {
+    /// Gives the view all events of the entity at once. If that fails, it gets them one by one, to find the one that fails.
+    pub async fn fold(&self, entity: EntityEvents, stored: Option<&StoredViewRow>) -> ConsumeResult {
+        let mut result = ConsumeResult::before(&entity, None);
+        let EntityEvents { address, mut events, .. } = entity;
+        let row_type: Arc<str> = self.view.row.full_name().into();
+        let message = stored.map(|it| Message { type_name: row_type, data: it.message.clone() });
+        let mut row = FoldedRow { message, ..FoldedRow::default() };
+        if let Some(place) = events.iter().rposition(|stored| history::is_of_host(&stored.event))
+            && let Some(changed) = events.drain(..=place).next_back()
+        {
+            match self.begin_again(&address, &changed.event).await {
+                Ok(again) => (row, result.next, result.left) = (again, changed.seq.plus(1), events.len()),
+                Err(fault) => {
+                    return ConsumeResult { next: changed.seq, left: events.len() + 1, fault: Some(fault), ..result };
+                }
+            }
+        }
+        let key = address.id.as_str();
+        let last = events.last().map(|event| event.seq);
+        let failed = self.apply(key, &mut row, events).await.err();
+        match (failed, last) {
+            (Some((seq, left, fault)), _) => (result.next, result.left, result.fault) = (seq, left, Some(fault)),
+            (None, Some(last)) => (result.next, result.left) = (last.plus(1), 0),
+            (None, None) => {}
+        }
+        result.bytes = stored.map_or(0, |it| it.message.len()) + row.new.as_ref().map_or(0, NewViewRow::size);
+        if row.new.is_some() || row.is_reset {
+            let layout = (&self.table.layout, &self.view.row);
+            result.row = RowWrite::new(key.to_owned(), layout, stored, (row.new, row.is_reset));
+        }
+        result
+    }
+
+    /// An error has the event that fails, how many are left with it, and why.
+    async fn apply(&self, key: &str, row: &mut FoldedRow, events: Vec<StoredEvent>) -> Result<(), (Seq, usize, String)> {
+        let (seqs, events): (Vec<Seq>, Vec<Message>) = events.into_iter().map(|it| (it.seq, it.event)).unzip();
+        // Otherwise code could see what an earlier event has appended, but only if they come in one call.
+        if events.len() > 1 && !self.view.appends() && self.update(key, row, &events).await.is_ok() {
+            return Ok(());
+        }
+        let mut bytes = 0;
+        for (at, (seq, event)) in seqs.iter().zip(&events).enumerate() {
+            let updated = match bytes > VIEW_STEP_ROW_BYTES_MAX {
+                true => Err(STEP_IS_FULL.into()),
+                false => self.update(key, row, std::slice::from_ref(event)).await,
+            };
+            bytes += updated.map_err(|fault| (*seq, events.len() - at, fault))?;
+        }
+        Ok(())
+    }
+
+    /// The row of an entity whose history an operator has changed, from the events that count since.
+    async fn begin_again(&self, address: &Address, changed: &Message) -> Result<FoldedRow, String> {
+        let history = History::after(self.journal, &address.journal, changed);
+        let mut history = history.map_err(|error| error.to_string())?;
+        let empty = || FoldedRow { is_reset: true, ..FoldedRow::default() };
+        let mut row = empty();
+        loop {
+            let step = match history.next().await {
+                // The entity was erased since, and its tombstone follows.
+                Err(StoreError::Purged { .. }) => return Ok(empty()),
+                step => step.map_err(|error| error.to_string())?,
+            };
+            match step {
+                None => return Ok(row),
+                Some(HistoryStep::Events(events)) => {
+                    self.apply(address.id.as_str(), &mut row, events).await.map_err(|(.., fault)| fault)?;
+                }
+                Some(HistoryStep::StartAgain(_)) => row = empty(),
+            }
+            if row.new.as_ref().is_some_and(|it| it.size() > 4 * VIEW_STEP_ROW_BYTES_MAX) {
+                return Err("the rows of its restored history are too many for one step; raise the view's version".into());
+            }
+        }
+    }
+
+    /// Returns about the bytes that it has appended. An error says why the guest cannot apply the events.
+    async fn update(&self, key: &str, row: &mut FoldedRow, events: &[Message]) -> Result<usize, String> {
+        let entry = |text, crash| OutputEntry {
+            service: self.service.name.to_arc(),
+            entity_id: key.into(),
+            during: "update".into(),
+            text,
+            crash,
+            ..OutputEntry::default()
+        };
+        let (output, before) = (&self.service.output, row.message.as_ref());
+        let printed = |text| output.add(entry(text, None));
+        let change = rows::update(self.service, key, before, events, printed).await;
+        if let Err(PoolError::Failed(failure)) = &change {
+            output.add(entry(failure.to_string(), Some(failure.label())));
+        }
+        let change = change.map_err(|error| error.to_string())??;
+        if let Some(author) = self.author
+            && !Box::pin(rows::agrees(author, self.service, key, before, events, &change)).await
+        {
+            return Err(HELD_BACK.into());
+        }
+        match change {
+            StateChange::None => {}
+            StateChange::Delete => *row = FoldedRow { is_reset: true, ..FoldedRow::default() },
+            StateChange::Update(message) => {
+                let mut new = self.view.cells(&self.table.layout, &message)?;
+                let appended = if self.view.appends() { new.size() } else { 0 };
+                row.message = Some(Message { data: new.message(), ..message });
+                if let Some(before) = row.new.take() {
+                    new.follow(before, &self.table.layout);
+                }
+                row.new = Some(new);
+                return Ok(appended);
+            }
+        }
+        Ok(0)
+    }
+}

@@ -1,0 +1,96 @@
+//! Which tables answer the queries of each view on this node.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+use crate::consumer::record::RowSet;
+use crate::registry::view_definition::ViewDefinition;
+use crate::registry::{Service, ViewSchema};
+use stead_common::{Digest, Status, limits};
+use stead_query::SelectQuery;
+use stead_tables::ViewTable;
+
+#[derive(Default)]
+pub struct ServedViews {
+    /// By service. A view is missing until its first rows are complete.
+    all: watch::Sender<HashMap<String, ServedView>>,
+    /// Why rows are not served or not deleted yet, by their group.
+    pub waiting_reasons: Mutex<HashMap<String, String>>,
+    /// Has the node look at the records and tables of views before their time.
+    pub look_again: Notify,
+}
+
+#[derive(Clone, PartialEq)]
+pub struct ServedView {
+    rows: RowSet,
+    table: Arc<ViewTable>,
+    /// A module that is known to find all that it reads.
+    complete_for: Option<Digest>,
+}
+
+impl ServedView {
+    pub fn of(rows: &RowSet, live: &Service, view: &ViewSchema) -> Option<Self> {
+        let mut served = Self { rows: rows.clone(), table: rows.table()?, complete_for: None };
+        if served.means_the_same(live.module.digest, &view.definition) && rows.layout.covers(&view.layout) {
+            served.complete_for = Some(live.module.digest);
+        }
+        Some(served)
+    }
+
+    /// Whether the rows would not answer wrongly for this code.
+    fn means_the_same(&self, module: Digest, definition: &ViewDefinition) -> bool {
+        self.rows.digests().next_back() == Some(module) || self.rows.definition.can_be_read_as(definition)
+    }
+}
+
+/// A view as the module of a query knows it.
+pub type WantedView<'a> = (&'a str, Digest, &'a ViewDefinition);
+
+impl ServedViews {
+    pub fn serve(&self, service: &str, served: Option<ServedView>) {
+        self.all.send_if_modified(|all| match served {
+            Some(served) => all.insert(service.into(), served.clone()) != Some(served),
+            None => all.remove(service).is_some(),
+        });
+    }
+
+    pub fn retain(&self, is_live: impl Fn(&str) -> bool) {
+        self.all.send_if_modified(|all| all.extract_if(|name, _| !is_live(name)).count() > 0);
+    }
+
+    pub fn is_serving(&self, group: &str) -> bool {
+        self.all.borrow().values().any(|view| view.rows.group == group)
+    }
+
+    pub fn watch(&self) -> watch::Receiver<HashMap<String, ServedView>> {
+        self.all.subscribe()
+    }
+
+    /// The table of each view. Waits for those that a deploy has just begun, and for the columns that the query reads.
+    pub async fn tables(&self, views: &[WantedView<'_>], query: Option<&SelectQuery>) -> Result<Vec<Arc<ViewTable>>, Status> {
+        let mut tables = Vec::new();
+        let mut all = self.all.subscribe();
+        let known = all.wait_for(|all| {
+            let table = |&(name, module, definition): &WantedView| {
+                let served = all.get(name)?;
+                let is_fit = served.complete_for == Some(module)
+                    || served.means_the_same(module, definition)
+                        && query.is_none_or(|query| query.can_read(name, &served.table.layout));
+                is_fit.then(|| served.table.clone())
+            };
+            tables = views.iter().map_while(table).collect();
+            tables.len() == views.len()
+        });
+        _ = tokio::time::timeout(limits::VIEW_SERVED_WITHIN, known).await.is_ok();
+        match views.get(tables.len()) {
+            None => Ok(tables),
+            Some((name, ..)) => Err(Status::unavailable(format!(
+                "the view {name} is not served yet, because the rows for this query are being built, or its database is \
+                 away; a retry is safe, and `stead consumers list` shows the progress"
+            ))),
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Where a group keeps its progress: a consumer in the journal's store, and a view beside its rows in the query database.
+
+use stead_common::Shard;
+use stead_journal::{GroupPosition, Journal, Laggard, StoreError};
+use stead_tables::{QueryDatabase, ViewTable};
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct GroupStores {
+    pub journal: Journal,
+    pub database: QueryDatabase,
+}
+
+impl GroupStores {
+    /// `table` is that of a view. Rows that an earlier release has stored have none.
+    pub async fn positions(&self, group: &str, table: Option<&ViewTable>) -> Result<Vec<GroupPosition>, StoreError> {
+        let Some(table) = table else { return self.journal.group_positions(group).await };
+        let positions = self.database.positions(table).await?.into_iter();
+        Ok(positions.map(|it| GroupPosition { shard: it.shard, offset: it.offset }).collect())
+    }
+
+    /// The next to be due first.
+    pub async fn laggards(
+        &self,
+        group: &str,
+        table: Option<&ViewTable>,
+        shards: &[Shard],
+        limit: usize,
+    ) -> Result<Vec<Laggard>, StoreError> {
+        match table {
+            Some(table) => Ok(self.database.laggards(table, shards, limit).await?),
+            None => self.journal.laggards(group, shards, limit).await,
+        }
+    }
+}
