@@ -19,7 +19,8 @@ impl Admin {
                 "this node is adding up the store already; try again later",
             ));
         };
-        let (mut usage, live) = (self.journal.usage().await.map_err(from_store)?, self.registry.live());
+        let (mut usage, live) =
+            (self.journal.usage().await.map_err(from_store)?, self.registry.live());
         let database = &self.consumers.views().stores().database;
         for group in all_groups(&self.journal, None).await.map_err(from_store)? {
             // A table may not exist yet, and its database may be away.

@@ -31,11 +31,11 @@ pub use owned_shards::{OwnedShards, ShardEvent, ShardEvents};
 pub use pause::WorkPause;
 pub use store::{
     Beginning, CatalogueStore, Checkpoint, Deleted, DueTimer, EffectId, EntityFilter, EntityPage,
-    EntityStore, EntitySummary, EntityWrite, Erasure, EventPage, FeedEntry, FeedPage, FeedRead, FeedStore,
-    Fence, Fork, GroupPosition, JournalUsage, Laggard, LoadedEntity, ModuleRecord, NewEffect,
-    NewRow, OutboxRow, OutboxStore, Receipt, Remains, Removal, RetentionStore, RetentionTask,
-    RevisionRecord, RowChange, SecretRecord, SecretStore, ShardChange, ShardStore, ShardWrite,
-    Snapshot, Store, StoreTables, StoreUsage, StoredCall, StoredEvent, StoredTimer, TaskAgain,
-    TaskKey, TaskKind, TaskOutcome, TaskUpdate, TimerOrigin, TimerRow, TimerStore, TimerUpdate,
-    UsageStore, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore, WritersPage,
+    EntityStore, EntitySummary, EntityWrite, Erasure, EventPage, FeedEntry, FeedPage, FeedRead,
+    FeedStore, Fence, Fork, GroupPosition, JournalUsage, Laggard, LoadedEntity, ModuleRecord,
+    NewEffect, NewRow, OutboxRow, OutboxStore, Receipt, Remains, Removal, RetentionStore,
+    RetentionTask, RevisionRecord, RowChange, SecretRecord, SecretStore, ShardChange, ShardStore,
+    ShardWrite, Snapshot, Store, StoreTables, StoreUsage, StoredCall, StoredEvent, StoredTimer,
+    TaskAgain, TaskKey, TaskKind, TaskOutcome, TaskUpdate, TimerOrigin, TimerRow, TimerStore,
+    TimerUpdate, UsageStore, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore, WritersPage,
 };

@@ -24,7 +24,9 @@ pub use entities::{
     Deleted, EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity,
     Snapshot, StoredEvent,
 };
-pub use feed::{Checkpoint, FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, Laggard, WritersPage};
+pub use feed::{
+    Checkpoint, FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, Laggard, WritersPage,
+};
 pub use outbox::{EffectId, NewEffect, OutboxRow, OutboxStore, StoredCall};
 pub(crate) use retention::fair_share;
 pub use retention::{
@@ -38,7 +40,9 @@ pub use stead_common::Fence;
 pub use timers::{DueTimer, StoredTimer, TimerOrigin, TimerRow, TimerStore, TimerUpdate};
 pub(crate) use usage::UsageField;
 pub use usage::{JournalUsage, StoreUsage, UsageStore};
-pub use views::{NewRow, OldViewRows, RowChange, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore};
+pub use views::{
+    NewRow, OldViewRows, RowChange, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore,
+};
 pub use write::{EntityWrite, Receipt};
 
 /// A database that keeps journals.

@@ -91,8 +91,11 @@ impl RunningNode {
             }
         };
         let tables = match (&config.query_store, &config.cluster) {
-            (Some(url), _) => QueryDatabase::postgres(url, &bootstrap.as_ref().map_or([0; 16], ClusterBootstrap::cluster_id))
-                .context("--query-store cannot be used")?,
+            (Some(url), _) => QueryDatabase::postgres(
+                url,
+                &bootstrap.as_ref().map_or([0; 16], ClusterBootstrap::cluster_id),
+            )
+            .context("--query-store cannot be used")?,
             (None, Some(cluster)) => QueryDatabase::postgres(&cluster.store, &[])?,
             (None, None) => QueryDatabase::sqlite(&data_dir),
         };

@@ -29,10 +29,18 @@ pub struct AdHocPage {
 }
 
 impl AdHocQuery {
-    pub fn new(text: &str, views: &[Arc<ViewTables>], size: u32, token: &str) -> Result<Self, Status> {
-        let ParsedQuery { mut query, selected, uses } = parse(text, views, &[]).map_err(Status::invalid_argument)?;
+    pub fn new(
+        text: &str,
+        views: &[Arc<ViewTables>],
+        size: u32,
+        token: &str,
+    ) -> Result<Self, Status> {
+        let ParsedQuery { mut query, selected, uses } =
+            parse(text, views, &[]).map_err(Status::invalid_argument)?;
         if uses.claims {
-            return Err(Status::invalid_argument("only the query of a method has a caller; write the claim's value"));
+            return Err(Status::invalid_argument(
+                "only the query of a method has a caller; write the claim's value",
+            ));
         }
         let mut named: Vec<(String, Term)> = Vec::new();
         for item in selected {
@@ -40,31 +48,44 @@ impl AdHocQuery {
                 Selected::Named(name, term) => named.push((name, term)),
                 Selected::All(at) => {
                     let (source, table) = (&query.sources[at], query.sources[at].schema());
-                    named.extend(source.key().iter().map(|it| (table.own_name(it), source.own(at, it))));
-                    named.extend(table.columns.iter().map(|it| (it.name.clone(), source.column(at, it))));
+                    named.extend(
+                        source.key().iter().map(|it| (table.own_name(it), source.own(at, it))),
+                    );
+                    named.extend(
+                        table.columns.iter().map(|it| (it.name.clone(), source.column(at, it))),
+                    );
                 }
             }
         }
         if named.len() > QUERY_AD_HOC_COLUMNS_MAX {
-            return Err(Status::invalid_argument(format!("a query selects at most {QUERY_AD_HOC_COLUMNS_MAX} columns")));
+            return Err(Status::invalid_argument(format!(
+                "a query selects at most {QUERY_AD_HOC_COLUMNS_MAX} columns"
+            )));
         }
         let mut columns: Vec<(String, &str)> = Vec::new();
         for (mut name, term) in named {
             while columns.iter().any(|(taken, _)| *taken == name) {
                 name.push('_');
             }
-            columns.push((name, if term.enumeration.is_some() { "enum" } else { term.kind.name() }));
+            columns
+                .push((name, if term.enumeration.is_some() { "enum" } else { term.kind.name() }));
             query.outputs.push(term);
         }
         let input = QueryInput { now_ms: clock::unix_ms(), ..QueryInput::default() };
-        Ok(Self { read: PageRead::new(Arc::new(query), input, page_size(size.into())?, token)?, columns })
+        Ok(Self {
+            read: PageRead::new(Arc::new(query), input, page_size(size.into())?, token)?,
+            columns,
+        })
     }
 
     pub fn page(&self, read: QueryRows) -> Result<AdHocPage, Status> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         let next_page_token = self.read.take(read, |values| {
             let values = values.into_iter().zip(&self.read.query().outputs);
-            let row = format!("[{}]", values.map(|(value, term)| json(value, term)).collect::<Vec<_>>().join(","));
+            let row = format!(
+                "[{}]",
+                values.map(|(value, term)| json(value, term)).collect::<Vec<_>>().join(",")
+            );
             bytes += row.len();
             let has_room = rows.is_empty() || bytes < REPLY_BYTES_MAX / 2;
             rows.extend(has_room.then_some(row));
@@ -94,8 +115,12 @@ fn json(value: SqlValue, term: &Term) -> String {
         value @ SqlValue::Text(_) => text(value.into_text().unwrap_or_default()),
         SqlValue::Bytes(bytes) => text(STANDARD.encode(bytes)),
         SqlValue::Time(micros) => {
-            let (seconds, rest) = (micros.div_euclid(MICROS_PER_SECOND), micros.rem_euclid(MICROS_PER_SECOND));
-            text(prost_reflect::prost_types::Timestamp { seconds, nanos: rest as i32 * 1_000 }.to_string())
+            let (seconds, rest) =
+                (micros.div_euclid(MICROS_PER_SECOND), micros.rem_euclid(MICROS_PER_SECOND));
+            text(
+                prost_reflect::prost_types::Timestamp { seconds, nanos: rest as i32 * 1_000 }
+                    .to_string(),
+            )
         }
     }
 }

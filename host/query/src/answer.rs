@@ -30,7 +30,11 @@ enum OutputTarget {
 
 impl AnswerShape {
     /// Gives the query its outputs. Every field of the message must get a value, and every value a field.
-    pub fn of(query: &mut SelectQuery, selected: Vec<Selected>, message: MessageDescriptor) -> Result<Self, String> {
+    pub fn of(
+        query: &mut SelectQuery,
+        selected: Vec<Selected>,
+        message: MessageDescriptor,
+    ) -> Result<Self, String> {
         let mut open = RowColumn::all_of(&message);
         let all = open.clone();
         let mut outputs: Vec<(OutputTarget, Term)> = Vec::new();
@@ -69,7 +73,10 @@ impl AnswerShape {
         }
         let is_whole = outputs.iter().any(|(target, _)| matches!(target, OutputTarget::Whole));
         if let Some(child) = message.fields().find(|it| ChildMode::of(it).is_some() && !is_whole) {
-            return Err(format!("only the `*` of its table, alone, can fill {}", child.full_name()));
+            return Err(format!(
+                "only the `*` of its table, alone, can fill {}",
+                child.full_name()
+            ));
         }
         let targets;
         (targets, query.outputs) = outputs.into_iter().unzip();
@@ -93,7 +100,8 @@ impl AnswerShape {
                     if !column.write(&mut message, value) {
                         let field = column.path.last().map_or("", FieldDescriptor::full_name);
                         let value = number.map_or("the value".into(), |it| it.to_string());
-                        let fault = format!("{value} does not fit the field {field}; give it a wider type");
+                        let fault =
+                            format!("{value} does not fit the field {field}; give it a wider type");
                         return Err(Status::new(Code::OutOfRange, fault));
                     }
                 }
@@ -126,12 +134,16 @@ fn only_field(
             OutputTarget::Whole => true,
         })
     };
-    let mut fit = message.fields().filter(|it| !it.is_list() && it.kind().as_message() == Some(row));
+    let mut fit =
+        message.fields().filter(|it| !it.is_list() && it.kind().as_message() == Some(row));
     fit.next().filter(|field| fit.next().is_none() && !is_filled(field))
 }
 
 /// The column of this name, among the tables whose `*` is selected.
-fn from_star(starred: &[(usize, &QuerySource)], wanted: &RowColumn) -> Result<Option<Term>, String> {
+fn from_star(
+    starred: &[(usize, &QuerySource)],
+    wanted: &RowColumn,
+) -> Result<Option<Term>, String> {
     let name = &wanted.name;
     let mut found = starred.iter().filter_map(|(at, source)| {
         let own = source.key().iter().find(|own| source.schema().own_name(own) == *name);
@@ -139,9 +151,9 @@ fn from_star(starred: &[(usize, &QuerySource)], wanted: &RowColumn) -> Result<Op
         Some((&source.alias, column.or_else(|| Some(source.own(*at, own?)))?))
     });
     match (found.next(), found.next()) {
-        (Some((one, _)), Some((other, _))) => {
-            Err(format!("{one} and {other} both have {name}; select {one}.{name} or {other}.{name} as well"))
-        }
+        (Some((one, _)), Some((other, _))) => Err(format!(
+            "{one} and {other} both have {name}; select {one}.{name} or {other}.{name} as well"
+        )),
         (found, _) => Ok(found.map(|(_, term)| term)),
     }
 }

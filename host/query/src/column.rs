@@ -144,7 +144,8 @@ fn to_json(field: &FieldDescriptor, value: &Value) -> Option<SqlValue> {
 }
 
 fn from_json(field: &FieldDescriptor, json: &str) -> Option<Value> {
-    let json = serde_json::json!({field.name(): serde_json::from_str::<serde_json::Value>(json).ok()?});
+    let json =
+        serde_json::json!({field.name(): serde_json::from_str::<serde_json::Value>(json).ok()?});
     let alone = DynamicMessage::deserialize(field.parent_message().clone(), json).ok()?;
     Some(alone.get_field(field).into_owned())
 }

@@ -77,7 +77,8 @@ impl TableIndex {
         let is_mirrored = then.first().is_some_and(|part| part.is_descending);
         then.iter_mut().for_each(|part| part.is_descending ^= is_mirrored);
         let mut room = VIEW_INDEX_LONG_COLUMNS_MAX;
-        let kept = usize::from(then.first().is_some_and(|part| part.kind.is_long() && !is_key(part)));
+        let kept =
+            usize::from(then.first().is_some_and(|part| part.kind.is_long() && !is_key(part)));
         let mut fits = |part: &IndexPart, kept: usize| {
             let fits = !part.kind.is_long() || room > kept;
             room -= usize::from(fits && part.kind.is_long());
@@ -86,7 +87,8 @@ impl TableIndex {
         equal.retain(|part| fits(part, kept));
         equal.extend(then.into_iter().take_while(|part| fits(part, 0)));
         equal.truncate(VIEW_INDEX_COLUMNS_MAX);
-        let is_by_key = is_key(equal.first()?) && (field == 0 || equal.get(1).is_none_or(|it| it.column == POSITION));
+        let is_by_key = is_key(equal.first()?)
+            && (field == 0 || equal.get(1).is_none_or(|it| it.column == POSITION));
         (!is_by_key).then_some(Self { field, parts: equal })
     }
 }
@@ -137,18 +139,31 @@ impl SelectQuery {
     /// Those of one view's tables.
     pub fn indexes(&self, service: &str) -> Vec<TableIndex> {
         let mut indexes = Vec::new();
-        for (at, source) in self.sources.iter().enumerate().filter(|(_, it)| *it.view.service == *service) {
+        for (at, source) in
+            self.sources.iter().enumerate().filter(|(_, it)| *it.view.service == *service)
+        {
             let (field, order) = (source.schema().field(), self.order_in(at));
             for bounds in self.cases(at).into_iter().filter(|_| self.may_lead(at)) {
                 // The rows that a search finds are sorted.
-                let is_ordered = !bounds.is_searched && (bounds.ranged.is_empty() || self.has_own_order());
-                indexes.extend(TableIndex::new(field, &bounds.equal, &order).filter(|_| is_ordered));
-                let leads_order = |part: &IndexPart| is_ordered && order.first().is_some_and(|it| it.column == part.column);
-                if let Some(ranged) = bounds.ranged.first().filter(|_| !bounds.ranged.iter().any(leads_order)) {
-                    indexes.extend(TableIndex::new(field, &bounds.equal, std::slice::from_ref(ranged)));
+                let is_ordered =
+                    !bounds.is_searched && (bounds.ranged.is_empty() || self.has_own_order());
+                indexes
+                    .extend(TableIndex::new(field, &bounds.equal, &order).filter(|_| is_ordered));
+                let leads_order = |part: &IndexPart| {
+                    is_ordered && order.first().is_some_and(|it| it.column == part.column)
+                };
+                if let Some(ranged) =
+                    bounds.ranged.first().filter(|_| !bounds.ranged.iter().any(leads_order))
+                {
+                    indexes.extend(TableIndex::new(
+                        field,
+                        &bounds.equal,
+                        std::slice::from_ref(ranged),
+                    ));
                 }
             }
-            indexes.extend(self.joined_by(at).filter_map(|part| TableIndex::new(field, &[part], &[])));
+            indexes
+                .extend(self.joined_by(at).filter_map(|part| TableIndex::new(field, &[part], &[])));
         }
         indexes
     }
@@ -166,10 +181,17 @@ impl SelectQuery {
                 QueryCondition::Or(all) => all.iter().collect(),
                 other => vec![*other],
             };
-            let is_bound = |it: &QueryCondition| leading().any(|at| ColumnBounds::default().with(it, at).is_selective());
+            let is_bound = |it: &QueryCondition| {
+                leading().any(|at| ColumnBounds::default().with(it, at).is_selective())
+            };
             alternatives.into_iter().all(|it| !depends_on_rows(it) || is_bound(it))
         };
-        let reason = if !self.filter.iter().flat_map(QueryCondition::conjuncts).all(|it| is_served(&it)) {
+        let reason = if !self
+            .filter
+            .iter()
+            .flat_map(QueryCondition::conjuncts)
+            .all(|it| is_served(&it))
+        {
             "no index can serve its WHERE; compare a column itself by =, <, >, IN, starts_with or matches"
         } else if self.group.is_some() {
             "it computes totals, and no condition limits the rows"
@@ -185,14 +207,18 @@ impl SelectQuery {
     /// with each alternative.
     fn cases(&self, source: usize) -> Vec<ColumnBounds> {
         let inner = self.sources.iter().filter(|it| !it.is_left_joined).flat_map(|it| &it.on);
-        let conditions: Vec<_> = self.filter.iter().chain(inner).flat_map(QueryCondition::conjuncts).collect();
-        let always = conditions.iter().fold(ColumnBounds::default(), |bounds, it| bounds.with(it, source));
+        let conditions: Vec<_> =
+            self.filter.iter().chain(inner).flat_map(QueryCondition::conjuncts).collect();
+        let always =
+            conditions.iter().fold(ColumnBounds::default(), |bounds, it| bounds.with(it, source));
         let (mut cases, mut is_plain_possible) = (Vec::new(), true);
         for condition in conditions {
             let QueryCondition::Or(alternatives) = condition else { continue };
-            let is_bound = |it: &&QueryCondition| ColumnBounds::default().with(it, source).is_selective();
+            let is_bound =
+                |it: &&QueryCondition| ColumnBounds::default().with(it, source).is_selective();
             if alternatives.iter().all(|it| is_bound(&it) || !depends_on_rows(it)) {
-                cases.extend(alternatives.iter().filter(is_bound).map(|it| always.with(it, source)));
+                cases
+                    .extend(alternatives.iter().filter(is_bound).map(|it| always.with(it, source)));
                 is_plain_possible &= !alternatives.iter().all(|it| is_bound(&it));
             }
         }
@@ -203,26 +229,38 @@ impl SelectQuery {
     /// The columns of a source with which the order begins.
     fn order_in(&self, source: usize) -> Vec<IndexPart> {
         let order = self.order.iter().filter(|_| self.group.is_none());
-        order.map_while(|(term, it)| Some(IndexPart { is_descending: *it, ..IndexPart::of(term, source)? })).collect()
+        order
+            .map_while(|(term, it)| {
+                Some(IndexPart { is_descending: *it, ..IndexPart::of(term, source)? })
+            })
+            .collect()
     }
 
     fn has_own_order(&self) -> bool {
-        self.order.first().is_some_and(|(term, _)| term.as_column().is_none_or(|it| it.name != ENTITY_ID))
+        self.order
+            .first()
+            .is_some_and(|(term, _)| term.as_column().is_none_or(|it| it.name != ENTITY_ID))
     }
 
     /// Whether a database may begin with this table.
     fn may_lead(&self, source: usize) -> bool {
         !self.sources[source].is_left_joined
-            && (!self.order_in(source).is_empty() || self.cases(source).iter().any(ColumnBounds::is_selective))
+            && (!self.order_in(source).is_empty()
+                || self.cases(source).iter().any(ColumnBounds::is_selective))
     }
 
     /// The columns by which rows of a source are found from those of another.
     fn joined_by(&self, source: usize) -> impl Iterator<Item = IndexPart> {
         self.sources.iter().enumerate().filter_map(move |(at, joined)| {
-            let is_found = at == source || (at..self.sources.len()).any(|later| self.may_lead(later));
-            let conjuncts = joined.on.iter().filter(|_| is_found).flat_map(QueryCondition::conjuncts);
-            let equated = conjuncts.filter(|it| it.equated().is_some()).flat_map(QueryCondition::terms);
-            equated.filter_map(|term| IndexPart::of(term, source)).min_by_key(|part| part.column != ENTITY_ID)
+            let is_found =
+                at == source || (at..self.sources.len()).any(|later| self.may_lead(later));
+            let conjuncts =
+                joined.on.iter().filter(|_| is_found).flat_map(QueryCondition::conjuncts);
+            let equated =
+                conjuncts.filter(|it| it.equated().is_some()).flat_map(QueryCondition::terms);
+            equated
+                .filter_map(|term| IndexPart::of(term, source))
+                .min_by_key(|part| part.column != ENTITY_ID)
         })
     }
 }

@@ -35,7 +35,9 @@ impl QueryInput {
             Constant::Shifted(time, by) => match self.value(time, SqlType::Time)? {
                 SqlValue::Time(time) => Some(SqlValue::Time(time.saturating_add(*by)))
                     .filter(|time| time.fits(SqlType::Time))
-                    .ok_or_else(|| Status::invalid_argument("a time lies before the year 1 or too far ahead"))?,
+                    .ok_or_else(|| {
+                        Status::invalid_argument("a time lies before the year 1 or too far ahead")
+                    })?,
                 _ => SqlValue::Null,
             },
         };
@@ -85,9 +87,11 @@ impl QueryInput {
             let value = match kind {
                 SqlType::Bool => text.parse().ok().map(SqlValue::Bool),
                 // Otherwise 007 and 7 would be the same caller.
-                SqlType::Int | SqlType::Wide => {
-                    text.parse::<i128>().ok().filter(|it| it.to_string() == *text).map(SqlValue::Int)
-                }
+                SqlType::Int | SqlType::Wide => text
+                    .parse::<i128>()
+                    .ok()
+                    .filter(|it| it.to_string() == *text)
+                    .map(SqlValue::Int),
                 _ => Some(SqlValue::text(text)).filter(|_| !text.is_empty()),
             };
             let unfit = || refused(name, &format!("its value is empty, or no {}", kind.name()));

@@ -29,8 +29,8 @@ pub use column::RowColumn;
 pub use indexes::{IndexPart, TableIndex};
 pub use input::QueryInput;
 pub use layout::{
-    APPENDED, ENTITY_ID, POSITION, ROW, RowCells, StoredColumn, TableLayout, ViewLayout, table_name,
-    words_name,
+    APPENDED, ENTITY_ID, POSITION, ROW, RowCells, StoredColumn, TableLayout, ViewLayout,
+    table_name, words_name,
 };
 pub use list::ListShape;
 pub use method::QueryMethod;

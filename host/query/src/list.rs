@@ -6,7 +6,7 @@ use prost_reflect::Value;
 
 use crate::layout::ROW;
 use crate::schema::ViewTables;
-use crate::tree::{Comparator, QueryCondition, QuerySource, SelectQuery, TermForm, Term};
+use crate::tree::{Comparator, QueryCondition, QuerySource, SelectQuery, Term, TermForm};
 use crate::value::SqlValue;
 use stead_common::Status;
 
@@ -22,10 +22,12 @@ pub struct ListShape {
 impl ListShape {
     pub fn query(&self, view: &Arc<ViewTables>) -> Result<SelectQuery, Status> {
         let alias = view.tables[0].name.clone();
-        let source = QuerySource { view: view.clone(), table: 0, alias, is_left_joined: false, on: None };
+        let source =
+            QuerySource { view: view.clone(), table: 0, alias, is_left_joined: false, on: None };
         let column = |number: u32| {
             let column = source.schema().columns.iter().find(|it| it.numbers() == [number]);
-            let column = column.ok_or_else(|| Status::internal(format!("the field {number} has no column")))?;
+            let column = column
+                .ok_or_else(|| Status::internal(format!("the field {number} has no column")))?;
             let mut term = source.column(0, column);
             if let TermForm::Column(stored) = &mut term.form {
                 stored.is_defaulted = std::mem::take(&mut term.is_nullable);
@@ -36,7 +38,8 @@ impl ListShape {
         let mut filters = Vec::new();
         for (number, value) in &self.filters {
             let column = column(*number)?;
-            let value = Term::literal(SqlValue::of(value).map_err(Status::invalid_argument)?, column.kind);
+            let value =
+                Term::literal(SqlValue::of(value).map_err(Status::invalid_argument)?, column.kind);
             filters.push(QueryCondition::Compare(Comparator::Equal, Box::new([column, value])));
         }
         query.filter = Some(QueryCondition::And(filters));

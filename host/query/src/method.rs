@@ -35,7 +35,11 @@ pub struct QueryMethod {
 
 impl QueryMethod {
     /// For a method with `(stead.query)`, over these views. An error is a sentence for its author.
-    pub fn declared(method: &MethodDescriptor, text: &str, views: &[Arc<ViewTables>]) -> Result<Self, String> {
+    pub fn declared(
+        method: &MethodDescriptor,
+        text: &str,
+        views: &[Arc<ViewTables>],
+    ) -> Result<Self, String> {
         let (request, response) = (method.input(), method.output());
         let paging = [size_field(&request), text_field(&request, "page_token")];
         let mut fields = RowColumn::all_of(&request);
@@ -43,7 +47,8 @@ impl QueryMethod {
         let ParsedQuery { mut query, selected, uses } = parse(text, views, &fields)?;
         let is_used = |field: &FieldDescriptor| {
             let mut own = fields.iter().filter(|it| it.path.first() == Some(field));
-            own.any(|it| uses.fields.contains(&it.name)) || paging.iter().flatten().any(|it| it == field)
+            own.any(|it| uses.fields.contains(&it.name))
+                || paging.iter().flatten().any(|it| it == field)
         };
         if let Some(unused) = request.fields().find(|field| !is_used(field)) {
             return Err(format!(
@@ -63,27 +68,55 @@ impl QueryMethod {
                  choose that, and `string next_page_token` beside the repeated field of its response"
                 .into());
         }
-        if let (false, Some(Constant::Literal(SqlValue::Int(limit)))) = (method.is_paged, &method.query.limit)
+        if let (false, Some(Constant::Literal(SqlValue::Int(limit)))) =
+            (method.is_paged, &method.query.limit)
             && *limit > LIST_PAGE_MAX as i128
         {
-            return Err(format!("a response has at most {LIST_PAGE_MAX} rows; for more, page by page_token"));
+            return Err(format!(
+                "a response has at most {LIST_PAGE_MAX} rows; for more, page by page_token"
+            ));
         }
         Ok(method)
     }
 
     /// For a method that lists a view's rows in the field `rows` of its response, as its request says.
-    pub fn list(method: &MethodDescriptor, view: &Arc<ViewTables>, rows: u32) -> Result<Self, String> {
-        let mut query = ListShape::default().query(view).map_err(|status| status.message.to_string())?;
+    pub fn list(
+        method: &MethodDescriptor,
+        view: &Arc<ViewTables>,
+        rows: u32,
+    ) -> Result<Self, String> {
+        let mut query =
+            ListShape::default().query(view).map_err(|status| status.message.to_string())?;
         let shape = AnswerShape::of(&mut query, vec![Selected::All(0)], view.row.clone())?;
-        Ok(Self { is_paged: true, ..Self::new(method, query, QueryUses::default(), Some(rows), shape) })
+        Ok(Self {
+            is_paged: true,
+            ..Self::new(method, query, QueryUses::default(), Some(rows), shape)
+        })
     }
 
-    fn new(method: &MethodDescriptor, query: SelectQuery, uses: QueryUses, rows: Option<u32>, shape: AnswerShape) -> Self {
+    fn new(
+        method: &MethodDescriptor,
+        query: SelectQuery,
+        uses: QueryUses,
+        rows: Option<u32>,
+        shape: AnswerShape,
+    ) -> Self {
         let request = method.input();
         let (page_size, page_token) = (size_field(&request), text_field(&request, "page_token"));
-        let next_page_token = rows.and(text_field(&method.output(), "next_page_token")).map(|it| it.number());
+        let next_page_token =
+            rows.and(text_field(&method.output(), "next_page_token")).map(|it| it.number());
         let is_paged = page_size.is_some() || page_token.is_some();
-        Self { query: Arc::new(query), uses, request, page_size, page_token, rows, next_page_token, is_paged, shape }
+        Self {
+            query: Arc::new(query),
+            uses,
+            request,
+            page_size,
+            page_token,
+            rows,
+            next_page_token,
+            is_paged,
+            shape,
+        }
     }
 
     pub fn query(&self) -> &SelectQuery {
@@ -101,7 +134,10 @@ impl QueryMethod {
 
     pub fn decode(&self, payload: &[u8]) -> Result<DynamicMessage, Status> {
         DynamicMessage::decode(self.request.clone(), payload).map_err(|error| {
-            Status::invalid_argument(format!("the request is not a valid {}: {error}", self.request.full_name()))
+            Status::invalid_argument(format!(
+                "the request is not a valid {}: {error}",
+                self.request.full_name()
+            ))
         })
     }
 
@@ -112,15 +148,22 @@ impl QueryMethod {
         metadata: &[(String, String)],
         query: Option<SelectQuery>,
     ) -> Result<PageRead, Status> {
-        let value = |field: &Option<FieldDescriptor>| SqlValue::of(&request.get_field(field.as_ref()?)).ok();
+        let value = |field: &Option<FieldDescriptor>| {
+            SqlValue::of(&request.get_field(field.as_ref()?)).ok()
+        };
         let size = match self.rows {
             None => 1,
             Some(_) if !self.is_paged => LIST_PAGE_MAX,
             Some(_) => page_size(value(&self.page_size).and_then(|it| it.as_int()).unwrap_or(0))?,
         };
         let token = value(&self.page_token).and_then(SqlValue::into_text).unwrap_or_default();
-        let claims = metadata.iter().filter(|(name, _)| self.uses.claims && name.starts_with(CLAIM));
-        let input = QueryInput { request: Some(request), claims: claims.cloned().collect(), now_ms: clock::unix_ms() };
+        let claims =
+            metadata.iter().filter(|(name, _)| self.uses.claims && name.starts_with(CLAIM));
+        let input = QueryInput {
+            request: Some(request),
+            claims: claims.cloned().collect(),
+            now_ms: clock::unix_ms(),
+        };
         PageRead::new(query.map_or_else(|| self.query.clone(), Arc::new), input, size, &token)
     }
 
@@ -129,7 +172,8 @@ impl QueryMethod {
         let (mut response, mut count) = (Vec::new(), 0);
         let token = read.take(rows, |values| {
             let row = self.shape.encode(values)?;
-            if count > 0 && response.len() + row.len() + 16 > REPLY_BYTES_MAX - VIEW_TOKEN_BYTES_MAX {
+            if count > 0 && response.len() + row.len() + 16 > REPLY_BYTES_MAX - VIEW_TOKEN_BYTES_MAX
+            {
                 return Ok(false);
             }
             match self.rows {
@@ -141,9 +185,13 @@ impl QueryMethod {
         })?;
         let too_much = |fault: String| Err(Status::new(Code::OutOfRange, fault));
         match (self.rows, token, self.next_page_token) {
-            (None, None, _) if count == 0 => return Err(Status::not_found("no row matches the query")),
+            (None, None, _) if count == 0 => {
+                return Err(Status::not_found("no row matches the query"));
+            }
             (None, Some(_), _) => {
-                return too_much("several rows match, but the response is one; the query needs LIMIT 1".into());
+                return too_much(
+                    "several rows match, but the response is one; the query needs LIMIT 1".into(),
+                );
             }
             (_, Some(token), Some(number)) => string_field::encode(number, &token, &mut response),
             (_, Some(_), None) if !self.is_paged => {
@@ -159,7 +207,8 @@ impl QueryMethod {
 }
 
 fn size_field(request: &MessageDescriptor) -> Option<FieldDescriptor> {
-    let is_size = |it: &FieldDescriptor| matches!(it.kind(), Kind::Int32 | Kind::Uint32 | Kind::Int64);
+    let is_size =
+        |it: &FieldDescriptor| matches!(it.kind(), Kind::Int32 | Kind::Uint32 | Kind::Int64);
     request.get_field_by_name("page_size").filter(|it| is_size(it) && !it.is_list())
 }
 
@@ -182,7 +231,9 @@ fn rows_field(
             }
         })
     };
-    let is_rows = |field: &FieldDescriptor| field.is_list() && SqlType::of(&field.kind()).is_none() && !is_selected(field);
+    let is_rows = |field: &FieldDescriptor| {
+        field.is_list() && SqlType::of(&field.kind()).is_none() && !is_selected(field)
+    };
     let Some(rows) = response.fields().find(is_rows) else { return Ok(None) };
     let token = text_field(response, "next_page_token");
     match response.fields().find(|field| *field != rows && Some(field) != token.as_ref()) {

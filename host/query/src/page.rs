@@ -46,12 +46,18 @@ struct PageEnd {
 
 impl PageRead {
     /// `token` is empty for the first page.
-    pub(crate) fn new(query: Arc<SelectQuery>, input: QueryInput, size: usize, token: &str) -> Result<Self, Status> {
+    pub(crate) fn new(
+        query: Arc<SelectQuery>,
+        input: QueryInput,
+        size: usize,
+        token: &str,
+    ) -> Result<Self, Status> {
         let limit = query.limit.as_ref().map(|it| input.value(it, SqlType::Wide)).transpose()?;
         let left = limit.map(|limit| match limit.as_int().unwrap_or(0) {
             0 => Ok(LIST_PAGE_DEFAULT as u64),
-            limit => u64::try_from(limit)
-                .map_err(|_| Status::invalid_argument(format!("the limit is {limit}; it must not be negative"))),
+            limit => u64::try_from(limit).map_err(|_| {
+                Status::invalid_argument(format!("the limit is {limit}; it must not be negative"))
+            }),
         });
         let mut read = Self { query, input, size, after: None, left: left.transpose()? };
         if !token.is_empty() {
@@ -73,7 +79,13 @@ impl PageRead {
 
     /// `ids` name the tables, one for each of the query's [`services`](SelectQuery::services).
     pub fn statement(&self, dialect: SqlDialect, ids: &[u64]) -> Result<SqlStatement, Status> {
-        sql::statement(&self.query, (dialect, ids), &self.input, self.after.as_deref(), self.size + 1)
+        sql::statement(
+            &self.query,
+            (dialect, ids),
+            &self.input,
+            self.after.as_deref(),
+            self.size + 1,
+        )
     }
 
     /// Hands out the outputs of each row until `take` has no room. Returns the token if more rows follow.
@@ -94,7 +106,8 @@ impl PageRead {
         if left == Some(0) || taken == count && !read.is_cut {
             return Ok(None);
         }
-        let end = PageEnd { query: self.identity()?, values: last.iter().map(encode).collect(), left };
+        let end =
+            PageEnd { query: self.identity()?, values: last.iter().map(encode).collect(), left };
         Ok(Some(URL_SAFE_NO_PAD.encode(end.encode_to_vec())))
     }
 
@@ -111,7 +124,8 @@ impl PageRead {
             return None;
         }
         let values = end.values.iter().zip(&self.query.order);
-        let values = values.map(|(bytes, (term, _))| decode(bytes, term.kind).filter(|it| it.fits(term.kind)));
+        let values = values
+            .map(|(bytes, (term, _))| decode(bytes, term.kind).filter(|it| it.fits(term.kind)));
         Some((values.collect::<Option<_>>()?, end.left))
     }
 }

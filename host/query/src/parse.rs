@@ -131,20 +131,27 @@ fn add_source(scope: &mut QueryScope, table: &TableFactor, is_left: bool) -> Res
         TableFactor::Table { name, alias, .. } => {
             let written = alias.as_ref().map_or(name.to_string(), |it| format!("{name} {it}"));
             let alias = alias.as_ref().filter(|it| it.columns.is_empty() && it.at.is_none());
-            let has_no_more = table.to_string() == written && (alias.is_some() || written == name.to_string());
+            let has_no_more =
+                table.to_string() == written && (alias.is_some() || written == name.to_string());
             has_no_more.then_some((name, alias))
         }
         _ => None,
     };
     let Some((name, alias)) = plain else {
-        return Err(fault_at(table.span(), "FROM and JOIN take the name of a view's table, and an alias"));
+        return Err(fault_at(
+            table.span(),
+            "FROM and JOIN take the name of a view's table, and an alias",
+        ));
     };
     let parts: Vec<String> = name.0.iter().filter_map(|it| it.as_ident()).map(name_of).collect();
     let name = parts.join(".");
     let (view, at) = scope.table(&name).map_err(|fault| fault_at(table.span(), &fault))?;
     let alias = alias.map_or(name, |alias| name_of(&alias.name));
     if scope.sources.iter().any(|source| source.alias == alias) {
-        return Err(fault_at(table.span(), &format!("{alias} names two tables; give one an alias")));
+        return Err(fault_at(
+            table.span(),
+            &format!("{alias} names two tables; give one an alias"),
+        ));
     }
     scope.sources.push(QuerySource { view, table: at, alias, is_left_joined: is_left, on: None });
     Ok(())
@@ -194,7 +201,8 @@ fn selected_by(expr: &Expr, selected: &[Selected]) -> Result<Option<Term>, Strin
         Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(number, _), span }) => {
             let named: Vec<_> = selected.iter().map_while(Selected::named).collect();
             let found = number.parse::<usize>().ok().and_then(|it| named.get(it.checked_sub(1)?));
-            let unknown = || fault_at(*span, "no selected expression has this number; use its name");
+            let unknown =
+                || fault_at(*span, "no selected expression has this number; use its name");
             found.map(|(_, term)| Some(term.clone())).ok_or_else(unknown)
         }
         _ => Ok(None),
@@ -272,7 +280,9 @@ fn limit_of(scope: &mut QueryScope, limit: LimitClause) -> Result<Option<Constan
     match term.form {
         TermForm::Constant(limit @ Constant::Literal(SqlValue::Int(1..))) => Ok(Some(limit)),
         TermForm::Constant(limit @ Constant::Field(_)) if term.kind.is_integer() => Ok(Some(limit)),
-        _ => Err(fault_at(expr.span(), "LIMIT takes a number above 0, or an integer of the request")),
+        _ => {
+            Err(fault_at(expr.span(), "LIMIT takes a number above 0, or an integer of the request"))
+        }
     }
 }
 
@@ -298,7 +308,9 @@ fn check_groups(
     }
     let Some(group) = &query.group else { return check_order_count(query) };
     if named.len() < selected.len() {
-        return Err("`*` does not go with DISTINCT, GROUP BY or aggregates; name the columns".into());
+        return Err(
+            "`*` does not go with DISTINCT, GROUP BY or aggregates; name the columns".into()
+        );
     }
     if group.is_empty() && !terms.iter().any(|term| term.has_aggregate()) {
         return Err("HAVING and DISTINCT need a column to group by, or an aggregate".into());
@@ -322,7 +334,9 @@ fn check_groups(
 
 fn check_order_count(query: &SelectQuery) -> Result<(), String> {
     match query.order.len().max(query.group.as_ref().map_or(0, Vec::len)) > QUERY_ORDER_TERMS_MAX {
-        true => Err(format!("rows are grouped and ordered by at most {QUERY_ORDER_TERMS_MAX} expressions")),
+        true => Err(format!(
+            "rows are grouped and ordered by at most {QUERY_ORDER_TERMS_MAX} expressions"
+        )),
         false => Ok(()),
     }
 }

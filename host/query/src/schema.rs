@@ -83,7 +83,9 @@ impl TableSchema {
                 (Some(row.clone()), RowColumn::all_of(&row))
             }
             _ if mode == ChildMode::Append => {
-                return Err("only messages can be appended to a child table; wrap the value in one");
+                return Err(
+                    "only messages can be appended to a child table; wrap the value in one",
+                );
             }
             kind => (None, vec![RowColumn::new("value".into(), Vec::new(), Some(kind))]),
         };

@@ -103,9 +103,10 @@ pub(crate) fn statement(
     }
     let select = format!("SELECT {} FROM {}", selected.join(", "), sources(&mut writer)?);
     let filter = writer.optional_condition(query.filter.as_ref())?;
-    let directed = query.order.iter().zip(query.outputs.len()..).map(|((term, is_descending), at)| {
-        format!("o{at}{}", dialect.direction(*is_descending, term.is_nullable))
-    });
+    let directed =
+        query.order.iter().zip(query.outputs.len()..).map(|((term, is_descending), at)| {
+            format!("o{at}{}", dialect.direction(*is_descending, term.is_nullable))
+        });
     let mut end = directed.collect::<Vec<_>>().join(", ");
     if !end.is_empty() {
         end.insert_str(0, " ORDER BY ");
@@ -119,12 +120,16 @@ pub(crate) fn statement(
         (Some(group), _) => {
             let group = group_by(&mut writer, group)?;
             let having = writer.optional_condition(query.having.as_ref())?;
-            format!("{select} WHERE {filter}{group} HAVING {having} AND ({}){end}", ranges.join(" OR "))
+            format!(
+                "{select} WHERE {filter}{group} HAVING {having} AND ({}){end}",
+                ranges.join(" OR ")
+            )
         }
         (None, [range]) => format!("{select} WHERE {filter} AND {range}{end}"),
         // An index finds the beginning of each range, but not that of their disjunction.
         (None, ranges) => {
-            let part = |range| format!("SELECT * FROM ({select} WHERE {filter} AND {range}{end}) AS part");
+            let part =
+                |range| format!("SELECT * FROM ({select} WHERE {filter} AND {range}{end}) AS part");
             format!("{}{end}", ranges.iter().map(part).collect::<Vec<_>>().join(" UNION ALL "))
         }
     };
@@ -153,7 +158,8 @@ fn sources(writer: &mut SqlWriter) -> Result<String, Status> {
 }
 
 fn group_by(writer: &mut SqlWriter, group: &[Term]) -> Result<String, Status> {
-    let parts = group.iter().flat_map(|term| term.halves().map_or_else(|| vec![term.clone()], Vec::from));
+    let parts =
+        group.iter().flat_map(|term| term.halves().map_or_else(|| vec![term.clone()], Vec::from));
     let parts = parts.map(|term| writer.term(&term)).collect::<Result<Vec<_>, _>>()?;
     Ok(if parts.is_empty() { String::new() } else { format!(" GROUP BY {}", parts.join(", ")) })
 }

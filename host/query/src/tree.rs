@@ -149,8 +149,8 @@ impl SelectQuery {
         self.visit(&mut |term| {
             if let TermForm::Column(ColumnRef { source, name, .. }) = &term.form {
                 let source = &self.sources[*source];
-                has_columns &= !is_own(source)
-                    || table(source).is_some_and(|it| name == ROW || it.has(name));
+                has_columns &=
+                    !is_own(source) || table(source).is_some_and(|it| name == ROW || it.has(name));
             }
         });
         let has_words = |(source, column): (&QuerySource, &String)| {
@@ -217,7 +217,8 @@ impl QuerySource {
             ROW => SqlType::Bytes,
             _ => SqlType::Int,
         };
-        let column = ColumnRef { source: at, name: name.into(), has_rest: false, is_defaulted: false };
+        let column =
+            ColumnRef { source: at, name: name.into(), has_rest: false, is_defaulted: false };
         Term::new(TermForm::Column(column), kind, self.is_left_joined)
     }
 

@@ -126,8 +126,12 @@ impl SqlValue {
 
     pub(crate) fn time(seconds: i64, nanos: i32) -> Result<Self, String> {
         match TIMES.contains(&seconds) {
-            true => Ok(Self::Time(seconds * MICROS_PER_SECOND + i64::from(nanos).div_euclid(1_000))),
-            false => Err(format!("{seconds} seconds since 1970 are not between the years 1 and 200000")),
+            true => {
+                Ok(Self::Time(seconds * MICROS_PER_SECOND + i64::from(nanos).div_euclid(1_000)))
+            }
+            false => {
+                Err(format!("{seconds} seconds since 1970 are not between the years 1 and 200000"))
+            }
         }
     }
 

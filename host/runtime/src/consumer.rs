@@ -226,7 +226,9 @@ impl Inner {
         let mut groups = self.groups.lock();
         let Some(groups) = groups.as_mut() else { return };
         // A name may come back for another table.
-        groups.retain(|group, it| wanted.get(group).is_some_and(|new| new.table() == it.subscription.borrow().table()));
+        groups.retain(|group, it| {
+            wanted.get(group).is_some_and(|new| new.table() == it.subscription.borrow().table())
+        });
         for (group, subscription) in wanted {
             if let Some(running) = groups.get(&group) {
                 let is_same = running.subscription.borrow().is_same(&subscription);

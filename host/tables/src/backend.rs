@@ -47,7 +47,12 @@ pub(crate) trait TableBackend: Send + Sync {
     async fn dialect(&self) -> Result<SqlDialect, TableError>;
 
     /// Ends after the row with which the rows have `bytes_max`.
-    async fn read(&self, kind: ReadKind, statement: SqlStatement, bytes_max: usize) -> Result<QueryRows, TableError>;
+    async fn read(
+        &self,
+        kind: ReadKind,
+        statement: SqlStatement,
+        bytes_max: usize,
+    ) -> Result<QueryRows, TableError>;
 
     /// One transaction.
     async fn write(&self, kind: WriteKind, changes: Vec<TableChange>) -> Result<(), TableError>;
@@ -66,7 +71,11 @@ pub(crate) trait TableBackend: Send + Sync {
 /// Reads what the database had at the first read.
 #[async_trait]
 pub(crate) trait TableSnapshot: Send {
-    async fn read(&mut self, statement: SqlStatement, bytes_max: usize) -> Result<QueryRows, TableError>;
+    async fn read(
+        &mut self,
+        statement: SqlStatement,
+        bytes_max: usize,
+    ) -> Result<QueryRows, TableError>;
 }
 
 impl ReadKind {
@@ -97,7 +106,8 @@ impl RowCollector {
     }
 
     pub fn add(&mut self, row: Vec<SqlValue>) {
-        self.room = self.room.and_then(|room| room.checked_sub(row.iter().map(SqlValue::size).sum()));
+        self.room =
+            self.room.and_then(|room| room.checked_sub(row.iter().map(SqlValue::size).sum()));
         self.read.rows.push(row);
     }
 }
@@ -106,7 +116,9 @@ impl RowCollector {
 pub(crate) fn own_tables(dialect: SqlDialect) -> String {
     let (int, bytes) = (dialect.type_name(SqlType::Int), dialect.type_name(SqlType::Bytes));
     let tables = [
-        format!("stead_owner (one {int} PRIMARY KEY, format {int} NOT NULL, owner {bytes} NOT NULL)"),
+        format!(
+            "stead_owner (one {int} PRIMARY KEY, format {int} NOT NULL, owner {bytes} NOT NULL)"
+        ),
         format!(
             "stead_table (id {int} PRIMARY KEY, grp {bytes} NOT NULL, journal {bytes} NOT NULL, \
              layout {bytes} NOT NULL, state {int} NOT NULL)"
@@ -119,7 +131,9 @@ pub(crate) fn own_tables(dialect: SqlDialect) -> String {
             "stead_laggard (id {int}, entity {bytes}, shard {int} NOT NULL, seq {int} NOT NULL, \
              tries {int} NOT NULL, due_ms {int} NOT NULL, error {bytes} NOT NULL, PRIMARY KEY (id, entity))"
         ),
-        format!("stead_index (id {int}, hash {int}, is_learned {int} NOT NULL, PRIMARY KEY (id, hash))"),
+        format!(
+            "stead_index (id {int}, hash {int}, is_learned {int} NOT NULL, PRIMARY KEY (id, hash))"
+        ),
         format!("stead_name (name {bytes} PRIMARY KEY, id {int} NOT NULL, hash {int} NOT NULL)"),
     ];
     tables.map(|table| format!("CREATE TABLE IF NOT EXISTS {table};")).concat()
@@ -134,9 +148,13 @@ pub(crate) fn claim_statements(dialect: SqlDialect, owner: &[u8]) -> (String, Sq
         SqlDialect::Sqlite => format!("x'{}'", hex::encode(owner)),
         _ => format!("decode('{}', 'hex')", hex::encode(owner)),
     };
-    let claim = format!("INSERT INTO stead_owner VALUES (1, {FORMAT}, {owner}) ON CONFLICT DO NOTHING;");
+    let claim =
+        format!("INSERT INTO stead_owner VALUES (1, {FORMAT}, {owner}) ON CONFLICT DO NOTHING;");
     let text = "SELECT format, owner FROM stead_owner".into();
-    (claim, SqlStatement { text, parameters: Vec::new(), columns: vec![SqlType::Int, SqlType::Bytes] })
+    (
+        claim,
+        SqlStatement { text, parameters: Vec::new(), columns: vec![SqlType::Int, SqlType::Bytes] },
+    )
 }
 
 /// `owner` is empty if the database belongs to the journal's store anyway.

@@ -73,7 +73,8 @@ impl ViewTable {
 /// The key, the columns that the host adds, and the others. Returns also how many are the key.
 pub(crate) fn columns_of(table: &TableLayout) -> (Vec<(String, SqlType)>, usize) {
     let (second, key) = if table.field == 0 { (APPENDED, 1) } else { (POSITION, 2) };
-    let own = [(ENTITY_ID, Text), (second, Int), (ROW, Bytes)].map(|(name, kind)| (name.to_owned(), kind));
+    let own = [(ENTITY_ID, Text), (second, Int), (ROW, Bytes)]
+        .map(|(name, kind)| (name.to_owned(), kind));
     (own.into_iter().chain(table.cells()).collect(), key)
 }
 
@@ -109,15 +110,22 @@ impl QueryDatabase {
         let (dialect, id) = (changes.dialect, table.id);
         let state = if feeds.is_some() { TableState::Ready } else { TableState::Filling(0) };
         let layout = SqlValue::Bytes(table.layout.encode_to_vec().into());
-        let entry = vec![int(id), blob(&table.group), blob(table.journal.as_str()), layout, state.stored()];
-        let columns = [("id", Int), ("grp", Bytes), ("journal", Bytes), ("layout", Bytes), ("state", Int)];
+        let entry =
+            vec![int(id), blob(&table.group), blob(table.journal.as_str()), layout, state.stored()];
+        let columns =
+            [("id", Int), ("grp", Bytes), ("journal", Bytes), ("layout", Bytes), ("state", Int)];
         changes.upsert("stead_table", &columns, columns.len(), vec![entry]);
         changes.check();
         for layout in &table.layout.tables {
             let (columns, key) = columns_of(layout);
-            changes.run(format!("CREATE TABLE {} {}", table_name(id, layout.field), definition(dialect, &columns, key)));
+            changes.run(format!(
+                "CREATE TABLE {} {}",
+                table_name(id, layout.field),
+                definition(dialect, &columns, key)
+            ));
             if !layout.searched.is_empty() {
-                let (name, columns) = (words_name(id, layout.field), definition(dialect, &WORD_COLUMNS, 4));
+                let (name, columns) =
+                    (words_name(id, layout.field), definition(dialect, &WORD_COLUMNS, 4));
                 let form = if dialect == SqlDialect::Sqlite { " WITHOUT ROWID" } else { "" };
                 changes.run(format!("CREATE TABLE {name} {columns}{form}"));
                 changes.run(format!("CREATE INDEX {name}_of ON {name} ({ENTITY_ID}, {POSITION})"));
@@ -135,10 +143,14 @@ impl QueryDatabase {
     pub async fn drop_table(&self, table: &ViewTable) -> Result<(), TableError> {
         let mut changes = self.changes().await?;
         self.drop_names(&mut changes, table.id).await?;
-        for name in ["stead_table", "stead_position", "stead_laggard", "stead_index", "stead_name"] {
+        for name in ["stead_table", "stead_position", "stead_laggard", "stead_index", "stead_name"]
+        {
             changes.delete(name, &[("id =", Int)], vec![vec![int(table.id)]]);
         }
-        table.names().into_iter().for_each(|name| changes.run(format!("DROP TABLE IF EXISTS {name}")));
+        table
+            .names()
+            .into_iter()
+            .for_each(|name| changes.run(format!("DROP TABLE IF EXISTS {name}")));
         self.write(WriteKind::Schema, changes).await
     }
 
@@ -156,7 +168,11 @@ impl QueryDatabase {
         let dialect = self.0.dialect().await?;
         let mut parts = Vec::new();
         for name in table.names() {
-            let rows = if name.ends_with("_words") { "0".into() } else { format!("(SELECT count(*) FROM {name})") };
+            let rows = if name.ends_with("_words") {
+                "0".into()
+            } else {
+                format!("(SELECT count(*) FROM {name})")
+            };
             parts.push(match dialect {
                 SqlDialect::Sqlite => format!(
                     "SELECT {rows}, (SELECT coalesce(sum(pgsize), 0) FROM sqlite_schema s CROSS JOIN dbstat d \
@@ -166,7 +182,13 @@ impl QueryDatabase {
             });
         }
         let statement = select(dialect, &parts.join(" UNION ALL "), Vec::new(), &[Int, Int]);
-        let mut rows = self.0.read(ReadKind::AdHoc, statement, usize::MAX).await?.rows.into_iter().map(OwnRow::new);
+        let mut rows = self
+            .0
+            .read(ReadKind::AdHoc, statement, usize::MAX)
+            .await?
+            .rows
+            .into_iter()
+            .map(OwnRow::new);
         rows.try_fold((0, 0), |(rows, bytes), mut row| Ok((rows + row.int()?, bytes + row.int()?)))
     }
 }
@@ -174,5 +196,10 @@ impl QueryDatabase {
 /// Fails the transaction unless the table is in this state.
 pub(crate) fn change_state(changes: &mut ChangeList, id: u64, from: TableState, to: TableState) {
     let row = vec![to.stored(), int(id), from.stored()];
-    changes.update("stead_table", &[("state =", Int)], &[("id =", Int), ("state =", Int)], vec![row]);
+    changes.update(
+        "stead_table",
+        &[("state =", Int)],
+        &[("id =", Int), ("state =", Int)],
+        vec![row],
+    );
 }

@@ -24,7 +24,13 @@ impl ChangeList {
     }
 
     /// A row replaces the one that is equal in the first `key` columns. With all columns as the key, that one stays.
-    pub fn upsert(&mut self, table: &str, columns: &[(impl AsRef<str>, SqlType)], key: usize, rows: CellRows) {
+    pub fn upsert(
+        &mut self,
+        table: &str,
+        columns: &[(impl AsRef<str>, SqlType)],
+        key: usize,
+        rows: CellRows,
+    ) {
         let names: Vec<&str> = columns.iter().map(|(name, _)| name.as_ref()).collect();
         let kinds: Vec<SqlType> = columns.iter().map(|(_, kind)| *kind).collect();
         let values = (1..=names.len()).map(|at| self.cell(at)).collect::<Vec<_>>().join(", ");
@@ -32,12 +38,17 @@ impl ChangeList {
             SqlDialect::Sqlite => format!("VALUES ({values})"),
             _ => format!("SELECT {values} FROM {}", self.arrays(&kinds)),
         };
-        let set: Vec<String> = names[key..].iter().map(|name| format!("{name} = excluded.{name}")).collect();
+        let set: Vec<String> =
+            names[key..].iter().map(|name| format!("{name} = excluded.{name}")).collect();
         let conflict = match set.is_empty() {
             true => "DO NOTHING".into(),
             false => format!("({}) DO UPDATE SET {}", names[..key].join(", "), set.join(", ")),
         };
-        self.add(format!("INSERT INTO {table} ({}) {values} ON CONFLICT {conflict}", names.join(", ")), kinds, rows);
+        self.add(
+            format!("INSERT INTO {table} ({}) {values} ON CONFLICT {conflict}", names.join(", ")),
+            kinds,
+            rows,
+        );
     }
 
     /// Each condition is a column with an operator, which a value follows.
@@ -49,10 +60,17 @@ impl ChangeList {
     }
 
     /// Each row has the values of `set`, and then those of the conditions. Fails unless each changes one.
-    pub fn update(&mut self, table: &str, set: &[(&str, SqlType)], conditions: &[(&str, SqlType)], rows: CellRows) {
+    pub fn update(
+        &mut self,
+        table: &str,
+        set: &[(&str, SqlType)],
+        conditions: &[(&str, SqlType)],
+        rows: CellRows,
+    ) {
         let kinds: Vec<SqlType> = set.iter().chain(conditions).map(|(_, kind)| *kind).collect();
         let from = self.joined("FROM", &kinds);
-        let (assigned, conditions) = (self.each(set, 1).join(", "), self.each(conditions, set.len() + 1).join(" AND "));
+        let (assigned, conditions) =
+            (self.each(set, 1).join(", "), self.each(conditions, set.len() + 1).join(" AND "));
         let is_empty = rows.is_empty();
         self.add(format!("UPDATE {table} SET {assigned}{from} WHERE {conditions}"), kinds, rows);
         if !is_empty {
@@ -72,7 +90,11 @@ impl ChangeList {
     }
 
     fn each(&self, beginnings: &[(&str, SqlType)], first: usize) -> Vec<String> {
-        beginnings.iter().zip(first..).map(|((text, _), at)| format!("{text} {}", self.cell(at))).collect()
+        beginnings
+            .iter()
+            .zip(first..)
+            .map(|((text, _), at)| format!("{text} {}", self.cell(at)))
+            .collect()
     }
 
     fn cell(&self, at: usize) -> String {
@@ -80,18 +102,34 @@ impl ChangeList {
     }
 
     fn joined(&self, word: &str, kinds: &[SqlType]) -> String {
-        if self.dialect == SqlDialect::Sqlite { String::new() } else { format!(" {word} {}", self.arrays(kinds)) }
+        if self.dialect == SqlDialect::Sqlite {
+            String::new()
+        } else {
+            format!(" {word} {}", self.arrays(kinds))
+        }
     }
 
     fn arrays(&self, kinds: &[SqlType]) -> String {
-        let arrays = kinds.iter().zip(1..).map(|(kind, at)| format!("unnest(${at}::{}[])", self.dialect.type_name(*kind)));
+        let arrays = kinds
+            .iter()
+            .zip(1..)
+            .map(|(kind, at)| format!("unnest(${at}::{}[])", self.dialect.type_name(*kind)));
         let names = (1..=kinds.len()).map(|at| format!("v{at}"));
-        format!("ROWS FROM ({}) AS e ({})", arrays.collect::<Vec<_>>().join(", "), names.collect::<Vec<_>>().join(", "))
+        format!(
+            "ROWS FROM ({}) AS e ({})",
+            arrays.collect::<Vec<_>>().join(", "),
+            names.collect::<Vec<_>>().join(", ")
+        )
     }
 }
 
 /// `?` in the text stands for the next parameter.
-pub(crate) fn select(dialect: SqlDialect, text: &str, parameters: Vec<SqlValue>, columns: &[SqlType]) -> SqlStatement {
+pub(crate) fn select(
+    dialect: SqlDialect,
+    text: &str,
+    parameters: Vec<SqlValue>,
+    columns: &[SqlType],
+) -> SqlStatement {
     let mut parts = text.split('?');
     let first = parts.next().unwrap_or_default().to_owned();
     let text = parts.zip(1..).fold(first, |text, (part, at)| text + &dialect.parameter(at) + part);
@@ -116,7 +154,11 @@ impl OwnRow {
     }
 
     pub fn int(&mut self) -> Result<u64, TableError> {
-        self.0.next().and_then(|it| it.as_int()).map(|it| it as u64).ok_or_else(|| damaged("a number"))
+        self.0
+            .next()
+            .and_then(|it| it.as_int())
+            .map(|it| it as u64)
+            .ok_or_else(|| damaged("a number"))
     }
 
     pub fn bytes(&mut self) -> Result<Bytes, TableError> {

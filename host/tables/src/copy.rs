@@ -42,7 +42,8 @@ impl QueryDatabase {
         pages: mpsc::Sender<Vec<CopiedRow>>,
     ) -> Result<Option<TableProgress>, TableError> {
         let (dialect, mut snapshot) = (self.0.dialect().await?, self.0.snapshot().await?);
-        let found = snapshot.read(positions::select_positions(dialect, table.id), usize::MAX).await?.rows;
+        let found =
+            snapshot.read(positions::select_positions(dialect, table.id), usize::MAX).await?.rows;
         let positions = found.into_iter().map(|row| positions::position(OwnRow::new(row)));
         let positions: Vec<TablePosition> = positions.collect::<Result<_, _>>()?;
         if positions.is_empty() {
@@ -50,19 +51,46 @@ impl QueryDatabase {
         }
         let all = positions::select_laggards(dialect, table.id, None, usize::MAX >> 1);
         let found = snapshot.read(all, usize::MAX).await?.rows.into_iter();
-        let laggards = found.map(|row| positions::laggard(table, OwnRow::new(row))).collect::<Result<_, _>>()?;
-        for field in table.layout.tables.iter().filter(|it| it.field == 0 || it.is_appended).map(|it| it.field) {
-            let (key, marks) = if field == 0 { (ENTITY_ID.into(), "?") } else { (format!("{ENTITY_ID}, {POSITION}"), "?, ?") };
-            let text = format!("{} WHERE ({key}) > ({marks}) ORDER BY {key} LIMIT {VIEW_COPY_ROWS}", select_stored(table.id, field));
+        let laggards = found
+            .map(|row| positions::laggard(table, OwnRow::new(row)))
+            .collect::<Result<_, _>>()?;
+        for field in table
+            .layout
+            .tables
+            .iter()
+            .filter(|it| it.field == 0 || it.is_appended)
+            .map(|it| it.field)
+        {
+            let (key, marks) = if field == 0 {
+                (ENTITY_ID.into(), "?")
+            } else {
+                (format!("{ENTITY_ID}, {POSITION}"), "?, ?")
+            };
+            let text = format!(
+                "{} WHERE ({key}) > ({marks}) ORDER BY {key} LIMIT {VIEW_COPY_ROWS}",
+                select_stored(table.id, field)
+            );
             // No entity has an empty id.
             let mut after = (SqlValue::text(""), int(0));
             loop {
                 let parameters = if field == 0 { vec![after.0] } else { vec![after.0, after.1] };
-                let read = snapshot.read(select(dialect, &text, parameters, &STORED_ROW), VIEW_COPY_BYTES).await?;
+                let read = snapshot
+                    .read(select(dialect, &text, parameters, &STORED_ROW), VIEW_COPY_BYTES)
+                    .await?;
                 let copied = |mut row: OwnRow| {
-                    Ok(CopiedRow { field, entity_id: row.text()?, number: row.int()?, message: row.bytes()? })
+                    Ok(CopiedRow {
+                        field,
+                        entity_id: row.text()?,
+                        number: row.int()?,
+                        message: row.bytes()?,
+                    })
                 };
-                let page: Vec<CopiedRow> = read.rows.into_iter().map(OwnRow::new).map(copied).collect::<Result<_, TableError>>()?;
+                let page: Vec<CopiedRow> = read
+                    .rows
+                    .into_iter()
+                    .map(OwnRow::new)
+                    .map(copied)
+                    .collect::<Result<_, TableError>>()?;
                 let Some(last) = page.last() else { break };
                 after = (SqlValue::text(&last.entity_id), int(last.number));
                 pages.send(page).await.map_err(|_| TableError::Moved)?;
@@ -85,7 +113,12 @@ impl QueryDatabase {
         F: Future<Output = Result<Option<TableProgress>, TableError>>,
     {
         let mut changes = self.changes().await?;
-        change_state(&mut changes, table.id, TableState::Filling(step), TableState::Filling(step + 1));
+        change_state(
+            &mut changes,
+            table.id,
+            TableState::Filling(step),
+            TableState::Filling(step + 1),
+        );
         table.names().into_iter().for_each(|name| changes.run(format!("DELETE FROM {name}")));
         self.write(WriteKind::Schema, changes).await?;
         step += 1;
@@ -116,28 +149,48 @@ impl QueryDatabase {
         page: Vec<CopiedRow>,
     ) -> Result<(), TableError> {
         let mut changes = self.changes().await?;
-        change_state(&mut changes, table.id, TableState::Filling(step), TableState::Filling(step + 1));
+        change_state(
+            &mut changes,
+            table.id,
+            TableState::Filling(step),
+            TableState::Filling(step + 1),
+        );
         let (first, appended): (Vec<_>, Vec<_>) = page.into_iter().partition(|row| row.field == 0);
         let mut unfit = Vec::new();
         let write = |row: CopiedRow| {
-            RowWrite::first(row.entity_id, NewViewRow::of(&table.layout, kind, row.message, &mut unfit), row.number)
+            RowWrite::first(
+                row.entity_id,
+                NewViewRow::of(&table.layout, kind, row.message, &mut unfit),
+                row.number,
+            )
         };
         let writes: Vec<RowWrite> = first.into_iter().map(write).collect();
         rows::add_changes(&mut changes, table, &writes.iter().collect::<Vec<_>>());
         for child in table.layout.tables.iter().filter(|it| it.is_appended) {
-            let kind = kind.get_field(child.field).and_then(|field| field.kind().as_message().cloned());
+            let kind =
+                kind.get_field(child.field).and_then(|field| field.kind().as_message().cloned());
             let mut rows = TableRows::default();
             for row in appended.iter().filter(|row| row.field == child.field) {
-                let decoded = kind.clone().and_then(|kind| DynamicMessage::decode(kind, row.message.clone()).ok());
+                let decoded = kind
+                    .clone()
+                    .and_then(|kind| DynamicMessage::decode(kind, row.message.clone()).ok());
                 let decoded = decoded.map_or(Value::List(Vec::new()), Value::Message);
-                let (id, cells) = (SqlValue::text(&row.entity_id), child.row(&decoded, Some(row.message.clone()), &mut unfit));
+                let (id, cells) = (
+                    SqlValue::text(&row.entity_id),
+                    child.row(&decoded, Some(row.message.clone()), &mut unfit),
+                );
                 rows.put(&id, row.number, &cells);
                 rows.put_words(&id, row.number, cells.words.iter());
             }
             rows.into_changes(&mut changes, table.id, child);
         }
         if let Some(reason) = unfit.first() {
-            tracing::warn!(group = table.group, reason, count = unfit.len(), "values of copied rows fit no column");
+            tracing::warn!(
+                group = table.group,
+                reason,
+                count = unfit.len(),
+                "values of copied rows fit no column"
+            );
         }
         self.write(WriteKind::Repeatable, changes).await
     }

@@ -30,7 +30,12 @@ impl QueryDatabase {
     }
 
     /// `ids` are those of the query's tables.
-    pub async fn query(&self, kind: ReadKind, read: &PageRead, ids: &[u64]) -> Result<QueryRows, Status> {
+    pub async fn query(
+        &self,
+        kind: ReadKind,
+        read: &PageRead,
+        ids: &[u64],
+    ) -> Result<QueryRows, Status> {
         let statement = read.statement(self.0.dialect().await?, ids)?;
         Ok(self.0.read(kind, statement, ROWS_READ_BYTES_MAX).await?)
     }
@@ -53,7 +58,11 @@ impl QueryDatabase {
         Ok(ChangeList::new(self.0.dialect().await?))
     }
 
-    pub(crate) async fn write(&self, kind: WriteKind, changes: ChangeList) -> Result<(), TableError> {
+    pub(crate) async fn write(
+        &self,
+        kind: WriteKind,
+        changes: ChangeList,
+    ) -> Result<(), TableError> {
         self.0.write(kind, changes.all).await
     }
 
@@ -64,6 +73,12 @@ impl QueryDatabase {
         columns: &[SqlType],
     ) -> Result<impl Iterator<Item = OwnRow> + use<>, TableError> {
         let statement = select(self.0.dialect().await?, text, parameters, columns);
-        Ok(self.0.read(ReadKind::Own, statement, usize::MAX).await?.rows.into_iter().map(OwnRow::new))
+        Ok(self
+            .0
+            .read(ReadKind::Own, statement, usize::MAX)
+            .await?
+            .rows
+            .into_iter()
+            .map(OwnRow::new))
     }
 }

@@ -21,15 +21,24 @@ fn name_of(table: &ViewTable, hash: u64) -> String {
 impl QueryDatabase {
     /// Builds those that the table lacks and has the columns for, and drops the others that are not learned. Steps of the
     /// table wait meanwhile.
-    pub async fn keep_indexes(&self, table: &ViewTable, wanted: &[TableIndex]) -> Result<(), TableError> {
+    pub async fn keep_indexes(
+        &self,
+        table: &ViewTable,
+        wanted: &[TableIndex],
+    ) -> Result<(), TableError> {
         let built = self.indexes(table).await?;
-        for index in wanted.iter().filter(|it| !built.iter().any(|(hash, _)| *hash == hash_of(it))) {
+        for index in wanted.iter().filter(|it| !built.iter().any(|(hash, _)| *hash == hash_of(it)))
+        {
             self.build(table, index, false).await?;
         }
         for (hash, is_learned) in built {
             if !is_learned && !wanted.iter().any(|it| hash_of(it) == hash) {
                 let mut changes = self.changes().await?;
-                changes.delete("stead_index", &[("id =", Int), ("hash =", Int)], vec![vec![int(table.id), int(hash)]]);
+                changes.delete(
+                    "stead_index",
+                    &[("id =", Int), ("hash =", Int)],
+                    vec![vec![int(table.id), int(hash)]],
+                );
                 changes.run(format!("DROP INDEX IF EXISTS {}", name_of(table, hash)));
                 self.write(WriteKind::Schema, changes).await?;
             }
@@ -38,7 +47,11 @@ impl QueryDatabase {
     }
 
     /// Returns false if the table has as many of these as it may.
-    pub async fn learn_index(&self, table: &ViewTable, index: &TableIndex) -> Result<bool, TableError> {
+    pub async fn learn_index(
+        &self,
+        table: &ViewTable,
+        index: &TableIndex,
+    ) -> Result<bool, TableError> {
         let built = self.indexes(table).await?;
         if built.iter().any(|(hash, _)| *hash == hash_of(index)) {
             return Ok(true);
@@ -55,13 +68,23 @@ impl QueryDatabase {
         self.select(text, vec![int(table.id)], &[Int, Int]).await?.map(index).collect()
     }
 
-    async fn build(&self, table: &ViewTable, index: &TableIndex, is_learned: bool) -> Result<(), TableError> {
+    async fn build(
+        &self,
+        table: &ViewTable,
+        index: &TableIndex,
+        is_learned: bool,
+    ) -> Result<(), TableError> {
         if !table.layout.tables.iter().any(|layout| index.fits(layout)) {
             return Ok(());
         }
         let (mut changes, hash) = (self.changes().await?, hash_of(index));
         let entry = vec![int(table.id), int(hash), int(is_learned.into())];
-        changes.upsert("stead_index", &[("id", Int), ("hash", Int), ("is_learned", Int)], 3, vec![entry]);
+        changes.upsert(
+            "stead_index",
+            &[("id", Int), ("hash", Int), ("is_learned", Int)],
+            3,
+            vec![entry],
+        );
         changes.check();
         let (name, columns) = (table_name(table.id, index.field), index.columns(changes.dialect));
         changes.run(format!("CREATE INDEX {} ON {name} ({columns})", name_of(table, hash)));

@@ -33,26 +33,38 @@ fn quoted(name: &str) -> String {
 /// A column as people expect it.
 fn shown(dialect: SqlDialect, column: &RowColumn, name: &str) -> String {
     if let Some(enumeration) = &column.enumeration {
-        let plain = enumeration.values().filter(|it| it.name().chars().all(|it| it.is_ascii_alphanumeric() || it == '_'));
-        let cases: String = plain.map(|it| format!(" WHEN {} THEN '{}'", it.number(), it.name())).collect();
+        let plain = enumeration
+            .values()
+            .filter(|it| it.name().chars().all(|it| it.is_ascii_alphanumeric() || it == '_'));
+        let cases: String =
+            plain.map(|it| format!(" WHEN {} THEN '{}'", it.number(), it.name())).collect();
         return format!("CASE {name} WHEN NULL THEN NULL{cases} ELSE CAST({name} AS text) END");
     }
     match (dialect, column.kind) {
         (_, kind) if kind.is_long() => dialect.joined(name, &format!("{name}_rest"), kind),
         (SqlDialect::Postgres, SqlType::Json) => format!("{name}::json"),
-        (SqlDialect::Sqlite, SqlType::Time) => format!("strftime('%Y-%m-%dT%H:%M:%fZ', {name} / 1e6, 'unixepoch')"),
-        (SqlDialect::Sqlite, SqlType::Wide) => format!("iif(typeof({name}) = 'text', ltrim({name}, '0'), {name})"),
+        (SqlDialect::Sqlite, SqlType::Time) => {
+            format!("strftime('%Y-%m-%dT%H:%M:%fZ', {name} / 1e6, 'unixepoch')")
+        }
+        (SqlDialect::Sqlite, SqlType::Wide) => {
+            format!("iif(typeof({name}) = 'text', ltrim({name}, '0'), {name})")
+        }
         _ => name.into(),
     }
 }
 
 fn select_of(dialect: SqlDialect, id: u64, schema: &TableSchema, layout: &TableLayout) -> String {
     let own = [ENTITY_ID, POSITION].into_iter().take(if layout.field == 0 { 1 } else { 2 });
-    let mut columns: Vec<String> = own.map(|name| format!("{name} AS {}", quoted(&schema.own_name(name)))).collect();
+    let mut columns: Vec<String> =
+        own.map(|name| format!("{name} AS {}", quoted(&schema.own_name(name)))).collect();
     for column in &schema.columns {
         let stored = StoredColumn::of(column);
         if layout.columns.contains(&stored) {
-            columns.push(format!("{} AS {}", shown(dialect, column, &stored.name()), quoted(&column.name)));
+            columns.push(format!(
+                "{} AS {}",
+                shown(dialect, column, &stored.name()),
+                quoted(&column.name)
+            ));
         }
     }
     format!("SELECT {} FROM {}", columns.join(", "), table_name(id, layout.field))
@@ -75,7 +87,10 @@ impl QueryDatabase {
             let select = select_of(dialect, table.id, schema, layout);
             wanted.push((&schema.name, xxhash_rust::xxh3::xxh3_64(select.as_bytes()), select));
         }
-        for (name, ..) in known.iter().filter(|(name, id, _)| *id == table.id && !wanted.iter().any(|it| it.0 == name)) {
+        for (name, ..) in known
+            .iter()
+            .filter(|(name, id, _)| *id == table.id && !wanted.iter().any(|it| it.0 == name))
+        {
             let mut changes = self.changes().await?;
             changes.run(format!("DROP VIEW IF EXISTS {}{}", self.schema().await?.0, quoted(name)));
             changes.delete("stead_name", &[("name =", Bytes)], vec![vec![blob(name)]]);
@@ -87,23 +102,40 @@ impl QueryDatabase {
             let write = |statements: Vec<String>| {
                 let mut changes = ChangeList::new(dialect);
                 let entry = vec![blob(name), int(table.id), int(hash)];
-                changes.upsert("stead_name", &[("name", Bytes), ("id", Int), ("hash", Int)], 1, vec![entry]);
+                changes.upsert(
+                    "stead_name",
+                    &[("name", Bytes), ("id", Int), ("hash", Int)],
+                    1,
+                    vec![entry],
+                );
                 statements.into_iter().for_each(|text| changes.run(text));
                 self.write(WriteKind::Durable, changes)
             };
             // That keeps what depends on it.
             let replace = vec![format!("CREATE OR REPLACE VIEW {full_name} AS {select}")];
             if dialect == SqlDialect::Sqlite || write(replace).await.is_err() {
-                write(vec![format!("DROP VIEW IF EXISTS {full_name}"), format!("CREATE VIEW {full_name} AS {select}")]).await?;
+                write(vec![
+                    format!("DROP VIEW IF EXISTS {full_name}"),
+                    format!("CREATE VIEW {full_name} AS {select}"),
+                ])
+                .await?;
             }
         }
         Ok(())
     }
 
-    pub(crate) async fn drop_names(&self, changes: &mut ChangeList, id: u64) -> Result<(), TableError> {
+    pub(crate) async fn drop_names(
+        &self,
+        changes: &mut ChangeList,
+        id: u64,
+    ) -> Result<(), TableError> {
         for (name, ..) in self.names().await?.into_iter().filter(|(_, of, _)| *of == id) {
             // It may have been given to another table since.
-            changes.delete("stead_name", &[("name =", Bytes), ("id =", Int)], vec![vec![blob(&name), int(id)]]);
+            changes.delete(
+                "stead_name",
+                &[("name =", Bytes), ("id =", Int)],
+                vec![vec![blob(&name), int(id)]],
+            );
             changes.check();
             changes.run(format!("DROP VIEW IF EXISTS {}{}", self.schema().await?.0, quoted(&name)));
         }
@@ -112,7 +144,9 @@ impl QueryDatabase {
 
     /// Each with its table and the hash of its statement.
     async fn names(&self) -> Result<Vec<(String, u64, u64)>, TableError> {
-        let rows = self.select("SELECT name, id, hash FROM stead_name", Vec::new(), &[Bytes, Int, Int]).await?;
+        let rows = self
+            .select("SELECT name, id, hash FROM stead_name", Vec::new(), &[Bytes, Int, Int])
+            .await?;
         rows.map(|mut row: OwnRow| Ok((row.name()?, row.int()?, row.int()?))).collect()
     }
 
@@ -121,7 +155,11 @@ impl QueryDatabase {
         if self.0.dialect().await? == SqlDialect::Sqlite {
             return Ok((String::new(), true));
         }
-        let mut row = self.select(SCHEMA, Vec::new(), &[Bytes, Int]).await?.next().ok_or_else(|| damaged("the schema"))?;
+        let mut row = self
+            .select(SCHEMA, Vec::new(), &[Bytes, Int])
+            .await?
+            .next()
+            .ok_or_else(|| damaged("the schema"))?;
         Ok((quoted(&row.name()?) + ".", row.int()? > 0))
     }
 
@@ -131,7 +169,9 @@ impl QueryDatabase {
             let (mut changes, name) = (self.changes().await?, prefix.trim_end_matches('.'));
             changes.run(format!("CREATE SCHEMA IF NOT EXISTS {name}"));
             self.write(WriteKind::Durable, changes).await.map_err(|error| {
-                TableError::Unavailable(format!("create the schema {name}, with the host's user as its owner ({error})"))
+                TableError::Unavailable(format!(
+                    "create the schema {name}, with the host's user as its owner ({error})"
+                ))
             })?;
         }
         Ok(prefix)

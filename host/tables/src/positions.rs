@@ -54,12 +54,18 @@ impl FeedMark {
 impl QueryDatabase {
     /// None unless the table is ready.
     pub async fn positions(&self, table: &ViewTable) -> Result<Vec<TablePosition>, TableError> {
-        let SqlStatement { text, parameters, columns } = select_positions(self.0.dialect().await?, table.id);
+        let SqlStatement { text, parameters, columns } =
+            select_positions(self.0.dialect().await?, table.id);
         self.select(&text, parameters, &columns).await?.map(position).collect()
     }
 
     /// Those in these shards, the next to be due first.
-    pub async fn laggards(&self, table: &ViewTable, shards: &[Shard], limit: usize) -> Result<Vec<Laggard>, TableError> {
+    pub async fn laggards(
+        &self,
+        table: &ViewTable,
+        shards: &[Shard],
+        limit: usize,
+    ) -> Result<Vec<Laggard>, TableError> {
         if shards.is_empty() {
             return Ok(Vec::new());
         }
@@ -69,15 +75,33 @@ impl QueryDatabase {
     }
 
     /// One transaction. Fails with [`TableError::Moved`] if a position has changed since it was read.
-    pub async fn store(&self, table: &ViewTable, steps: &[TableStep], rows: &[&RowWrite]) -> Result<(), TableError> {
+    pub async fn store(
+        &self,
+        table: &ViewTable,
+        steps: &[TableStep],
+        rows: &[&RowWrite],
+    ) -> Result<(), TableError> {
         let mut changes = self.changes().await?;
         let id = || int(table.id);
         let moved = steps.iter().map(|TableStep { position, .. }| {
             let TablePosition { shard, offset, step, mark } = *position;
-            vec![int(offset), int(step + 1), int(mark.offset), int(mark.hash), id(), int(shard.0.into()), int(step)]
+            vec![
+                int(offset),
+                int(step + 1),
+                int(mark.offset),
+                int(mark.hash),
+                id(),
+                int(shard.0.into()),
+                int(step),
+            ]
         });
         let set = [("off =", Int), ("step =", Int), ("mark_off =", Int), ("mark =", Int)];
-        changes.update("stead_position", &set, &[("id =", Int), ("shard =", Int), ("step =", Int)], moved.collect());
+        changes.update(
+            "stead_position",
+            &set,
+            &[("id =", Int), ("shard =", Int), ("step =", Int)],
+            moved.collect(),
+        );
         let caught_up = steps.iter().flat_map(|step| &step.caught_up);
         let caught_up = caught_up.map(|address| vec![id(), blob(address.id.as_str())]);
         insert_laggards(&mut changes, table.id, steps.iter().flat_map(|step| &step.laggards));
@@ -89,7 +113,11 @@ impl QueryDatabase {
     }
 
     /// Why the database refuses this row, if it does. Stores nothing.
-    pub async fn refusal(&self, table: &ViewTable, row: &RowWrite) -> Result<Option<TableError>, TableError> {
+    pub async fn refusal(
+        &self,
+        table: &ViewTable,
+        row: &RowWrite,
+    ) -> Result<Option<TableError>, TableError> {
         let mut changes = self.changes().await?;
         rows::add_changes(&mut changes, table, &[row]);
         match self.write(WriteKind::Trial, changes).await {
@@ -100,17 +128,29 @@ impl QueryDatabase {
 }
 
 pub(crate) fn select_positions(dialect: SqlDialect, id: u64) -> SqlStatement {
-    let text = "SELECT shard, off, step, mark_off, mark FROM stead_position WHERE id = ? ORDER BY shard";
+    let text =
+        "SELECT shard, off, step, mark_off, mark FROM stead_position WHERE id = ? ORDER BY shard";
     select(dialect, text, vec![int(id)], &[Int; 5])
 }
 
 pub(crate) fn position(mut row: OwnRow) -> Result<TablePosition, TableError> {
     let (shard, offset, step) = (Shard(row.int()? as u32), row.int()?, row.int()?);
-    Ok(TablePosition { shard, offset, step, mark: FeedMark { offset: row.int()?, hash: row.int()? } })
+    Ok(TablePosition {
+        shard,
+        offset,
+        step,
+        mark: FeedMark { offset: row.int()?, hash: row.int()? },
+    })
 }
 
-pub(crate) fn select_laggards(dialect: SqlDialect, id: u64, shards: Option<&[Shard]>, limit: usize) -> SqlStatement {
-    let listed = shards.map(|all| all.iter().map(|it| it.0.to_string()).collect::<Vec<_>>().join(","));
+pub(crate) fn select_laggards(
+    dialect: SqlDialect,
+    id: u64,
+    shards: Option<&[Shard]>,
+    limit: usize,
+) -> SqlStatement {
+    let listed =
+        shards.map(|all| all.iter().map(|it| it.0.to_string()).collect::<Vec<_>>().join(","));
     let text = format!(
         "SELECT shard, entity, seq, tries, due_ms, error FROM stead_laggard WHERE id = ?{} \
          ORDER BY due_ms, shard, entity LIMIT ?",
@@ -130,7 +170,11 @@ pub(crate) fn laggard(table: &ViewTable, mut row: OwnRow) -> Result<Laggard, Tab
     })
 }
 
-pub(crate) fn insert(changes: &mut ChangeList, id: u64, positions: impl Iterator<Item = TablePosition>) {
+pub(crate) fn insert(
+    changes: &mut ChangeList,
+    id: u64,
+    positions: impl Iterator<Item = TablePosition>,
+) {
     let row = |TablePosition { shard, offset, step, mark }| {
         [id, shard.0.into(), offset, step, mark.offset, mark.hash].map(int).to_vec()
     };
@@ -138,12 +182,23 @@ pub(crate) fn insert(changes: &mut ChangeList, id: u64, positions: impl Iterator
     changes.upsert("stead_position", &columns, 2, positions.map(row).collect());
 }
 
-pub(crate) fn insert_laggards<'l>(changes: &mut ChangeList, id: u64, laggards: impl Iterator<Item = &'l Laggard>) {
+pub(crate) fn insert_laggards<'l>(
+    changes: &mut ChangeList,
+    id: u64,
+    laggards: impl Iterator<Item = &'l Laggard>,
+) {
     let row = |Laggard { shard, address, next, tries, due_ms, error }: &Laggard| {
         let numbers = [shard.0.into(), next.0, (*tries).into(), *due_ms].map(int);
         [&[int(id), blob(address.id.as_str())][..], &numbers, &[blob(error)]].concat()
     };
-    let columns =
-        [("id", Int), ("entity", Bytes), ("shard", Int), ("seq", Int), ("tries", Int), ("due_ms", Int), ("error", Bytes)];
+    let columns = [
+        ("id", Int),
+        ("entity", Bytes),
+        ("shard", Int),
+        ("seq", Int),
+        ("tries", Int),
+        ("due_ms", Int),
+        ("error", Bytes),
+    ];
     changes.upsert("stead_laggard", &columns, 2, laggards.map(row).collect());
 }

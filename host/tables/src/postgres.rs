@@ -31,7 +31,8 @@ use stead_query::{QueryRows, SqlDialect, SqlStatement};
 const PLANNING: &str = "SET plan_cache_mode = 'force_custom_plan'; SET enable_seqscan = on; \
     SET enable_bitmapscan = on; SET enable_sort = on";
 /// Nodes that start together would create the same tables.
-const ONE_AT_A_TIME: &str = "SELECT pg_advisory_xact_lock(hashtext('stead_table'), hashtext(current_schema()));";
+const ONE_AT_A_TIME: &str =
+    "SELECT pg_advisory_xact_lock(hashtext('stead_table'), hashtext(current_schema()));";
 const NO_SUCH_TABLE: &str = "42P01";
 
 pub(crate) struct PgTables {
@@ -53,7 +54,9 @@ impl From<sqlx::Error> for TableError {
         match &*code {
             "57014" => Self::TooLong,
             "22003" | "22008" => Self::OutOfRange,
-            "55P03" => Self::Unavailable("another program or a new index has locked a table".into()),
+            "55P03" => {
+                Self::Unavailable("another program or a new index has locked a table".into())
+            }
             _ if code.starts_with("22") || code.starts_with("54") => Self::Refused(reason(&error)),
             _ => Self::Unavailable(reason(&error)),
         }
@@ -61,7 +64,11 @@ impl From<sqlx::Error> for TableError {
 }
 
 fn time_limits(time_max: Duration) -> String {
-    format!("SET statement_timeout = {}; SET lock_timeout = {}", time_max.as_millis(), QUERY_LOCK_WAIT_MAX.as_millis())
+    format!(
+        "SET statement_timeout = {}; SET lock_timeout = {}",
+        time_max.as_millis(),
+        QUERY_LOCK_WAIT_MAX.as_millis()
+    )
 }
 
 impl PgTables {
@@ -72,26 +79,42 @@ impl PgTables {
             let pool = ConnectionPool::new(&database.clone().with_settings(settings), connections);
             (pool, Arc::new(Semaphore::new(connections as usize)))
         };
-        let sizes = [(ReadKind::Query, QUERY_READERS), (ReadKind::AdHoc, QUERY_AD_HOC_READERS), (ReadKind::Own, QUERY_WRITERS)];
+        let sizes = [
+            (ReadKind::Query, QUERY_READERS),
+            (ReadKind::AdHoc, QUERY_AD_HOC_READERS),
+            (ReadKind::Own, QUERY_WRITERS),
+        ];
         let pools = sizes.map(pool);
-        let database = database.with_settings(format!("{PLANNING}; {}", time_limits(QUERY_SCHEMA_CHANGE_MAX)));
-        Ok(Self { database, owner: owner.into(), dialect: Arc::default(), pools, changing_schema: Semaphore::new(1) })
+        let database =
+            database.with_settings(format!("{PLANNING}; {}", time_limits(QUERY_SCHEMA_CHANGE_MAX)));
+        Ok(Self {
+            database,
+            owner: owner.into(),
+            dialect: Arc::default(),
+            pools,
+            changing_schema: Semaphore::new(1),
+        })
     }
 
     /// Works to the end even if the caller has gone, because a connection that is left in a statement is lost.
     async fn run<T: Send + 'static>(
         &self,
         kind: ReadKind,
-        work: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<T, sqlx::Error>> + Send + 'static,
+        work: impl for<'c> FnOnce(&'c mut PgConnection) -> BoxFuture<'c, Result<T, sqlx::Error>>
+        + Send
+        + 'static,
     ) -> Result<T, TableError> {
         let closed = || TableError::Unavailable("the node is stopping".into());
         let (pool, permits) = self.pools[kind as usize].clone();
-        let (permit, dialect) = (permits.acquire_owned().await.map_err(|_| closed())?, self.dialect.clone());
+        let (permit, dialect) =
+            (permits.acquire_owned().await.map_err(|_| closed())?, self.dialect.clone());
         let task = stead_common::spawn(async move {
             let done = pool.run(STORE_CONNECT_MAX, kind.time_max() + STORE_CONNECT_MAX, work).await;
             drop(permit);
             // The database may have been emptied.
-            if done.as_ref().is_err_and(|it| it.as_database_error().is_some_and(|it| it.code().as_deref() == Some(NO_SUCH_TABLE))) {
+            if done.as_ref().is_err_and(|it| {
+                it.as_database_error().is_some_and(|it| it.code().as_deref() == Some(NO_SUCH_TABLE))
+            }) {
                 *dialect.lock() = None;
             }
             done
@@ -100,12 +123,23 @@ impl PgTables {
     }
 }
 
-async fn open(connection: &mut PgConnection, owner: &[u8]) -> Result<(SqlDialect, QueryRows), sqlx::Error> {
-    let found = connection.fetch_one("SELECT current_setting('server_encoding'), to_regclass('stead_name') IS NULL").await?;
-    let dialect = if found.try_get::<&str, _>(0)? == "UTF8" { SqlDialect::Postgres } else { SqlDialect::PostgresBytes };
+async fn open(
+    connection: &mut PgConnection,
+    owner: &[u8],
+) -> Result<(SqlDialect, QueryRows), sqlx::Error> {
+    let found = connection
+        .fetch_one("SELECT current_setting('server_encoding'), to_regclass('stead_name') IS NULL")
+        .await?;
+    let dialect = if found.try_get::<&str, _>(0)? == "UTF8" {
+        SqlDialect::Postgres
+    } else {
+        SqlDialect::PostgresBytes
+    };
     let (claim, claimed) = claim_statements(dialect, owner);
     if found.try_get(1)? {
-        connection.execute(AssertSqlSafe(format!("{ONE_AT_A_TIME}{}{claim}", own_tables(dialect)))).await?;
+        connection
+            .execute(AssertSqlSafe(format!("{ONE_AT_A_TIME}{}{claim}", own_tables(dialect))))
+            .await?;
     }
     Ok((dialect, read(connection, dialect, claimed, usize::MAX).await?.unwrap_or_default()))
 }
@@ -138,12 +172,15 @@ async fn write(
     changes: Vec<TableChange>,
 ) -> Result<bool, sqlx::Error> {
     let is_repeatable = kind == WriteKind::Repeatable;
-    connection.execute(if is_repeatable { "BEGIN; SET LOCAL synchronous_commit = off" } else { "BEGIN" }).await?;
+    connection
+        .execute(if is_repeatable { "BEGIN; SET LOCAL synchronous_commit = off" } else { "BEGIN" })
+        .await?;
     let changed = async {
         for TableChange { text, kinds, rows, is_checked } in changes {
             let count = rows.len() as u64;
             let arguments = values::arrays(dialect, &kinds, rows).map_err(sqlx::Error::Encode)?;
-            let query = sqlx::query_with(AssertSqlSafe(text), arguments).persistent(!kinds.is_empty());
+            let query =
+                sqlx::query_with(AssertSqlSafe(text), arguments).persistent(!kinds.is_empty());
             if query.execute(&mut *connection).await?.rows_affected() != count && is_checked {
                 return Ok(false);
             }
@@ -163,14 +200,21 @@ impl TableBackend for PgTables {
             return Ok(known);
         }
         let owner = self.owner.clone();
-        let (dialect, claimed) = self.run(ReadKind::Own, |it| Box::pin(async move { open(it, &owner).await })).await?;
+        let (dialect, claimed) =
+            self.run(ReadKind::Own, |it| Box::pin(async move { open(it, &owner).await })).await?;
         check_claim(claimed, &self.owner)?;
         Ok(*self.dialect.lock().insert(dialect))
     }
 
-    async fn read(&self, kind: ReadKind, statement: SqlStatement, bytes_max: usize) -> Result<QueryRows, TableError> {
+    async fn read(
+        &self,
+        kind: ReadKind,
+        statement: SqlStatement,
+        bytes_max: usize,
+    ) -> Result<QueryRows, TableError> {
         let dialect = self.dialect().await?;
-        let read = self.run(kind, move |it| Box::pin(read(it, dialect, statement, bytes_max))).await?;
+        let read =
+            self.run(kind, move |it| Box::pin(read(it, dialect, statement, bytes_max))).await?;
         read.ok_or(TableError::OutOfRange)
     }
 
@@ -179,7 +223,9 @@ impl TableBackend for PgTables {
         let is_done = if kind == WriteKind::Schema {
             let _turn = self.changing_schema.acquire().await;
             let mut connection = self.database.connect().await?;
-            let written = timeout(QUERY_SCHEMA_CHANGE_MAX, write(&mut connection, dialect, kind, changes)).await;
+            let written =
+                timeout(QUERY_SCHEMA_CHANGE_MAX, write(&mut connection, dialect, kind, changes))
+                    .await;
             _ = timeout(QUERY_LOCK_WAIT_MAX, sqlx::Connection::close(connection)).await;
             written.map_err(|_| TableError::TooLong)??
         } else {
@@ -212,7 +258,11 @@ impl TableBackend for PgTables {
 
 #[async_trait]
 impl TableSnapshot for PgSnapshot {
-    async fn read(&mut self, statement: SqlStatement, bytes_max: usize) -> Result<QueryRows, TableError> {
+    async fn read(
+        &mut self,
+        statement: SqlStatement,
+        bytes_max: usize,
+    ) -> Result<QueryRows, TableError> {
         let read = timeout(QUERY_WRITE_MAX, read(&mut self.0, self.1, statement, bytes_max)).await;
         read.map_err(|_| TableError::TooLong)??.ok_or(TableError::OutOfRange)
     }

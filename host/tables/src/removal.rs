@@ -13,14 +13,24 @@ use stead_query::SqlValue;
 impl QueryDatabase {
     /// For entities that have no events any more, and that no step is consuming. `tell` gets the group of each table that
     /// had rows, and their ids.
-    pub async fn remove(&self, addresses: &[&Address], tell: impl Fn(&str, &[&str])) -> Result<(), TableError> {
+    pub async fn remove(
+        &self,
+        addresses: &[&Address],
+        tell: impl Fn(&str, &[&str]),
+    ) -> Result<(), TableError> {
         for TableEntry { table, .. } in self.tables().await? {
-            let ids: Vec<&str> = addresses.iter().filter(|it| it.journal == table.journal).map(|it| it.id.as_str()).collect();
+            let ids: Vec<&str> = addresses
+                .iter()
+                .filter(|it| it.journal == table.journal)
+                .map(|it| it.id.as_str())
+                .collect();
             // A view that keeps up has deleted them.
             let (found, looked) = self.rows(ReadKind::Own, &table, &ids).await?;
-            let ids: Vec<&str> = found.keys().map(String::as_str).chain(ids[looked..].iter().copied()).collect();
+            let ids: Vec<&str> =
+                found.keys().map(String::as_str).chain(ids[looked..].iter().copied()).collect();
             if !ids.is_empty() {
-                let deletions: Vec<RowWrite> = ids.iter().map(|id| RowWrite::deletion((*id).into())).collect();
+                let deletions: Vec<RowWrite> =
+                    ids.iter().map(|id| RowWrite::deletion((*id).into())).collect();
                 let mut changes = self.changes().await?;
                 rows::add_changes(&mut changes, &table, &deletions.iter().collect::<Vec<_>>());
                 self.write(WriteKind::Durable, changes).await?;
@@ -49,16 +59,30 @@ impl QueryDatabase {
                 let mut changes = self.changes().await?;
                 match state {
                     TableState::Filling(_) if is_awaited(&table) => {
-                        return Err(TableError::Unavailable(format!("the rows of {} are being copied", table.group)));
+                        return Err(TableError::Unavailable(format!(
+                            "the rows of {} are being copied",
+                            table.group
+                        )));
                     }
-                    TableState::Filling(step) => change_state(&mut changes, table.id, state, TableState::Filling(step + 1)),
+                    TableState::Filling(step) => {
+                        change_state(&mut changes, table.id, state, TableState::Filling(step + 1))
+                    }
                     TableState::Ready => {
                         let row = vec![SqlValue::Int(1), int(table.id), int(feed.0.into())];
-                        changes.update("stead_position", &[("step = step +", Int)], &[("id =", Int), ("shard =", Int)], vec![row]);
+                        changes.update(
+                            "stead_position",
+                            &[("step = step +", Int)],
+                            &[("id =", Int), ("shard =", Int)],
+                            vec![row],
+                        );
                     }
                     TableState::Lost => {}
                 }
-                rows::add_changes(&mut changes, &table, &[&RowWrite::deletion(address.id.to_string())]);
+                rows::add_changes(
+                    &mut changes,
+                    &table,
+                    &[&RowWrite::deletion(address.id.to_string())],
+                );
                 self.write(WriteKind::Durable, changes).await?;
             }
         }
@@ -70,7 +94,8 @@ impl QueryDatabase {
         let mut count = 0;
         for TableEntry { table, .. } in self.tables().await? {
             if table.journal == address.journal {
-                count += self.rows(ReadKind::Own, &table, &[address.id.as_str()]).await?.0.len() as u64;
+                count +=
+                    self.rows(ReadKind::Own, &table, &[address.id.as_str()]).await?.0.len() as u64;
             }
         }
         Ok(count)

@@ -48,11 +48,17 @@ pub struct RowWrite {
 
 impl NewViewRow {
     /// `unfit` gets the reasons for which values are left out.
-    pub fn of(layout: &ViewLayout, kind: &MessageDescriptor, mut message: Bytes, unfit: &mut Vec<String>) -> Self {
-        let mut row = DynamicMessage::decode(kind.clone(), message.clone()).unwrap_or_else(|error| {
-            unfit.push(format!("the row is not a valid {}: {error}", kind.full_name()));
-            DynamicMessage::new(kind.clone())
-        });
+    pub fn of(
+        layout: &ViewLayout,
+        kind: &MessageDescriptor,
+        mut message: Bytes,
+        unfit: &mut Vec<String>,
+    ) -> Self {
+        let mut row =
+            DynamicMessage::decode(kind.clone(), message.clone()).unwrap_or_else(|error| {
+                unfit.push(format!("the row is not a valid {}: {error}", kind.full_name()));
+                DynamicMessage::new(kind.clone())
+            });
         let (mut tables, mut has_appended) = (vec![Vec::new()], false);
         for child in layout.tables.iter().skip(1) {
             let elements = child.elements(&row);
@@ -76,12 +82,18 @@ impl NewViewRow {
     }
 
     pub fn size(&self) -> usize {
-        self.tables.iter().flatten().map(|row| 2 * row.message.len() + 32 * (row.values.len() + row.words.len())).sum()
+        self.tables
+            .iter()
+            .flatten()
+            .map(|row| 2 * row.message.len() + 32 * (row.values.len() + row.words.len()))
+            .sum()
     }
 
     /// Takes over what the row before it has appended.
     pub fn follow(&mut self, before: Self, layout: &ViewLayout) {
-        for ((own, mut earlier), table) in self.tables.iter_mut().zip(before.tables).zip(&layout.tables) {
+        for ((own, mut earlier), table) in
+            self.tables.iter_mut().zip(before.tables).zip(&layout.tables)
+        {
             if table.is_appended {
                 earlier.append(own);
                 *own = earlier;
@@ -99,31 +111,53 @@ impl RowWrite {
         (new, is_reset): (Option<NewViewRow>, bool),
     ) -> Option<Self> {
         let is_stored = stored.is_some();
-        let mut write = Self { entity_id, new, kept: Vec::new(), words: None, appended: 0, is_stored };
+        let mut write =
+            Self { entity_id, new, kept: Vec::new(), words: None, appended: 0, is_stored };
         let (Some(new), Some(stored), false) = (&write.new, stored, is_reset) else {
             return (is_stored || write.new.is_some()).then_some(write);
         };
-        let appends = new.tables.iter().zip(&layout.tables).any(|(rows, it)| it.is_appended && !rows.is_empty());
+        let appends = new
+            .tables
+            .iter()
+            .zip(&layout.tables)
+            .any(|(rows, it)| it.is_appended && !rows.is_empty());
         if !appends && new.message() == stored.message {
             return None;
         }
         // Only what differs is written again.
-        let is_plain = |table: &TableLayout| table.is_appended || table.field == 0 && table.searched.is_empty();
+        let is_plain = |table: &TableLayout| {
+            table.is_appended || table.field == 0 && table.searched.is_empty()
+        };
         let old = match layout.tables.iter().all(is_plain) {
             true => NewViewRow::default(),
             false => NewViewRow::of(layout, kind, stored.message.clone(), &mut Vec::new()),
         };
-        let is_same = |(old, new): &(&RowCells, &RowCells)| old.message == new.message && old.values == new.values;
-        let kept = old.tables.iter().zip(&new.tables).map(|(old, new)| old.iter().zip(new).take_while(is_same).count());
+        let is_same = |(old, new): &(&RowCells, &RowCells)| {
+            old.message == new.message && old.values == new.values
+        };
+        let kept = old
+            .tables
+            .iter()
+            .zip(&new.tables)
+            .map(|(old, new)| old.iter().zip(new).take_while(is_same).count());
         write.kept = kept.collect();
-        write.words = Some(old.tables.into_iter().flatten().next().map(|first| first.words).unwrap_or_default());
+        write.words = Some(
+            old.tables.into_iter().flatten().next().map(|first| first.words).unwrap_or_default(),
+        );
         write.appended = stored.appended;
         Some(write)
     }
 
     /// For a table that does not have the entity.
     pub(crate) fn first(entity_id: String, new: NewViewRow, appended: u64) -> Self {
-        Self { entity_id, new: Some(new), kept: Vec::new(), words: Some(BTreeSet::new()), appended, is_stored: false }
+        Self {
+            entity_id,
+            new: Some(new),
+            kept: Vec::new(),
+            words: Some(BTreeSet::new()),
+            appended,
+            is_stored: false,
+        }
     }
 
     pub(crate) fn deletion(entity_id: String) -> Self {
@@ -144,17 +178,26 @@ pub(crate) struct TableRows {
 impl TableRows {
     /// `number` is the position in a child table.
     pub fn put(&mut self, id: &SqlValue, number: u64, row: &RowCells) {
-        self.rows.push([&[id.clone(), int(number), SqlValue::Bytes(row.message.clone())][..], &row.values].concat());
+        self.rows.push(
+            [&[id.clone(), int(number), SqlValue::Bytes(row.message.clone())][..], &row.values]
+                .concat(),
+        );
     }
 
-    pub fn put_words<'w>(&mut self, id: &SqlValue, position: u64, words: impl Iterator<Item = &'w (String, String)>) {
+    pub fn put_words<'w>(
+        &mut self,
+        id: &SqlValue,
+        position: u64,
+        words: impl Iterator<Item = &'w (String, String)>,
+    ) {
         self.words.extend(words.map(|word| word_row(id, position, word)));
     }
 
     fn add(&mut self, write: &RowWrite, at: usize, table: &TableLayout) {
         let id = SqlValue::text(&write.entity_id);
         let is_cleared = write.is_stored && write.words.is_none();
-        let new = write.new.as_ref().and_then(|new| new.tables.get(at)).map_or(&[][..], Vec::as_slice);
+        let new =
+            write.new.as_ref().and_then(|new| new.tables.get(at)).map_or(&[][..], Vec::as_slice);
         let kept = write.kept.get(at).copied().filter(|_| !table.is_appended).unwrap_or(0);
         if is_cleared || write.is_stored && at > 0 && !table.is_appended {
             self.gone.push(vec![id.clone(), int(kept as u64)]);
@@ -167,7 +210,8 @@ impl TableRows {
             }
         } else if let Some(row) = new.first() {
             let stored = write.words.clone().unwrap_or_default();
-            self.words_gone.extend(stored.difference(&row.words).map(|word| word_row(&id, 0, word)));
+            self.words_gone
+                .extend(stored.difference(&row.words).map(|word| word_row(&id, 0, word)));
             self.put_words(&id, 0, row.words.difference(&stored));
         }
     }
@@ -177,12 +221,17 @@ impl TableRows {
         let from = [("entity_id =", Text), ("position >=", Int)];
         if !table.searched.is_empty() {
             changes.delete(&words, &from, self.gone.clone());
-            let word = [("word =", Text), ("cell =", Text), ("entity_id =", Text), ("position =", Int)];
+            let word =
+                [("word =", Text), ("cell =", Text), ("entity_id =", Text), ("position =", Int)];
             changes.delete(&words, &word, self.words_gone);
             changes.upsert(&words, &WORD_COLUMNS, WORD_COLUMNS.len(), self.words);
         }
         let (columns, key) = columns_of(table);
-        changes.delete(&name, &from[..key], self.gone.into_iter().map(|row| row[..key].to_vec()).collect());
+        changes.delete(
+            &name,
+            &from[..key],
+            self.gone.into_iter().map(|row| row[..key].to_vec()).collect(),
+        );
         changes.upsert(&name, &columns, key, self.rows);
     }
 }
@@ -200,9 +249,16 @@ pub(crate) fn add_changes(changes: &mut ChangeList, view: &ViewTable, writes: &[
             rows.add(write, at, table);
             let Some(new) = write.new.as_ref().filter(|_| at == 0) else { continue };
             // Several child tables share the count, each with gaps.
-            let appended = new.tables.iter().zip(tables).filter(|(_, it)| it.is_appended).map(|(rows, _)| rows.len());
+            let appended = new
+                .tables
+                .iter()
+                .zip(tables)
+                .filter(|(_, it)| it.is_appended)
+                .map(|(rows, _)| rows.len());
             let appended = write.appended + appended.max().unwrap_or(0) as u64;
-            new.tables[0].iter().for_each(|row| rows.put(&SqlValue::text(&write.entity_id), appended, row));
+            new.tables[0]
+                .iter()
+                .for_each(|row| rows.put(&SqlValue::text(&write.entity_id), appended, row));
         }
         rows.into_changes(changes, view.id, table);
     }
@@ -234,7 +290,14 @@ impl QueryDatabase {
             let parameters: Vec<SqlValue> = padded.map(|id| SqlValue::text(id)).collect();
             let marks = vec!["?"; parameters.len()].join(",");
             let text = format!("{} WHERE {ENTITY_ID} IN ({marks})", select_stored(table.id, 0));
-            let read = self.0.read(kind, select(dialect, &text, parameters, &STORED_ROW), VIEW_STEP_ROW_BYTES_MAX).await?;
+            let read = self
+                .0
+                .read(
+                    kind,
+                    select(dialect, &text, parameters, &STORED_ROW),
+                    VIEW_STEP_ROW_BYTES_MAX,
+                )
+                .await?;
             if read.is_cut {
                 at_once = (read.rows.len() / 2).max(1);
                 continue;

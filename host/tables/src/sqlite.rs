@@ -22,6 +22,7 @@ use stead_common::limits::{
     QUERY_AD_HOC_READERS, QUERY_CACHE_BYTES, QUERY_LOCK_WAIT_MAX, QUERY_LOG_BYTES, QUERY_READERS,
     QUERY_STATEMENTS_KEPT, QUERY_WRITERS,
 };
+use stead_journal::sqlite::clearing_vfs;
 use stead_query::{QueryRows, SqlDialect, SqlStatement, SqlValue};
 
 pub const FILE: &str = "views.db";
@@ -80,7 +81,7 @@ impl SqlitePool {
 fn connect(path: &Path, may_write: bool) -> Result<Connection, TableError> {
     let create = if may_write { OpenFlags::SQLITE_OPEN_CREATE } else { OpenFlags::empty() };
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX | create;
-    let connection = Connection::open_with_flags(path, flags)?;
+    let connection = Connection::open_with_flags_and_vfs(path, flags, clearing_vfs())?;
     connection.busy_timeout(QUERY_LOCK_WAIT_MAX)?;
     connection.set_prepared_statement_cache_capacity(QUERY_STATEMENTS_KEPT);
     connection.execute_batch(&format!("PRAGMA cache_size = -{}", QUERY_CACHE_BYTES / 1024))?;
@@ -102,9 +103,11 @@ impl From<rusqlite::Error> for TableError {
         match error.sqlite_error_code() {
             Some(ErrorCode::OperationInterrupted) => Self::TooLong,
             Some(ErrorCode::TooBig) => Self::Refused(error.to_string()),
-            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => Self::Unavailable(format!(
-                "{FILE} is damaged ({error}); stop the node and restore a backup, or delete the file to rebuild the views"
-            )),
+            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => {
+                Self::Unavailable(format!(
+                    "{FILE} is damaged ({error}); stop the node and restore a backup, or delete the file to rebuild the views"
+                ))
+            }
             _ if error.to_string() == functions::OUT_OF_RANGE => Self::OutOfRange,
             _ => Self::Unavailable(format!("{FILE}: {error}")),
         }
@@ -116,7 +119,11 @@ fn bind(statement: &mut Statement, parameters: &[SqlValue]) -> rusqlite::Result<
     numbered.try_for_each(|(value, at)| statement.raw_bind_parameter(at, values::stored(value)))
 }
 
-fn read(connection: &Connection, read: &SqlStatement, bytes_max: usize) -> Result<QueryRows, TableError> {
+fn read(
+    connection: &Connection,
+    read: &SqlStatement,
+    bytes_max: usize,
+) -> Result<QueryRows, TableError> {
     let mut statement = connection.prepare_cached(&read.text)?;
     bind(&mut statement, &read.parameters)?;
     let (mut rows, mut collected) = (statement.raw_query(), RowCollector::new(bytes_max));
@@ -124,14 +131,23 @@ fn read(connection: &Connection, read: &SqlStatement, bytes_max: usize) -> Resul
         && collected.wants_row()
     {
         let cell = |(at, kind)| values::typed(row.get_ref(at)?, kind);
-        collected.add(read.columns.iter().copied().enumerate().map(cell).collect::<Result<_, _>>()?);
+        collected
+            .add(read.columns.iter().copied().enumerate().map(cell).collect::<Result<_, _>>()?);
     }
     Ok(collected.read)
 }
 
-fn write(connection: &mut Connection, kind: WriteKind, changes: &[TableChange]) -> Result<(), TableError> {
+fn write(
+    connection: &mut Connection,
+    kind: WriteKind,
+    changes: &[TableChange],
+) -> Result<(), TableError> {
     let is_repeatable = kind == WriteKind::Repeatable;
-    connection.execute_batch(if is_repeatable { "PRAGMA synchronous = normal" } else { "PRAGMA synchronous = full" })?;
+    connection.execute_batch(if is_repeatable {
+        "PRAGMA synchronous = normal"
+    } else {
+        "PRAGMA synchronous = full"
+    })?;
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     for change in changes {
         let mut statement = transaction.prepare_cached(&change.text)?;
@@ -153,7 +169,8 @@ fn limit_time(connection: &Connection, most: Duration) -> rusqlite::Result<()> {
 impl SqliteTables {
     pub fn new(data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);
-        let readers = [QUERY_READERS, QUERY_AD_HOC_READERS, QUERY_WRITERS].map(|it| SqlitePool::new(&path, it, false));
+        let readers = [QUERY_READERS, QUERY_AD_HOC_READERS, QUERY_WRITERS]
+            .map(|it| SqlitePool::new(&path, it, false));
         Self { opened: OnceCell::new(), writer: SqlitePool::new(&path, 1, true), readers, path }
     }
 }
@@ -173,7 +190,12 @@ impl TableBackend for SqliteTables {
         self.opened.get_or_try_init(open).await.map(|()| SqlDialect::Sqlite)
     }
 
-    async fn read(&self, kind: ReadKind, statement: SqlStatement, bytes_max: usize) -> Result<QueryRows, TableError> {
+    async fn read(
+        &self,
+        kind: ReadKind,
+        statement: SqlStatement,
+        bytes_max: usize,
+    ) -> Result<QueryRows, TableError> {
         let read = move |connection: &mut Connection| {
             limit_time(connection, kind.time_max())?;
             read(connection, &statement, bytes_max)
@@ -193,10 +215,15 @@ impl TableBackend for SqliteTables {
 
     async fn overwrite_deleted(&self) -> Result<Vec<String>, TableError> {
         let empty_log = |connection: &mut Connection| {
-            Ok(connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0))?)
+            let is_busy = connection
+                .query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0))?;
+            connection.execute_batch("PRAGMA shrink_memory")?;
+            Ok(is_busy)
         };
         match self.writer.run(empty_log).await? {
-            true => Err(TableError::Unavailable(format!("a long read keeps {FILE}-wal from being emptied"))),
+            true => Err(TableError::Unavailable(format!(
+                "a long read keeps {FILE}-wal from being emptied"
+            ))),
             false => Ok(Vec::new()),
         }
     }
@@ -216,7 +243,11 @@ impl TableBackend for SqliteTables {
 
 #[async_trait]
 impl TableSnapshot for SqliteSnapshot {
-    async fn read(&mut self, statement: SqlStatement, bytes_max: usize) -> Result<QueryRows, TableError> {
+    async fn read(
+        &mut self,
+        statement: SqlStatement,
+        bytes_max: usize,
+    ) -> Result<QueryRows, TableError> {
         self.0.run(move |connection| read(connection, &statement, bytes_max)).await
     }
 }

@@ -19,8 +19,8 @@ use stead_journal::postgres::{Claim, ClusterHome};
 use stead_journal::sqlite::{SqliteStore, StoreToRead};
 use stead_journal::{Erasure, Journal, OwnedShards};
 use stead_runtime::consumer::GroupStores;
-use stead_tables::QueryDatabase;
 use stead_runtime::retention::{log, reapply};
+use stead_tables::QueryDatabase;
 
 pub async fn run(command: ErasuresCommand, out: &Printer) -> Result<(), Failed> {
     match command {
@@ -93,7 +93,9 @@ async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
             );
             // A node that starts repeats them in a query database that is elsewhere.
             let database = QueryDatabase::postgres(&url, &[]).map_err(not_opened)?;
-            let done = reapply::reapply(&GroupStores { journal, database: database.clone() }, &entries).await;
+            let done =
+                reapply::reapply(&GroupStores { journal, database: database.clone() }, &entries)
+                    .await;
             database.close().await;
             cluster.close(done.map_err(|status| Failed::local(status.message))).await?
         }

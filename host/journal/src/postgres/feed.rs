@@ -40,7 +40,8 @@ impl FeedStore for PgStore {
         limit: usize,
         bytes_max: usize,
     ) -> Result<FeedPage, StoreError> {
-        let page = self.feed_pages(&[FeedRead { shard, from_offset, limit }], bytes_max).await?.pop();
+        let page =
+            self.feed_pages(&[FeedRead { shard, from_offset, limit }], bytes_max).await?.pop();
         let empty = FeedPage { entries: Vec::new(), next_offset: from_offset.max(1) };
         Ok(page.map_or(empty, |(page, _)| page))
     }
@@ -61,7 +62,8 @@ impl FeedStore for PgStore {
         for (read, place) in reads.iter().zip(1i64..) {
             let mut page = FeedPage { entries: Vec::new(), next_offset: from(read) };
             let mut end = from(read);
-            while let Some(row) = rows.next_if(|row| get::<i64>(row, 8).is_ok_and(|it| it == place)) {
+            while let Some(row) = rows.next_if(|row| get::<i64>(row, 8).is_ok_and(|it| it == place))
+            {
                 end = end.max(get::<i64>(row, 0)? as u64);
                 let Some(offset) = get::<Option<i64>>(row, 1)? else { continue };
                 let event = message(row, 6)?;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::ops::Bound;
 
 use async_trait::async_trait;
+use futures_util::stream::{self, StreamExt};
 use sqlx::postgres::{PgArguments, PgRow};
 use sqlx::{Arguments, AssertSqlSafe, PgConnection};
-use futures_util::stream::{self, StreamExt};
 use tokio::time::timeout;
 
 use crate::postgres::pool::PgQuery;
@@ -19,29 +19,42 @@ use crate::store::views::{behind, indexed, order_by};
 use crate::store::{NewRow, OldViewRows, RowChange, ViewQuery, ViewRow, ViewStore};
 use crate::stored_row::{laggard, number, position};
 use stead_common::Message;
-use stead_common::limits::{ROWS_READ_BYTES_MAX, STORE_STATEMENT_MAX, VIEW_COPY_ROWS, VIEW_DELETE_ROWS};
+use stead_common::limits::{
+    ROWS_READ_BYTES_MAX, STORE_STATEMENT_MAX, VIEW_COPY_ROWS, VIEW_DELETE_ROWS,
+};
 
 #[async_trait]
 impl ViewStore for PgStore {
     /// Nodes of an earlier release may still write them, so all is read in one transaction.
     async fn old_rows<'s>(&'s self, view: &'s str) -> Result<OldViewRows<'s>, StoreError> {
-        async fn read(connection: &mut PgConnection, query: PgQuery<'_>) -> Result<Vec<PgRow>, StoreError> {
+        async fn read(
+            connection: &mut PgConnection,
+            query: PgQuery<'_>,
+        ) -> Result<Vec<PgRow>, StoreError> {
             let rows = timeout(STORE_STATEMENT_MAX, query.fetch_all(connection)).await;
             rows.unwrap_or_else(|_| Err(fault::no_answer())).map_err(fault::read)
         }
         let mut connection = self.connection().await.map_err(fault::read)?;
-        read(&mut connection, sqlx::query("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")).await?;
+        read(&mut connection, sqlx::query("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"))
+            .await?;
         let of_group = |text| sqlx::query(text).bind(view.as_bytes());
-        let positions = read(&mut connection, of_group("SELECT shard_id, off FROM consumed WHERE grp = $1")).await?;
-        let laggards = of_group("SELECT shard_id, journal, id, seq, tries, due_ms, error FROM laggard WHERE grp = $1");
+        let positions =
+            read(&mut connection, of_group("SELECT shard_id, off FROM consumed WHERE grp = $1"))
+                .await?;
+        let laggards = of_group(
+            "SELECT shard_id, journal, id, seq, tries, due_ms, error FROM laggard WHERE grp = $1",
+        );
         let laggards = read(&mut connection, laggards).await?;
-        let pages = stream::try_unfold((connection, String::new()), move |(mut connection, after)| async move {
-            let rows = read(&mut connection, page(view, &after, VIEW_COPY_ROWS)).await?;
-            let row = |row: &PgRow| Ok((text(row, 0)?.to_owned(), message(row, 1)?.data));
-            let rows: Vec<_> = rows.iter().map(row).collect::<Result<_, StoreError>>()?;
-            let last = rows.last().map(|(key, _)| key.clone());
-            Ok(last.map(|last| (rows, (connection, last))))
-        });
+        let pages = stream::try_unfold(
+            (connection, String::new()),
+            move |(mut connection, after)| async move {
+                let rows = read(&mut connection, page(view, &after, VIEW_COPY_ROWS)).await?;
+                let row = |row: &PgRow| Ok((text(row, 0)?.to_owned(), message(row, 1)?.data));
+                let rows: Vec<_> = rows.iter().map(row).collect::<Result<_, StoreError>>()?;
+                let last = rows.last().map(|(key, _)| key.clone());
+                Ok(last.map(|last| (rows, (connection, last))))
+            },
+        );
         Ok(OldViewRows {
             positions: positions.iter().map(position).collect::<Result<_, _>>()?,
             laggards: laggards.iter().map(laggard).collect::<Result<_, _>>()?,
@@ -160,7 +173,11 @@ fn page(view: &str, after: &str, limit: usize) -> PgQuery<'static> {
             FROM view_row r WHERE r.view = $1 AND r.key > $2 ORDER BY r.key LIMIT $3) p \
          WHERE before IS NULL OR before < $4 ORDER BY key",
     );
-    query.bind(bytes(view)).bind(bytes(after)).bind(number(limit as u64)).bind(number(ROWS_READ_BYTES_MAX as u64))
+    query
+        .bind(bytes(view))
+        .bind(bytes(after))
+        .bind(number(limit as u64))
+        .bind(number(ROWS_READ_BYTES_MAX as u64))
 }
 
 /// `ordered` is the number of fields that order the list.

@@ -141,7 +141,8 @@ pub trait ViewStore: FeedStore + Sync {
         let pages = stream::try_unfold(None, move |after: Option<String>| async move {
             let page = self.list_view(view, after.as_deref(), VIEW_COPY_ROWS).await?;
             let last = page.last().map(|row| row.key.clone());
-            let page = page.into_iter().filter_map(|it| Some((it.key, it.row?.message.data))).collect();
+            let page =
+                page.into_iter().filter_map(|it| Some((it.key, it.row?.message.data))).collect();
             Ok(last.map(|last| (page, Some(last))))
         });
         Ok(OldViewRows {

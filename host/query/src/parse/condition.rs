@@ -41,10 +41,15 @@ impl QueryScope<'_> {
             Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } => {
                 let all = chain(expr, op).into_iter().map(|part| self.condition(part));
                 let all = all.collect::<Result<_, _>>()?;
-                if *op == BinaryOperator::And { QueryCondition::And(all) } else { QueryCondition::Or(all) }
+                if *op == BinaryOperator::And {
+                    QueryCondition::And(all)
+                } else {
+                    QueryCondition::Or(all)
+                }
             }
             Expr::BinaryOp { left, op, right } => {
-                let comparator = comparator(op).ok_or_else(|| fault(&format!("`{op}` is no comparison")))?;
+                let comparator =
+                    comparator(op).ok_or_else(|| fault(&format!("`{op}` is no comparison")))?;
                 self.compare(comparator, left, right)?
             }
             Expr::Between { expr, negated: is_negated, low, high } => {
@@ -57,24 +62,39 @@ impl QueryScope<'_> {
             Expr::In { expr, target: InTarget::List(list), negated: is_negated, global: false } => {
                 negated(*is_negated, self.is_in(expr, list)?)
             }
-            Expr::In { .. } => return Err(fault("IN takes a list, as in (1, 2) or (:ids); for a subquery, use JOIN")),
+            Expr::In { .. } => {
+                return Err(fault(
+                    "IN takes a list, as in (1, 2) or (:ids); for a subquery, use JOIN",
+                ));
+            }
             Expr::Like { negated: is_negated, any: false, expr, pattern, escape_char: None } => {
                 let pattern = self.literal_text(pattern).ok().flatten().unwrap_or_default();
                 let prefix = pattern.strip_suffix('%').filter(|it| !it.contains(['%', '_', '\\']));
-                let prefix = Constant::Literal(SqlValue::text(prefix.ok_or_else(|| fault(NO_PATTERNS))?));
+                let prefix =
+                    Constant::Literal(SqlValue::text(prefix.ok_or_else(|| fault(NO_PATTERNS))?));
                 negated(*is_negated, QueryCondition::StartsWith(self.text_column(expr)?, prefix))
             }
-            Expr::Like { .. } | Expr::ILike { .. } | Expr::SimilarTo { .. } | Expr::RLike { .. } => {
+            Expr::Like { .. }
+            | Expr::ILike { .. }
+            | Expr::SimilarTo { .. }
+            | Expr::RLike { .. } => {
                 return Err(fault(NO_PATTERNS));
             }
-            Expr::Function(call) => match (&*PlainCall::of(call)?.name, &PlainCall::of(call)?.arguments[..]) {
-                ("starts_with", [column, prefix]) => {
-                    QueryCondition::StartsWith(self.text_column(column)?, self.constant_text(prefix)?)
+            Expr::Function(call) => {
+                match (&*PlainCall::of(call)?.name, &PlainCall::of(call)?.arguments[..]) {
+                    ("starts_with", [column, prefix]) => QueryCondition::StartsWith(
+                        self.text_column(column)?,
+                        self.constant_text(prefix)?,
+                    ),
+                    ("matches", [first, others @ .., search]) => {
+                        self.matches(first, others, search)?
+                    }
+                    ("starts_with" | "matches", _) => {
+                        return Err(fault("this takes a column and a text"));
+                    }
+                    _ => self.is_true(expr)?,
                 }
-                ("matches", [first, others @ .., search]) => self.matches(first, others, search)?,
-                ("starts_with" | "matches", _) => return Err(fault("this takes a column and a text")),
-                _ => self.is_true(expr)?,
-            },
+            }
             _ => self.is_true(expr)?,
         })
     }
@@ -91,17 +111,26 @@ impl QueryScope<'_> {
 
     fn is_null(&mut self, expr: &Expr) -> Result<QueryCondition, String> {
         let term = self.term(expr)?;
-        let is_field = matches!(term.form, TermForm::Column(_) | TermForm::Constant(Constant::Field(_)));
+        let is_field =
+            matches!(term.form, TermForm::Column(_) | TermForm::Constant(Constant::Field(_)));
         if is_field && !term.is_nullable {
-            let fault = format!("{expr} is never null; declare it `optional`, or compare it with its default");
+            let fault = format!(
+                "{expr} is never null; declare it `optional`, or compare it with its default"
+            );
             return Err(fault_at(expr.span(), &fault));
         }
         Ok(QueryCondition::IsNull(term))
     }
 
-    fn compare(&mut self, comparator: Comparator, left: &Expr, right: &Expr) -> Result<QueryCondition, String> {
+    fn compare(
+        &mut self,
+        comparator: Comparator,
+        left: &Expr,
+        right: &Expr,
+    ) -> Result<QueryCondition, String> {
         let both = [comparable(self.term(left)?, left)?, comparable(self.term(right)?, right)?];
-        let both = unify(both).map_err(|it| fault_at(left.span(), &format!("in this comparison, {it}")));
+        let both =
+            unify(both).map_err(|it| fault_at(left.span(), &format!("in this comparison, {it}")));
         let [one, other] = both?;
         if one == other && one.as_column().is_some() {
             let fault = "this compares a column with itself; a field of the request is written with a colon before it";
@@ -121,11 +150,13 @@ impl QueryScope<'_> {
                 Some((many, like)) => (Some(many), like),
                 None => (None, self.term(expr)?),
             };
-            let both = unify([term, like]).map_err(|it| fault_at(expr.span(), &format!("in this list, {it}")));
+            let both = unify([term, like])
+                .map_err(|it| fault_at(expr.span(), &format!("in this list, {it}")));
             let like;
             [term, like] = both?;
             let item = many.or_else(|| like.as_constant().cloned().map(ListItem::One));
-            let unfit = || fault_at(expr.span(), "a list has literals, fields of the request and claims");
+            let unfit =
+                || fault_at(expr.span(), "a list has literals, fields of the request and claims");
             items.push(item.ok_or_else(unfit)?);
         }
         Ok(QueryCondition::In(term, items))
@@ -140,17 +171,26 @@ impl QueryScope<'_> {
                 let Some((kind, of)) = kind.and_then(|it| Some((SqlType::of(&it)?, it))) else {
                     return Ok(None);
                 };
-                let like = Term { enumeration: of.as_enum().cloned(), ..Term::literal(SqlValue::Null, kind) };
+                let like = Term {
+                    enumeration: of.as_enum().cloned(),
+                    ..Term::literal(SqlValue::Null, kind)
+                };
                 Ok(Some((ListItem::Field(field), like)))
             }
-            Expr::Function(call) => match (&*PlainCall::of(call)?.name, &PlainCall::of(call)?.arguments[..]) {
-                ("claims", [name]) => {
-                    let name = self.claim_name(name)?;
-                    let like = Term::new(TermForm::Constant(Constant::Claim(name.clone())), SqlType::Text, false);
-                    Ok(Some((ListItem::Claims(name), like)))
+            Expr::Function(call) => {
+                match (&*PlainCall::of(call)?.name, &PlainCall::of(call)?.arguments[..]) {
+                    ("claims", [name]) => {
+                        let name = self.claim_name(name)?;
+                        let like = Term::new(
+                            TermForm::Constant(Constant::Claim(name.clone())),
+                            SqlType::Text,
+                            false,
+                        );
+                        Ok(Some((ListItem::Claims(name), like)))
+                    }
+                    _ => Ok(None),
                 }
-                _ => Ok(None),
-            },
+            }
             _ => Ok(None),
         }
     }
@@ -161,11 +201,18 @@ impl QueryScope<'_> {
         is_fit.then_some(term).ok_or_else(|| fault_at(expr.span(), "this must be a column of text"))
     }
 
-    fn matches(&mut self, first: &Expr, others: &[&Expr], search: &Expr) -> Result<QueryCondition, String> {
+    fn matches(
+        &mut self,
+        first: &Expr,
+        others: &[&Expr],
+        search: &Expr,
+    ) -> Result<QueryCondition, String> {
         let (mut source, mut columns) = (None, Vec::new());
         for expr in [first].iter().chain(others) {
             let term = self.text_column(expr)?;
-            let column = term.as_column().filter(|it| it.has_rest && *source.get_or_insert(it.source) == it.source);
+            let column = term
+                .as_column()
+                .filter(|it| it.has_rest && *source.get_or_insert(it.source) == it.source);
             let unfit = || fault_at(expr.span(), "matches searches string fields of one table");
             columns.push(column.ok_or_else(unfit)?.name.clone());
         }

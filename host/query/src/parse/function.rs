@@ -12,8 +12,19 @@ use crate::value::{SqlType, SqlValue};
 use stead_common::names;
 
 const FUNCTIONS: [&str; 13] = [
-    "avg", "caller", "claim", "claims", "coalesce", "count", "date_trunc", "matches", "max", "min",
-    "now", "starts_with", "sum",
+    "avg",
+    "caller",
+    "claim",
+    "claims",
+    "coalesce",
+    "count",
+    "date_trunc",
+    "matches",
+    "max",
+    "min",
+    "now",
+    "starts_with",
+    "sum",
 ];
 
 /// A call without the clauses that the subset lacks.
@@ -56,7 +67,9 @@ impl<'e> PlainCall<'e> {
             && (plain.name == "count" && !plain.has_star || !is_distinct);
         match is_plain {
             true => Ok(plain),
-            false => Err(fault("a call has no clauses, except DISTINCT in count and FILTER after an aggregate")),
+            false => Err(fault(
+                "a call has no clauses, except DISTINCT in count and FILTER after an aggregate",
+            )),
         }
     }
 
@@ -90,12 +103,16 @@ impl QueryScope<'_> {
                 constant(Constant::Claim("sub".into()), SqlType::Text)
             }
             ("claim", [name]) => constant(Constant::Claim(self.claim_name(name)?), SqlType::Text),
-            ("coalesce", [first, others @ ..]) if !others.is_empty() => self.coalesce(first, others),
+            ("coalesce", [first, others @ ..]) if !others.is_empty() => {
+                self.coalesce(first, others)
+            }
             ("date_trunc", [unit, time, zone @ ..]) if zone.len() < 2 => {
                 self.bucket(unit, time, zone.first().copied())
             }
             ("claims", _) => Err(fault("claims gives a list, as in `team IN (claims('teams'))`")),
-            ("matches" | "starts_with", _) => Err(fault("this is a condition, and belongs into WHERE")),
+            ("matches" | "starts_with", _) => {
+                Err(fault("this is a condition, and belongs into WHERE"))
+            }
             _ => Err(fault(
                 "the forms are now(), caller(), claim('name'), coalesce(a, b) and date_trunc('day', time, 'Europe/Berlin')",
             )),
@@ -119,7 +136,10 @@ impl QueryScope<'_> {
     pub fn constant_text(&mut self, expr: &Expr) -> Result<Constant, String> {
         match self.term(expr)? {
             Term { form: TermForm::Constant(constant), kind: SqlType::Text, .. } => Ok(constant),
-            _ => Err(fault_at(expr.span(), "this must be text in single quotes, or a string of the request")),
+            _ => Err(fault_at(
+                expr.span(),
+                "this must be text in single quotes, or a string of the request",
+            )),
         }
     }
 
@@ -148,7 +168,8 @@ impl QueryScope<'_> {
         };
         let of = self.term(time)?;
         if of.kind != SqlType::Time {
-            let fault = format!("date_trunc takes a google.protobuf.Timestamp, not {}", type_name(&of));
+            let fault =
+                format!("date_trunc takes a google.protobuf.Timestamp, not {}", type_name(&of));
             return Err(fault_at(time.span(), &fault));
         }
         let mut constant = Constant::Literal(SqlValue::text("UTC"));
@@ -181,7 +202,9 @@ impl QueryScope<'_> {
         let is_amount = |it: &Term| it.kind.is_number() && it.enumeration.is_none();
         let (kind, enumeration) = match (function, &of) {
             (AggregateFunction::Count, _) | (_, None) => (SqlType::Int, None),
-            (AggregateFunction::Sum, Some(of)) if is_amount(of) => (of.kind.max(SqlType::Wide), None),
+            (AggregateFunction::Sum, Some(of)) if is_amount(of) => {
+                (of.kind.max(SqlType::Wide), None)
+            }
             (AggregateFunction::Avg, Some(of)) if is_amount(of) => (SqlType::Float, None),
             (AggregateFunction::Min | AggregateFunction::Max, Some(of))
                 if !matches!(of.kind, SqlType::Bool | SqlType::Bytes) =>

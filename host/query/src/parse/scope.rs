@@ -79,9 +79,13 @@ impl<'a> QueryScope<'a> {
         }
         for view in self.views {
             let named = |field: &str| format!("{}_{field}", view.tables[0].name);
-            if let Some(field) = view.row.fields().find(|it| it.is_list() && named(it.name()) == name) {
+            if let Some(field) =
+                view.row.fields().find(|it| it.is_list() && named(it.name()) == name)
+            {
                 let field = field.full_name();
-                return Err(format!("{name} is no table until {field} has the option (stead.child_table)"));
+                return Err(format!(
+                    "{name} is no table until {field} has the option (stead.child_table)"
+                ));
             }
         }
         let known = all().map(|(view, at)| view.tables[at].name.as_str());
@@ -102,7 +106,9 @@ impl<'a> QueryScope<'a> {
         let mut parts: Vec<String> = path.iter().map(name_of).collect();
         let written = parts.join(".");
         let mut sources = 0..self.sources.len();
-        if let Some(Ok(source)) = parts.first().filter(|_| parts.len() > 1).map(|it| self.source(it)) {
+        if let Some(Ok(source)) =
+            parts.first().filter(|_| parts.len() > 1).map(|it| self.source(it))
+        {
             parts.remove(0);
             sources = source..source + 1;
         }
@@ -113,7 +119,9 @@ impl<'a> QueryScope<'a> {
             (Some((_, columns)), None) => columns,
             (Some((one, _)), Some((other, _))) => {
                 let (one, other) = (&self.sources[one].alias, &self.sources[other].alias);
-                let fault = format!("{one} and {other} both have {name}; write {one}.{name} or {other}.{name}");
+                let fault = format!(
+                    "{one} and {other} both have {name}; write {one}.{name} or {other}.{name}"
+                );
                 return Err(fault_at(at, &fault));
             }
             _ => match self.aliases.iter().find(|(alias, _)| *alias == written) {
@@ -153,12 +161,15 @@ impl<'a> QueryScope<'a> {
             return format!("{name} is the table {child}; join it ON entity_id");
         }
         if self.fields.iter().any(|field| field.name == name) {
-            return format!("there is no column {name}; the field of the request is written :{name}");
+            return format!(
+                "there is no column {name}; the field of the request is written :{name}"
+            );
         }
         if path.iter().any(|part| part.quote_style.is_some()) {
             return format!("there is no column {name}; text is written in single quotes");
         }
-        let own = sources.iter().flat_map(|it| it.key().iter().map(|own| it.schema().own_name(own)));
+        let own =
+            sources.iter().flat_map(|it| it.key().iter().map(|own| it.schema().own_name(own)));
         let known = tables().flat_map(|table| &table.columns).map(|column| column.name.clone());
         let known: BTreeSet<String> = known.chain(own).collect();
         let tables: Vec<&str> = tables().map(|table| table.name.as_str()).collect();
@@ -169,7 +180,10 @@ impl<'a> QueryScope<'a> {
     /// The field of the request that `:name` stands for.
     pub fn field(&mut self, written: &str, at: Span) -> Result<RowColumn, String> {
         let Some(name) = written.strip_prefix(':').map(str::to_ascii_lowercase) else {
-            return Err(fault_at(at, "a parameter is a field of the request, written like :seller"));
+            return Err(fault_at(
+                at,
+                "a parameter is a field of the request, written like :seller",
+            ));
         };
         let Some(field) = self.fields.iter().find(|field| field.name == name) else {
             let known = self.fields.iter().map(|field| field.name.as_str());

@@ -43,17 +43,20 @@ impl QueryScope<'_> {
             }
             Expr::Value(value) => literal(&value.value, "").map_err(|it| fault(&it)),
             Expr::UnaryOp { op: UnaryOperator::Minus, expr: inner } => match &**inner {
-                Expr::Value(ast::ValueWithSpan { value: number @ ast::Value::Number(..), .. }) => {
-                    literal(number, "-").map_err(|it| fault(&it))
-                }
+                Expr::Value(ast::ValueWithSpan {
+                    value: number @ ast::Value::Number(..), ..
+                }) => literal(number, "-").map_err(|it| fault(&it)),
                 _ => {
                     let both = [Term::literal(SqlValue::Int(0), SqlType::Int), self.term(inner)?];
                     arithmetic(Arithmetic::Subtract, both, expr)
                 }
             },
-            Expr::TypedString(typed) if matches!(typed.data_type, DataType::Timestamp(..) | DataType::Date) => {
+            Expr::TypedString(typed)
+                if matches!(typed.data_type, DataType::Timestamp(..) | DataType::Date) =>
+            {
                 let time = literal(&typed.value.value, "").map_err(|it| fault(&it))?;
-                adapt(time, &Term::literal(SqlValue::Time(0), SqlType::Time)).map_err(|it| fault(&it))
+                adapt(time, &Term::literal(SqlValue::Time(0), SqlType::Time))
+                    .map_err(|it| fault(&it))
             }
             Expr::BinaryOp { left, op, right } => {
                 let operator = match op {
@@ -61,7 +64,11 @@ impl QueryScope<'_> {
                     BinaryOperator::Minus => Arithmetic::Subtract,
                     BinaryOperator::Multiply => Arithmetic::Multiply,
                     BinaryOperator::Divide => Arithmetic::Divide,
-                    _ => return Err(fault(&format!("`{op}` gives no value here; there are + - * and /"))),
+                    _ => {
+                        return Err(fault(&format!(
+                            "`{op}` gives no value here; there are + - * and /"
+                        )));
+                    }
                 };
                 let left = self.term(left)?;
                 match &**right {
@@ -70,9 +77,16 @@ impl QueryScope<'_> {
                 }
             }
             Expr::Function(call) => self.function(call),
-            Expr::Subquery(_) | Expr::Exists { .. } => Err(fault("there are no subqueries; use JOIN")),
-            Expr::Case { .. } => Err(fault("there is no CASE; use coalesce, or an aggregate with FILTER (WHERE ..)")),
-            _ => Err(fault(&format!("queries of views have no value like {}", excerpt(&expr.to_string())))),
+            Expr::Subquery(_) | Expr::Exists { .. } => {
+                Err(fault("there are no subqueries; use JOIN"))
+            }
+            Expr::Case { .. } => {
+                Err(fault("there is no CASE; use coalesce, or an aggregate with FILTER (WHERE ..)"))
+            }
+            _ => Err(fault(&format!(
+                "queries of views have no value like {}",
+                excerpt(&expr.to_string())
+            ))),
         }
     }
 
@@ -81,7 +95,8 @@ impl QueryScope<'_> {
         match columns.swap_remove(0) {
             (end, term) if end.is_empty() => Ok(term),
             (end, _) => {
-                let fault = format!("{name} is a message; name one of its fields, like {name}{end}");
+                let fault =
+                    format!("{name} is a message; name one of its fields, like {name}{end}");
                 Err(fault_at(expr.span(), &fault))
             }
         }
@@ -120,7 +135,11 @@ fn arithmetic(operator: Arithmetic, both: [Term; 2], expr: &Expr) -> Result<Term
 }
 
 /// `now() - INTERVAL '7 days'`
-fn shifted(time: Term, operator: Arithmetic, interval: &ast::Interval) -> Result<Term, &'static str> {
+fn shifted(
+    time: Term,
+    operator: Arithmetic,
+    interval: &ast::Interval,
+) -> Result<Term, &'static str> {
     let written = interval.to_string().replace('\'', " ").to_ascii_lowercase();
     let by = match written.split_whitespace().collect::<Vec<_>>()[..] {
         [_, count, unit] => {
@@ -130,7 +149,9 @@ fn shifted(time: Term, operator: Arithmetic, interval: &ast::Interval) -> Result
         }
         _ => None,
     };
-    let by = by.ok_or("an interval is like INTERVAL '7 days', in seconds, minutes, hours, days or weeks")?;
+    let by = by.ok_or(
+        "an interval is like INTERVAL '7 days', in seconds, minutes, hours, days or weeks",
+    )?;
     let by = match operator {
         Arithmetic::Add => Some(by),
         Arithmetic::Subtract => by.checked_neg(),
@@ -163,7 +184,8 @@ pub(super) fn unify([one, other]: [Term; 2]) -> Result<[Term; 2], String> {
 
 /// Converts an expression to the type of another, if there is a conversion.
 fn adapt(term: Term, to: &Term) -> Result<Term, String> {
-    let converted = |value| Term { enumeration: to.enumeration.clone(), ..Term::literal(value, to.kind) };
+    let converted =
+        |value| Term { enumeration: to.enumeration.clone(), ..Term::literal(value, to.kind) };
     Ok(match (&term.form, term.kind, to.kind) {
         (TermForm::Constant(Constant::Literal(SqlValue::Text(name))), _, SqlType::Int)
             if to.enumeration.is_some() =>
@@ -178,13 +200,17 @@ fn adapt(term: Term, to: &Term) -> Result<Term, String> {
         (TermForm::Constant(Constant::Literal(SqlValue::Text(text))), _, SqlType::Time) => {
             let time = text.parse().or_else(|_| format!("{text}T00:00:00Z").parse());
             let time: jiff::Timestamp = time.map_err(|_| {
-                format!("{text:?} is no time like '2030-05-17T09:00:00Z', and no date like '2030-05-17'")
+                format!(
+                    "{text:?} is no time like '2030-05-17T09:00:00Z', and no date like '2030-05-17'"
+                )
             })?;
             converted(SqlValue::time(time.as_second(), time.subsec_nanosecond())?)
         }
-        (TermForm::Constant(Constant::Claim(_)), SqlType::Text, SqlType::Int | SqlType::Wide | SqlType::Bool) => {
-            Term { kind: to.kind, ..term }
-        }
+        (
+            TermForm::Constant(Constant::Claim(_)),
+            SqlType::Text,
+            SqlType::Int | SqlType::Wide | SqlType::Bool,
+        ) => Term { kind: to.kind, ..term },
         (TermForm::Constant(_), SqlType::Int | SqlType::Wide, SqlType::Float) => {
             Term { kind: SqlType::Float, ..term }
         }

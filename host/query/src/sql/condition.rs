@@ -31,12 +31,17 @@ fn combined(mut parts: Vec<String>, operator: &str, neutral: &str, deciding: &st
 }
 
 impl SqlWriter<'_> {
-    pub fn optional_condition(&mut self, condition: Option<&QueryCondition>) -> Result<String, Status> {
+    pub fn optional_condition(
+        &mut self,
+        condition: Option<&QueryCondition>,
+    ) -> Result<String, Status> {
         condition.map_or(Ok(TRUE.into()), |it| self.condition(it))
     }
 
     fn condition(&mut self, condition: &QueryCondition) -> Result<String, Status> {
-        let mut each = |all: &[QueryCondition]| all.iter().map(|it| self.condition(it)).collect::<Result<_, _>>();
+        let mut each = |all: &[QueryCondition]| {
+            all.iter().map(|it| self.condition(it)).collect::<Result<_, _>>()
+        };
         Ok(match condition {
             QueryCondition::And(all) => all_of(each(all)?),
             QueryCondition::Or(all) => combined(each(all)?, " OR ", FALSE, TRUE),
@@ -45,7 +50,9 @@ impl SqlWriter<'_> {
                 FALSE => TRUE.into(),
                 inner => format!("(NOT ({inner}))"),
             },
-            QueryCondition::Compare(comparator, both) => self.compare(*comparator, &both[0], &both[1])?,
+            QueryCondition::Compare(comparator, both) => {
+                self.compare(*comparator, &both[0], &both[1])?
+            }
             QueryCondition::IsNull(term) => match self.known(term)? {
                 Some(value) => truth(Some(value == SqlValue::Null)),
                 None => format!("{} IS NULL", self.term(&term.head())?),
@@ -55,11 +62,18 @@ impl SqlWriter<'_> {
                 let prefix = self.input.value(prefix, SqlType::Text)?;
                 self.starts_with(term, prefix)?
             }
-            QueryCondition::Matches(source, columns, search) => self.matches(*source, columns, search)?,
+            QueryCondition::Matches(source, columns, search) => {
+                self.matches(*source, columns, search)?
+            }
         })
     }
 
-    fn compare(&mut self, comparator: Comparator, one: &Term, other: &Term) -> Result<String, Status> {
+    fn compare(
+        &mut self,
+        comparator: Comparator,
+        one: &Term,
+        other: &Term,
+    ) -> Result<String, Status> {
         let known = self.known(other)?;
         if let (Some(one), Some(other)) = (self.known(one)?, &known) {
             return Ok(truth(one.compare(other).map(|order| comparator.holds(order))));
@@ -77,8 +91,12 @@ impl SqlWriter<'_> {
                 let heads = self.plain(comparator, &head, &other_head)?;
                 Ok(all_of(vec![heads, self.plain(comparator, &rest, &other_rest)?]))
             }
-            (Comparator::Equal, Some(_), None) if other.as_column().is_some() => self.equals_id(one, other),
-            (Comparator::Equal, None, Some(_)) if one.as_column().is_some() && other.as_column().is_some() => {
+            (Comparator::Equal, Some(_), None) if other.as_column().is_some() => {
+                self.equals_id(one, other)
+            }
+            (Comparator::Equal, None, Some(_))
+                if one.as_column().is_some() && other.as_column().is_some() =>
+            {
                 self.equals_id(other, one)
             }
             _ => self.plain(comparator, one, other),
@@ -87,13 +105,20 @@ impl SqlWriter<'_> {
 
     /// Lets the index of either column serve a join.
     fn equals_id(&mut self, long: &Term, id: &Term) -> Result<String, Status> {
-        let Some([head, rest]) = long.halves() else { return self.plain(Comparator::Equal, long, id) };
+        let Some([head, rest]) = long.halves() else {
+            return self.plain(Comparator::Equal, long, id);
+        };
         let empty = Term::literal(long.kind.zero(), long.kind);
         let heads = self.plain(Comparator::Equal, &head, id)?;
         Ok(all_of(vec![heads, self.plain(Comparator::Equal, &rest, &empty)?]))
     }
 
-    fn plain(&mut self, comparator: Comparator, one: &Term, other: &Term) -> Result<String, Status> {
+    fn plain(
+        &mut self,
+        comparator: Comparator,
+        one: &Term,
+        other: &Term,
+    ) -> Result<String, Status> {
         Ok(format!("{} {} {}", self.term(one)?, comparator.sign(), self.term(other)?))
     }
 
@@ -120,9 +145,18 @@ impl SqlWriter<'_> {
         Ok(all_of(bounds))
     }
 
-    fn matches(&mut self, source: usize, columns: &[String], search: &Constant) -> Result<String, Status> {
+    fn matches(
+        &mut self,
+        source: usize,
+        columns: &[String],
+        search: &Constant,
+    ) -> Result<String, Status> {
         let search = self.input.value(search, SqlType::Text)?.into_text().unwrap_or_default();
-        let words = if search.len() <= QUERY_SEARCH_BYTES_MAX { searched_words(&search) } else { Vec::new() };
+        let words = if search.len() <= QUERY_SEARCH_BYTES_MAX {
+            searched_words(&search)
+        } else {
+            Vec::new()
+        };
         if search.len() > QUERY_SEARCH_BYTES_MAX || words.len() > QUERY_SEARCH_WORDS_MAX {
             return Err(Status::invalid_argument(format!(
                 "a search has at most {QUERY_SEARCH_WORDS_MAX} words and {QUERY_SEARCH_BYTES_MAX} bytes"
@@ -137,18 +171,24 @@ impl SqlWriter<'_> {
         let columns = columns.collect::<Vec<_>>().join(", ");
         let (key, own) = match field {
             0 => (ENTITY_ID.to_owned(), format!("t{source}.{ENTITY_ID}")),
-            _ => (format!("{ENTITY_ID}, {POSITION}"), format!("(t{source}.{ENTITY_ID}, t{source}.{POSITION})")),
+            _ => (
+                format!("{ENTITY_ID}, {POSITION}"),
+                format!("(t{source}.{ENTITY_ID}, t{source}.{POSITION})"),
+            ),
         };
         // A row that a left join lacks has no words.
         let mut all = vec![format!("t{source}.{ENTITY_ID} IS NOT NULL")];
         for (word, is_prefix) in words {
             let word = SqlValue::Text(word);
-            let bounds = if is_prefix { prefix_bounds(word) } else { vec![(Comparator::Equal, word)] };
+            let bounds =
+                if is_prefix { prefix_bounds(word) } else { vec![(Comparator::Equal, word)] };
             let bounds = bounds.into_iter().map(|(comparator, bound)| {
                 format!("word {} {}", comparator.sign(), self.value(bound, SqlType::Text))
             });
             let bounds = all_of(bounds.collect());
-            all.push(format!("{own} IN (SELECT {key} FROM {table} WHERE {bounds} AND cell IN ({columns}))"));
+            all.push(format!(
+                "{own} IN (SELECT {key} FROM {table} WHERE {bounds} AND cell IN ({columns}))"
+            ));
         }
         Ok(all_of(all))
     }
@@ -160,5 +200,8 @@ fn prefix_bounds(prefix: SqlValue) -> Vec<(Comparator, SqlValue)> {
         SqlValue::Text(prefix) => after_prefix(prefix).map(SqlValue::Text),
         _ => None,
     };
-    [(Comparator::AtLeast, prefix)].into_iter().chain(end.map(|it| (Comparator::Less, it))).collect()
+    [(Comparator::AtLeast, prefix)]
+        .into_iter()
+        .chain(end.map(|it| (Comparator::Less, it)))
+        .collect()
 }

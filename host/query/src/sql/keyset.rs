@@ -6,7 +6,10 @@ use crate::value::SqlValue;
 use stead_common::Status;
 
 /// Conditions of which each later row meets one. `after` has the values by which the last row was ordered.
-pub(super) fn ranges_after(writer: &mut SqlWriter, after: &[SqlValue]) -> Result<Vec<String>, Status> {
+pub(super) fn ranges_after(
+    writer: &mut SqlWriter,
+    after: &[SqlValue],
+) -> Result<Vec<String>, Status> {
     let order = &writer.query.order;
     let (mut ranges, mut equal) = (Vec::new(), Vec::new());
     let mut keys = order.iter().zip(after).peekable();
@@ -21,9 +24,12 @@ pub(super) fn ranges_after(writer: &mut SqlWriter, after: &[SqlValue]) -> Result
             continue;
         }
         // Keys with the same direction are compared at once, unless a null would follow the value.
-        let (mut names, mut values) = (vec![first.clone()], vec![writer.value(value.clone(), term.kind)]);
+        let (mut names, mut values) =
+            (vec![first.clone()], vec![writer.value(value.clone(), term.kind)]);
         while let Some(((term, _), value)) = keys.next_if(|((next, direction), value)| {
-            direction == is_descending && **value != SqlValue::Null && !(*direction && next.is_nullable)
+            direction == is_descending
+                && **value != SqlValue::Null
+                && !(*direction && next.is_nullable)
         }) {
             names.push(writer.term(term)?);
             values.push(writer.value(value.clone(), term.kind));

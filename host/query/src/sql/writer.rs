@@ -20,7 +20,12 @@ pub(super) struct SqlWriter<'a> {
 }
 
 impl<'a> SqlWriter<'a> {
-    pub fn new(query: &'a SelectQuery, dialect: SqlDialect, ids: &'a [u64], input: &'a QueryInput) -> Self {
+    pub fn new(
+        query: &'a SelectQuery,
+        dialect: SqlDialect,
+        ids: &'a [u64],
+        input: &'a QueryInput,
+    ) -> Self {
         Self { query, dialect, input, parameters: Vec::new(), ids, numbers: HashMap::new() }
     }
 
@@ -66,12 +71,17 @@ impl<'a> SqlWriter<'a> {
                 let name = format!("t{}.{}", column.source, column.name);
                 if column.is_defaulted { dialect.defaulted(&name, term.kind) } else { name }
             }
-            TermForm::Constant(constant) => self.value(self.input.value(constant, term.kind)?, term.kind),
+            TermForm::Constant(constant) => {
+                self.value(self.input.value(constant, term.kind)?, term.kind)
+            }
             TermForm::Aggregate(call) => self.aggregate(call)?,
             TermForm::Bucket(unit, time, zone) => {
-                let zone = self.input.value(zone, SqlType::Text)?.into_text().filter(|it| !it.is_empty());
-                let zone = zone_name(zone.as_deref().unwrap_or("UTC")).map_err(Status::invalid_argument)?;
-                let (time, mut zone) = (self.term(time)?, self.value(SqlValue::Text(zone), SqlType::Text));
+                let zone =
+                    self.input.value(zone, SqlType::Text)?.into_text().filter(|it| !it.is_empty());
+                let zone = zone_name(zone.as_deref().unwrap_or("UTC"))
+                    .map_err(Status::invalid_argument)?;
+                let (time, mut zone) =
+                    (self.term(time)?, self.value(SqlValue::Text(zone), SqlType::Text));
                 if dialect == SqlDialect::PostgresBytes {
                     zone = format!("encode({zone}, 'escape')");
                 }
@@ -85,8 +95,12 @@ impl<'a> SqlWriter<'a> {
                     (_, Arithmetic::Add, _) => format!("({one}::{exact} + {other})"),
                     (_, Arithmetic::Subtract, _) => format!("({one}::{exact} - {other})"),
                     (_, Arithmetic::Multiply, _) => format!("({one}::{exact} * {other})"),
-                    (_, Arithmetic::Divide, SqlType::Float) => format!("({one} / nullif({other}, 0))"),
-                    (_, Arithmetic::Divide, _) => format!("div({one}::{exact}, nullif({other}, 0))"),
+                    (_, Arithmetic::Divide, SqlType::Float) => {
+                        format!("({one} / nullif({other}, 0))")
+                    }
+                    (_, Arithmetic::Divide, _) => {
+                        format!("div({one}::{exact}, nullif({other}, 0))")
+                    }
                 }
             }
             TermForm::Coalesce(all) => {
@@ -97,7 +111,10 @@ impl<'a> SqlWriter<'a> {
         })
     }
 
-    fn float(&mut self, of: impl FnOnce(&mut Self) -> Result<String, Status>) -> Result<String, Status> {
+    fn float(
+        &mut self,
+        of: impl FnOnce(&mut Self) -> Result<String, Status>,
+    ) -> Result<String, Status> {
         Ok(format!("CAST({} AS {})", of(self)?, self.dialect.type_name(SqlType::Float)))
     }
 
@@ -111,7 +128,8 @@ impl<'a> SqlWriter<'a> {
         // SQLite's own sum fails beyond 64 bits, and does not know the NaN that is stored.
         let is_sqlite = self.dialect == SqlDialect::Sqlite;
         let sum = format!("{}({of}){filter}", if is_sqlite { "stead_sum" } else { "sum" });
-        let count = format!("count({}{of}){filter}", if call.is_distinct { "DISTINCT " } else { "" });
+        let count =
+            format!("count({}{of}){filter}", if call.is_distinct { "DISTINCT " } else { "" });
         let extreme = if call.function == AggregateFunction::Min { "min" } else { "max" };
         Ok(match call.function {
             AggregateFunction::Count => count,

@@ -6,7 +6,11 @@ use stead_common::Digest;
 
 /// The rows that a node without records would serve and build, among these groups. The rows of the live version are taken
 /// to be those of the live module.
-pub fn adopt(groups: &[String], service: &str, live: Option<(&ViewDefinition, Digest)>) -> ViewRecord {
+pub fn adopt(
+    groups: &[String],
+    service: &str,
+    live: Option<(&ViewDefinition, Digest)>,
+) -> ViewRecord {
     let mut groups: Vec<_> = groups.iter().filter(|it| service_of(it) == Some(service)).collect();
     groups.sort_by_key(|group| group.rsplit('@').next().and_then(|it| it.parse::<u32>().ok()));
     let mut record = ViewRecord::default();

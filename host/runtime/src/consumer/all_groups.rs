@@ -39,12 +39,16 @@ pub async fn all_groups(
         }
     }
     let services = || live.into_iter().flat_map(|live| live.services.values());
-    let journal_of = |service: &str| Some(live?.services.get(service)?.view.as_ref()?.journal.clone());
+    let journal_of =
+        |service: &str| Some(live?.services.get(service)?.view.as_ref()?.journal.clone());
     let mut groups = BTreeMap::new();
     let mut add = |name: &str, journal, is_live, table| {
         let is_view = name.starts_with("view:");
         let has_old_rows = is_view && names.iter().any(|it| it == name);
-        groups.insert(name.to_owned(), JournalGroup { name: name.into(), journal, is_view, is_live, table, has_old_rows });
+        groups.insert(
+            name.to_owned(),
+            JournalGroup { name: name.into(), journal, is_view, is_live, table, has_old_rows },
+        );
     };
     for name in &names {
         match service_of(name) {
@@ -52,7 +56,9 @@ pub async fn all_groups(
             None => add(name, name.split_once('/').map(|(of, _)| of.into()), false, None),
         }
     }
-    for consume in services().flat_map(|it| it.methods.values()).filter_map(|it| it.consume.as_ref()) {
+    for consume in
+        services().flat_map(|it| it.methods.values()).filter_map(|it| it.consume.as_ref())
+    {
         add(&consume.full_group(), Some(consume.journal.as_str().into()), true, None);
     }
     let records = record::all(journal).await?;
@@ -60,7 +66,12 @@ pub async fn all_groups(
         for rows in record.all() {
             let stated = Some(rows.definition.journal.as_str()).filter(|it| !it.is_empty());
             let is_live = journal_of(service).is_some() && !record.retired.contains(rows);
-            add(&rows.group, stated.map(JournalName::from).or(journal_of(service)), is_live, rows.table());
+            add(
+                &rows.group,
+                stated.map(JournalName::from).or(journal_of(service)),
+                is_live,
+                rows.table(),
+            );
         }
     }
     for service in services().filter(|it| it.view.is_some()).map(|it| it.name.as_str()) {

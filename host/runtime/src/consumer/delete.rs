@@ -32,7 +32,13 @@ impl Consumers {
         if let Some(service) = record::service_of(group) {
             self.forget_rows(service, group, false).await?;
             if let Some(table) = &found.table {
-                inner.views.stores.database.drop_table(table).await.map_err(|error| failed(error.into()))?;
+                inner
+                    .views
+                    .stores
+                    .database
+                    .drop_table(table)
+                    .await
+                    .map_err(|error| failed(error.into()))?;
             }
             inner.journal.delete_view(group).await.map_err(failed)?;
         }

@@ -7,8 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use prost::Message as _;
 use tokio::sync::watch;
 
-use crate::consumer::group::by_shard;
-use crate::consumer::shard_reader::FEED_START;
+use crate::consumer::shard_position::{FEED_START, by_shard};
 use stead_common::{EntityId, JournalName, Shard, limits};
 use stead_journal::{FeedEntry, Journal, StoreError};
 

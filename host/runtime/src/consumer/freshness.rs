@@ -44,11 +44,7 @@ impl Freshness {
     /// # Errors
     ///
     /// UNAVAILABLE before the request's deadline, INVALID_ARGUMENT for a malformed token.
-    pub async fn wait(
-        &self,
-        request: &Request,
-        tables: &[Arc<ViewTable>],
-    ) -> Result<bool, Status> {
+    pub async fn wait(&self, request: &Request, tables: &[Arc<ViewTable>]) -> Result<bool, Status> {
         let Some(writes) = &request.writes else { return Ok(false) };
         let (tokens, arrived) = (writes.tokens()?, clock::now());
         // The error has to reach the caller in time.
@@ -150,7 +146,11 @@ impl Inner {
     }
 
     /// A token for all entities has none, or one failing entity would stop the queries of strangers.
-    async fn has_laggard(&self, table: &ViewTable, tokens: &[WriteToken]) -> Result<bool, StoreError> {
+    async fn has_laggard(
+        &self,
+        table: &ViewTable,
+        tokens: &[WriteToken],
+    ) -> Result<bool, StoreError> {
         let entities: Vec<_> = tokens.iter().filter_map(|token| token.entity).collect();
         let mut feeds: Vec<Shard> = entities.iter().map(|it| self.feed_of(it.shard)).collect();
         feeds.sort_unstable();

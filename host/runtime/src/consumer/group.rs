@@ -64,7 +64,12 @@ impl ConsumerGroup {
                 if is_view {
                     self.served.look_again.notify_one();
                 }
-                tokio::time::sleep(if is_view { limits::VIEW_RETRY_AFTER_MAX } else { limits::CONSUMER_RETRY_AFTER }).await;
+                tokio::time::sleep(if is_view {
+                    limits::VIEW_RETRY_AFTER_MAX
+                } else {
+                    limits::CONSUMER_RETRY_AFTER
+                })
+                .await;
                 continue;
             }
             // Operators can reset a paused group.
@@ -74,7 +79,8 @@ impl ConsumerGroup {
                 idle = wait(&positions.at_rest);
             }
             self.gauge(&positions);
-            let pause = positions.next_step_at.and_then(|at| at.checked_duration_since(clock::now()));
+            let pause =
+                positions.next_step_at.and_then(|at| at.checked_duration_since(clock::now()));
             tokio::select! {
                 events = shards.next() => positions.follow(events, journal.feeds()),
                 Some(ended) = positions.work.join_next() => positions.end_work(ended),
@@ -103,14 +109,20 @@ impl ConsumerGroup {
 
     pub fn reader(&self) -> ShardReader {
         let subscription = self.subscription.borrow().clone();
-        ShardReader { subscription, caller: self.caller.clone(), stores: self.stores.clone(), metrics: self.metrics.clone() }
+        ShardReader {
+            subscription,
+            caller: self.caller.clone(),
+            stores: self.stores.clone(),
+            metrics: self.metrics.clone(),
+        }
     }
 
     /// Reads the positions in shards that are new here, and in those whose position was lost.
     async fn read_positions(&self, positions: &mut Positions) -> Result<(), StoreError> {
         let Positions { owned, at_rest, at_work, .. } = positions;
         let is_known = |shard: &Shard| at_rest.contains_key(shard) || at_work.contains_key(shard);
-        let new: Vec<Fence> = owned.values().filter(|fence| !is_known(&fence.shard)).copied().collect();
+        let new: Vec<Fence> =
+            owned.values().filter(|fence| !is_known(&fence.shard)).copied().collect();
         if !new.is_empty() {
             let subscription = self.subscription.borrow().clone();
             at_rest.extend(resumption::positions(&self.stores, &subscription, &new).await?);
@@ -120,10 +132,13 @@ impl ConsumerGroup {
 
     /// Starts tasks for shards that have something to do, up to a limit.
     fn begin_work(&self, positions: &mut Positions, is_view: bool) {
-        let at_once = if is_view { limits::VIEW_STEPS_AT_ONCE } else { limits::SHARDS_CONSUMED_AT_ONCE };
+        let at_once =
+            if is_view { limits::VIEW_STEPS_AT_ONCE } else { limits::SHARDS_CONSUMED_AT_ONCE };
         let now = clock::now();
         let is_early = positions.next_step_at.is_some_and(|at| now < at);
-        if positions.work.len() >= at_once || is_early && !positions.at_rest.values().any(|it| it.is_behind) {
+        if positions.work.len() >= at_once
+            || is_early && !positions.at_rest.values().any(|it| it.is_behind)
+        {
             return;
         }
         let news = self.stores.journal.feed_notifier();
@@ -134,19 +149,22 @@ impl ConsumerGroup {
         };
         // The last is the one that has waited longest.
         let ready = positions.at_rest.values().filter(is_ready);
-        let mut ready: Vec<_> = ready.map(|it| (it.stepped_at, it.shard(), it.is_suspect || !is_view, it.page_events)).collect();
+        let mut ready: Vec<_> = ready
+            .map(|it| (it.stepped_at, it.shard(), it.is_suspect || !is_view, it.page_events))
+            .collect();
         ready.sort_unstable_by(|one, other| other.cmp(one));
         while positions.work.len() < at_once
             && let Some((_, first, is_alone, mut events)) = ready.pop()
         {
             let mut shards = vec![first];
-            while let Some((_, shard, _, more)) =
-                ready.pop_if(|(.., is_apart, more)| !is_alone && !*is_apart && events + *more <= limits::VIEW_STEP_EVENTS_MAX)
-            {
+            while let Some((_, shard, _, more)) = ready.pop_if(|(.., is_apart, more)| {
+                !is_alone && !*is_apart && events + *more <= limits::VIEW_STEP_EVENTS_MAX
+            }) {
                 shards.push(shard);
                 events += more;
             }
-            let mut taken: Vec<_> = shards.iter().filter_map(|shard| positions.at_rest.remove(shard)).collect();
+            let mut taken: Vec<_> =
+                shards.iter().filter_map(|shard| positions.at_rest.remove(shard)).collect();
             taken.iter_mut().for_each(|position| position.stepped_at = Some(now));
             let task = positions.work.spawn(work(self.reader(), taken, self.served.clone())).id();
             positions.at_work.extend(shards.into_iter().map(|shard| (shard, task)));
@@ -212,9 +230,16 @@ async fn work(
             Err(StepError::Away(reason)) => (reason, false),
             Err(StepError::Stuck(reason)) => (reason, true),
         };
-        let max = if is_view && !is_suspect { limits::VIEW_RETRY_AFTER_MAX } else { limits::CONSUMER_RETRY_AFTER_MAX };
+        let max = if is_view && !is_suspect {
+            limits::VIEW_RETRY_AFTER_MAX
+        } else {
+            limits::CONSUMER_RETRY_AFTER_MAX
+        };
         let wait = positions.iter_mut().map(|it| it.back_off(is_suspect, max)).max();
-        positions.first().into_iter().for_each(|first| reader.log_failure(first, &reason, wait.unwrap_or_default()));
+        positions
+            .first()
+            .into_iter()
+            .for_each(|first| reader.log_failure(first, &reason, wait.unwrap_or_default()));
         if is_view {
             // Its table may be gone.
             served.look_again.notify_one();

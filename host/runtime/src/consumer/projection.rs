@@ -15,7 +15,8 @@ use stead_wasm::{PoolError, StateChange};
 
 const HELD_BACK: &str =
     "new code gives another row, so the event waits until the old and the new code are compared";
-pub const STEP_IS_FULL: &str = "its rows did not fit into one step with the others; it continues by itself";
+pub const STEP_IS_FULL: &str =
+    "its rows did not fit into one step with the others; it continues by itself";
 
 /// How far the events of one entity were consumed.
 pub struct ConsumeResult {
@@ -62,19 +63,29 @@ struct FoldedRow {
 
 impl Projection<'_> {
     /// Gives the view all events of the entity at once. If that fails, it gets them one by one, to find the one that fails.
-    pub async fn fold(&self, entity: EntityEvents, stored: Option<&StoredViewRow>) -> ConsumeResult {
+    pub async fn fold(
+        &self,
+        entity: EntityEvents,
+        stored: Option<&StoredViewRow>,
+    ) -> ConsumeResult {
         let mut result = ConsumeResult::before(&entity, None);
         let EntityEvents { address, mut events, .. } = entity;
         let row_type: Arc<str> = self.view.row.full_name().into();
         let message = stored.map(|it| Message { type_name: row_type, data: it.message.clone() });
         let mut row = FoldedRow { message, ..FoldedRow::default() };
-        if let Some(place) = events.iter().rposition(|stored| history::is_of_host(&stored.event))
-            && let Some(changed) = events.drain(..=place).next_back()
-        {
+        let changed = events.iter().rposition(|stored| history::is_of_host(&stored.event));
+        if let Some(changed) = changed.and_then(|place| events.drain(..=place).next_back()) {
             match self.begin_again(&address, &changed.event).await {
-                Ok(again) => (row, result.next, result.left) = (again, changed.seq.plus(1), events.len()),
+                Ok(again) => {
+                    (row, result.next, result.left) = (again, changed.seq.plus(1), events.len())
+                }
                 Err(fault) => {
-                    return ConsumeResult { next: changed.seq, left: events.len() + 1, fault: Some(fault), ..result };
+                    return ConsumeResult {
+                        next: changed.seq,
+                        left: events.len() + 1,
+                        fault: Some(fault),
+                        ..result
+                    };
                 }
             }
         }
@@ -82,11 +93,14 @@ impl Projection<'_> {
         let last = events.last().map(|event| event.seq);
         let failed = self.apply(key, &mut row, events).await.err();
         match (failed, last) {
-            (Some((seq, left, fault)), _) => (result.next, result.left, result.fault) = (seq, left, Some(fault)),
+            (Some((seq, left, fault)), _) => {
+                (result.next, result.left, result.fault) = (seq, left, Some(fault))
+            }
             (None, Some(last)) => (result.next, result.left) = (last.plus(1), 0),
             (None, None) => {}
         }
-        result.bytes = stored.map_or(0, |it| it.message.len()) + row.new.as_ref().map_or(0, NewViewRow::size);
+        result.bytes =
+            stored.map_or(0, |it| it.message.len()) + row.new.as_ref().map_or(0, NewViewRow::size);
         if row.new.is_some() || row.is_reset {
             let layout = (&self.table.layout, &self.view.row);
             result.row = RowWrite::new(key.to_owned(), layout, stored, (row.new, row.is_reset));
@@ -95,10 +109,17 @@ impl Projection<'_> {
     }
 
     /// An error has the event that fails, how many are left with it, and why.
-    async fn apply(&self, key: &str, row: &mut FoldedRow, events: Vec<StoredEvent>) -> Result<(), (Seq, usize, String)> {
-        let (seqs, events): (Vec<Seq>, Vec<Message>) = events.into_iter().map(|it| (it.seq, it.event)).unzip();
+    async fn apply(
+        &self,
+        key: &str,
+        row: &mut FoldedRow,
+        events: Vec<StoredEvent>,
+    ) -> Result<(), (Seq, usize, String)> {
+        let (seqs, events): (Vec<Seq>, Vec<Message>) =
+            events.into_iter().map(|it| (it.seq, it.event)).unzip();
         // Otherwise code could see what an earlier event has appended, but only if they come in one call.
-        if events.len() > 1 && !self.view.appends() && self.update(key, row, &events).await.is_ok() {
+        if events.len() > 1 && !self.view.appends() && self.update(key, row, &events).await.is_ok()
+        {
             return Ok(());
         }
         let mut bytes = 0;
@@ -127,7 +148,9 @@ impl Projection<'_> {
             match step {
                 None => return Ok(row),
                 Some(HistoryStep::Events(events)) => {
-                    self.apply(address.id.as_str(), &mut row, events).await.map_err(|(.., fault)| fault)?;
+                    self.apply(address.id.as_str(), &mut row, events)
+                        .await
+                        .map_err(|(.., fault)| fault)?;
                 }
                 Some(HistoryStep::StartAgain(_)) => row = empty(),
             }
@@ -138,7 +161,12 @@ impl Projection<'_> {
     }
 
     /// Returns about the bytes that it has appended. An error says why the guest cannot apply the events.
-    async fn update(&self, key: &str, row: &mut FoldedRow, events: &[Message]) -> Result<usize, String> {
+    async fn update(
+        &self,
+        key: &str,
+        row: &mut FoldedRow,
+        events: &[Message],
+    ) -> Result<usize, String> {
         let entry = |text, crash| OutputEntry {
             service: self.service.name.to_arc(),
             entity_id: key.into(),

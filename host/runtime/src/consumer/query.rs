@@ -46,7 +46,8 @@ impl Views {
     /// Nothing is served yet.
     pub fn new(journal: Journal, database: QueryDatabase) -> Self {
         let stores = GroupStores { journal, database };
-        let learned = LearnedIndexes { asked: Mutex::default(), building: Arc::new(Semaphore::new(1)) };
+        let learned =
+            LearnedIndexes { asked: Mutex::default(), building: Arc::new(Semaphore::new(1)) };
         Self {
             freshness: Freshness::new(stores.clone()),
             stores,
@@ -68,7 +69,8 @@ impl Views {
             self.freshness.wait(request, &call.tables).await?;
             self.answer(&call).await
         };
-        let late = || Status::deadline_exceeded("the deadline passed before the query had its answer");
+        let late =
+            || Status::deadline_exceeded("the deadline passed before the query had its answer");
         tokio::time::timeout_at(request.deadline, answer).await.unwrap_or_else(|_| Err(late()))
     }
 
@@ -92,11 +94,15 @@ impl Views {
     ) -> Result<(Vec<(String, &'static str)>, AdHocPage), Status> {
         let views = || live.services.values().filter_map(|it| Some((it, it.view.as_ref()?)));
         let tables: Vec<_> = views().map(|(_, view)| view.tables.clone()).collect();
-        let read = tokio::task::spawn_blocking(move || AdHocQuery::new(&text, &tables, page_size, &page_token));
+        let read = tokio::task::spawn_blocking(move || {
+            AdHocQuery::new(&text, &tables, page_size, &page_token)
+        });
         let query = read.await.map_err(|error| Status::internal(error.to_string()))??;
         let mut wanted: Vec<WantedView> = Vec::new();
         for name in query.read.query().services() {
-            let Some((service, view)) = views().find(|(it, _)| it.name.as_str() == &**name) else { continue };
+            let Some((service, view)) = views().find(|(it, _)| it.name.as_str() == &**name) else {
+                continue;
+            };
             if !query.read.query().can_read(name, &view.layout) {
                 return Err(Status::invalid_argument(
                     "only the columns that a method's query searches with `matches` have their words stored",
@@ -128,7 +134,8 @@ impl Views {
             }
             ViewMethod::Query(declared) => {
                 let views = declared.query.query().services().zip(&declared.definitions);
-                let wanted: Vec<WantedView> = views.map(|(name, it)| (&**name, module, &**it)).collect();
+                let wanted: Vec<WantedView> =
+                    views.map(|(name, it)| (&**name, module, &**it)).collect();
                 self.served.tables(&wanted, Some(declared.query.query())).await?
             }
         };
@@ -160,7 +167,8 @@ impl Views {
         let (Some(key), Some(table)) = (call.key().transpose()?, call.tables.first()) else {
             return Err(Status::internal(format!("{} has no key", call.request.method.path)));
         };
-        let (mut rows, _) = self.stores.database.rows(ReadKind::Query, table, &[key.as_str()]).await?;
+        let (mut rows, _) =
+            self.stores.database.rows(ReadKind::Query, table, &[key.as_str()]).await?;
         let row = rows.remove(key.as_str());
         Ok(row.ok_or_else(|| Status::not_found(format!("the view has no row {key:?}")))?.message)
     }
@@ -183,13 +191,15 @@ impl Views {
     /// Callers choose the filters and the order of a list, and there are too many combinations to build an index for each.
     fn learn(&self, call: &ViewCall<'_>, query: &SelectQuery) {
         let index = query.indexes(call.request.service.name.as_str()).into_iter().next();
-        let index = index.filter(|index| !call.view.table_indexes.iter().any(|it| it.covers(index)));
+        let index =
+            index.filter(|index| !call.view.table_indexes.iter().any(|it| it.covers(index)));
         let (Some(index), Some(table)) = (index, call.tables.first().cloned()) else { return };
         let Ok(turn) = self.learned.building.clone().try_acquire_owned() else { return };
         {
             let mut asked = self.learned.asked.lock();
             let count = asked.iter().filter(|(id, _)| *id == table.id).count();
-            if count > limits::VIEW_LEARNED_INDEXES_MAX || !asked.insert((table.id, index.clone())) {
+            if count > limits::VIEW_LEARNED_INDEXES_MAX || !asked.insert((table.id, index.clone()))
+            {
                 return;
             }
         }
@@ -197,8 +207,13 @@ impl Views {
         stead_common::spawn(async move {
             let group = &table.group;
             match database.learn_index(&table, &index).await {
-                Ok(true) => tracing::info!(group, "a view has an index for the order of a slow list"),
-                Ok(false) => tracing::warn!(group, "a list is slow, and its view has no room for another index; declare its query"),
+                Ok(true) => {
+                    tracing::info!(group, "a view has an index for the order of a slow list")
+                }
+                Ok(false) => tracing::warn!(
+                    group,
+                    "a list is slow, and its view has no room for another index; declare its query"
+                ),
                 Err(error) => {
                     tracing::warn!(group, %error, "cannot build an index for a slow list yet");
                     tokio::time::sleep(limits::VIEW_LOOK_EVERY).await;
@@ -213,8 +228,12 @@ impl Views {
 impl ViewCall<'_> {
     /// None unless it is a get method.
     pub fn key(&self) -> Option<Result<EntityId, Status>> {
-        let key = self.request.method.key.as_ref().filter(|_| matches!(self.method, ViewMethod::Get))?;
-        Some(key.read(&self.request.payload).map_err(|error| Status::invalid_argument(error.to_string())))
+        let key =
+            self.request.method.key.as_ref().filter(|_| matches!(self.method, ViewMethod::Get))?;
+        Some(
+            key.read(&self.request.payload)
+                .map_err(|error| Status::invalid_argument(error.to_string())),
+        )
     }
 
     pub fn uses_clock(&self) -> bool {

@@ -24,7 +24,8 @@ use stead_common::{Shard, limits};
 use stead_journal::StoreError;
 use stead_tables::TableState;
 
-const LOST: &str = "its table is missing in the query database, or has events that the journal lacks";
+const LOST: &str =
+    "its table is missing in the query database, or has events that the journal lacks";
 
 /// The groups of each live view, by its service.
 pub type ViewGroups = HashMap<String, Vec<Subscription>>;
@@ -76,11 +77,14 @@ impl Rebuild {
                 });
             }
             drop(live);
-            *self.served.waiting_reasons.lock() = progress.values().flat_map(|view| view.waiting.clone()).collect();
+            *self.served.waiting_reasons.lock() =
+                progress.values().flat_map(|view| view.waiting.clone()).collect();
             has_adopted = has_adopted || self.adopt_undeployed().await.is_ok();
             if !is_busy && self.is_leader() && sweep.as_ref().is_none_or(|it| it.is_finished()) {
                 let swept = table_upkeep::sweep(self.stores.clone()).map(|swept| {
-                    _ = swept.inspect_err(|error| tracing::warn!(%error, "cannot delete unused rows of views yet"));
+                    _ = swept.inspect_err(
+                        |error| tracing::warn!(%error, "cannot delete unused rows of views yet"),
+                    );
                 });
                 sweep = Some(AbortOnDropHandle::new(stead_common::spawn(swept)));
             }
@@ -121,20 +125,32 @@ impl Rebuild {
     }
 
     /// Returns whether rows are being compared or built, or have to be deleted.
-    async fn step(&self, service: &Arc<Service>, live: &Arc<Live>, progress: &mut ViewProgress) -> Result<bool, StoreError> {
+    async fn step(
+        &self,
+        service: &Arc<Service>,
+        live: &Arc<Live>,
+        progress: &mut ViewProgress,
+    ) -> Result<bool, StoreError> {
         let Some(view) = &service.view else { return Ok(false) };
-        let (name, module, definition) = (service.name.as_str(), service.module.digest, &*view.definition);
+        let (name, module, definition) =
+            (service.name.as_str(), service.module.digest, &*view.definition);
         let mut stored = StoredRecord::read(&self.stores.journal, name).await?;
         if stored.is_new() {
-            stored.record = adoption::adopt(&self.stored_groups().await?, name, Some((definition, module)));
+            stored.record =
+                adoption::adopt(&self.stored_groups().await?, name, Some((definition, module)));
         }
         // After the record: a table that it calls created is among these, or lost.
-        let states: TableStates = self.stores.database.tables().await?.iter().map(|it| (it.table.id, it.state)).collect();
+        let states: TableStates =
+            self.stores.database.tables().await?.iter().map(|it| (it.table.id, it.state)).collect();
         let before = stored.record.clone();
         let record = &mut stored.record;
         progress.waiting.clear();
         for rows in record.all() {
-            progress.tables.get_mut(&rows.table_id).into_iter().for_each(|it| it.note_end(&rows.group));
+            progress
+                .tables
+                .get_mut(&rows.table_id)
+                .into_iter()
+                .for_each(|it| it.note_end(&rows.group));
         }
         // A node that is behind leaves the record to the others.
         if record.revision <= live.revision.0 {
@@ -175,15 +191,25 @@ impl Rebuild {
         let served = record.served.as_ref().filter(|rows| is_ready(rows, &states));
         self.served.serve(name, served.and_then(|rows| ServedView::of(rows, service, view)));
         self.run_groups(service, &record, &states).await;
-        let upkeep = ViewUpkeep { stores: &self.stores, served: &self.served, live, service, record: &record };
+        let upkeep = ViewUpkeep {
+            stores: &self.stores,
+            served: &self.served,
+            live,
+            service,
+            record: &record,
+        };
         let in_use = || record.served.iter().chain(&record.building);
         progress.tables.retain(|id, _| in_use().any(|rows| rows.table_id == *id));
         let mut is_busy = record.newest().is_some_and(|rows| rows.modules.len() > 1);
         for rows in in_use() {
-            let (table, state) = (progress.tables.entry(rows.table_id).or_default(), states.get(&rows.table_id));
+            let (table, state) =
+                (progress.tables.entry(rows.table_id).or_default(), states.get(&rows.table_id));
             is_busy |= table.step(&upkeep, rows, state.copied()).await? || !is_ready(rows, &states);
-            let copied = matches!(state, Some(TableState::Filling(_))).then(|| "its rows are being copied".to_owned());
-            if let Some(reason) = table.problem.as_ref().map(|(reason, _)| reason.clone()).or(copied) {
+            let copied = matches!(state, Some(TableState::Filling(_)))
+                .then(|| "its rows are being copied".to_owned());
+            if let Some(reason) =
+                table.problem.as_ref().map(|(reason, _)| reason.clone()).or(copied)
+            {
                 progress.waiting.insert(rows.group.clone(), reason);
             }
         }
@@ -201,7 +227,9 @@ impl Rebuild {
         for rows in record.served.iter_mut().chain(&mut record.building) {
             rows.is_created |= states.contains_key(&rows.table_id);
         }
-        let is_lost = |rows: &RowSet| rows.is_created && states.get(&rows.table_id).is_none_or(|it| *it == TableState::Lost);
+        let is_lost = |rows: &RowSet| {
+            rows.is_created && states.get(&rows.table_id).is_none_or(|it| *it == TableState::Lost)
+        };
         let lost = record.served.iter().chain(&record.building).filter(|rows| is_lost(rows));
         let lost: Vec<String> = lost.map(|rows| rows.group.clone()).collect();
         if lost.is_empty() {
@@ -209,7 +237,9 @@ impl Rebuild {
         }
         let is_trimmed = self.stores.journal.has_trimmed(&view.journal).await?;
         let reason = match is_trimmed {
-            true => format!("{LOST}, and the journal is trimmed; restore the table, or raise the view's version"),
+            true => format!(
+                "{LOST}, and the journal is trimmed; restore the table, or raise the view's version"
+            ),
             false => format!("{LOST}; it is rebuilt, unless nodes differ in --query-store"),
         };
         if progress.told_at.is_none_or(|at| at.elapsed() >= limits::VIEW_LOOK_EVERY) {
@@ -264,11 +294,19 @@ impl Rebuild {
             progress.told_at.take_if(|_| progress.waiting.is_empty());
             return Ok(false);
         };
-        let has_indexes = progress.tables.get(&rows.table_id).is_some_and(|it| it.has_tried(service.module.digest));
-        let Some(table) = rows.table().filter(|_| has_indexes && is_ready(rows, states)) else { return Ok(false) };
+        let has_indexes = progress
+            .tables
+            .get(&rows.table_id)
+            .is_some_and(|it| it.has_tried(service.module.digest));
+        let Some(table) = rows.table().filter(|_| has_indexes && is_ready(rows, states)) else {
+            return Ok(false);
+        };
         let (journal, group) = (&self.stores.journal, &rows.group);
         let is_compared = rows.modules.len() != 1;
-        if !is_compared && record.served.is_none() && journal.count_entities(&table.journal, 1).await? == 0 {
+        if !is_compared
+            && record.served.is_none()
+            && journal.count_entities(&table.journal, 1).await? == 0
+        {
             return Ok(true);
         }
         let old = record.served.as_ref().and_then(RowSet::table);
@@ -291,7 +329,10 @@ impl Rebuild {
         } else if let Some(unread) = unread {
             match &journal.outdated_nodes().await?[..] {
                 [] => unread,
-                nodes => format!("{unread}; update the nodes that run an older host: {}", nodes.join(", ")),
+                nodes => format!(
+                    "{unread}; update the nodes that run an older host: {}",
+                    nodes.join(", ")
+                ),
             }
         } else if is_compared {
             "its new code is being compared with the code that began the rows".to_owned()
@@ -316,13 +357,17 @@ impl Rebuild {
                 Some(Ok(Ok(()))) => record.retired.retain(|rows| rows.group != group),
                 Some(Ok(Err(error))) => {
                     tracing::warn!(group, %error, "cannot delete the old rows of a view yet");
-                    progress.undeleted.insert(group, (format!("it cannot be deleted: {error}"), clock::now()));
+                    progress
+                        .undeleted
+                        .insert(group, (format!("it cannot be deleted: {error}"), clock::now()));
                 }
                 _ => {}
             }
         }
         progress.undeleted.retain(|group, _| record.retired.iter().any(|it| it.group == *group));
-        progress.waiting.extend(progress.undeleted.iter().map(|(group, (reason, _))| (group.clone(), reason.clone())));
+        progress.waiting.extend(
+            progress.undeleted.iter().map(|(group, (reason, _))| (group.clone(), reason.clone())),
+        );
         progress.retired.retain(|group, _| record.retired.iter().any(|it| it.group == *group));
         for rows in &mut record.retired {
             progress.retired.entry(rows.group.clone()).or_insert_with(clock::now);
@@ -333,12 +378,21 @@ impl Rebuild {
     }
 
     fn delete(&self, record: &ViewRecord, progress: &mut ViewProgress) {
-        let has_rested = |it: &RowSet| progress.undeleted.get(&it.group).is_none_or(|(_, at)| at.elapsed() >= limits::VIEW_LOOK_EVERY);
-        let due = record.retired.iter().find(|it| it.modules.is_empty() && is_due(it, progress) && has_rested(it));
+        let has_rested = |it: &RowSet| {
+            progress
+                .undeleted
+                .get(&it.group)
+                .is_none_or(|(_, at)| at.elapsed() >= limits::VIEW_LOOK_EVERY)
+        };
+        let due = record
+            .retired
+            .iter()
+            .find(|it| it.modules.is_empty() && is_due(it, progress) && has_rested(it));
         let Some(rows) = due.filter(|_| progress.deletion.is_none() && self.is_leader()) else {
             return;
         };
-        let (GroupStores { journal, database }, group, table) = (self.stores.clone(), rows.group.clone(), rows.table());
+        let (GroupStores { journal, database }, group, table) =
+            (self.stores.clone(), rows.group.clone(), rows.table());
         let task = stead_common::spawn(async move {
             if let Some(table) = table {
                 database.drop_table(&table).await?;

@@ -79,7 +79,14 @@ fn new_table_id() -> u64 {
 impl RowSet {
     pub fn table(&self) -> Option<Arc<ViewTable>> {
         let (id, group, layout) = (self.table_id, self.group.clone(), self.layout.clone());
-        (id != 0).then(|| Arc::new(ViewTable { id, group, journal: self.definition.journal.as_str().into(), layout }))
+        (id != 0).then(|| {
+            Arc::new(ViewTable {
+                id,
+                group,
+                journal: self.definition.journal.as_str().into(),
+                layout,
+            })
+        })
     }
 
     pub fn digests(&self) -> impl DoubleEndedIterator<Item = Digest> {
@@ -152,14 +159,28 @@ impl ViewRecord {
             group = format!("view:{service}#{}", self.begun);
         }
         let (definition, modules) = (definition.clone(), vec![module.0.to_vec()]);
-        self.building.insert(RowSet { group, definition, modules, table_id: new_table_id(), ..RowSet::default() })
+        self.building.insert(RowSet {
+            group,
+            definition,
+            modules,
+            table_id: new_table_id(),
+            ..RowSet::default()
+        })
     }
 
     /// Decides on the tables of new rows, and of those of an earlier release. Served rows that are right, but lack a column
     /// or its words, are copied into a new table.
-    pub fn lay_out(&mut self, service: &str, (definition, layout): (&ViewDefinition, &ViewLayout), module: Digest) {
-        let is_outgrown = |it: &&RowSet| it.is_created && it.is_only_of(module) && !it.layout.covers(layout);
-        if let Some(served) = self.served.as_ref().filter(is_outgrown).filter(|_| self.building.is_none()) {
+    pub fn lay_out(
+        &mut self,
+        service: &str,
+        (definition, layout): (&ViewDefinition, &ViewLayout),
+        module: Digest,
+    ) {
+        let is_outgrown =
+            |it: &&RowSet| it.is_created && it.is_only_of(module) && !it.layout.covers(layout);
+        if let Some(served) =
+            self.served.as_ref().filter(is_outgrown).filter(|_| self.building.is_none())
+        {
             let source = served.group.clone();
             self.begin(service, definition, module).copy_of = source;
         }
@@ -172,7 +193,9 @@ impl ViewRecord {
             }
             if rows.layout.tables.is_empty() {
                 rows.layout = layout.clone();
-                rows.layout.tables.retain(|it| !it.is_appended || rows.definition.appended.contains(&it.field));
+                rows.layout
+                    .tables
+                    .retain(|it| !it.is_appended || rows.definition.appended.contains(&it.field));
             }
         }
     }
@@ -180,8 +203,11 @@ impl ViewRecord {
     /// Retires rows whose table is lost. Served ones stay, unanswering, if nothing may replace them.
     pub fn forget(&mut self, is_lost: impl Fn(&RowSet) -> bool, may_rebuild: bool) {
         let building = self.building.take_if(|rows| is_lost(rows));
-        let served = self.served.take_if(|rows| is_lost(rows) && (may_rebuild || self.building.is_some()));
-        self.retired.extend(building.into_iter().chain(served).map(|rows| RowSet { modules: Vec::new(), ..rows }));
+        let served =
+            self.served.take_if(|rows| is_lost(rows) && (may_rebuild || self.building.is_some()));
+        self.retired.extend(
+            building.into_iter().chain(served).map(|rows| RowSet { modules: Vec::new(), ..rows }),
+        );
     }
 
     /// The newest module computes the same rows as those before it.
@@ -212,7 +238,9 @@ pub async fn all(journal: &Journal) -> Result<Vec<(String, ViewRecord)>, StoreEr
         let Some(last) = page.last() else { return Ok(records) };
         after = Some(last.key.clone());
         for change in page {
-            if let Some(stored) = change.row.map(|it| it.message).filter(|it| *it.type_name == *RECORD_TYPE) {
+            if let Some(stored) =
+                change.row.map(|it| it.message).filter(|it| *it.type_name == *RECORD_TYPE)
+            {
                 records.push((change.key.clone(), decode(&change.key, &stored)?));
             }
         }

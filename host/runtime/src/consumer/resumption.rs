@@ -21,7 +21,9 @@ pub async fn positions(
         None => of_consumer(&stores.journal, subscription, fences).await?,
     };
     let shards: Vec<Shard> = fences.iter().map(|fence| fence.shard).collect();
-    for laggard in stores.laggards(group, table, &shards, shards.len() * limits::LAGGARDS_MAX).await? {
+    for laggard in
+        stores.laggards(group, table, &shards, shards.len() * limits::LAGGARDS_MAX).await?
+    {
         if let Some(position) = positions.get_mut(&laggard.shard) {
             position.laggards.insert(laggard.address.clone(), laggard);
         }
@@ -35,12 +37,20 @@ async fn of_consumer(
     fences: &[Fence],
 ) -> Result<HashMap<Shard, ShardPosition>, StoreError> {
     let stored = by_shard(journal.group_positions(&subscription.group).await?);
-    let begins_now = subscription.start == Start::Now && fences.iter().any(|it| !stored.contains_key(&it.shard));
+    let begins_now =
+        subscription.start == Start::Now && fences.iter().any(|it| !stored.contains_key(&it.shard));
     let ends = if begins_now { by_shard(journal.feed_ends().await?) } else { HashMap::new() };
     let position = |&fence: &Fence| {
         let shard = fence.shard;
         let offset = stored.get(&shard).or(ends.get(&shard)).copied().unwrap_or(FEED_START);
-        (shard, ShardPosition::new(fence, TablePosition::new(shard, offset), stored.contains_key(&shard)))
+        (
+            shard,
+            ShardPosition::new(
+                fence,
+                TablePosition::new(shard, offset),
+                stored.contains_key(&shard),
+            ),
+        )
     };
     Ok(fences.iter().map(position).collect())
 }
@@ -50,19 +60,28 @@ async fn of_view(
     table: &ViewTable,
     fences: &[Fence],
 ) -> Result<HashMap<Shard, ShardPosition>, StoreError> {
-    let stored: HashMap<_, _> = stores.database.positions(table).await?.into_iter().map(|it| (it.shard, it)).collect();
-    let own: Option<Vec<TablePosition>> = fences.iter().map(|fence| stored.get(&fence.shard).copied()).collect();
+    let stored: HashMap<_, _> =
+        stores.database.positions(table).await?.into_iter().map(|it| (it.shard, it)).collect();
+    let own: Option<Vec<TablePosition>> =
+        fences.iter().map(|fence| stored.get(&fence.shard).copied()).collect();
     let unusable = |reason: &str| StoreError::Read { reason: reason.into() };
     let own = own.ok_or_else(|| unusable("the query database does not have the view's table"))?;
     if !has_read_this_journal(&stores.journal, &own).await? {
         stores.database.mark_lost(table.id).await?;
         return Err(unusable("the view has events that the journal lacks, as after a restore"));
     }
-    Ok(fences.iter().zip(own).map(|(fence, at)| (fence.shard, ShardPosition::new(*fence, at, true))).collect())
+    Ok(fences
+        .iter()
+        .zip(own)
+        .map(|(fence, at)| (fence.shard, ShardPosition::new(*fence, at, true)))
+        .collect())
 }
 
 /// False if the journal was set back behind a position, also if it has grown beyond that since.
-async fn has_read_this_journal(journal: &Journal, positions: &[TablePosition]) -> Result<bool, StoreError> {
+async fn has_read_this_journal(
+    journal: &Journal,
+    positions: &[TablePosition],
+) -> Result<bool, StoreError> {
     let ends = by_shard(journal.feed_ends().await?);
     if positions.iter().any(|it| it.offset > ends.get(&it.shard).copied().unwrap_or(FEED_START)) {
         return Ok(false);
@@ -70,11 +89,19 @@ async fn has_read_this_journal(journal: &Journal, positions: &[TablePosition]) -
     let marked: Vec<&TablePosition> = positions.iter().filter(|it| it.mark.offset > 0).collect();
     let mut rest = &marked[..];
     while !rest.is_empty() {
-        let reads = rest.iter().map(|it| FeedRead { shard: it.shard, from_offset: it.mark.offset, limit: 1 });
+        let reads = rest.iter().map(|it| FeedRead {
+            shard: it.shard,
+            from_offset: it.mark.offset,
+            limit: 1,
+        });
         let pages = journal.feed_pages(&reads.collect::<Vec<_>>(), limits::FEED_PAGE_BYTES).await?;
         for (position, (page, _)) in rest.iter().zip(&pages) {
             // An event that is missing may have been purged.
-            let found = page.entries.first().map(FeedMark::of).filter(|it| it.offset == position.mark.offset);
+            let found = page
+                .entries
+                .first()
+                .map(FeedMark::of)
+                .filter(|it| it.offset == position.mark.offset);
             if found.is_some_and(|found| found != position.mark) {
                 return Ok(false);
             }

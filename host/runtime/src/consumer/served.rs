@@ -34,7 +34,9 @@ pub struct ServedView {
 impl ServedView {
     pub fn of(rows: &RowSet, live: &Service, view: &ViewSchema) -> Option<Self> {
         let mut served = Self { rows: rows.clone(), table: rows.table()?, complete_for: None };
-        if served.means_the_same(live.module.digest, &view.definition) && rows.layout.covers(&view.layout) {
+        if served.means_the_same(live.module.digest, &view.definition)
+            && rows.layout.covers(&view.layout)
+        {
             served.complete_for = Some(live.module.digest);
         }
         Some(served)
@@ -42,7 +44,8 @@ impl ServedView {
 
     /// Whether the rows would not answer wrongly for this code.
     fn means_the_same(&self, module: Digest, definition: &ViewDefinition) -> bool {
-        self.rows.digests().next_back() == Some(module) || self.rows.definition.can_be_read_as(definition)
+        self.rows.digests().next_back() == Some(module)
+            || self.rows.definition.can_be_read_as(definition)
     }
 }
 
@@ -70,7 +73,11 @@ impl ServedViews {
     }
 
     /// The table of each view. Waits for those that a deploy has just begun, and for the columns that the query reads.
-    pub async fn tables(&self, views: &[WantedView<'_>], query: Option<&SelectQuery>) -> Result<Vec<Arc<ViewTable>>, Status> {
+    pub async fn tables(
+        &self,
+        views: &[WantedView<'_>],
+        query: Option<&SelectQuery>,
+    ) -> Result<Vec<Arc<ViewTable>>, Status> {
         let mut tables = Vec::new();
         let mut all = self.all.subscribe();
         let known = all.wait_for(|all| {

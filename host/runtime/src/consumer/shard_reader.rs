@@ -30,7 +30,9 @@ pub enum StepError {
 impl From<StoreError> for StepError {
     fn from(error: StoreError) -> Self {
         match error {
-            StoreError::Read { .. } | StoreError::Unavailable { .. } => Self::Away(error.to_string()),
+            StoreError::Read { .. } | StoreError::Unavailable { .. } => {
+                Self::Away(error.to_string())
+            }
             _ => Self::Stuck(error.to_string()),
         }
     }
@@ -66,7 +68,8 @@ struct ShardStep<'p> {
 
 impl<'p> ShardStep<'p> {
     fn new(position: &'p mut ShardPosition) -> Self {
-        let change = TableStep { position: position.at, laggards: Vec::new(), caught_up: Vec::new() };
+        let change =
+            TableStep { position: position.at, laggards: Vec::new(), caught_up: Vec::new() };
         Self { position, change, rows: Vec::new(), reaches: None }
     }
 }
@@ -106,8 +109,11 @@ impl ShardReader {
         }
         let pages = journal.feed_pages(&reads, limits::FEED_PAGE_BYTES).await?;
         let (mut steps, mut entities, mut places) = (Vec::new(), Vec::new(), HashMap::new());
-        for ((news, position), (FeedPage { entries, next_offset }, is_last)) in open.into_iter().zip(pages) {
-            let mut step = ShardStep { reaches: is_last.then_some(news), ..ShardStep::new(position) };
+        for ((news, position), (FeedPage { entries, next_offset }, is_last)) in
+            open.into_iter().zip(pages)
+        {
+            let mut step =
+                ShardStep { reaches: is_last.then_some(news), ..ShardStep::new(position) };
             step.change.position.offset = next_offset;
             if let Some(last) = entries.last().filter(|_| is_view) {
                 step.change.position.mark = FeedMark::of(last);
@@ -121,11 +127,17 @@ impl ShardReader {
         let results = self.consume(entities, is_careful).await?;
         let bytes: usize = results.iter().map(|it| it.bytes).sum();
         for ConsumeResult { address, next, fault, row, .. } in results {
-            let Some(step) = places.get(&address).and_then(|at| steps.get_mut(*at)) else { continue };
+            let Some(step) = places.get(&address).and_then(|at| steps.get_mut(*at)) else {
+                continue;
+            };
             step.rows.extend(row);
             match fault {
-                Some(error) => step.change.laggards.push(step.position.failed(address, next, 1, error)),
-                None if step.position.laggards.contains_key(&address) => step.change.caught_up.push(address),
+                Some(error) => {
+                    step.change.laggards.push(step.position.failed(address, next, 1, error))
+                }
+                None if step.position.laggards.contains_key(&address) => {
+                    step.change.caught_up.push(address)
+                }
                 None => {}
             }
         }
@@ -146,12 +158,21 @@ impl ShardReader {
         }
         let read = (change.position.offset - position.at.offset) as usize;
         position.is_behind = reaches.is_none() && read >= position.page_events;
-        let wanted = if bytes > limits::VIEW_STEP_ROW_BYTES_MAX / 8 { read / 2 } else { read.saturating_mul(4) };
-        position.page_events = wanted.clamp(limits::VIEW_PAGE_EVENTS_MIN, limits::VIEW_PAGE_EVENTS_MAX);
+        let wanted = if bytes > limits::VIEW_STEP_ROW_BYTES_MAX / 8 {
+            read / 2
+        } else {
+            read.saturating_mul(4)
+        };
+        position.page_events =
+            wanted.clamp(limits::VIEW_PAGE_EVENTS_MIN, limits::VIEW_PAGE_EVENTS_MAX);
         if reaches.is_some() {
             // At the end of the feed, recovered laggards are like all other entities.
-            let has_failed = |address: &Address| change.laggards.iter().any(|it| it.address == *address);
-            let recovered = position.laggards.values().filter(|it| is_recovered(it) && !has_failed(&it.address));
+            let has_failed =
+                |address: &Address| change.laggards.iter().any(|it| it.address == *address);
+            let recovered = position
+                .laggards
+                .values()
+                .filter(|it| is_recovered(it) && !has_failed(&it.address));
             change.caught_up = recovered.map(|it| it.address.clone()).collect();
         }
         let is_change = read > 0 || !change.caught_up.is_empty();
@@ -192,7 +213,8 @@ impl ShardReader {
             let laggard = match fault {
                 Some(error) => {
                     // Tries are counted for one event.
-                    let same = step.position.laggards.get(&address).filter(|before| before.next == next);
+                    let same =
+                        step.position.laggards.get(&address).filter(|before| before.next == next);
                     let tries = same.map_or(1, |before| before.tries.saturating_add(1));
                     step.position.failed(address, next, tries, error)
                 }
@@ -207,9 +229,15 @@ impl ShardReader {
         self.store(vec![step]).await.map(|()| true)
     }
 
-    async fn consume(&self, entities: Vec<EntityEvents>, is_careful: bool) -> Result<Vec<ConsumeResult>, StepError> {
+    async fn consume(
+        &self,
+        entities: Vec<EntityEvents>,
+        is_careful: bool,
+    ) -> Result<Vec<ConsumeResult>, StepError> {
         let events: usize = entities.iter().map(|entity| entity.events.len()).sum();
-        let results = target::consume(&self.subscription, &self.caller, &self.stores, entities, is_careful).await?;
+        let results =
+            target::consume(&self.subscription, &self.caller, &self.stores, entities, is_careful)
+                .await?;
         let left: usize = results.iter().map(|result| result.left).sum();
         let labels = GroupLabels { group: self.subscription.group.clone() };
         self.metrics.consumed_events.get_or_create(&labels).inc_by((events - left) as u64);
@@ -230,9 +258,18 @@ impl ShardReader {
     }
 
     /// Goes on behind the event at which a laggard fails.
-    pub async fn skip(&self, position: &mut ShardPosition, laggard: Laggard) -> Result<(), StepError> {
+    pub async fn skip(
+        &self,
+        position: &mut ShardPosition,
+        laggard: Laggard,
+    ) -> Result<(), StepError> {
         let mut step = ShardStep::new(position);
-        step.change.laggards.push(Laggard { next: laggard.next.plus(1), tries: 1, due_ms: 0, ..laggard });
+        step.change.laggards.push(Laggard {
+            next: laggard.next.plus(1),
+            tries: 1,
+            due_ms: 0,
+            ..laggard
+        });
         self.store(vec![step]).await
     }
 

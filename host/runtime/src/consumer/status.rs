@@ -45,7 +45,8 @@ impl Consumers {
         let live = inner.subscriptions();
         let stores = inner.views.stores();
         // Each with its table, and with the journal and the service that it has if it is live.
-        let mut groups: BTreeMap<Arc<str>, (Option<Arc<ViewTable>>, Option<(String, String)>)> = BTreeMap::new();
+        let mut groups: BTreeMap<Arc<str>, (Option<Arc<ViewTable>>, Option<(String, String)>)> =
+            BTreeMap::new();
         for group in inner.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await? {
             groups.entry(group.into()).or_default();
         }
@@ -58,29 +59,16 @@ impl Consumers {
             }
         }
         for (group, live) in live {
-            groups.entry(group).or_default().1 = Some((live.journal.to_string(), live.service.name.to_string()));
+            groups.entry(group).or_default().1 =
+                Some((live.journal.to_string(), live.service.name.to_string()));
         }
         let ends = inner.journal.feed_ends().await?;
         let shards: Vec<Shard> = ends.iter().map(|end| end.shard).collect();
         let (mut status, mut away) = (Vec::with_capacity(groups.len()), None);
         for (group, (table, live)) in groups {
             let (table, most) = (table.as_deref(), limits::LAGGARDS_SHOWN_MAX);
-            let read = async {
-                let positions = stores.positions(&group, table).await?;
-                Ok((positions, stores.laggards(&group, table, &shards, most + 1).await?))
-            };
-            // The other groups go on without the query database.
-            let read: Result<_, StoreError> = match away.clone().filter(|_| table.is_some()) {
-                Some(error) => Err(error),
-                None => read.await,
-            };
-            let (positions, mut laggards) = match read {
-                Err(error) if table.is_some() => {
-                    away = Some(error);
-                    Default::default()
-                }
-                read => read?,
-            };
+            let (positions, mut laggards) =
+                stores.progress((&group, table), (&shards, most + 1), &mut away).await?;
             let more_laggards = laggards.len() > most;
             laggards.truncate(most);
             laggards.retain(|laggard| laggard.tries > 0);
@@ -90,7 +78,10 @@ impl Consumers {
                 live,
                 is_view: group.starts_with("view:"),
                 is_serving: served.is_serving(&group),
-                waiting_reason: table.and(away.as_ref()).map(StoreError::to_string).or(waiting_reason),
+                waiting_reason: table
+                    .and(away.as_ref())
+                    .map(StoreError::to_string)
+                    .or(waiting_reason),
                 behind: behind(&ends, &by_shard(positions)),
                 laggards,
                 more_laggards,

@@ -13,10 +13,40 @@ pub struct GroupStores {
 
 impl GroupStores {
     /// `table` is that of a view. Rows that an earlier release has stored have none.
-    pub async fn positions(&self, group: &str, table: Option<&ViewTable>) -> Result<Vec<GroupPosition>, StoreError> {
+    pub async fn positions(
+        &self,
+        group: &str,
+        table: Option<&ViewTable>,
+    ) -> Result<Vec<GroupPosition>, StoreError> {
         let Some(table) = table else { return self.journal.group_positions(group).await };
         let positions = self.database.positions(table).await?.into_iter();
         Ok(positions.map(|it| GroupPosition { shard: it.shard, offset: it.offset }).collect())
+    }
+
+    /// Both, in this order: an entity that a position has passed is among the laggards by then, if it lags. A view whose
+    /// database is `away`, or turns out to be, counts as one that has read nothing.
+    pub async fn progress(
+        &self,
+        (group, table): (&str, Option<&ViewTable>),
+        (shards, limit): (&[Shard], usize),
+        away: &mut Option<StoreError>,
+    ) -> Result<(Vec<GroupPosition>, Vec<Laggard>), StoreError> {
+        if table.is_some() && away.is_some() {
+            return Ok(Default::default());
+        }
+        let read = async {
+            Ok((
+                self.positions(group, table).await?,
+                self.laggards(group, table, shards, limit).await?,
+            ))
+        };
+        match read.await {
+            Err(error) if table.is_some() => {
+                *away = Some(error);
+                Ok(Default::default())
+            }
+            read => read,
+        }
     }
 
     /// The next to be due first.

@@ -81,7 +81,11 @@ impl Subscription {
     }
 
     /// A group that has a view write this table.
-    pub fn view(service: &Arc<Service>, table: Arc<ViewTable>, author: Option<Arc<Service>>) -> Option<Self> {
+    pub fn view(
+        service: &Arc<Service>,
+        table: Arc<ViewTable>,
+        author: Option<Arc<Service>>,
+    ) -> Option<Self> {
         Some(Self {
             group: table.group.as_str().into(),
             journal: service.view.as_ref()?.journal.clone(),

@@ -61,7 +61,11 @@ impl TableUpkeep {
             Some(Ok(Err(error))) => {
                 tracing::warn!(group, %error, "the table of a view is not complete yet");
                 self.failures += 1;
-                let wait = backoff(self.failures, limits::VIEW_BUILDING_LOOK_EVERY, limits::VIEW_LOOK_EVERY);
+                let wait = backoff(
+                    self.failures,
+                    limits::VIEW_BUILDING_LOOK_EVERY,
+                    limits::VIEW_LOOK_EVERY,
+                );
                 self.problem = Some((error.to_string(), clock::now() + wait));
             }
             _ => {}
@@ -69,10 +73,17 @@ impl TableUpkeep {
     }
 
     /// Begins what is missing. Returns whether anything is.
-    pub async fn step(&mut self, view: &ViewUpkeep<'_>, rows: &RowSet, state: Option<TableState>) -> Result<bool, TableError> {
+    pub async fn step(
+        &mut self,
+        view: &ViewUpkeep<'_>,
+        rows: &RowSet,
+        state: Option<TableState>,
+    ) -> Result<bool, TableError> {
         let Some(table) = rows.table() else { return Ok(false) };
         let goal = (view.service.module.digest, view.record.served.as_ref() == Some(rows));
-        if self.task.is_some() || self.problem.as_ref().is_some_and(|(_, next)| clock::now() < *next) {
+        if self.task.is_some()
+            || self.problem.as_ref().is_some_and(|(_, next)| clock::now() < *next)
+        {
             return Ok(true);
         }
         let (stores, service) = (view.stores.clone(), view.service.clone());
@@ -89,7 +100,9 @@ impl TableUpkeep {
             }
             Some(TableState::Filling(_)) => return Ok(true),
             // A node that is behind would undo the work of the others.
-            Some(TableState::Ready) if self.reached != Some(goal) && view.record.revision <= view.live.revision.0 => {
+            Some(TableState::Ready)
+                if self.reached != Some(goal) && view.record.revision <= view.live.revision.0 =>
+            {
                 (Some(goal), complete(stores, view.live.clone(), service, table, goal.1).boxed())
             }
             _ => return Ok(false),
@@ -101,8 +114,12 @@ impl TableUpkeep {
     }
 
     fn may_copy(&mut self, step: u64, journal: &Journal) -> bool {
-        let (_, since) = *self.copy_seen.insert(self.copy_seen.filter(|it| it.0 == step).unwrap_or((step, clock::now())));
-        step == 0 || journal.owned_shards().is_alone() || since.elapsed() >= limits::VIEW_COPY_STALLED_AFTER
+        let (_, since) = *self
+            .copy_seen
+            .insert(self.copy_seen.filter(|it| it.0 == step).unwrap_or((step, clock::now())));
+        step == 0
+            || journal.owned_shards().is_alone()
+            || since.elapsed() >= limits::VIEW_COPY_STALLED_AFTER
     }
 }
 
@@ -113,7 +130,9 @@ async fn copy(
     step: u64,
     source: Option<RowSet>,
 ) -> Result<(), TableError> {
-    let (GroupStores { journal, database }, Some(view)) = (&stores, &service.view) else { return Ok(()) };
+    let (GroupStores { journal, database }, Some(view)) = (&stores, &service.view) else {
+        return Ok(());
+    };
     tracing::info!(group = table.group, "the rows of a view are being copied into a new table");
     let (source, own) = (source.and_then(|rows| rows.table()), table.id);
     let export = |pages| async move {
@@ -143,12 +162,21 @@ async fn export_old_rows(
             }
             Err(error) => return Err(error.into()),
         };
-        let page = page.into_iter().map(|(entity_id, message)| CopiedRow { field: 0, entity_id, number: 0, message });
+        let page = page.into_iter().map(|(entity_id, message)| CopiedRow {
+            field: 0,
+            entity_id,
+            number: 0,
+            message,
+        });
         pages.send(page.collect()).await.map_err(|_| TableError::Moved)?;
     }
     let offsets = by_shard(old.positions);
-    let position = |shard| TablePosition::new(shard, offsets.get(&shard).copied().unwrap_or(FEED_START));
-    Ok(Some(TableProgress { positions: (0..journal.feeds()).map(Shard).map(position).collect(), laggards: old.laggards }))
+    let position =
+        |shard| TablePosition::new(shard, offsets.get(&shard).copied().unwrap_or(FEED_START));
+    Ok(Some(TableProgress {
+        positions: (0..journal.feeds()).map(Shard).map(position).collect(),
+        laggards: old.laggards,
+    }))
 }
 
 async fn complete(
@@ -162,17 +190,32 @@ async fn complete(
     let indexed = stores.database.keep_indexes(&table, &view.table_indexes).await;
     if is_served {
         // Of views with the same name, the first has it.
-        let earlier = live.services.values().filter(|other| other.name.as_str() < service.name.as_str());
-        let taken: HashSet<&str> = earlier.flat_map(|it| &it.view).flat_map(|it| &it.tables.tables).map(|it| &*it.name).collect();
-        let published = stores.database.publish(&view.tables, &table, |name| !taken.contains(name)).await;
-        published.map_err(|error| TableError::Unavailable(format!("other programs do not get its rows by their name: {error}")))?;
+        let earlier =
+            live.services.values().filter(|other| other.name.as_str() < service.name.as_str());
+        let taken: HashSet<&str> = earlier
+            .flat_map(|it| &it.view)
+            .flat_map(|it| &it.tables.tables)
+            .map(|it| &*it.name)
+            .collect();
+        let published =
+            stores.database.publish(&view.tables, &table, |name| !taken.contains(name)).await;
+        published.map_err(|error| {
+            TableError::Unavailable(format!(
+                "other programs do not get its rows by their name: {error}"
+            ))
+        })?;
     }
     indexed
 }
 
 /// Drops the tables that no record has, as after a restore, and the rows of earlier releases that have been copied.
 pub async fn sweep(GroupStores { journal, database }: GroupStores) -> Result<(), StoreError> {
-    if record::all(&journal).await?.iter().flat_map(|(_, it)| it.all()).all(|rows| rows.table().is_none()) {
+    if record::all(&journal)
+        .await?
+        .iter()
+        .flat_map(|(_, it)| it.all())
+        .all(|rows| rows.table().is_none())
+    {
         return Ok(());
     }
     // In this order: a table is created after its record.
@@ -183,7 +226,9 @@ pub async fn sweep(GroupStores { journal, database }: GroupStores) -> Result<(),
         database.drop_table(&entry.table).await?;
         tracing::info!(group = entry.table.group, "dropped a table that no view has");
     }
-    let is_ready = |rows: &RowSet| tables.iter().any(|it| it.table.id == rows.table_id && it.state == TableState::Ready);
+    let is_ready = |rows: &RowSet| {
+        tables.iter().any(|it| it.table.id == rows.table_id && it.state == TableState::Ready)
+    };
     let mut old = journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await?;
     old.retain(|group| sets().any(|rows| rows.group == *group && is_ready(rows)));
     // Nodes of an earlier release serve them.

@@ -28,14 +28,23 @@ pub async fn consume(
     let Subscription { group, service, target, .. } = subscription;
     match (target, &service.view) {
         (EventTarget::Action(methods), _) => {
-            let calls = futures_util::stream::iter(entities).map(|it| call(service, methods, caller, group, it));
+            let calls = futures_util::stream::iter(entities)
+                .map(|it| call(service, methods, caller, group, it));
             Ok(calls.buffer_unordered(limits::CONSUMED_AT_ONCE_MAX).collect().await)
         }
         (EventTarget::View { author, table }, Some(view)) => {
-            let projection = Projection { service, view, author: author.as_deref(), table, journal: &stores.journal };
+            let projection = Projection {
+                service,
+                view,
+                author: author.as_deref(),
+                table,
+                journal: &stores.journal,
+            };
             project(&projection, stores, entities, is_careful).await
         }
-        (EventTarget::View { .. }, None) => Err(TableError::Unavailable(format!("{} is no view", service.name))),
+        (EventTarget::View { .. }, None) => {
+            Err(TableError::Unavailable(format!("{} is no view", service.name)))
+        }
     }
 }
 

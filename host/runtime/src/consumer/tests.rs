@@ -91,7 +91,13 @@ impl Setup {
     }
 
     fn start(&self) -> Consumers {
-        let (calls, views) = (self.calls.clone(), Views::new(self.journal.clone(), stead_tables::QueryDatabase::sqlite("/nonexistent".as_ref())));
+        let (calls, views) = (
+            self.calls.clone(),
+            Views::new(
+                self.journal.clone(),
+                stead_tables::QueryDatabase::sqlite("/nonexistent".as_ref()),
+            ),
+        );
         Consumers::start(&self.registry, &self.journal, calls, views, Metrics::default())
     }
 

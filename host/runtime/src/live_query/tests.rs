@@ -18,7 +18,10 @@ async fn owner() -> (Node, LiveQueries) {
     let queries = LiveQueries::new(
         node.registry.clone(),
         node.router.clone(),
-        Views::new(node.journal.clone(), stead_tables::QueryDatabase::sqlite("/nonexistent".as_ref())),
+        Views::new(
+            node.journal.clone(),
+            stead_tables::QueryDatabase::sqlite("/nonexistent".as_ref()),
+        ),
         node.metrics.clone(),
         limits::LIVE_EVERY_DEFAULT,
     );

@@ -381,7 +381,8 @@ fn check_method(
     };
     let has_query = stead_query::declared_query(&descriptor).is_some();
     if has_query && kind.is_some_and(|kind| kind != Kind::View) {
-        add("only a method of a view can have a (stead.query); move it to the view's service".into());
+        add("only a method of a view can have a (stead.query); move it to the view's service"
+            .into());
     }
     let is_get = kind == Some(Kind::View)
         && !has_query

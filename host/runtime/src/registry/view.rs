@@ -128,7 +128,17 @@ impl ViewSchema {
         }
         let definition = Arc::new(ViewDefinition::of(&tables, &journal, version));
         let (layout, table_indexes) = (ViewLayout::of(&tables, std::iter::empty()), Vec::new());
-        Ok(Self { journal, version, row, indexes, methods, tables, definition, layout, table_indexes })
+        Ok(Self {
+            journal,
+            version,
+            row,
+            indexes,
+            methods,
+            tables,
+            definition,
+            layout,
+            table_indexes,
+        })
     }
 
     /// A row that a guest has returned, as the rows of tables. An error says why it is none of this view, or fits no column.
@@ -149,7 +159,8 @@ impl ViewSchema {
 
     /// The row as `update` gets it: without what it has appended.
     pub fn without_appended(&self, row: &Message) -> Message {
-        let decoded = self.appends().then(|| DynamicMessage::decode(self.row.clone(), row.data.clone()).ok());
+        let decoded =
+            self.appends().then(|| DynamicMessage::decode(self.row.clone(), row.data.clone()).ok());
         let Some(mut decoded) = decoded.flatten() else { return row.clone() };
         self.tables.appended().for_each(|field| decoded.clear_field(field));
         Message { type_name: row.type_name.clone(), data: decoded.encode_to_vec().into() }
@@ -160,10 +171,13 @@ fn row_of(service: &ServiceDescriptor, faults: &mut Vec<String>) -> Option<Messa
     let name = service.full_name();
     let mut declared = None;
     if let Some(row) = TableOption::of(service).map(|it| it.row).filter(|it| !it.is_empty()) {
-        let names = [format!("{}.{row}", service.package_name()), row.trim_start_matches('.').to_owned()];
+        let names =
+            [format!("{}.{row}", service.package_name()), row.trim_start_matches('.').to_owned()];
         declared = names.iter().find_map(|name| service.parent_pool().get_message_by_name(name));
         if declared.is_none() {
-            faults.push(format!("{name}: the row {row:?} in its (stead.table) is no message of the module"));
+            faults.push(format!(
+                "{name}: the row {row:?} in its (stead.table) is no message of the module"
+            ));
             return None;
         }
     }
@@ -255,7 +269,8 @@ impl ListMethod {
         };
         for field in request.fields() {
             match field.name() {
-                "page_size" if matches!(field.kind(), Kind::Int32 | Kind::Uint32 | Kind::Int64) => {}
+                "page_size" if matches!(field.kind(), Kind::Int32 | Kind::Uint32 | Kind::Int64) => {
+                }
                 "page_token" if is_string(&field) => {}
                 "order_by" if is_string(&field) => list.order_by = Some(field),
                 name => {
@@ -280,9 +295,14 @@ impl ListMethod {
     }
 
     /// The request, and the query that it asks for.
-    pub fn read(&self, view: &ViewSchema, payload: &[u8]) -> Result<(DynamicMessage, SelectQuery), Status> {
+    pub fn read(
+        &self,
+        view: &ViewSchema,
+        payload: &[u8],
+    ) -> Result<(DynamicMessage, SelectQuery), Status> {
         let request = self.query.decode(payload)?;
-        let query = self.shape(view, &request).map_err(Status::invalid_argument)?.query(&view.tables)?;
+        let query =
+            self.shape(view, &request).map_err(Status::invalid_argument)?.query(&view.tables)?;
         Ok((request, query))
     }
 
@@ -290,7 +310,9 @@ impl ListMethod {
         let order_by = self.order_by.as_ref().map(|field| request.get_field(field));
         let set = self.filters.iter().filter(|(field, _)| request.has_field(field));
         Ok(ListShape {
-            filters: set.map(|(field, number)| (*number, request.get_field(field).into_owned())).collect(),
+            filters: set
+                .map(|(field, number)| (*number, request.get_field(field).into_owned()))
+                .collect(),
             order: order(view, order_by.as_ref().and_then(|it| it.as_str()).unwrap_or_default())?,
         })
     }

@@ -104,7 +104,8 @@ mod tests {
         assert!(definition(plain).covers(&definition("string a = 1; Row b = 2;")));
         assert!(definition(indexed).covers(&definition(plain)));
         assert!(definition(plain).covers(&definition(indexed)));
-        let list = |mode| definition(&format!("repeated Row b = 2 [(stead.child_table) = {mode}];"));
+        let list =
+            |mode| definition(&format!("repeated Row b = 2 [(stead.child_table) = {mode}];"));
         assert!(definition("repeated Row b = 2;").covers(&list("REPLACE")));
         assert!(!list("REPLACE").covers(&list("APPEND")));
         let elsewhere = ViewDefinition { journal: "k".into(), ..definition(plain) };

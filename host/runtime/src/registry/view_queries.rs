@@ -14,7 +14,9 @@ pub fn link(views: &mut [&mut ViewSchema], pool: &DescriptorPool) -> Vec<String>
     let mut faults = Vec::new();
     let tables: Vec<_> = views.iter().map(|view| view.tables.clone()).collect();
     let definitions: Vec<_> = views.iter().map(|view| view.definition.clone()).collect();
-    let definition = |service: &Arc<str>| Some(definitions[tables.iter().position(|it| it.service == *service)?].clone());
+    let definition = |service: &Arc<str>| {
+        Some(definitions[tables.iter().position(|it| it.service == *service)?].clone())
+    };
     let mut queries: Vec<SelectQuery> = Vec::new();
     for view in views.iter_mut() {
         let Some(service) = pool.get_service_by_name(&view.tables.service) else { continue };
@@ -25,18 +27,29 @@ pub fn link(views: &mut [&mut ViewSchema], pool: &DescriptorPool) -> Vec<String>
                     queries.push(query.query().clone());
                     let definitions = query.query().services().filter_map(definition).collect();
                     let readers = Arc::new(Semaphore::new(QUERY_READERS_OF_METHOD));
-                    view.methods.insert(method.name().into(), ViewMethod::Query(DeclaredQuery { query, definitions, readers }));
+                    view.methods.insert(
+                        method.name().into(),
+                        ViewMethod::Query(DeclaredQuery { query, definitions, readers }),
+                    );
                 }
-                Err(fault) => faults.push(format!("{}: in its (stead.query), {fault}", method.full_name())),
+                Err(fault) => {
+                    faults.push(format!("{}: in its (stead.query), {fault}", method.full_name()))
+                }
             }
         }
     }
     for view in views {
         let service = &*view.tables.service;
         view.layout = ViewLayout::of(&view.tables, queries.iter());
-        let ordered = view.indexes.iter().map(|it| ListShape { order: vec![(it.field.number(), false)], ..ListShape::default() });
-        let lists: Vec<SelectQuery> = ordered.filter_map(|shape| shape.query(&view.tables).ok()).collect();
-        view.table_indexes = TableIndex::distinct(queries.iter().chain(&lists).flat_map(|it| it.indexes(service)).collect());
+        let ordered = view.indexes.iter().map(|it| ListShape {
+            order: vec![(it.field.number(), false)],
+            ..ListShape::default()
+        });
+        let lists: Vec<SelectQuery> =
+            ordered.filter_map(|shape| shape.query(&view.tables).ok()).collect();
+        view.table_indexes = TableIndex::distinct(
+            queries.iter().chain(&lists).flat_map(|it| it.indexes(service)).collect(),
+        );
         if view.table_indexes.len() > VIEW_TABLE_INDEXES_MAX {
             faults.push(format!(
                 "{service}: the queries need {} indexes of its tables; the limit is {VIEW_TABLE_INDEXES_MAX}",
@@ -51,6 +64,10 @@ pub fn link(views: &mut [&mut ViewSchema], pool: &DescriptorPool) -> Vec<String>
 pub fn scans(view: &ViewSchema) -> impl Iterator<Item = String> {
     view.methods.iter().filter_map(|(name, method)| {
         let ViewMethod::Query(declared) = method else { return None };
-        Some(format!("{}.{name} gets slower as its view grows: {}", view.tables.service, declared.query.query().scan()?))
+        Some(format!(
+            "{}.{name} gets slower as its view grows: {}",
+            view.tables.service,
+            declared.query.query().scan()?
+        ))
     })
 }

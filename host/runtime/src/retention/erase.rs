@@ -133,7 +133,12 @@ impl Erasing<'_> {
     }
 
     async fn change(&self, fence: Fence, change: ShardChange) -> Result<(), CallError> {
-        self.stores.journal.shard_write(ShardWrite { fence, change }).wait().await.map_err(unconfirmed)
+        self.stores
+            .journal
+            .shard_write(ShardWrite { fence, change })
+            .wait()
+            .await
+            .map_err(unconfirmed)
     }
 
     async fn drop_effects(
@@ -186,7 +191,8 @@ impl Erasing<'_> {
     ) -> Result<(), CallError> {
         // Damaged events must go too.
         let oldest = self
-            .stores.journal
+            .stores
+            .journal
             .events(address, Seq(1), 1, 0)
             .await
             .ok()
@@ -219,15 +225,23 @@ impl Erasing<'_> {
                 ));
             }
         }
-        if let Some(write) = row_deletion(journal, views.iter().filter(|it| it.journal.is_some()), address, fence) {
+        if let Some(write) =
+            row_deletion(journal, views.iter().filter(|it| it.journal.is_some()), address, fence)
+        {
             self.change(write.fence, write.change).await?;
         }
-        let tables: Vec<_> = views.iter().filter_map(|it| Some((it.table.as_deref()?, it.is_live))).collect();
+        let tables: Vec<_> =
+            views.iter().filter_map(|it| Some((it.table.as_deref()?, it.is_live))).collect();
         if !tables.is_empty() {
             let database = &self.stores.database;
-            let is_awaited = |table: &ViewTable| tables.iter().any(|(it, is_live)| it.id == table.id && *is_live);
+            let is_awaited = |table: &ViewTable| {
+                tables.iter().any(|(it, is_live)| it.id == table.id && *is_live)
+            };
             let unerased = |error: TableError| Status::unavailable(error.to_string());
-            database.erase(address, feed_of(journal, address), is_awaited).await.map_err(unerased)?;
+            database
+                .erase(address, feed_of(journal, address), is_awaited)
+                .await
+                .map_err(unerased)?;
             for (table, _) in &tables {
                 journal.change_watchers().view_stored(&table.group, &[address.id.as_str()]);
             }

@@ -152,7 +152,8 @@ async fn remove(
 ) -> Result<(), StoreError> {
     let (journal, live, now_ms) = (&node.journal, node.registry.live(), clock::unix_ms());
     // Read again: a view may have begun before the purge, and have a row.
-    let readers = JournalReaders::read(node.stores(), &live, purged.iter().map(|it| &it.task)).await?;
+    let readers =
+        JournalReaders::read(node.stores(), &live, purged.iter().map(|it| &it.task)).await?;
     let mut held: Vec<(RetentionTask, HeldEntity)> = Vec::new();
     for DuePurge { task, has_forks, .. } in purged {
         let address = &task.address;
@@ -205,7 +206,8 @@ async fn remove(
         }
     }
     let has_table = |it: &&Address| readers.groups(it).any(|group| group.table.is_some());
-    let in_tables: Vec<&Address> = removals.iter().map(|it| &it.address).filter(has_table).collect();
+    let in_tables: Vec<&Address> =
+        removals.iter().map(|it| &it.address).filter(has_table).collect();
     if !in_tables.is_empty() {
         let tell = |group: &str, ids: &[&str]| journal.change_watchers().view_stored(group, ids);
         node.stores().database.remove(&in_tables, tell).await?;

@@ -39,28 +39,16 @@ impl JournalReaders {
         if feeds.is_empty() {
             return Ok(Self(readers));
         }
-        let mut is_away = false;
+        let mut away = None;
         for group in consumer::all_groups(journal, Some(live)).await? {
             let Some((of, shards)) = group.journal.as_ref().and_then(|it| feeds.get_key_value(it))
             else {
                 continue;
             };
             let shards: Vec<Shard> = shards.iter().copied().collect();
-            // In this order: an entity that the position has passed is among the laggards by then, if it lags.
-            let (name, table) = (&group.name, group.table.as_deref());
-            let read = async {
-                let positions = stores.positions(name, table).await?;
-                Ok((positions, stores.laggards(name, table, &shards, shards.len() * LAGGARDS_MAX).await?))
-            };
-            let read: Result<_, StoreError> = if is_away && table.is_some() { Ok(Default::default()) } else { read.await };
-            // A view whose database is away counts as one that has read nothing.
-            let (positions, laggards) = match read {
-                Err(_) if table.is_some() => {
-                    is_away = true;
-                    Default::default()
-                }
-                read => read?,
-            };
+            let (named, most) =
+                ((&*group.name, group.table.as_deref()), shards.len() * LAGGARDS_MAX);
+            let (positions, laggards) = stores.progress(named, (&shards, most), &mut away).await?;
             readers.entry(of.clone()).or_default().push(GroupProgress {
                 group,
                 positions: positions.into_iter().map(|it| (it.shard, it.offset)).collect(),

@@ -142,7 +142,9 @@ impl RowPair<'_> {
     async fn fold(&mut self, events: &[StoredEvent]) -> Result<(), StoreError> {
         // A view that appends rows gets one event at a time.
         let appends = self.new.view.as_ref().is_some_and(|view| view.appends());
-        if matches!(self.verdict, RowVerdict::Fails(_)) || !appends && self.step(events).await? == Ok(true) {
+        if matches!(self.verdict, RowVerdict::Fails(_))
+            || !appends && self.step(events).await? == Ok(true)
+        {
             return Ok(());
         }
         for stored in events {

@@ -37,7 +37,10 @@ impl Encode<'_, Postgres> for PgTime {
 }
 
 /// An integer beyond 63 bits goes as text, which the statement casts.
-pub(super) fn arguments(dialect: SqlDialect, values: Vec<SqlValue>) -> Result<PgArguments, BoxDynError> {
+pub(super) fn arguments(
+    dialect: SqlDialect,
+    values: Vec<SqlValue>,
+) -> Result<PgArguments, BoxDynError> {
     let mut arguments = PgArguments::default();
     for value in values {
         match value {
@@ -58,7 +61,11 @@ pub(super) fn arguments(dialect: SqlDialect, values: Vec<SqlValue>) -> Result<Pg
 }
 
 /// An array for each column of the rows.
-pub(super) fn arrays(dialect: SqlDialect, kinds: &[SqlType], rows: Vec<Vec<SqlValue>>) -> Result<PgArguments, BoxDynError> {
+pub(super) fn arrays(
+    dialect: SqlDialect,
+    kinds: &[SqlType],
+    rows: Vec<Vec<SqlValue>>,
+) -> Result<PgArguments, BoxDynError> {
     let mut arguments = PgArguments::default();
     for (at, kind) in kinds.iter().enumerate() {
         macro_rules! array {
@@ -76,7 +83,9 @@ pub(super) fn arrays(dialect: SqlDialect, kinds: &[SqlType], rows: Vec<Vec<SqlVa
             SqlType::Wide => array!(SqlValue::Int(it) => it.to_string()),
             SqlType::Float => array!(SqlValue::Float(it) => *it),
             SqlType::Time => array!(SqlValue::Time(it) => PgTime(*it)),
-            SqlType::Text | SqlType::Json if dialect == SqlDialect::Postgres => array!(SqlValue::Text(it) => it.as_str()),
+            SqlType::Text | SqlType::Json if dialect == SqlDialect::Postgres => {
+                array!(SqlValue::Text(it) => it.as_str())
+            }
             _ => array!(SqlValue::Text(it) => it.as_bytes(), SqlValue::Bytes(it) => &it[..]),
         }?;
     }
@@ -91,13 +100,17 @@ pub(super) fn row(row: &PgRow, kinds: &[SqlType]) -> Result<Option<Vec<SqlValue>
         values.push(match kind {
             _ if raw.is_null() => SqlValue::Null,
             SqlType::Int | SqlType::Wide if raw.type_info().oid() == Some(NUMERIC) => {
-                let Some(number) = numeric(raw.as_bytes().map_err(sqlx::Error::Decode)?) else { return Ok(None) };
+                let Some(number) = numeric(raw.as_bytes().map_err(sqlx::Error::Decode)?) else {
+                    return Ok(None);
+                };
                 SqlValue::Int(number)
             }
             SqlType::Int | SqlType::Wide => SqlValue::Int(row.try_get::<i64, _>(at)?.into()),
             SqlType::Bool => SqlValue::Bool(row.try_get(at)?),
             SqlType::Float => SqlValue::float(row.try_get(at)?),
-            SqlType::Time => SqlValue::Time(row.try_get_unchecked::<i64, _>(at)?.saturating_add(EPOCH)),
+            SqlType::Time => {
+                SqlValue::Time(row.try_get_unchecked::<i64, _>(at)?.saturating_add(EPOCH))
+            }
             SqlType::Text | SqlType::Json => SqlValue::Text(row.try_get_unchecked(at)?),
             SqlType::Bytes => SqlValue::Bytes(row.try_get::<Vec<u8>, _>(at)?.into()),
         });
@@ -107,9 +120,11 @@ pub(super) fn row(row: &PgRow, kinds: &[SqlType]) -> Result<Option<Vec<SqlValue>
 
 /// An integer: the count of its digits, the power of the first, its sign and scale, and digits to the base 10,000.
 fn numeric(bytes: &[u8]) -> Option<i128> {
-    let words: Vec<u16> = bytes.as_chunks().0.iter().map(|word| u16::from_be_bytes(*word)).collect();
+    let words: Vec<u16> =
+        bytes.as_chunks().0.iter().map(|word| u16::from_be_bytes(*word)).collect();
     let ([_, weight, sign, _], digits) = words.split_first_chunk()?;
     let mut places = (0..=usize::from(*weight)).map(|at| digits.get(at).copied().unwrap_or(0));
-    let size = places.try_fold(0i128, |number, digit| number.checked_mul(10_000)?.checked_add(digit.into()))?;
+    let size = places
+        .try_fold(0i128, |number, digit| number.checked_mul(10_000)?.checked_add(digit.into()))?;
     Some(if *sign == NEGATIVE { -size } else { size }).filter(|it| *it >= i64::MIN.into())
 }

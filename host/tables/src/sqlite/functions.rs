@@ -48,6 +48,9 @@ pub(super) fn add(connection: &Connection) -> rusqlite::Result<()> {
     connection.create_scalar_function("date_trunc", 3, flags, |context| {
         let Some(time) = context.get::<Option<i64>>(1)? else { return Ok(None) };
         let (unit, zone) = (context.get_raw(0).as_str()?, context.get_raw(2).as_str()?);
-        TimeUnit::parse(unit).and_then(|unit| unit.truncate(time, zone)).map(Some).ok_or_else(out_of_range)
+        TimeUnit::parse(unit)
+            .and_then(|unit| unit.truncate(time, zone))
+            .map(Some)
+            .ok_or_else(out_of_range)
     })
 }

@@ -39,9 +39,10 @@ pub(super) fn number(value: ValueRef) -> SqlValue {
         ValueRef::Integer(number) => SqlValue::Int(number.into()),
         ValueRef::Real(number) => SqlValue::float(number),
         ValueRef::Text(NAN) => SqlValue::Float(f64::NAN),
-        ValueRef::Text(digits) => {
-            str::from_utf8(digits).ok().and_then(|it| it.parse().ok()).map_or(SqlValue::Null, SqlValue::Int)
-        }
+        ValueRef::Text(digits) => str::from_utf8(digits)
+            .ok()
+            .and_then(|it| it.parse().ok())
+            .map_or(SqlValue::Null, SqlValue::Int),
         _ => SqlValue::Null,
     }
 }

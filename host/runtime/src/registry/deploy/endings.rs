@@ -6,8 +6,8 @@ use super::loaded_revision::LoadedRevision;
 use crate::registry::live::{Kind, Service};
 use crate::registry::modules::LoadedModule;
 use crate::registry::rule::{Break, Rule};
-use crate::registry::{Keep, Lifetime, Start};
 use crate::registry::view::{ViewMethod, ViewSchema};
+use crate::registry::{Keep, Lifetime, Start};
 use stead_common::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, OLDER_MODULE_BYTES_MAX};
 use stead_common::{Address, JournalName, clock, text};
 use stead_journal::{EntityFilter, Journal, StoreError};
@@ -137,7 +137,10 @@ pub async fn beside_older_nodes(
             || service.is_some_and(|it| stead_query::TableOption::of(&it).is_some())
     };
     let needs = [
-        (new.services.iter().flat_map(|it| &it.view).any(has_tables), "declares queries or child tables"),
+        (
+            new.services.iter().flat_map(|it| &it.view).any(has_tables),
+            "declares queries or child tables",
+        ),
         (compares_fields, "has a rule with equals_field"),
         (
             new.services.iter().any(|it| it.lifetime != Lifetime::default()),

@@ -60,7 +60,8 @@ fn a_request_says_what_to_list() {
         order_by: "count desc".into(),
         name: "tea".into(),
     };
-    let expected = ListShape { order: vec![(2, true)], filters: vec![(3, Value::String("tea".into()))] };
+    let expected =
+        ListShape { order: vec![(2, true)], filters: vec![(3, Value::String("tea".into()))] };
     assert_eq!(read(&request), Ok(expected));
 }
 
