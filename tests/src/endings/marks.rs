@@ -18,6 +18,9 @@ use crate::rng::Rng;
 /// With these, one failure makes a dead letter.
 pub const ARGUMENTS: &[&str] = &["--effect-tries=1"];
 
+/// Each person has a large snapshot, and the host drops one if more than so many wait.
+const PLANTED_AT_ONCE: usize = 4;
+
 pub const STORED: [&str; 16] = [
     "event",
     "snapshot",
@@ -249,8 +252,10 @@ impl Person {
 
 /// Puts the persons into all places of the store, and sees that the search finds them there.
 pub async fn plant(site: &Site, persons: &[Person]) {
-    join_all(persons.iter().map(|it| it.write(site))).await;
-    join_all(persons.iter().map(|it| it.settles(site))).await;
+    for some in persons.chunks(PLANTED_AT_ONCE) {
+        join_all(some.iter().map(|it| it.write(site))).await;
+        join_all(some.iter().map(|it| it.settles(site))).await;
+    }
     site.stop_readers().await;
     let bytes = site.store_bytes();
     persons.iter().for_each(|person| person.is_in(&bytes, &STORED));
