@@ -12,7 +12,7 @@ use stead_common::Status;
 use stead_common::config::Secret;
 use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_journal::OpenError;
-use stead_query::{PageRead, QueryRows, SqlType, SqlValue};
+use stead_query::{PageRead, QueryRows, SqlStatement, SqlType, SqlValue};
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -72,13 +72,14 @@ impl QueryDatabase {
         parameters: Vec<SqlValue>,
         columns: &[SqlType],
     ) -> Result<impl Iterator<Item = OwnRow> + use<>, TableError> {
-        let statement = select(self.0.dialect().await?, text, parameters, columns);
-        Ok(self
-            .0
-            .read(ReadKind::Own, statement, usize::MAX)
-            .await?
-            .rows
-            .into_iter()
-            .map(OwnRow::new))
+        self.own_rows(select(self.0.dialect().await?, text, parameters, columns)).await
+    }
+
+    pub(crate) async fn own_rows(
+        &self,
+        statement: SqlStatement,
+    ) -> Result<impl Iterator<Item = OwnRow> + use<>, TableError> {
+        let read = self.0.read(ReadKind::Own, statement, usize::MAX).await?;
+        Ok(read.rows.into_iter().map(OwnRow::new))
     }
 }

@@ -54,9 +54,8 @@ impl FeedMark {
 impl QueryDatabase {
     /// None unless the table is ready.
     pub async fn positions(&self, table: &ViewTable) -> Result<Vec<TablePosition>, TableError> {
-        let SqlStatement { text, parameters, columns } =
-            select_positions(self.0.dialect().await?, table.id);
-        self.select(&text, parameters, &columns).await?.map(position).collect()
+        let statement = select_positions(self.0.dialect().await?, table.id);
+        self.own_rows(statement).await?.map(position).collect()
     }
 
     /// Those in these shards, the next to be due first.
@@ -70,8 +69,7 @@ impl QueryDatabase {
             return Ok(Vec::new());
         }
         let statement = select_laggards(self.0.dialect().await?, table.id, Some(shards), limit);
-        let rows = self.select(&statement.text, statement.parameters, &statement.columns).await?;
-        rows.map(|row| laggard(table, row)).collect()
+        self.own_rows(statement).await?.map(|row| laggard(table, row)).collect()
     }
 
     /// One transaction. Fails with [`TableError::Moved`] if a position has changed since it was read.

@@ -28,6 +28,9 @@ pub struct GroupStatus {
     pub more_laggards: bool,
 }
 
+/// Its table, and the journal and the service that it has if it is live.
+type FoundGroup = (Option<Arc<ViewTable>>, Option<(String, String)>);
+
 impl Consumers {
     /// All groups that are live or have a position, by name.
     pub async fn status(&self) -> Result<Vec<GroupStatus>, StoreError> {
@@ -44,9 +47,7 @@ impl Consumers {
         _ = tokio::time::timeout(limits::VIEW_SERVED_WITHIN, known).await.is_ok();
         let live = inner.subscriptions();
         let stores = inner.views.stores();
-        // Each with its table, and with the journal and the service that it has if it is live.
-        let mut groups: BTreeMap<Arc<str>, (Option<Arc<ViewTable>>, Option<(String, String)>)> =
-            BTreeMap::new();
+        let mut groups: BTreeMap<Arc<str>, FoundGroup> = BTreeMap::new();
         for group in inner.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await? {
             groups.entry(group.into()).or_default();
         }

@@ -24,7 +24,7 @@ pub type TableStates = HashMap<u64, TableState>;
 /// This node's work on one table.
 #[derive(Default)]
 pub struct TableUpkeep {
-    task: Option<(Option<TableGoal>, AbortOnDropHandle<Result<(), TableError>>)>,
+    task: Option<(Option<TableGoal>, UpkeepTask)>,
     reached: Option<TableGoal>,
     /// The last step of a copy, and when it was first seen.
     copy_seen: Option<(u64, Instant)>,
@@ -35,6 +35,8 @@ pub struct TableUpkeep {
 
 /// The module whose indexes and names the table has, and whether it has the names.
 type TableGoal = (Digest, bool);
+
+type UpkeepTask = AbortOnDropHandle<Result<(), TableError>>;
 
 /// All that the upkeep of a view's tables reads.
 pub struct ViewUpkeep<'a> {
