@@ -200,7 +200,7 @@ impl<M: Module> view::Guest for M {
         events: Vec<types::Message>,
     ) -> Result<types::StateChange, String> {
         let update = kept(&VIEWS, service, |service| match code::<M>(service) {
-            Some(FunctionCode::View(update)) => update,
+            Some(FunctionCode::View(create)) => create(),
             _ => panic!("this module has no view {service}"),
         });
         let events = events.into_iter().map(Into::into).collect::<Vec<_>>();

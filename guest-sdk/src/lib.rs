@@ -14,6 +14,7 @@ extern crate self as stead_sdk;
 
 mod action;
 mod ambient;
+mod appended;
 mod call;
 mod context;
 #[cfg(target_arch = "wasm32")]

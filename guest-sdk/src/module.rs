@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::action::Action;
+use crate::appended;
 use crate::context::{Context, NO_ENTITY};
 use crate::entity::EventSourced;
 use crate::instance::event_sourced::EventSourcedInstance;
@@ -46,7 +47,7 @@ pub struct EntityType {
 pub(crate) enum FunctionCode {
     Entity(CreateEntity),
     Action(Box<dyn Fn() -> HandleCall>),
-    View(UpdateRow),
+    View(Box<dyn Fn() -> UpdateRow>),
     Replicated(Box<dyn Fn() -> HandleReplicated>),
 }
 
@@ -61,7 +62,7 @@ pub(crate) type HandleReplicated = Rc<dyn Fn(Command) -> Result<Handled, Rejecti
 
 /// Entity id, row and events; what becomes of the row.
 pub(crate) type UpdateRow =
-    fn(&str, Option<EncodedMessage>, &[EncodedMessage]) -> Result<StateChange, String>;
+    Rc<dyn Fn(&str, Option<EncodedMessage>, &[EncodedMessage]) -> Result<StateChange, String>>;
 
 impl EntityType {
     fn of(
@@ -134,7 +135,14 @@ impl EntityType {
     /// `journal` names the entity type whose events the view reads.
     pub fn view<V: View>(service: Rows, journal: &'static str) -> Self {
         let Rows { name, descriptors } = service;
-        let new = Self::of(name, "view", descriptors, name, FunctionCode::View(view::update::<V>));
+        let create = Box::new(move || -> UpdateRow {
+            // The host passes one event at a time to a view that appends, and only an older one can become several.
+            let has_older = <V::Event as crate::Events>::types().iter().any(|it| it.contains("->"));
+            let fields =
+                if has_older { appended::fields_of::<V::Row>(descriptors) } else { Vec::new() };
+            Rc::new(move |id, row, events| view::update::<V>(id, row, events, &fields))
+        });
+        let new = Self::of(name, "view", descriptors, name, FunctionCode::View(create));
         Self { event_types: <V::Event as crate::Events>::types, ..new }.setting("journal", journal)
     }
 

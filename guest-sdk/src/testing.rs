@@ -51,7 +51,7 @@ pub use expected::{ExpectedEffect, ExpectedTimer, effect, effect_sync, no_timer,
 pub use replicated::ReplicatedScenario;
 pub use test_host::{Replies, StreamedCall, TestCaller, TestHost, TestHostBuilder};
 pub use value::ValueScenario;
-pub use view::fold_view;
+pub use view::{fold_view, fold_view_of};
 pub use workflow::WorkflowScenario;
 
 /// The outcome of a command. `S` is the scenario.

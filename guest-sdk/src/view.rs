@@ -2,6 +2,7 @@
 
 use prost::Name;
 
+use crate::appended::AppendedElements;
 use crate::event::Events;
 use crate::message::EncodedMessage;
 use crate::outcome::StateChange;
@@ -18,7 +19,7 @@ pub trait View: 'static {
 
     /// Computes an entity's row from the previous one, if there is one, and an event.
     ///
-    /// MUST depend on nothing else.
+    /// MUST depend on nothing else. A field with `(stead.child_table) = APPEND` is empty in `row`.
     fn update(entity_id: &str, row: Option<Self::Row>, event: Self::Event) -> Change<Self::Row>;
 }
 
@@ -43,31 +44,32 @@ impl Name for Deleted {
     const PACKAGE: &'static str = "stead";
 }
 
-/// Folds events into a row.
+/// Folds events into a row. The view's code sees the fields with the numbers `appended` empty, and the
+/// result has all their elements.
 pub(crate) fn update<V: View>(
     entity_id: &str,
     row: Option<EncodedMessage>,
     events: &[EncodedMessage],
+    appended: &[u32],
 ) -> Result<StateChange, String> {
     let mut row = row.map(|row| row.decode::<V::Row>()).transpose()?;
     let mut changed = false;
-    let mut apply = |event| match V::update(entity_id, row.clone(), event) {
-        Change::Keep => {}
-        Change::Update(new) => {
-            row = Some(new);
-            changed = true;
+    let mut elements = AppendedElements::new(appended);
+    let mut apply = |event| {
+        elements.take_from(row.as_mut());
+        match V::update(entity_id, row.clone(), event) {
+            Change::Keep => return,
+            Change::Update(new) => row = Some(new),
+            Change::Delete => row = None,
         }
-        Change::Delete => {
-            row = None;
-            changed = true;
-        }
+        changed = true;
     };
     for event in events {
         V::Event::decode(&event.type_name, &event.data, &mut apply)?;
     }
     Ok(match row {
         _ if !changed => StateChange::None,
-        Some(row) => StateChange::Update(EncodedMessage::of(&row)),
+        Some(row) => StateChange::Update(EncodedMessage::of(&elements.put_into(row))),
         None => StateChange::Delete,
     })
 }
@@ -115,7 +117,7 @@ mod tests {
 
     fn after(row: Option<i64>, events: &[i64]) -> StateChange {
         let events: Vec<_> = events.iter().map(|&amount| encoded(amount)).collect();
-        update::<Sum>("one", row.map(encoded), &events).unwrap()
+        update::<Sum>("one", row.map(encoded), &events, &[]).unwrap()
     }
 
     #[test]
@@ -130,6 +132,6 @@ mod tests {
     #[test]
     fn an_event_that_the_view_does_not_know_is_an_error_that_names_it() {
         let unknown = EncodedMessage { type_name: "test.Unheard".into(), data: Vec::new() };
-        assert!(update::<Sum>("one", None, &[unknown]).unwrap_err().contains("test.Unheard"));
+        assert!(update::<Sum>("one", None, &[unknown], &[]).unwrap_err().contains("test.Unheard"));
     }
 }

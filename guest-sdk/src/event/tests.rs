@@ -122,7 +122,7 @@ impl View for Balances {
 fn a_view_reads_older_events() {
     let stored = [EncodedMessage::of(&PaidTwice { euros: 1 }), EncodedMessage::of(&euros(5))];
     let row = EncodedMessage::of(&Balance { cents: 205 });
-    assert_eq!(update::<Balances>("ada", None, &stored), Ok(StateChange::Update(row)));
+    assert_eq!(update::<Balances>("ada", None, &stored, &[]), Ok(StateChange::Update(row)));
 }
 
 #[test]

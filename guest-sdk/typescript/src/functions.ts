@@ -2,6 +2,7 @@
 
 import { prepare } from "#codec";
 import type { ActionType } from "./action.js";
+import { appendedFields } from "./appended.js";
 import type { EntityType, Entry } from "./contract.js";
 import { type ActionContext, Context, type ReplicatedContext, type ValueContext } from "./context.js";
 import type { Entity } from "./instance/entity.js";
@@ -243,7 +244,7 @@ export function view<
     version?: number;
     /**
      * Computes an entity's row from the previous one, if there is one, and an event; it must depend on nothing else. Returns
-     * the row, or null to delete it, or nothing to keep it as it is.
+     * the row, or null to delete it, or nothing to keep it as it is. A field with `(stead.child_table) = APPEND` is empty in `row`.
      */
     update: (
       entityId: string,
@@ -255,7 +256,7 @@ export function view<
   const { service, events, older, row, update, journal, version } = options;
   const { journal: _, ...settings } = options;
   const description = described("view", service, settings, { journal, version });
-  const type = { ...eventTypes(events, older), row: row as MessageType, update: update as never };
+  const type = { ...eventTypes(events, older), row: row as MessageType, appended: appendedFields(row), update: update as never };
   return register({ description, service, code: update, types: [type.row, ...messagesOf(type)], view: type });
 }
 

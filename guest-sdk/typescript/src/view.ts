@@ -1,3 +1,4 @@
+import { AppendedElements } from "./appended.js";
 import { type Message, NONE, type StateChange } from "./contract.js";
 import { Deleted } from "./deleted.js";
 import { stored } from "./instance/entity.js";
@@ -7,6 +8,8 @@ import type { MessageType } from "./protobuf/types.js";
 
 export interface ViewType extends EventTypes {
   row: MessageType;
+  /** The row's fields with `(stead.child_table) = APPEND`. */
+  appended: readonly string[];
   update: (entityId: string, row: any, event: any) => object | null | undefined | void;
 }
 
@@ -18,11 +21,12 @@ function warnOnce(text: string): void {
   hasWarned = true;
 }
 
-/** Folds events into a row. Throws a string if an event is unknown. */
+/** Folds events into a row. `update` sees its appended fields empty, and the result has all their elements. Throws a string if an event is unknown. */
 export function updateRow(type: ViewType, entityId: string, before: Message | null, events: readonly Message[], warn = warnOnce): StateChange {
   if (before && before.typeName !== type.row.$type) throw `the row is a ${type.row.$type}, not a ${before.typeName}`;
   let row: Uint8Array | null = before && before.data;
   let isChanged = false;
+  const elements = type.appended.length > 0 ? new AppendedElements(type.row, type.appended) : undefined;
   for (const message of events) {
     if (message.typeName === Deleted.$type && !type.events.has(Deleted.$type) && !type.older.has(Deleted.$type)) {
       row = null;
@@ -30,6 +34,7 @@ export function updateRow(type: ViewType, entityId: string, before: Message | nu
       continue;
     }
     for (const event of read(type, message)) {
+      if (elements) row = elements.takeFrom(row);
       // Each event gets a row of its own, so that code that changes the old one changes nothing.
       const given: object | undefined = row ? stored(type.row, row) : undefined;
       const next = type.update(entityId, given, event);
@@ -43,7 +48,7 @@ export function updateRow(type: ViewType, entityId: string, before: Message | nu
     }
   }
   if (!isChanged) return NONE;
-  return row ? { tag: "update", val: { typeName: type.row.$type, data: row } } : { tag: "delete" };
+  return row ? { tag: "update", val: { typeName: type.row.$type, data: elements?.putInto(row) ?? row } } : { tag: "delete" };
 }
 
 function read(types: EventTypes, { typeName, data }: Message): readonly object[] {

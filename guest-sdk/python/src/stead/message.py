@@ -43,6 +43,7 @@ class Field:
     oneof: str | None
     attribute: str = ""
     native: bool = False
+    appended: bool = False
 
     def is_set(self, value: Any) -> bool:
         has_presence = self.optional or self.oneof is not None or isinstance(value, Message)
@@ -60,10 +61,12 @@ def field(
     optional: bool = False,
     oneof: str | None = None,
     native: bool = False,
+    appended: bool = False,
 ) -> Any:
     """Declares a field. `key` is the type of a map's keys, and `oneof` the name of the group of which at most
-    one member is set. A `native` field is decoded as a `datetime` or a `timedelta`."""
-    return Field(number, kind, key, repeated, packed, optional, oneof, native=native)
+    one member is set. A `native` field is decoded as a `datetime` or a `timedelta`. An `appended` one has
+    `(stead.child_table) = APPEND`."""
+    return Field(number, kind, key, repeated, packed, optional, oneof, native=native, appended=appended)
 
 
 class _OfDataclass:

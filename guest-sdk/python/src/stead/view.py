@@ -52,7 +52,7 @@ class View(Function):
     def update(self, entity_id: str, row: Any, event: Any, /) -> Any:
         """The entity's row after an event, given the previous one, or None if there is none. To return None deletes the
         row. It depends on nothing else. The types of `row` and `event` say what the view stores and reads:
-        `row: HotItem | None`."""
+        `row: HotItem | None`. A field with `(stead.child_table) = APPEND` is empty in `row`."""
         raise NotImplementedError(f"{type(self).__qualname__} has no method `update`")
 
 
@@ -64,6 +64,11 @@ def rows_of(function: type[View]) -> dict[str, type[Message]]:
 @once
 def events_of(function: type[View]) -> EventTypes:
     return EventTypes(function.__qualname__, parameter_types(function.update, 3), function._older)
+
+
+@once
+def _appended_fields(function: type[View]) -> list[str]:
+    return [field.attribute for row in rows_of(function).values() for field in row.__fields__ if field.appended]
 
 
 @once
@@ -85,7 +90,8 @@ def update(
     events: list[Encoded],
     warn: Callable[[str], None] = _warn_once,
 ) -> StateChange:
-    """What becomes of a row after some events."""
+    """What becomes of a row after some events. The view sees its appended fields empty, and the result has all their
+    elements."""
     view = function()
     message = None if row is None else read(rows_of(function), row, "the row")
     types = events_of(function)
@@ -96,10 +102,17 @@ def update(
         return [None] if stored.type_name == deleted and not takes_deletions else types.read(stored)
 
     is_computed = False
+    appended: dict[str, list[Message]] = {name: [] for name in _appended_fields(function)}
     for event in (each for stored in events for each in read_event(stored)):
         if is_computed and message is not None:
             # As if the row had been stored in between: a float has lost digits, and a map its order.
             message = decode(type(message), encode(message))
+        for name, elements in appended.items():
+            if message is None:
+                elements.clear()
+            else:
+                elements.extend(getattr(message, name))
+                setattr(message, name, [])
         had_row, is_computed = message is not None, True
         message = None if event is None else view.update(entity_id, message, event)
         if had_row and message is None and event is not None and not _may_delete(function):
@@ -110,5 +123,7 @@ def update(
             raise TypeError(f"{name}.update returned {message!r}, which is not a row of its type")
     if message is None:
         return UNCHANGED if row is None else _contract.Deleted()
+    if any(appended.values()):
+        message = message.__replace__(**{name: [*it, *getattr(message, name)] for name, it in appended.items()})
     new = encoded(message)
     return UNCHANGED if new == row else Updated(new)

@@ -34,6 +34,9 @@ const BUNDLED = /^(google\/(api|protobuf)|cloudstate)\/|^stead\/options$/;
 
 const ROLES = ["", "start", "signal", "query", "cancel"] as const;
 
+/** Of `stead.ChildTable`. */
+const APPEND = 2;
+
 const SCALARS: Record<ScalarType, [string, string]> = {
   [ScalarType.DOUBLE]: ["double", "number"],
   [ScalarType.FLOAT]: ["float", "number"],
@@ -168,8 +171,13 @@ class FileWriter {
       ? `, "oneof", "${field.oneof.localName}"`
       : field.fieldKind === "map"
         ? `, "map", "${SCALARS[field.mapKey][0]}"`
-        : label(field) && `, "${label(field)}"`;
+        : label(field) && `, "${label(field)}"${this.isAppended(field) ? ', "append"' : ""}`;
     return `[${field.number}, "${field.localName}", ${type}${more}]`;
+  }
+
+  private isAppended(field: DescField): boolean {
+    const option = this.registry.getExtension("stead.child_table");
+    return field.fieldKind === "list" && option !== undefined && getOption(field, option) === APPEND;
   }
 
   private typeOf(field: DescField): string {

@@ -5,7 +5,7 @@ import type { Field, MessageType, Scalar } from "./types.js";
 
 type Fields = Record<string, unknown>;
 
-const declared = (type: MessageType) => (type as unknown as { $fields: () => readonly Field[] }).$fields();
+export const declared = (type: MessageType) => (type as unknown as { $fields: () => readonly Field[] }).$fields();
 
 const ORDERED = new WeakMap<MessageType, MessageType>();
 

@@ -39,7 +39,7 @@ export type Scalar =
 /**
  * - `optional`: undefined unless it is set. Fields of messages always are.
  * - `required`: encoded even if it has its default.
- * - `repeated` and `packed`: an array; `packed` says how numbers are encoded.
+ * - `repeated` and `packed`: an array; `packed` says how numbers are encoded. The detail `append` marks a view's `APPEND` child table.
  * - `map`: the detail is the type of its keys.
  * - `oneof`: the detail is the name of the oneof, whose value is `{ case: "emit", value: .. }`.
  */

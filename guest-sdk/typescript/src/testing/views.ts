@@ -12,7 +12,8 @@ import { encode } from "./entities.js";
 
 /**
  * The row of an entity after these events; undefined if there is none. The host may pass on any number of events at a time, and at
- * any time. So the events are also applied later, one by one, and in two halves, which must give the same.
+ * any time. So the events are also applied later, one by one, and in two halves, which must give the same. A field with
+ * `(stead.child_table) = APPEND` has all rows of that table, while `update` gets it empty.
  */
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- released tests read the fields of the row
 export function foldView(view: Registered, entityId: string, ...events: Typed<object>[]): any {

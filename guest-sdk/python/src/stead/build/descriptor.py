@@ -13,6 +13,8 @@ class MessageOptions(Message, name="google.protobuf.MessageOptions"):
 
 class FieldOptions(Message, name="google.protobuf.FieldOptions"):
     packed: bool | None = _field(2, "bool", optional=True)
+    #: The extension `stead.child_table`.
+    child_table: int = _field(50832, "int32")
 
 
 class MethodOptions(Message, name="google.protobuf.MethodOptions"):

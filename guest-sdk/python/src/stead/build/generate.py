@@ -57,6 +57,8 @@ SCALARS = {
 TIMES = {".google.protobuf.Timestamp": "datetime", ".google.protobuf.Duration": "timedelta"}
 GROUP, MESSAGE, ENUM = 10, 11, 14
 REPEATED = 3
+#: Of `stead.ChildTable`.
+APPEND = 2
 ROLES = {1: "start", 2: "signal", 3: "query", 4: "cancel"}
 
 #: Methods that the classes of the SDK have themselves.
@@ -292,6 +294,8 @@ class Source:
             packed = field.options.packed if field.options is not None else None
             if packed is False or (packed is None and self.file.syntax != "proto3"):
                 options.append("packed=False")
+            if field.options is not None and field.options.child_table == APPEND:
+                options.append("appended=True")
         elif oneof and field.oneof_index is not None:
             options.append(f'oneof="{message.oneof_decl[field.oneof_index].name}"')
         elif presence and field.type != MESSAGE:

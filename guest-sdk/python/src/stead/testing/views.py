@@ -16,6 +16,7 @@ def fold_view(function: type[View], entity_id: str, *events: Message) -> Any:
     """The row of an entity after these events, or None.
 
     The host may pass on any number of events at a time. So the events are also applied one by one, and in two halves.
+    A field with `(stead.child_table) = APPEND` has all rows of that table, while `update` gets it empty.
     """
     stored = [encoded(event) for event in events]
     whole = _folded(function, entity_id, stored, max(1, len(stored)))

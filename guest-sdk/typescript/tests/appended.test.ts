@@ -1,0 +1,46 @@
+// Views with an APPEND child table.
+
+import { expect, test } from "vitest";
+import { older, view } from "../src/index.js";
+import { message } from "../src/protobuf/codec.js";
+import { service } from "../src/protobuf/service.js";
+import { foldView } from "../src/testing/index.js";
+
+interface Bid {
+  cents: number;
+}
+const Bid = message<Bid, "test.Bid">("test.Bid", () => [[1, "cents", "int32"]]);
+const BidTwice = message<Bid, "test.BidTwice">("test.BidTwice", () => [[1, "cents", "int32"]]);
+const Lot = message<{ bids: Bid[]; kept: Bid[] }, "test.Lot">("test.Lot", () => [
+  [1, "bids", Bid, "repeated", "append"],
+  [2, "kept", Bid, "repeated"],
+]);
+
+const lots = view({
+  service: service("test.Lots", {}),
+  journal: "lot",
+  events: [Bid],
+  older: [older(BidTwice, ({ cents }) => [Bid({ cents }), Bid({ cents: cents + 1 })])],
+  row: Lot,
+  update(_, row, bid) {
+    expect(row?.bids ?? []).toEqual([]);
+    if (bid.cents === 0) return undefined;
+    return bid.cents < 0 ? null : { bids: [bid], kept: [...(row?.kept ?? []), bid] };
+  },
+});
+
+const bids = (...amounts: number[]) => amounts.map((cents) => Bid({ cents }));
+const lot = (...amounts: number[]) => Lot.decode(Lot.encode({ bids: bids(...amounts), kept: bids(...amounts) }));
+
+test("update gets the field empty, and the test sees all elements", () => {
+  expect(foldView(lots, "kettle", ...bids(1, 0, 2, 3, 0))).toEqual(lot(1, 2, 3));
+});
+
+test("an older event that becomes several appends for each", () => {
+  expect(foldView(lots, "kettle", BidTwice({ cents: 1 }), BidTwice({ cents: 5 }))).toEqual(lot(1, 2, 5, 6));
+});
+
+test("the elements go with their row", () => {
+  expect(foldView(lots, "kettle", ...bids(1, 2, -1))).toBeUndefined();
+  expect(foldView(lots, "kettle", ...bids(1, 2, -1, 3))).toEqual(lot(3));
+});
