@@ -9,7 +9,7 @@ use crate::{cargo, clients, steps, tools};
 
 const EXAMPLES: &str = "examples/typescript";
 /// The examples that have a `*.long.test.ts`.
-const WITH_LONG_TESTS: &[&str] = &["lock"];
+const WITH_LONG_TESTS: &[&str] = &["auction", "lock"];
 /// The packages of the manual's table. The examples use some of them.
 const PACKAGES: &str = "guest-sdk/typescript/tests/packages";
 
@@ -44,13 +44,13 @@ pub fn tsc() -> anyhow::Result<Command> {
     Ok(Command::new(install_packages()?.join(".bin/tsc")))
 }
 
-/// Whether [`install`] or [`test()`] checks the types of this file.
+/// Whether [`install`] or [`test()`] checks the types of this file, or for a page `stead build`.
 pub fn checks_types_of(file: &str) -> bool {
     let parts: Vec<_> = file.split('/').collect();
     file.ends_with(".ts")
         && matches!(
             parts[..],
-            ["guest-sdk", "typescript", "src", ..] | ["examples", "typescript", _, "src", ..]
+            ["guest-sdk", "typescript", "src", ..] | ["examples", "typescript", _, "src" | "web", ..]
         )
 }
 
