@@ -51,6 +51,8 @@ mod pages;
 
 mod views;
 
+mod queries;
+
 mod write_tokens;
 
 mod replicated;

@@ -15,6 +15,7 @@ const MISBEHAVING: &str = "tests/guests/misbehaving";
 const INTEROP: &str = "tests/guests/interop";
 const CHATTY: &str = "tests/guests/chatty";
 const ENDINGS: &str = "tests/guests/endings";
+const QUERIES: &str = "tests/guests/queries";
 const REPLICATED_MODEL: &str = "tests/guests/replicated-model";
 /// Also built with functions of every kind, and with another version of its view.
 const TCK: &str = "examples/tck-model";
@@ -58,6 +59,7 @@ pub fn build_in_rust(stead: &Path) -> anyhow::Result<()> {
     build(stead, &tools::root().join(INTEROP), "interop", None)?;
     build(stead, &tools::root().join(CHATTY), "chatty", None)?;
     build(stead, &tools::root().join(ENDINGS), "endings", None)?;
+    build(stead, &tools::root().join(QUERIES), "queries", None)?;
     build(stead, &tools::root().join(REPLICATED_MODEL), "replicated-model", None)?;
     let source = tools::root().join(MISBEHAVING);
     build(stead, &source, "misbehaving", None)?;

@@ -1,0 +1,102 @@
+//! A view is rebuilt if its tables are gone, or have events that the journal lacks.
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::json;
+use stead_tests::cluster::relay::Relay;
+use stead_tests::endings::{self, on_both_stores};
+use stead_tests::postgres::Server;
+use stead_tests::releases::stores::{Store, StoreKind};
+
+use super::lots::{self, VIEWS_FILE, bid, found, has_bids, offer};
+
+const STOPS_WITHIN: Duration = Duration::from_secs(60);
+
+/// A database of SQLite with its log.
+fn files_of(store: &Store, database: &str) -> Vec<PathBuf> {
+    let files = ["", "-wal", "-shm"].map(|ending| store.data().join(format!("{database}{ending}")));
+    files.into_iter().filter(|file| file.exists()).collect()
+}
+
+fn copy(database: &str, from: &Store, to: &Store) {
+    for file in files_of(from, database) {
+        std::fs::copy(&file, to.data().join(file.file_name().expect("a name"))).expect("copied");
+    }
+}
+
+/// Of a store whose node has stopped.
+async fn copy_of_journal(store: &Store) -> Store {
+    let other = Store::empty(store.kind());
+    match store.dump() {
+        Some(sql) => other.execute(sql).await,
+        None => copy(stead_journal::sqlite::FILE, store, &other),
+    }
+    other
+}
+
+#[tokio::test]
+async fn a_file_of_views_that_is_deleted_or_ahead_of_the_journal_is_rebuilt() {
+    let store = Store::empty(StoreKind::Sqlite);
+    let host = lots::start(store.options()).await;
+    offer(&host, "cup", "Blue cup", &[]).await;
+    bid(&host, "cup", "ada", 1..=3).await;
+    has_bids(&host, 3).await;
+    let stopped = host.terminate(STOPS_WITHIN).await;
+    let files = files_of(&store, VIEWS_FILE);
+    assert!(!files.is_empty());
+    files.iter().for_each(|file| std::fs::remove_file(file).expect("deleted"));
+
+    let host = stopped.start().await;
+    has_bids(&host, 3).await;
+    assert_eq!(found(&host, "Search", "blue").await, json!(["cup"]));
+    let stopped = host.terminate(STOPS_WITHIN).await;
+    let restored = copy_of_journal(&store).await;
+
+    let host = stopped.start().await;
+    offer(&host, "pot", "Blue pot", &[]).await;
+    bid(&host, "cup", "ada", 4..=6).await;
+    has_bids(&host, 6).await;
+    host.terminate(STOPS_WITHIN).await;
+    copy(VIEWS_FILE, &store, &restored);
+
+    let host = restored.options().start().await;
+    has_bids(&host, 3).await;
+    assert_eq!(found(&host, "Search", "blue").await, json!(["cup"]));
+    bid(&host, "cup", "ada", [7]).await;
+    has_bids(&host, 4).await;
+}
+
+#[tokio::test]
+async fn a_restored_journal_is_noticed_although_it_has_grown_past_the_views_position() {
+    on_both_stores(async |kind| {
+        let server = Server::shared();
+        let (own, target) = ((Ipv4Addr::LOCALHOST, 0), (Ipv4Addr::LOCALHOST, server.port()));
+        let relay = Relay::start(own.into(), target.into()).await;
+        let url = server.database();
+        let database = url.rsplit('/').next().expect("a name");
+        let url = format!("postgres://postgres@{}/{database}", relay.address());
+        let options = |store: &Store| store.options().argument("--query-store").argument(&url);
+
+        let store = Store::empty(kind);
+        let host = lots::start(options(&store)).await;
+        bid(&host, "cup", "ada", 1..=3).await;
+        has_bids(&host, 3).await;
+        host.terminate(STOPS_WITHIN).await;
+        let restored = copy_of_journal(&store).await;
+        let host = endings::start(options(&store)).await;
+        offer(&host, "cup", "Lost cup", &[]).await;
+        has_bids(&host, 3).await;
+        host.terminate(STOPS_WITHIN).await;
+
+        relay.block();
+        let host = endings::start(options(&restored)).await;
+        bid(&host, "cup", "ada", 4..=9).await;
+        relay.heal();
+        relay.cut();
+        has_bids(&host, 9).await;
+        assert_eq!(found(&host, "Search", "lost").await, json!([]));
+    })
+    .await;
+}

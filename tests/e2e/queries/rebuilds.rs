@@ -1,0 +1,149 @@
+//! New tables take the place of old ones, and each event still counts once.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde_json::json;
+use stead_tests::endings::{self, holds_all_shards, number, on_both_stores};
+use stead_tests::eventually::{becomes, eventually};
+use stead_tests::releases::stores::{Store, StoreKind};
+use stead_tests::{Client, Host};
+
+use super::lots::{self, ask, bid, deploy_variant, found, has_bids, offer, serves_version};
+
+const BIDDERS: usize = 3;
+const LOTS: u64 = 16;
+const STOPS_WITHIN: Duration = Duration::from_secs(60);
+
+/// Bids that are sent without a pause, to the node that is chosen last.
+struct Load {
+    node: RefCell<Client>,
+    sent: Cell<u64>,
+    acknowledged: Cell<u64>,
+    is_over: Cell<bool>,
+}
+
+impl Load {
+    fn on(host: &Host) -> Self {
+        let node = RefCell::new(host.services.clone());
+        Self { node, sent: 0.into(), acknowledged: 0.into(), is_over: false.into() }
+    }
+
+    fn client(&self) -> Client {
+        self.node.borrow().clone()
+    }
+
+    /// Returns the number of bids.
+    async fn during(&self, changes: impl Future<Output = ()>) -> u64 {
+        let changes = async {
+            self.goes_on().await;
+            changes.await;
+            self.goes_on().await;
+            self.is_over.set(true);
+        };
+        tokio::join!(join_all((0..BIDDERS).map(|_| self.bid())), self.check(), changes);
+        self.acknowledged.get()
+    }
+
+    async fn bid(&self) {
+        while !self.is_over.get() {
+            let cents = self.sent.get() + 1;
+            self.sent.set(cents);
+            let request = json!({"id": format!("lot-{}", cents % LOTS), "cents": cents});
+            eventually("a bid is taken", async || {
+                let client = self.client().with_header("idempotency-key", &cents.to_string());
+                let answer = client.try_post("/queries.Lot/Raise", &request).await;
+                answer.map_err(|failure| format!("{failure:?}"))
+            })
+            .await;
+            self.acknowledged.set(self.acknowledged.get() + 1);
+        }
+    }
+
+    /// No answer lacks an acknowledged bid or has one twice, whichever table gives it.
+    async fn check(&self) {
+        while !self.is_over.get() {
+            let least = self.acknowledged.get();
+            let counted = ask(&self.client(), "CountBids", json!({})).await;
+            let in_rows = ask(&self.client(), "Count", json!({})).await;
+            assert_eq!(counted["bids"], counted["amounts"]);
+            let possible = least..=self.sent.get();
+            for bids in [number(&counted["bids"]), number(&in_rows["bids"])] {
+                assert!(possible.contains(&bids), "{counted} and {in_rows}, not {possible:?}");
+            }
+        }
+    }
+
+    async fn goes_on(&self) {
+        let wanted = self.acknowledged.get() + 2 * LOTS;
+        becomes("bids are taken", true, async || self.acknowledged.get() >= wanted).await;
+    }
+}
+
+#[tokio::test]
+async fn a_rebuild_and_a_rollback_under_load_count_each_event_once() {
+    on_both_stores(async |kind| {
+        let store = Store::empty(kind);
+        let host = lots::start(store.options()).await;
+        let load = Load::on(&host);
+        let changes = async {
+            deploy_variant(&host, "next").await;
+            serves_version(&host, 2).await;
+            load.goes_on().await;
+            host.stead(&["rollback"]).await.ok();
+            serves_version(&host, 1).await;
+        };
+        has_bids(&host, load.during(changes).await).await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn shards_that_move_under_load_count_each_event_once() {
+    let store = Store::empty(StoreKind::Postgres);
+    let other = store.with_another_directory();
+    let first = lots::start(store.options()).await;
+    let second = other.options().start().await;
+    let load = Load::on(&second);
+    let changes = async {
+        let held = async || second.admin.get("/v1/node").await.ok()["shardsHeld"] != 0;
+        becomes("the second node holds shards", true, held).await;
+        load.goes_on().await;
+        // The other shards move while two tables follow them.
+        deploy_variant(&second, "next").await;
+        first.terminate(STOPS_WITHIN).await;
+        holds_all_shards(&second).await;
+        serves_version(&second, 2).await;
+    };
+    has_bids(&second, load.during(changes).await).await;
+}
+
+#[tokio::test]
+async fn new_columns_are_copied_from_the_rows_and_need_no_events() {
+    on_both_stores(async |kind| {
+        let store = Store::empty(kind);
+        let host = endings::start(store.options()).await;
+        deploy_variant(&host, "trimmed").await;
+        offer(&host, "cup", "Blue cup", &["china"]).await;
+        bid(&host, "cup", "Ada Lovelace", [1]).await;
+        bid(&host, "cup", "bob", 2..=30).await;
+        eventually("the first events are trimmed", async || {
+            let events = host.admin.get("/v1/entities/queries.Lot/cup/events").await.ok();
+            let events = events.to_string();
+            if events.contains("Lovelace") { Err(events) } else { Ok(()) }
+        })
+        .await;
+
+        deploy_variant(&host, "trimmed,wider").await;
+        bid(&host, "cup", "bob", 31..=35).await;
+        assert_eq!(found(&host, "SearchBidders", "lovelace").await, json!(["cup"]));
+        assert_eq!(found(&host, "Search", "blue").await, json!(["cup"]));
+        assert_eq!(found(&host, "Tagged", "china").await, json!(["cup"]));
+        has_bids(&host, 35).await;
+        // The new table continues where the old one was.
+        bid(&host, "cup", "bob", [36]).await;
+        has_bids(&host, 36).await;
+    })
+    .await;
+}
