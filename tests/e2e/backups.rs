@@ -3,6 +3,7 @@
 mod copies;
 mod manual;
 mod single_node;
+mod views;
 mod work;
 
 #[tokio::test]

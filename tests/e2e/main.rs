@@ -109,6 +109,8 @@ mod outgoing;
 
 mod proxies;
 
+mod query_database;
+
 mod saved_files;
 
 mod terminal;

@@ -6,6 +6,7 @@ mod copy;
 mod detach;
 pub mod erasures;
 mod location;
+mod query_databases;
 mod usage;
 
 use crate::args::StoreCommand;

@@ -264,9 +264,6 @@ impl<'a> Changes<'a> {
             for address in &checkpoint.caught_up {
                 laggards.insert((place, address), None);
             }
-            for row in &checkpoint.rows {
-                rows.insert((*fence, &row.view, &row.key), row);
-            }
         }
         let laggards = laggards.into_iter();
         self.laggards = laggards.map(|((place, address), to)| (place, address, to)).collect();

@@ -312,6 +312,7 @@ conformance! {
         feeds_events_of_every_journal_in_the_order_of_their_commits
         names_the_entities_that_wrote_last
         pages_the_feed_by_count_and_by_bytes
+        reads_several_pages_within_one_number_of_bytes
         leaves_forgotten_events_out_of_the_feed
         moves_a_group_from_the_place_where_it_is
         refuses_a_batch_with_a_step_from_elsewhere_as_a_whole
@@ -319,12 +320,8 @@ conformance! {
         forgets_a_group
     }
     views {
-        keeps_rows_by_key
-        lists_rows_by_an_indexed_field_in_both_directions
-        pages_rows_by_value_and_key
-        orders_rows_by_several_fields
-        replaces_the_values_of_a_row
-        lists_rows_with_all_of_their_values
+        keeps_and_lists_rows_by_key
+        gives_all_old_rows_with_the_progress_of_their_group
         deletes_a_view_and_no_other
         swaps_a_row_only_if_it_is_as_expected
     }

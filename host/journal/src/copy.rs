@@ -62,6 +62,8 @@ pub enum CopyError {
     Behind { group: String, problem: String },
     #[error("{what} differs between source and target; copy again, into a new database")]
     Different { what: String },
+    #[error("the tables of views cannot be copied: {0}")]
+    Tables(String),
 }
 
 /// Whether a store has no data at all.
@@ -97,13 +99,14 @@ pub async fn count_entities(store: &dyn Store) -> Result<u64, StoreError> {
 /// Copies and verifies. `fence` returns the fence of a shard of the target. `done` is called for
 /// each entity that was copied or verified. The source must not change meanwhile. Without
 /// `consumers`, neither consumer groups nor view rows are copied, and the copy's groups begin at
-/// the first event.
+/// the first event. `tables` copies the tables of views, and runs once the target has all events.
 pub async fn copy(
     source: &dyn Store,
     target: &dyn Store,
     fence: impl Fn(Shard) -> Fence,
     consumers: bool,
     now_ms: u64,
+    tables: impl Future<Output = Result<(), CopyError>>,
     mut done: impl FnMut(CopyPhase),
 ) -> Result<CopyCounts, CopyError> {
     let lanes = (0..target.lanes()).map(|_| LaneBatch::default()).collect();
@@ -143,6 +146,7 @@ pub async fn copy(
         copy.compare_views().await?;
     }
     same("the number of entities", &copy.counts.entities, count_entities(target).await)?;
+    tables.await?;
     copy.secrets().await?;
     copy.catalogue().await?;
     Ok(copy.counts)

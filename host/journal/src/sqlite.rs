@@ -38,6 +38,7 @@ mod sweep;
 mod timers;
 mod usage;
 mod views;
+mod views_file;
 mod writer;
 
 #[cfg(test)]
@@ -64,6 +65,7 @@ pub use gaps::{are_all_gaps_found, clear_gaps, clearing_vfs};
 pub use inner::{SqliteOptions, SqliteStore};
 pub use open::FILE;
 pub use open_to_read::StoreToRead;
+pub use views_file::{VIEWS_FILE, compact_views};
 
 impl SqliteStore {
     /// Opens (or creates) `stead.db` in a data directory, takes its exclusive lock, and migrates

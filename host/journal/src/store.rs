@@ -40,9 +40,7 @@ pub use stead_common::Fence;
 pub use timers::{DueTimer, StoredTimer, TimerOrigin, TimerRow, TimerStore, TimerUpdate};
 pub(crate) use usage::UsageField;
 pub use usage::{JournalUsage, StoreUsage, UsageStore};
-pub use views::{
-    NewRow, OldViewRows, RowChange, VIEW_RECORDS, ViewQuery, ViewRange, ViewRow, ViewStore,
-};
+pub use views::{OldViewRows, RowChange, VIEW_RECORDS, ViewStore};
 pub use write::{EntityWrite, Receipt};
 
 /// A database that keeps journals.

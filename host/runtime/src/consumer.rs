@@ -34,6 +34,7 @@ mod all_groups;
 mod delete;
 mod feed;
 mod status;
+mod table_transfer;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -57,6 +58,7 @@ pub use feed::{FedEvent, Feed, FeedFilter, FeedStart};
 pub use query::Views;
 pub use status::GroupStatus;
 pub use stores::GroupStores;
+pub use table_transfer::TableTransfer;
 pub use target::cloud_event;
 
 /// The consumer groups on this node. Cheap to clone.

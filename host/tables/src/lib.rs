@@ -19,6 +19,7 @@ mod rows;
 mod sqlite;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
 pub use backend::ReadKind;
 pub use catalogue::{TableEntry, TableState, ViewTable};

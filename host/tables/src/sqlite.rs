@@ -25,7 +25,7 @@ use stead_common::limits::{
 use stead_journal::sqlite::clearing_vfs;
 use stead_query::{QueryRows, SqlDialect, SqlStatement, SqlValue};
 
-pub const FILE: &str = "views.db";
+pub const FILE: &str = stead_journal::sqlite::VIEWS_FILE;
 /// SQLite's instructions between two looks at the time.
 const CHECK_EVERY: i32 = 10_000;
 const PAGE_BYTES: usize = 4_096;

@@ -5,6 +5,7 @@ mod answers;
 mod copies;
 mod plans;
 mod steps;
+mod transfers;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -91,7 +91,8 @@ async fn a_node_with_the_originals_key_on_a_dump_is_paused_and_writes_only_there
 async fn a_copy_in_another_schema_is_paused_although_the_originals_address_has_changed() {
     let (original, url) = original(Server::shared()).await;
     Server::shared().sql(name(&url), "CREATE SCHEMA drill");
-    dump_into(&url, &url, r"/^CREATE SCHEMA/d; s/public\./drill./g").await;
+    let renamed = r"/^CREATE SCHEMA drill/d; s/public\./drill./g; s/stead_views/drill_views/g";
+    dump_into(&url, &url, renamed).await;
     Server::shared().sql(name(&url), "UPDATE drill.node SET peer_addr = ''");
     is_paused_beside(&original, node(&format!("{url}?options=-csearch_path%3Ddrill"), KEY)).await;
 }

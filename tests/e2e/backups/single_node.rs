@@ -124,7 +124,7 @@ async fn a_bad_backup_or_target_is_named_and_nothing_is_changed() {
 
     let (end, mut flipped, mut newer) = (whole.len(), whole.clone(), whole.clone());
     flipped[end / 2] ^= 1;
-    newer[end - 13] = 2;
+    newer[end - 13] = 3;
     let plain = std::fs::read(data.join("stead.db")).unwrap();
     for (bytes, code, words) in [
         (&whole[..end / 2], 1, "bad is damaged: its end is missing"),
@@ -133,7 +133,7 @@ async fn a_bad_backup_or_target_is_named_and_nothing_is_changed() {
         (&flipped[..], 1, "bad is damaged: its checksum is wrong"),
         (&b"PGDMP and more of a dump"[..], 1, "not an SQLite database"),
         (&plain[..plain.len() / 2], 1, "bad is damaged"),
-        (&newer[..], 3, "newer stead (format 2)"),
+        (&newer[..], 3, "newer stead (format 3)"),
     ] {
         std::fs::write(&bad, bytes).unwrap();
         fails(&store("restore", &bad, &target, &["--paused"]).await, code, words);

@@ -25,7 +25,7 @@ pub enum StoreCommand {
     /// Show the bytes of a running host's store by entity type and purpose, and what waits to be purged.
     #[command(after_help = USAGE_HELP)]
     Usage(AdminPort),
-    /// Shrink the file of a stopped single node, and drop what its unused parts still hold.
+    /// Shrink the files of a stopped single node, and drop what their unused parts still hold.
     Compact(StoreCompactArgs),
 }
 
@@ -50,7 +50,7 @@ pub struct StoreCompactArgs {
 }
 
 const BACKUP_HELP: &str = "\
-The backup has the state of one moment. It does not have secrets.key: keep that in another place. \
+The backup has the journal and the views of one moment, but no tables in a --query-store. It does not have secrets.key: keep that in another place. \
 For a cluster, use the tools of PostgreSQL.
 
 Example:
@@ -149,6 +149,14 @@ pub struct StoreCopyArgs {
     /// Empty store to copy into.
     #[arg(long, env = "STEAD_STORE", hide_env_values = true, value_name = "STORE")]
     pub to: String,
+
+    /// The --query-store of the source's nodes, if they have one; it is not changed.
+    #[arg(long, value_name = "URL", conflicts_with = "without_consumers")]
+    pub from_query_store: Option<String>,
+
+    /// The --query-store that the nodes of the copy will have: an empty database or schema.
+    #[arg(long, value_name = "URL", conflicts_with = "without_consumers")]
+    pub to_query_store: Option<String>,
 
     /// Do not copy consumer groups and views: on the copy, groups start again and views are rebuilt.
     #[arg(long)]

@@ -94,7 +94,8 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     }
     if !pending.had_checksum {
         out.warn(
-            "the file is a plain database: only its structure, events and modules were checked",
+            "the file is a plain database: only its structure, events and modules were checked; views are rebuilt unless \
+             you put the views.db of the same moment beside the restored stead.db",
         );
     }
     if !unreadable.is_empty() {

@@ -10,6 +10,7 @@ use stead_journal::{OwnedShards, Store};
 pub struct ClaimedCluster {
     pub store: PgStore,
     pub owned_shards: OwnedShards,
+    pub cluster_id: [u8; 16],
     claim: Claim,
 }
 
@@ -23,7 +24,7 @@ impl ClaimedCluster {
         }
         let store = PgStore::open(url, owned_shards.clone(), Metrics::default()).await;
         match store {
-            Ok(store) => Ok(Self { store, owned_shards, claim }),
+            Ok(store) => Ok(Self { store, owned_shards, cluster_id: record.cluster_id, claim }),
             Err(error) => {
                 // Reports the first error.
                 let _ = claim.release().await;

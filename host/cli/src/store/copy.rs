@@ -10,13 +10,27 @@ use crate::output::Printer;
 use crate::store::claimed::ClaimedCluster;
 use crate::store::detach::PAUSED;
 use crate::store::location::{StoreLocation, not_opened, require_database};
+use crate::store::query_databases;
+use stead_common::telemetry::Metrics;
 use stead_common::{Epoch, Shard, clock};
 use stead_journal::copy::{self, CopyCounts, CopyError, CopyPhase};
 use stead_journal::sqlite::{SqliteOptions, SqliteStore};
-use stead_journal::{Fence, Store, StoreError};
+use stead_journal::{Fence, Journal, OwnedShards, Store, StoreError};
+use stead_runtime::consumer::TableTransfer;
+use stead_tables::QueryDatabase;
 
 const NOT_EMPTY: &str =
     "the target is not empty, perhaps because a copy was interrupted; use a new one";
+
+const NO_CLUSTER: [u8; 16] = [0; 16];
+
+/// What is copied.
+struct CopySource<'a> {
+    store: &'a dyn Store,
+    database: &'a QueryDatabase,
+    /// None without consumers.
+    tables: Option<TableTransfer>,
+}
 
 pub async fn copy(args: StoreCopyArgs, out: &Printer) -> Result<(), Failed> {
     if args.from == args.to {
@@ -24,16 +38,31 @@ pub async fn copy(args: StoreCopyArgs, out: &Printer) -> Result<(), Failed> {
     }
     let from = StoreLocation::parse("--from", &args.from)?;
     let to = StoreLocation::parse("--to", &args.to)?;
+    query_databases::check_flags(&args)?;
+    let database = |id| query_databases::of(&from, args.from_query_store.as_deref(), id);
     let counts = match &from {
         StoreLocation::Directory(dir) => {
             let source = open_existing(dir).await?;
-            let done = copy_to(&source, &to, &args, out).await;
-            source.close().await;
+            let journal = Journal::start(source.clone(), OwnedShards::alone(), Metrics::default());
+            // Opening it would create the file.
+            let exists = args.from_query_store.is_some() || dir.join(stead_tables::FILE).exists();
+            let done = async {
+                let tables = (database(NO_CLUSTER)?, exists);
+                copy_from((&source, &journal), tables, &to, &args, out).await
+            };
+            let done = done.await;
+            journal.close().await;
             done?
         }
         StoreLocation::Database(url) => {
             let cluster = ClaimedCluster::open(url, args.shards).await?;
-            let done = copy_to(&cluster.store, &to, &args, out).await;
+            let (store, shards) = (cluster.store.clone(), cluster.owned_shards.clone());
+            let journal = Journal::start(store, shards, Metrics::default());
+            let done = async {
+                let tables = (database(cluster.cluster_id)?, true);
+                copy_from((&cluster.store, &journal), tables, &to, &args, out).await
+            };
+            let done = done.await;
             cluster.close(done).await?
         }
     };
@@ -83,17 +112,58 @@ async fn open_existing(dir: &Path) -> Result<SqliteStore, Failed> {
     SqliteStore::open_with(dir, options).await.map_err(not_opened)
 }
 
-async fn copy_to(
-    source: &dyn Store,
+async fn copy_from(
+    (store, journal): (&dyn Store, &Journal),
+    (database, exists): (QueryDatabase, bool),
     to: &StoreLocation,
     args: &StoreCopyArgs,
     out: &Printer,
 ) -> Result<CopyCounts, Failed> {
+    let done = async {
+        let tables = match args.without_consumers {
+            true => None,
+            false => Some(tables_of(journal, exists.then_some(&database)).await?),
+        };
+        copy_to(CopySource { store, database: &database, tables }, to, args, out).await
+    };
+    let done = done.await;
+    database.close().await;
+    done
+}
+
+async fn tables_of(
+    journal: &Journal,
+    database: Option<&QueryDatabase>,
+) -> Result<TableTransfer, Failed> {
+    let tables = TableTransfer::plan(journal, database).await.map_err(|error| match error {
+        CopyError::Behind { .. } => Failed::refused(error.to_string()),
+        _ => Failed::local(error.to_string()),
+    })?;
+    match &tables.missing {
+        None => Ok(tables),
+        Some(group) => Err(Failed::refused(format!(
+            "the source's query database lacks the table of {group}; name the --query-store of its nodes with \
+             --from-query-store, or copy with --without-consumers, so that all groups and views begin anew"
+        ))),
+    }
+}
+
+async fn copy_to(
+    source: CopySource<'_>,
+    to: &StoreLocation,
+    args: &StoreCopyArgs,
+    out: &Printer,
+) -> Result<CopyCounts, Failed> {
+    let write = async |target: &dyn Store, cluster_id, fence: &dyn Fn(Shard) -> Fence| {
+        let database = query_databases::of(to, args.to_query_store.as_deref(), cluster_id)?;
+        let done = run(source, (target, &database), fence, out).await;
+        database.close().await;
+        done
+    };
     match to {
         StoreLocation::Directory(dir) => {
             let target = SqliteStore::open(dir).await.map_err(not_opened)?;
-            let fence = |shard| Fence { shard, epoch: Epoch(0) };
-            let done = run(source, &target, fence, !args.without_consumers, out).await;
+            let done = write(&target, NO_CLUSTER, &|shard| Fence { shard, epoch: Epoch(0) }).await;
             target.close().await;
             done
         }
@@ -104,23 +174,36 @@ async fn copy_to(
                 // An owned shard never has the epoch 0, so such a write is refused.
                 Fence { shard, epoch: owned_shards.epoch(shard).unwrap_or(Epoch(0)) }
             };
-            let done = run(source, &cluster.store, fence, !args.without_consumers, out).await;
+            let done = write(&cluster.store, cluster.cluster_id, &fence).await;
             cluster.close(done).await
         }
     }
 }
 
 async fn run(
-    source: &dyn Store,
-    target: &dyn Store,
-    fence: impl Fn(Shard) -> Fence,
-    consumers: bool,
+    CopySource { store: source, database: source_database, tables }: CopySource<'_>,
+    (target, database): (&dyn Store, &QueryDatabase),
+    fence: &dyn Fn(Shard) -> Fence,
     out: &Printer,
 ) -> Result<CopyCounts, Failed> {
     let unreadable = |error: StoreError| Failed::local(error.to_string());
     if !copy::is_empty(target).await.map_err(unreadable)? {
         return Err(Failed::refused(NOT_EMPTY));
     }
+    let (consumers, tables) = (tables.is_some(), tables.unwrap_or_default());
+    let (groups, mut rows) = (tables.groups(), 0);
+    if groups > 0 {
+        let found = database.tables().await;
+        if !found.map_err(|error| Failed::local(format!("in the target, {error}")))?.is_empty() {
+            return Err(Failed::refused(
+                "the target's query database has tables of views already; use a new one",
+            ));
+        }
+    }
+    let tables = async {
+        rows = tables.run(source_database, (target, database)).await?;
+        Ok(())
+    };
     let entities = copy::count_entities(source).await.map_err(unreadable)?;
     // Each entity counts twice: it is copied, then compared.
     let bar = out.progress(
@@ -135,14 +218,16 @@ async fn run(
         });
         bar.inc(1);
     };
-    let copied = copy::copy(source, target, fence, consumers, clock::unix_ms(), told).await;
+    let copied = copy::copy(source, target, fence, consumers, clock::unix_ms(), tables, told).await;
     bar.finish_and_clear();
-    copied.map_err(|error| match error {
+    let counts = copied.map_err(|error| match error {
         CopyError::Fenced | CopyError::Behind { .. } => Failed::refused(error.to_string()),
-        CopyError::Source(_) | CopyError::Target(_) | CopyError::Different { .. } => {
-            Failed::local(format!("{error}; the target is incomplete"))
-        }
-    })
+        CopyError::Source(_)
+        | CopyError::Target(_)
+        | CopyError::Different { .. }
+        | CopyError::Tables(_) => Failed::local(format!("{error}; the target is incomplete")),
+    })?;
+    Ok(CopyCounts { groups: counts.groups + groups, view_rows: counts.view_rows + rows, ..counts })
 }
 
 #[cfg(test)]

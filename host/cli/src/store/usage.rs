@@ -95,16 +95,20 @@ pub async fn compact(args: StoreCompactArgs, out: &Printer) -> Result<(), Failed
     let dir = args.data.map_or_else(default_directory, Ok)?;
     refuse_cluster(&dir)?;
     require_database(&dir)?;
-    let bytes = || std::fs::metadata(dir.join(sqlite::FILE)).map_or(0, |file| file.len());
+    let files = [sqlite::FILE, sqlite::VIEWS_FILE].map(|name| dir.join(name));
+    let bytes = || files.iter().flat_map(std::fs::metadata).map(|file| file.len()).sum::<u64>();
     let (before, store) = (bytes(), SqliteStore::open(&dir).await.map_err(not_opened)?);
-    let compacted = store.compact().await;
+    let compacted = match store.compact().await {
+        Ok(()) => sqlite::compact_views(&dir).await.map_err(|error| error.to_string()),
+        Err(error) => Err(error.to_string()),
+    };
     store.close().await;
     compacted
         .map_err(|error| Failed::local(format!("{} was not compacted: {error}", dir.display())))?;
     out.json(&json!({ "bytes_before": before, "bytes": bytes() }));
     out.say(&format!(
-        "{} had {} and has {} now",
-        dir.join(sqlite::FILE).display(),
+        "the databases in {} had {} and have {} now",
+        dir.display(),
         size(before),
         size(bytes())
     ));

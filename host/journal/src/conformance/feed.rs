@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::error::StoreError;
-use crate::store::{Checkpoint, FeedEntry, GroupPosition, Laggard};
+use crate::store::{Checkpoint, FeedEntry, FeedRead, GroupPosition, Laggard};
 
 const SHARD: Shard = Shard(0);
 
@@ -93,6 +93,24 @@ pub async fn pages_the_feed_by_count_and_by_bytes(mut fixture: impl Fixture) {
     // An event counts for 13 or 14 bytes: its type and its data.
     assert_eq!(page(11, 100, 50).await, (vec![11, 12, 13, 14], 15));
     assert_eq!(page(1, 1_000, usize::MAX).await, ((1..=45).collect(), 46));
+}
+
+pub async fn reads_several_pages_within_one_number_of_bytes(mut fixture: impl Fixture) {
+    fixture.commit(&[write("a", 0, 5)]).await;
+    let store = fixture.store();
+    let reads = [(1, 2), (4, 9), (6, 9)];
+    let reads = reads.map(|(from_offset, limit)| FeedRead { shard: SHARD, from_offset, limit });
+    let pages = store.feed_pages(&reads, 10_000).await.unwrap();
+    let found: Vec<_> = pages.iter().map(|(it, _)| (told(&it.entries), it.next_offset)).collect();
+    let wanted = [("1:carts/a@1 2:carts/a@2", 3), ("4:carts/a@4 5:carts/a@5", 6), ("", 6)];
+    assert_eq!(found, wanted.map(|(entries, next)| (entries.to_owned(), next)));
+    // A store need not know that the second page reaches the end.
+    assert_eq!((pages[0].1, pages[2].1), (false, true));
+
+    let cut = store.feed_pages(&reads, 1).await.unwrap();
+    let [(page, false)] = &cut[..] else { panic!("{cut:?}") };
+    assert_eq!((told(&page.entries).as_str(), page.next_offset), ("1:carts/a@1", 2));
+    assert_eq!(store.feed_pages(&[], 1).await.unwrap(), []);
 }
 
 pub async fn leaves_forgotten_events_out_of_the_feed(mut fixture: impl Fixture) {

@@ -5,8 +5,8 @@ use crate::memory::MemoryStore;
 use crate::postgres::tests::open;
 use crate::sqlite::SqliteStore;
 use crate::store::{
-    Checkpoint, EffectId, FeedStore, Laggard, ModuleRecord, NewEffect, NewRow, RevisionRecord,
-    RowChange, SecretRecord, StoredCall, StoredTimer, TimerUpdate,
+    Checkpoint, EffectId, FeedStore, Laggard, ModuleRecord, NewEffect, RevisionRecord, RowChange,
+    SecretRecord, StoredCall, StoredTimer, TimerUpdate,
 };
 use crate::{conformance, postgres};
 use stead_common::{Digest, Grants, Message, Revision, Shard};
@@ -92,13 +92,10 @@ async fn fill_aside(store: &dyn Store) {
     let error = || String::from("away");
     let address = Address::new("carts", "cart 0");
     let (name, token) = (String::from("b"), [2; 16]);
-    let row = |key: &str, value: u8| RowChange {
+    let row = |key: &str| RowChange {
         view: "v".into(),
         key: key.into(),
-        row: Some(NewRow {
-            message: Message::new("test.Row", key.to_owned()),
-            index: vec![("n".into(), vec![value]), ("z".into(), vec![])],
-        }),
+        row: Some(Message::new("test.Row", key.to_owned())),
     };
     let laggard = Laggard {
         shard: Shard(0),
@@ -112,7 +109,6 @@ async fn fill_aside(store: &dyn Store) {
         group: "g".into(),
         offset: store.feed_ends().await.unwrap()[0].offset,
         laggards: vec![laggard],
-        rows: vec![row("a", 2), row("b", 1)],
         ..Checkpoint::default()
     };
     let shard_writes = [
@@ -127,6 +123,7 @@ async fn fill_aside(store: &dyn Store) {
             error: error(),
         }),
         shard_write(ShardChange::Checkpoint(step)),
+        shard_write(ShardChange::ViewRows(vec![row("a"), row("b")])),
     ];
     store.commit(&[], &shard_writes).await.unwrap();
 }
@@ -139,14 +136,15 @@ async fn a_group_that_has_more_to_consume_is_refused() {
     let shard_write = ShardWrite { fence, change: ShardChange::Checkpoint(step) };
     source.commit(&[conformance::write("a", 0, 3)], &[shard_write]).await.unwrap();
     let target = MemoryStore::default();
-    let copied = copy(&source, &target, |_| fence, true, 100, |_| {}).await;
+    let copied = copy(&source, &target, |_| fence, true, 100, async { Ok(()) }, |_| {}).await;
     let error = copied.unwrap_err().to_string();
     assert!(
         error.starts_with("the consumer group g is at position 1 of 4 in shard 0; "),
         "{error}"
     );
     assert!(is_empty(&target).await.unwrap());
-    let copied = copy(&source, &target, |_| fence, false, 100, |_| {}).await.unwrap();
+    let copied =
+        copy(&source, &target, |_| fence, false, 100, async { Ok(()) }, |_| {}).await.unwrap();
     assert_eq!((copied.events, copied.groups), (3, 0));
     assert_eq!(target.groups(None, 10).await.unwrap(), [""; 0]);
 }
@@ -162,7 +160,8 @@ async fn a_copy_is_complete_and_compared() {
     assert!(is_empty(&cluster.store).await.unwrap());
     let mut steps = Vec::new();
     let told = |step| steps.push(step);
-    let counts = copy(&source, &cluster.store, fence, true, 100, told).await.unwrap();
+    let counts =
+        copy(&source, &cluster.store, fence, true, 100, async { Ok(()) }, told).await.unwrap();
     assert_eq!(counts, expected);
     assert_eq!(steps.len(), 62);
     let lagging =
@@ -173,10 +172,17 @@ async fn a_copy_is_complete_and_compared() {
     assert!(!is_empty(&cluster.store).await.unwrap());
     // And back into another store.
     let back = MemoryStore::default();
-    let counts =
-        copy(&cluster.store, &back, |shard| Fence { shard, ..Fence::default() }, true, 100, |_| {})
-            .await
-            .unwrap();
+    let counts = copy(
+        &cluster.store,
+        &back,
+        |shard| Fence { shard, ..Fence::default() },
+        true,
+        100,
+        async { Ok(()) },
+        |_| {},
+    )
+    .await
+    .unwrap();
     assert_eq!(counts, expected);
 }
 

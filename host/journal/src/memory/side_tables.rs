@@ -1,18 +1,16 @@
 //! Effects, timers, consumer groups and views in memory.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::ops::{Bound, RangeBounds};
+use std::ops::Bound;
 
 use async_trait::async_trait;
 
 use crate::error::StoreError;
 use crate::memory::MemoryStore;
-use crate::store::views::indexed;
 use crate::store::{
     Checkpoint, DueTimer, EffectId, EntityWrite, FeedEntry, FeedPage, FeedStore, GroupPosition,
-    Laggard, NewRow, OutboxRow, OutboxStore, RowChange, ShardChange, ShardWrite, TimerOrigin,
-    TimerRow, TimerStore, ViewQuery, ViewRange, ViewRow, ViewStore, WritersPage,
+    Laggard, OutboxRow, OutboxStore, RowChange, ShardChange, ShardWrite, TimerOrigin, TimerRow,
+    TimerStore, ViewStore, WritersPage,
 };
 use stead_common::limits::ROWS_READ_BYTES_MAX;
 use stead_common::{Address, Message, Shard};
@@ -23,7 +21,7 @@ pub struct SideTables {
     timers: BTreeMap<(Address, String), TimerRow>,
     positions: BTreeMap<(String, Shard), u64>,
     laggards: BTreeMap<(String, Shard, Address), Laggard>,
-    views: BTreeMap<(String, String), NewRow>,
+    views: BTreeMap<(String, String), Message>,
 }
 
 impl SideTables {
@@ -139,7 +137,6 @@ impl SideTables {
         for address in &step.caught_up {
             self.laggards.remove(&(step.group.clone(), step.shard, address.clone()));
         }
-        self.change_view(&step.rows);
     }
 
     fn change_view(&mut self, rows: &[RowChange]) {
@@ -372,52 +369,8 @@ impl FeedStore for MemoryStore {
 
 #[async_trait]
 impl ViewStore for MemoryStore {
-    async fn view_row(&self, view: &str, key: &str) -> Result<Option<ViewRow>, StoreError> {
-        let state = self.state()?;
-        let row = state.side_tables.views.get(&(view.into(), key.into()));
-        let found = |row: &NewRow| ViewRow {
-            key: key.into(),
-            message: row.message.clone(),
-            values: vec![],
-        };
-        Ok(row.map(found))
-    }
-
-    async fn view_rows(&self, view: &str, query: &ViewQuery) -> Result<Vec<ViewRow>, StoreError> {
-        let state = self.state()?;
-        let of_view = state.side_tables.views.iter().filter(|((name, _), _)| name == view);
-        let value = |row: &NewRow, field: &String| {
-            let value = row.index.iter().find(|(name, _)| name == field);
-            value.map(|(_, value)| indexed(value).to_vec())
-        };
-        let found = of_view.filter_map(|((_, key), row)| {
-            let mut values = Vec::new();
-            if let Some((field, range)) = &query.index {
-                values.push(value(row, field).filter(|value| contains(range, value))?);
-                let further = query.then_by.iter();
-                values.extend(further.map(|(field, _)| value(row, field).unwrap_or_default()));
-            }
-            Some(ViewRow { key: key.clone(), message: row.message.clone(), values })
-        });
-        let mut rows: Vec<ViewRow> = found.collect();
-        let further = query.then_by.iter().map(|(_, descending)| *descending);
-        let directions: Vec<bool> = std::iter::once(query.descending).chain(further).collect();
-        let compare = |one: (&[Vec<u8>], &str), other: (&[Vec<u8>], &str)| {
-            let values = one.0.iter().zip(other.0).zip(&directions);
-            let turned = |order: Ordering, down: bool| if down { order.reverse() } else { order };
-            let order =
-                values.map(|((one, other), down)| turned(one[..].cmp(indexed(other)), *down));
-            let keys = turned(one.1.cmp(other.1), query.descending);
-            order.fold(Ordering::Equal, Ordering::then).then(keys)
-        };
-        rows.sort_by(|a, b| compare((&a.values, &a.key), (&b.values, &b.key)));
-        rows.retain(|row| {
-            query.after.as_ref().is_none_or(|(values, key)| {
-                compare((&row.values, &row.key), (values, key)) == Ordering::Greater
-            })
-        });
-        rows.truncate(query.limit);
-        Ok(bounded(rows, |row| row.message.size()))
+    async fn view_row(&self, view: &str, key: &str) -> Result<Option<Message>, StoreError> {
+        Ok(self.state()?.side_tables.views.get(&(view.into(), key.into())).cloned())
     }
 
     async fn list_view(
@@ -430,11 +383,10 @@ impl ViewStore for MemoryStore {
         let later = state.side_tables.views.iter().filter(|((name, key), _)| {
             name == view && after.is_none_or(|after| key.as_str() > after)
         });
-        let change = |((view, key), row): (&(String, String), &NewRow)| {
-            let mut row = row.clone();
-            row.index.iter_mut().for_each(|(_, value)| value.truncate(indexed(value).len()));
-            row.index.sort();
-            RowChange { view: view.clone(), key: key.clone(), row: Some(row) }
+        let change = |((view, key), row): (&(String, String), &Message)| RowChange {
+            view: view.clone(),
+            key: key.clone(),
+            row: Some(row.clone()),
         };
         Ok(bounded(later.map(change).take(limit).collect(), RowChange::size))
     }
@@ -452,10 +404,9 @@ impl ViewStore for MemoryStore {
     ) -> Result<bool, StoreError> {
         let rows = &mut self.state()?.side_tables.views;
         let place = (view.to_owned(), key.to_owned());
-        let is_expected =
-            rows.get(&place).map(|row| &row.message.data) == expected.map(|it| &it.data);
+        let is_expected = rows.get(&place).map(|row| &row.data) == expected.map(|it| &it.data);
         if is_expected {
-            rows.insert(place, NewRow { message: new.clone(), index: Vec::new() });
+            rows.insert(place, new.clone());
         }
         Ok(is_expected)
     }
@@ -477,11 +428,6 @@ fn names<'a>(
     names.dedup();
     names.truncate(limit);
     names
-}
-
-fn contains(range: &ViewRange, value: &[u8]) -> bool {
-    let [from, to] = [&range.from, &range.to].map(|end| end.as_ref().map(|end| indexed(end)));
-    RangeBounds::<[u8]>::contains(&(from, to), value)
 }
 
 /// The first rows, up to the bytes of one read.

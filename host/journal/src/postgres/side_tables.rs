@@ -2,8 +2,6 @@
 
 use crate::changes::{Changes, ForgottenEvents};
 use crate::postgres::statement::{BatchPart, PgValue, StatementRows};
-use crate::store::NewRow;
-use crate::store::views::indexed;
 use stead_common::Address;
 
 pub fn add_changes<'a>(rows: &mut StatementRows<'a>, changes: &Changes<'a>) {
@@ -137,25 +135,12 @@ fn add_groups<'a>(rows: &mut StatementRows<'a>, changes: &Changes<'a>) {
 
 fn add_view_rows<'a>(rows: &mut StatementRows<'a>, changes: &Changes<'a>) {
     for &(fence, change) in &changes.rows {
-        let place = || [change.view.as_str().into(), change.key.as_str().into()];
-        let mut fields = vec![0];
-        let index = change.row.as_ref().map_or(&[][..], |row| &row.index);
-        for (at, (field, value)) in index.iter().enumerate() {
-            // The last value of a field counts.
-            if index[at + 1..].iter().any(|(later, _)| later == field) {
-                continue;
-            }
-            fields.extend_from_slice(field.as_bytes());
-            fields.push(0);
-            let [view, key] = place();
-            let row = [view, key, field.as_str().into(), indexed(value).into()];
-            rows.push(BatchPart::ViewValues, fence, row);
-        }
-        let [view, key] = place();
-        rows.push(BatchPart::ViewValuesGone, fence, [view, key, fields.into()]);
+        let place =
+            || -> [PgValue; 2] { [change.view.as_str().into(), change.key.as_str().into()] };
+        rows.push(BatchPart::ViewValuesGone, fence, place());
         let [view, key] = place();
         match &change.row {
-            Some(NewRow { message, .. }) => {
+            Some(message) => {
                 let row = [view, key, (*message.type_name).into(), message.data[..].into()];
                 rows.push(BatchPart::ViewRows, fence, row);
             }

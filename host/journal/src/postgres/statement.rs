@@ -105,7 +105,6 @@ pub enum BatchPart {
     ViewRows,
     ViewRowsGone,
     ViewValuesGone,
-    ViewValues,
     TimersEnded,
     Tasks,
     TasksGone,
@@ -135,7 +134,7 @@ const REMOVALS: usize = 32;
 const SECTION_COMBINATIONS: usize = 64;
 
 impl BatchPart {
-    const ALL: [Self; 23] = [
+    const ALL: [Self; 22] = [
         Self::Events,
         Self::NewEntities,
         Self::Snapshots,
@@ -153,7 +152,6 @@ impl BatchPart {
         Self::ViewRows,
         Self::ViewRowsGone,
         Self::ViewValuesGone,
-        Self::ViewValues,
         Self::TimersEnded,
         Self::Tasks,
         Self::TasksGone,
@@ -279,20 +277,10 @@ impl BatchPart {
             ),
             Self::ViewValuesGone => (
                 VIEWS,
-                // `fields` has the names of all fields for which the row still has a value, between
-                // zero bytes.
-                "bytea view, bytea key, bytea fields",
+                "bytea view, bytea key",
                 "DELETE FROM view_value v USING {ROWS}, LATERAL (SELECT w.ctid FROM view_value w \
                     WHERE w.view = e.view AND w.key BETWEEN e.key AND e.key ORDER BY w.key) found \
-                 WHERE v.ctid = found.ctid \
-                 AND position('\\x00'::bytea || v.field || '\\x00'::bytea IN e.fields) = 0",
-            ),
-            Self::ViewValues => (
-                VIEWS,
-                "bytea view, bytea key, bytea field, bytea value",
-                "INSERT INTO view_value (view, key, field, value) \
-                 SELECT e.view, e.key, e.field, e.value FROM {ROWS} \
-                 ON CONFLICT (view, key, field) DO UPDATE SET value = excluded.value",
+                 WHERE v.ctid = found.ctid",
             ),
             Self::TimersEnded => (
                 RETENTION,

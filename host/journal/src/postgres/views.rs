@@ -1,12 +1,9 @@
 //! Rows of views.
 
-use std::collections::HashMap;
-use std::ops::Bound;
-
 use async_trait::async_trait;
 use futures_util::stream::{self, StreamExt};
-use sqlx::postgres::{PgArguments, PgRow};
-use sqlx::{Arguments, AssertSqlSafe, PgConnection};
+use sqlx::PgConnection;
+use sqlx::postgres::PgRow;
 use tokio::time::timeout;
 
 use crate::postgres::pool::PgQuery;
@@ -14,9 +11,8 @@ use crate::postgres::pool::PgQuery;
 use crate::error::StoreError;
 use crate::postgres::fault;
 use crate::postgres::inner::PgStore;
-use crate::postgres::query::{changed, get, message, rows, text};
-use crate::store::views::{behind, indexed, order_by};
-use crate::store::{NewRow, OldViewRows, RowChange, ViewQuery, ViewRow, ViewStore};
+use crate::postgres::query::{changed, message, rows, text};
+use crate::store::{OldViewRows, RowChange, ViewStore};
 use crate::stored_row::{laggard, number, position};
 use stead_common::Message;
 use stead_common::limits::{
@@ -62,22 +58,11 @@ impl ViewStore for PgStore {
         })
     }
 
-    async fn view_row(&self, view: &str, key: &str) -> Result<Option<ViewRow>, StoreError> {
-        let query = sqlx::query(
-            "SELECT key, ''::bytea, type, data FROM view_row WHERE view = $1 AND key = $2",
-        );
+    async fn view_row(&self, view: &str, key: &str) -> Result<Option<Message>, StoreError> {
+        let query = sqlx::query("SELECT type, data FROM view_row WHERE view = $1 AND key = $2");
         let query = query.bind(view.as_bytes()).bind(key.as_bytes());
         let rows = rows(&self.0.readers, query).await?;
-        rows.first().map(|row| view_row(row, 0)).transpose()
-    }
-
-    async fn view_rows(&self, view: &str, query: &ViewQuery) -> Result<Vec<ViewRow>, StoreError> {
-        let ordered = query.index.as_ref().map_or(0, |_| 1 + query.then_by.len());
-        let (sql, arguments) =
-            statement(view, query).map_err(sqlx::Error::Encode).map_err(fault::read)?;
-        let query = sqlx::query_with(AssertSqlSafe(sql), arguments);
-        let rows = rows(&self.0.feeders, query).await?;
-        rows.iter().map(|row| view_row(row, ordered)).collect()
+        rows.first().map(|row| message(row, 0)).transpose()
     }
 
     async fn list_view(
@@ -86,27 +71,12 @@ impl ViewStore for PgStore {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<RowChange>, StoreError> {
-        let after = after.map(|key| (Vec::new(), key.to_owned()));
-        let query = ViewQuery { after, limit, ..ViewQuery::default() };
-        let found = self.view_rows(view, &query).await?;
-        let keys: Vec<Vec<u8>> = found.iter().map(|row| bytes(&row.key)).collect();
-        let select = sqlx::query(
-            "SELECT v.key, v.field, v.value FROM unnest($2::bytea[]) AS k (key), \
-             LATERAL (SELECT * FROM view_value w WHERE w.view = $1 \
-                AND w.key BETWEEN k.key AND k.key ORDER BY w.key, w.field) v",
-        );
-        let select = select.bind(bytes(view)).bind(keys);
-        let mut values: HashMap<String, Vec<(String, Vec<u8>)>> = HashMap::new();
-        for row in rows(&self.0.listers, select).await? {
-            let of = values.entry(text(&row, 0)?.into()).or_default();
-            of.push((text(&row, 1)?.into(), get(&row, 2)?));
-        }
-        let listed = |row: ViewRow| {
-            let index = values.remove(&row.key).unwrap_or_default();
-            let content = NewRow { message: row.message, index };
-            RowChange { view: view.into(), key: row.key, row: Some(content) }
+        let listed = |row: &PgRow| {
+            let key = text(row, 0)?.into();
+            Ok(RowChange { view: view.into(), key, row: Some(message(row, 1)?) })
         };
-        Ok(found.into_iter().map(listed).collect())
+        let query = page(view, after.unwrap_or_default(), limit);
+        rows(&self.0.feeders, query).await?.iter().map(listed).collect()
     }
 
     // There are few names and many rows, so each name is found by a query of its own.
@@ -178,114 +148,6 @@ fn page(view: &str, after: &str, limit: usize) -> PgQuery<'static> {
         .bind(bytes(after))
         .bind(number(limit as u64))
         .bind(number(ROWS_READ_BYTES_MAX as u64))
-}
-
-/// `ordered` is the number of fields that order the list.
-fn view_row(row: &PgRow, ordered: usize) -> Result<ViewRow, StoreError> {
-    let columns = std::iter::once(1).chain(4..).take(ordered);
-    let values = columns.map(|column| get(row, column)).collect::<Result<_, StoreError>>()?;
-    Ok(ViewRow { key: text(row, 0)?.into(), values, message: message(row, 2)? })
-}
-
-/// A statement that is put together. Nothing that a caller chose is part of its text.
-struct ViewStatement {
-    sql: String,
-    arguments: PgArguments,
-}
-
-impl ViewStatement {
-    /// Adds text in which `?` stands for the argument.
-    fn add<T>(&mut self, words: &str, argument: T) -> Result<(), sqlx::error::BoxDynError>
-    where
-        T: for<'q> sqlx::Encode<'q, sqlx::Postgres> + sqlx::Type<sqlx::Postgres>,
-    {
-        self.arguments.add(argument)?;
-        self.sql += &words.replace('?', &format!("${}", self.arguments.len()));
-        Ok(())
-    }
-}
-
-/// The database adds up the bytes, so that it sends only the rows of the page.
-fn statement(
-    view: &str,
-    query: &ViewQuery,
-) -> Result<(String, PgArguments), sqlx::error::BoxDynError> {
-    let then = |at: usize| format!("coalesce(t{at}.value, ''::bytea)");
-    let further = |of: &str| -> String {
-        (0..query.then_by.len()).map(|at| format!(", {of}.then{at}")).collect()
-    };
-    // The same order as in the inner select, by the names that it gives.
-    let named = |of: &str| {
-        let mut order = query.order(|at| format!("v.then{at}"));
-        order.iter_mut().for_each(|(column, _)| *column = column.replace("v.", &format!("{of}.")));
-        order_by(&order)
-    };
-    let mut text = ViewStatement { sql: String::new(), arguments: PgArguments::default() };
-    text.sql += &format!(
-        "SELECT p.key, p.value, p.type, p.data{} FROM (SELECT o.key, o.value, r.type, r.data{}, \
-         sum(octet_length(r.type) + octet_length(r.data)) OVER (ORDER BY {} \
-            ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before FROM (",
-        further("p"),
-        further("o"),
-        named("o"),
-    );
-    match &query.index {
-        Some((field, range)) => {
-            text.sql += "SELECT v.view, v.key, v.value";
-            for at in 0..query.then_by.len() {
-                text.sql += &format!(", {} AS then{at}", then(at));
-            }
-            text.sql += " FROM view_value v";
-            for (at, (field, _)) in query.then_by.iter().enumerate() {
-                let join = format!(
-                    " LEFT JOIN LATERAL (SELECT w.value FROM view_value w WHERE w.view = v.view \
-                     AND w.key BETWEEN v.key AND v.key AND w.field = ? ORDER BY w.key LIMIT 1) \
-                     t{at} ON TRUE"
-                );
-                text.add(&join, bytes(field))?;
-            }
-            text.add(" WHERE v.view = ?", bytes(view))?;
-            text.add(" AND v.field = ?", bytes(field))?;
-            for (bound, included, excluded) in [
-                (&range.from, " AND v.value >= ?", " AND v.value > ?"),
-                (&range.to, " AND v.value <= ?", " AND v.value < ?"),
-            ] {
-                match bound {
-                    Bound::Included(value) => text.add(included, indexed(value).to_vec())?,
-                    Bound::Excluded(value) => text.add(excluded, indexed(value).to_vec())?,
-                    Bound::Unbounded => {}
-                }
-            }
-            let order = query.order(then);
-            if let Some((values, key)) = &query.after {
-                let (condition, columns) = behind(&order);
-                let mut parts = condition.split_inclusive('?');
-                for (part, column) in parts.by_ref().zip(columns) {
-                    let value = values.get(column).map(|value| indexed(value).to_vec());
-                    text.add(part, value.unwrap_or_else(|| bytes(key)))?;
-                }
-                text.sql += ")";
-            }
-            text.sql += &format!(" ORDER BY {}", order_by(&order));
-        }
-        None => {
-            let (direction, beyond) = if query.descending { ("DESC", "<") } else { ("ASC", ">") };
-            let select = "SELECT view, key, ''::bytea AS value FROM view_row WHERE view = ?";
-            text.add(select, bytes(view))?;
-            if let Some((_, key)) = &query.after {
-                text.add(&format!(" AND key {beyond} ?"), bytes(key))?;
-            }
-            text.sql += &format!(" ORDER BY key {direction}");
-        }
-    }
-    text.add(" LIMIT ?", number(query.limit as u64))?;
-    text.add(
-        ") o, LATERAL (SELECT * FROM view_row w WHERE w.view = o.view AND w.key = o.key LIMIT 1) r) p \
-         WHERE p.before IS NULL OR p.before < ?",
-        number(ROWS_READ_BYTES_MAX as u64),
-    )?;
-    text.sql += &format!(" ORDER BY {}", named("p"));
-    Ok((text.sql, text.arguments))
 }
 
 fn bytes(text: &str) -> Vec<u8> {

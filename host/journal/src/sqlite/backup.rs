@@ -1,13 +1,16 @@
 //! Backs up the data directory of a single node, and restores it.
 //!
-//! Both write the database into a temporary directory beside their target, read all of it there, and
-//! only then give it its name. So a failure changes nothing.
+//! Both write the databases into a temporary directory beside their target, read all of them there, and
+//! only then give them their names. So a failure changes nothing.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::time::Duration;
 
+use futures_util::future::maybe_done;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode};
 use sqlx::{ConnectOptions, Connection, SqliteConnection};
 use tempfile::{TempDir, TempPath};
@@ -21,6 +24,7 @@ use crate::sqlite::open::{self, FILE, LOG};
 use crate::sqlite::open_to_read::StoreToRead;
 use crate::sqlite::segment::seal;
 use crate::sqlite::snapshot_files::{SnapshotFiles, in_file};
+use crate::sqlite::views_file::{self, VIEWS_FILE, VIEWS_LOG, VIEWS_LOG_INDEX};
 use crate::store::{EntityFilter, SecretRecord, Store};
 use stead_common::limits::{JOURNAL_BUSY_WAIT_MAX, LIST_PAGE_MAX, ROWS_READ_BYTES_MAX};
 use stead_common::{Revision, Seq};
@@ -64,11 +68,12 @@ pub async fn back_up(data_dir: &Path, target: &Path) -> Result<BackupContents, B
     let unwritten = |error| not_written(target, &error);
     let target_dir = std::path::absolute(target).map_err(unwritten)?.with_file_name("");
     let staged = Staged::new(&target_dir).map_err(unwritten)?;
-    copy_database(data_dir, &staged.file, target).await?;
+    copy_databases(data_dir, &staged, target).await?;
     embed_snapshots(data_dir, &staged.file, target).await?;
     let contents = staged.check(&source).await?;
-    backup_file::seal(&staged.file).map_err(unwritten)?;
-    staged.publish(target)?;
+    staged.check_views(&data_dir.join(VIEWS_FILE)).await?;
+    backup_file::seal(&staged.file, staged.views().as_deref()).map_err(unwritten)?;
+    staged.publish(&staged.file, target)?;
     Ok(contents)
 }
 
@@ -78,6 +83,8 @@ pub struct PendingRestore {
     pub contents: BackupContents,
     /// False for a plain database, such as one that `VACUUM INTO` wrote.
     pub had_checksum: bool,
+    /// The staged file with the views of the backup.
+    views: Option<PathBuf>,
     target: PathBuf,
     staged: Staged,
     _lock: DirectoryLock,
@@ -97,14 +104,15 @@ impl PendingRestore {
             CreatedDirectories::up_to(data_dir).map_err(|error| not_written(data_dir, &error))?;
         // It keeps nodes out, and leaves no file behind.
         let lock = directory::lock_to_read(data_dir)?;
-        for name in [FILE, LOG] {
+        for name in [FILE, LOG, VIEWS_FILE, VIEWS_LOG, VIEWS_LOG_INDEX] {
             refuse_existing(&data_dir.join(name))?;
         }
         let target = data_dir.join(FILE);
         let unwritten = |error| not_written(&target, &error);
         let staged = Staged::new(data_dir).map_err(unwritten)?;
         let copy = OpenOptions::new().write(true).open(&staged.file).map_err(unwritten)?;
-        let had_checksum = backup_file::unseal(&file, &copy).map_err(|fault| match fault {
+        let unsealed = backup_file::unseal(&file, &copy, || staged.create(VIEWS_FILE));
+        let had_checksum = unsealed.map_err(|fault| match fault {
             BackupFault::Truncated => damaged(backup, "its end is missing"),
             BackupFault::Changed => damaged(backup, "its checksum is wrong"),
             BackupFault::Newer(format) => {
@@ -113,9 +121,11 @@ impl PendingRestore {
             BackupFault::Io(error) => unwritten(error),
         })?;
         drop(copy);
-        clear_gaps(&staged.file).map_err(unwritten)?;
+        let views = staged.views();
+        views.iter().chain([&staged.file]).try_for_each(|it| clear_gaps(it)).map_err(unwritten)?;
         let contents = staged.check(backup).await?;
-        Ok(Self { contents, had_checksum, target, staged, _lock: lock, created })
+        staged.check_views(backup).await?;
+        Ok(Self { contents, had_checksum, views, target, staged, _lock: lock, created })
     }
 
     /// A data directory with the backup's database, which may be changed until it is finished.
@@ -125,33 +135,63 @@ impl PendingRestore {
 
     /// Makes the backup the database of the directory.
     pub fn finish(&mut self) -> Result<(), BackupError> {
-        if fs::metadata(self.dir().join(LOG)).is_ok_and(|log| log.len() > 0) {
+        if [LOG, VIEWS_LOG].iter().any(|log| has_bytes(&self.dir().join(log))) {
             return Err(not_written(
                 &self.target,
                 &io::Error::other("the changes to the backup could not be completed"),
             ));
         }
-        self.staged.publish(&self.target)?;
+        // The journal comes last, so a node never finds it without its views.
+        let views = self.target.with_file_name(VIEWS_FILE);
+        self.views.iter().try_for_each(|file| self.staged.publish(file, &views))?;
+        self.staged.publish(&self.staged.file, &self.target).inspect_err(|_| {
+            if self.views.is_some() {
+                // The error that led here is the one to report.
+                let _ = fs::remove_file(&views);
+            }
+        })?;
         self.created.0.clear();
         Ok(())
     }
 }
 
-/// A database in a temporary directory, which is deleted at the end.
+/// The databases in a temporary directory, which is deleted at the end.
 struct Staged {
     file: PathBuf,
     dir: TempDir,
 }
 
 impl Staged {
-    /// With an empty file that only this user can read.
+    /// With an empty file for the journal.
     fn new(parent: &Path) -> io::Result<Self> {
         // For an error that does not name the temporary directory.
         fs::metadata(parent)?;
         let dir = tempfile::Builder::new().prefix(".stead-partial-").tempdir_in(parent)?;
-        let file = dir.path().join(FILE);
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&file)?;
-        Ok(Self { file, dir })
+        let staged = Self { file: dir.path().join(FILE), dir };
+        staged.create(FILE)?;
+        Ok(staged)
+    }
+
+    /// Only this user can read it.
+    fn create(&self, name: &str) -> io::Result<File> {
+        OpenOptions::new().write(true).create_new(true).mode(0o600).open(self.dir.path().join(name))
+    }
+
+    fn views(&self) -> Option<PathBuf> {
+        Some(self.dir.path().join(VIEWS_FILE)).filter(|file| has_bytes(file))
+    }
+
+    async fn check_views(&self, origin: &Path) -> Result<(), BackupError> {
+        let Some(file) = self.views() else { return Ok(()) };
+        let failed = |error| blame(origin, open::open_error(origin, error));
+        let settings = settings(&file).immutable(true).read_only(true);
+        let mut connection = settings.connect().await.map_err(failed)?;
+        let integrity: String = sqlx::query_scalar("PRAGMA integrity_check(1)")
+            .fetch_one(&mut connection)
+            .await
+            .map_err(failed)?;
+        connection.close().await.map_err(failed)?;
+        if integrity == "ok" { Ok(()) } else { Err(damaged(origin, &integrity)) }
     }
 
     /// Checks the structure of the file, and the checksums of all events and modules. Errors name
@@ -187,10 +227,10 @@ impl Staged {
         })
     }
 
-    /// Gives the file its name, unless another has that name by now.
-    fn publish(&self, target: &Path) -> Result<(), BackupError> {
+    /// Gives a file its name, unless another has that name by now.
+    fn publish(&self, file: &Path, target: &Path) -> Result<(), BackupError> {
         let publish = || {
-            TempPath::try_from_path(&self.file)?.persist_noclobber(target)?;
+            TempPath::try_from_path(file)?.persist_noclobber(target)?;
             File::open(self.dir.path().with_file_name(""))?.sync_all()
         };
         publish().map_err(|error| match error.kind() {
@@ -232,14 +272,67 @@ fn settings(path: &Path) -> SqliteConnectOptions {
         .disable_statement_logging()
 }
 
-/// One read transaction copies everything, so commits of the node neither wait nor get in between.
-async fn copy_database(data_dir: &Path, copy: &Path, target: &Path) -> Result<(), BackupError> {
-    let source = data_dir.join(FILE);
-    open::check_header(&source).map_err(|error| blame(&source, error))?;
+fn has_bytes(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|file| file.len() > 0)
+}
+
+/// Both copies begin while no view can store a step. Otherwise the views could be ahead of the journal, or the journal could
+/// have purged events that only a later step has read.
+async fn copy_databases(
+    data_dir: &Path,
+    staged: &Staged,
+    target: &Path,
+) -> Result<(), BackupError> {
+    let [journal, views] = [FILE, VIEWS_FILE].map(|name| data_dir.join(name));
+    let stopped = directory::lock_to_read(data_dir).ok();
     // SQLite would leave a log and its index in the directory of a stopped node.
-    let stopped = directory::lock_to_read(data_dir).ok().filter(|_| !data_dir.join(LOG).exists());
-    let settings = settings(&source).read_only(true).immutable(stopped.is_some());
-    let unread = |error| blame(&source, open::open_error(&source, error));
+    let is_closed = |log| stopped.is_some() && !data_dir.join(log).exists();
+    open::check_header(&journal).map_err(|error| blame(&journal, error))?;
+    let journal = copy_database(&journal, is_closed(LOG), &staged.file, target);
+    if !has_bytes(&views) {
+        return journal.await;
+    }
+    open::check_header(&views).map_err(|error| blame(&views, error))?;
+    staged.create(VIEWS_FILE).map_err(|error| not_written(target, &error))?;
+    let held = match stopped {
+        Some(_) => None,
+        None => views_file::hold_steps(&views).await.map_err(|error| blame(&views, error))?,
+    };
+    let copy = staged.dir.path().join(VIEWS_FILE);
+    let mut views = pin!(maybe_done(copy_database(&views, is_closed(VIEWS_LOG), &copy, target)));
+    let mut journal = pin!(maybe_done(journal));
+    until_begun(views.as_mut(), &copy).await;
+    until_begun(journal.as_mut(), &staged.file).await;
+    if let Some(held) = held {
+        // It has written nothing.
+        let _ = held.close().await;
+    }
+    tokio::join!(views.as_mut(), journal.as_mut());
+    journal.take_output().into_iter().chain(views.take_output()).collect()
+}
+
+/// `VACUUM INTO` cannot run in a transaction that was begun before, but it writes nothing until it has its own.
+async fn until_begun(copying: impl Future<Output = ()>, copy: &Path) {
+    let written = async {
+        while !has_bytes(copy) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::select! {
+        () = copying => {}
+        () = written => {}
+    }
+}
+
+/// One read transaction copies everything, so commits of the node neither wait nor get in between.
+async fn copy_database(
+    source: &Path,
+    is_closed: bool,
+    copy: &Path,
+    target: &Path,
+) -> Result<(), BackupError> {
+    let settings = settings(source).read_only(true).immutable(is_closed);
+    let unread = |error| blame(source, open::open_error(source, error));
     let mut connection = settings.connect().await.map_err(unread)?;
     let copy = copy.to_str().ok_or_else(|| BackupError::NotWritten {
         path: target.into(),
@@ -419,6 +512,36 @@ mod tests {
         assert_eq!(restored.load(&a, None).await.unwrap().snapshot, Some(snapshot));
         let loaded = restored.load(&b, None).await.unwrap();
         assert_eq!((loaded.snapshot, loaded.seq), (None, Seq(2)));
+    }
+
+    /// The views note each event before the journal gets it, and the journal gets it before they note the next.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn views_and_journal_are_of_one_moment_while_both_are_written() {
+        let (dir, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let store = open(dir.path()).await;
+        let file = settings(&dir.path().join(VIEWS_FILE)).create_if_missing(true);
+        let mut views = file.journal_mode(SqliteJournalMode::Wal).connect().await.unwrap();
+        // More than SQLite's cache, so that the copy takes a while after it has begun.
+        let create = "CREATE TABLE noted AS SELECT 0 AS seq; CREATE TABLE ballast AS SELECT zeroblob(8000000)";
+        sqlx::raw_sql(create).execute(&mut views).await.unwrap();
+        let steps = tokio::spawn(async move {
+            for seq in 0..u64::MAX {
+                sqlx::query("UPDATE noted SET seq = seq + 1").execute(&mut views).await.unwrap();
+                store.commit(&[write("a", seq, 1)], &[]).await.unwrap();
+            }
+        });
+        for round in 0..3 {
+            let [backup, data] =
+                ["backup", "data"].map(|it| elsewhere.path().join(format!("{it}{round}")));
+            let events = back_up(dir.path(), &backup).await.unwrap().events;
+            PendingRestore::prepare(&backup, &data).await.unwrap().finish().unwrap();
+            let mut restored = settings(&data.join(VIEWS_FILE)).connect().await.unwrap();
+            let noted = sqlx::query_scalar("SELECT seq FROM noted").fetch_one(&mut restored);
+            let noted: u64 = noted.await.unwrap();
+            assert!((events..=events + 1).contains(&noted), "{noted} of {events}");
+        }
+        assert!(!steps.is_finished());
+        steps.abort();
     }
 
     #[tokio::test]

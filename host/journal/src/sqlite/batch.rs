@@ -11,7 +11,6 @@ use crate::sqlite::inner::{Inner, Writer};
 use crate::sqlite::retention::{task_key, task_row};
 use crate::sqlite::rows::{RowStatement, SqlValue, TableRows};
 use crate::sqlite::segment::{id_key, seal};
-use crate::store::views::indexed;
 use crate::store::{EntityWrite, StoredEvent};
 use stead_common::{Address, Message, Seq};
 
@@ -267,17 +266,9 @@ impl BatchRows {
             self.table(RowStatement::ViewRow).push([
                 SqlValue::Text(view.clone()),
                 SqlValue::Text(key.clone()),
-                SqlValue::Text(row.message.type_name.clone()),
-                SqlValue::Blob(seal(&[], &row.message.data)),
+                SqlValue::Text(row.type_name.clone()),
+                SqlValue::Blob(seal(&[], &row.data)),
             ]);
-            for (field, value) in &row.index {
-                self.table(RowStatement::ViewValue).push([
-                    SqlValue::Text(view.clone()),
-                    SqlValue::Text(key.clone()),
-                    SqlValue::from(field.as_str()),
-                    SqlValue::Blob(indexed(value).to_vec()),
-                ]);
-            }
         }
     }
 }

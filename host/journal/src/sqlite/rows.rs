@@ -47,9 +47,8 @@ pub enum RowStatement {
     LaggardGone,
     ViewRow,
     ViewRowGone,
-    /// Deletes the values of rows, which may get new ones by the next statement.
+    /// Deletes the values by which an earlier release has indexed rows.
     ViewValueGone,
-    ViewValue,
 }
 
 const INSERT_TASKS: &str = "INSERT INTO retention (journal, id, kind, seq, due_ms, off, detail, tries, reason) \
@@ -67,7 +66,7 @@ macro_rules! is_task {
 type StatementParts = (&'static str, usize, &'static str);
 
 impl RowStatement {
-    pub const ALL: [RowStatement; 29] = [
+    pub const ALL: [RowStatement; 28] = [
         RowStatement::MessageType,
         RowStatement::Entity,
         RowStatement::Journal,
@@ -96,7 +95,6 @@ impl RowStatement {
         RowStatement::ViewRow,
         RowStatement::ViewRowGone,
         RowStatement::ViewValueGone,
-        RowStatement::ViewValue,
     ];
 
     fn parts(self) -> StatementParts {
@@ -231,9 +229,6 @@ impl RowStatement {
                 2,
                 ") v CROSS JOIN view_value o ON o.view = v.column1 AND o.key = v.column2)",
             ),
-            RowStatement::ViewValue => {
-                ("INSERT OR REPLACE INTO view_value (view, key, field, value) VALUES ", 4, "")
-            }
         }
     }
 }

@@ -4,7 +4,6 @@
 use async_trait::async_trait;
 
 use crate::error::StoreError;
-use crate::store::views::RowChange;
 use stead_common::{Address, Message, Seq, Shard};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,14 +79,11 @@ pub struct Checkpoint {
     pub laggards: Vec<Laggard>,
     /// Entities to remove from the laggards.
     pub caught_up: Vec<Address>,
-    /// View rows that the consumed events changed. The last change of a row counts.
-    pub rows: Vec<RowChange>,
 }
 
 impl Checkpoint {
     pub(super) fn rows(&self) -> usize {
-        let rows: usize = self.rows.iter().map(RowChange::rows).sum();
-        1 + self.laggards.len() + self.caught_up.len() + rows
+        1 + self.laggards.len() + self.caught_up.len()
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -95,8 +91,7 @@ impl Checkpoint {
             |address: &Address| address.journal.as_str().len() + address.id.as_str().len();
         let laggards = self.laggards.iter().map(|l| 32 + address(&l.address) + l.error.len());
         let caught_up = self.caught_up.iter().map(address);
-        let rows = self.rows.iter().map(RowChange::size);
-        self.group.len() + laggards.chain(caught_up).chain(rows).sum::<usize>()
+        self.group.len() + laggards.chain(caught_up).sum::<usize>()
     }
 }
 

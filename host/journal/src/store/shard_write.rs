@@ -46,7 +46,7 @@ pub enum ShardChange {
         error: String,
     },
     Checkpoint(Checkpoint),
-    /// View rows that do not come with a step of a group.
+    /// The last change of a row counts.
     ViewRows(Vec<RowChange>),
     /// Events before this number may be dropped. It must not be above that of the entity's newest event.
     Forget {
@@ -68,7 +68,7 @@ impl ShardWrite {
             | ShardChange::TimerLater { .. }
             | ShardChange::Forget { .. } => 1,
             ShardChange::Checkpoint(checkpoint) => checkpoint.rows(),
-            ShardChange::ViewRows(rows) => rows.iter().map(RowChange::rows).sum(),
+            ShardChange::ViewRows(rows) => rows.len(),
         }
     }
 

@@ -238,9 +238,7 @@ pub async fn all(journal: &Journal) -> Result<Vec<(String, ViewRecord)>, StoreEr
         let Some(last) = page.last() else { return Ok(records) };
         after = Some(last.key.clone());
         for change in page {
-            if let Some(stored) =
-                change.row.map(|it| it.message).filter(|it| *it.type_name == *RECORD_TYPE)
-            {
+            if let Some(stored) = change.row.filter(|it| *it.type_name == *RECORD_TYPE) {
                 records.push((change.key.clone(), decode(&change.key, &stored)?));
             }
         }
@@ -255,7 +253,7 @@ pub struct StoredRecord {
 
 impl StoredRecord {
     pub async fn read(journal: &Journal, service: &str) -> Result<Self, StoreError> {
-        let stored = journal.view_row(VIEW_RECORDS, service).await?.map(|row| row.message);
+        let stored = journal.view_row(VIEW_RECORDS, service).await?;
         let record = stored.as_ref().map(|stored| decode(service, stored)).transpose()?;
         Ok(Self { record: record.unwrap_or_default(), stored })
     }

@@ -78,7 +78,7 @@ async fn of_view(
 }
 
 /// False if the journal was set back behind a position, also if it has grown beyond that since.
-async fn has_read_this_journal(
+pub async fn has_read_this_journal(
     journal: &Journal,
     positions: &[TablePosition],
 ) -> Result<bool, StoreError> {

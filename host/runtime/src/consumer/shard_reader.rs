@@ -293,7 +293,6 @@ impl ShardReader {
                     offset: at.offset,
                     laggards: laggards.clone(),
                     caught_up: caught_up.clone(),
-                    ..Checkpoint::default()
                 });
                 let commit = journal.shard_write(ShardWrite { fence: position.fence, change });
                 commit.wait().await.map_err(|_| StepError::Lost)?;

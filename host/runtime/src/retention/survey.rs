@@ -54,7 +54,7 @@ pub struct RetentionRecord {
 impl RetentionRecord {
     /// With what the store has of it.
     pub async fn read(journal: &Journal) -> Result<(Self, Option<Message>), StoreError> {
-        let stored = journal.view_row(VIEW_RECORDS, KEY).await?.map(|row| row.message);
+        let stored = journal.view_row(VIEW_RECORDS, KEY).await?;
         // All that it says can be found out again.
         let record = stored.as_ref().and_then(|it| Self::decode(it.data.clone()).ok());
         Ok((record.unwrap_or_default(), stored))

@@ -4,9 +4,7 @@ use super::functions::{cancel, effect, step, timer};
 use super::*;
 use crate::postgres::batch::PgBatch;
 use crate::postgres::reconcile::find;
-use crate::store::{
-    EntityFilter, NewRow, Receipt, RowChange, ShardChange, ViewQuery, ViewRange, ViewStore,
-};
+use crate::store::{EntityFilter, Receipt, RowChange, ShardChange, ViewStore};
 
 /// More than any statement of the test needs, and less than any index of the grown tables has.
 const PAGES_MAX: u32 = 150;
@@ -68,14 +66,9 @@ async fn use_store(opened: &Opened, round: u64) {
     }
     store.0.lanes[0].lock().await.put_back(connection);
     let change = async |change| store.commit(&[], &[ShardWrite { fence, change }]).await.unwrap();
-    let row = |index: &[&str]| {
-        let index = index.iter().map(|field| (field.to_string(), vec![1])).collect();
-        Some(NewRow { message: conformance::event("row"), index })
-    };
     let view_change =
         |row| ShardChange::ViewRows(vec![RowChange { view: "v".into(), key: id.clone(), row }]);
-    change(view_change(row(&["first", "second", "third"]))).await;
-    change(view_change(row(&["first", "second"]))).await;
+    change(view_change(Some(conformance::event("row")))).await;
 
     store.load(&address, None).await.unwrap();
     store.events(&address, Seq(1), 10, 1_000).await.unwrap();
@@ -102,11 +95,6 @@ async fn use_store(opened: &Opened, round: u64) {
     store.list_view("v", None, 2).await.unwrap();
     store.views(None, 2).await.unwrap();
     store.delete_view("other").await.unwrap();
-    for then_by in [vec![], vec![("second".to_owned(), true)]] {
-        let index = Some(("first".into(), ViewRange::ALL));
-        let query = ViewQuery { index, then_by, limit: 1, ..ViewQuery::default() };
-        assert_eq!(store.view_rows("v", &query).await.unwrap().len(), 1);
-    }
 
     change(view_change(None)).await;
     change(ShardChange::EffectRetry(new_effect.id)).await;

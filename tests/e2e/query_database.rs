@@ -1,0 +1,68 @@
+//! What docs/operate/query-database.md says.
+
+use stead_tests::endings::{GUEST, Of, Site, start};
+use stead_tests::eventually::{becomes, eventually};
+use stead_tests::files;
+use stead_tests::postgres::Server;
+use stead_tests::releases::stores::{Store, StoreKind};
+
+pub const LOG: Of = Of("Logs", "l");
+pub const LOG_ROW: Of = Of("LogView", "l");
+
+/// Gives a view a row that no rebuild could make, and returns its text.
+pub async fn trimmed_row(site: &Site) -> String {
+    let row = site.count(LOG, 1..=20).await;
+    site.row_becomes(LOG_ROW, Some(&row)).await;
+    let is_whole = async || site.stored_text(LOG).await.starts_with("1;");
+    becomes("whether the first event is stored", false, is_whole).await;
+    row
+}
+
+#[tokio::test]
+async fn the_role_of_the_manual_reads_views_by_name_across_a_rebuild_and_nothing_else() {
+    let (server, store) = (Server::shared(), Store::empty(StoreKind::Postgres));
+    let database = store.location().rsplit('/').next().unwrap().to_owned();
+    // Roles belong to the whole server.
+    let (host, analyst) = (format!("stead_{database}"), format!("analyst_{database}"));
+    let page = std::fs::read_to_string(files::source("docs/operate/query-database.md")).unwrap();
+    let grants = page.split_once("```sql\n").unwrap().1.split_once("```").unwrap().0;
+    let grants = grants.replace("analyst", &analyst).replace("stead ", &format!("{host} "));
+    let grants = grants.replace("stead;", &format!("{host};"));
+    server.sql(
+        &database,
+        &format!("CREATE ROLE {host} LOGIN; ALTER DATABASE {database} OWNER TO {host}"),
+    );
+    server.sql(&database, &grants);
+    let url = store.location().replace("postgres@", &format!("{host}@"));
+    let site = Site { host: start(store.options().env("STEAD_STORE", &url)).await, store };
+    site.deploy(GUEST).await;
+    site.run(Of("Files", "f"), &["emit:in-event"]).await;
+
+    let as_analyst = |sql: &str| {
+        let mut psql = server.client("psql");
+        let ended =
+            psql.args(["-XqtA", "-U", &analyst, "-d", &database, "-c", sql]).output().unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap().trim().to_owned();
+        if ended.status.success() { Ok(text(ended.stdout)) } else { Err(text(ended.stderr)) }
+    };
+    let copy = async || as_analyst("SELECT copy FROM stead_views.file_view WHERE entity_id = 'f'");
+    becomes("the row", Ok("in-old-view".to_owned()), copy).await;
+    site.deploy_variant("leaner", &["method-removed"]).await.ok();
+    eventually("the row of the new version", async || {
+        let found = copy().await.expect("the name can be read at any time");
+        (found == "in-new-view").then_some(()).ok_or(found)
+    })
+    .await;
+
+    let table = "SELECT min(tablename) FROM pg_tables WHERE tablename LIKE 'stead_rows_%'";
+    for sql in [
+        "SELECT * FROM journal",
+        "SELECT * FROM stead_laggard",
+        &format!("SELECT * FROM {}", server.sql(&database, table)),
+        "DELETE FROM stead_views.file_view",
+        "CREATE TABLE stead_views.own ()",
+    ] {
+        let refused = as_analyst(sql).expect_err(sql);
+        assert!(refused.contains("permission denied"), "{sql}: {refused}");
+    }
+}
