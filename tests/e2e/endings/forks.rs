@@ -80,6 +80,28 @@ async fn a_fork_that_an_erasure_has_not_seen_at_its_start_is_erased_too() {
     join_all(erased).await;
 }
 
+/// What the end of a purge does, after the fork has read its source and before it is recorded.
+const REMOVED_MEANWHILE: &str = "
+    CREATE FUNCTION remove_source() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        DELETE FROM journal j WHERE j.journal = NEW.journal AND j.id = NEW.source;
+        RETURN NULL;
+    END $$;
+    CREATE TRIGGER remove_source AFTER INSERT ON fork FOR EACH ROW EXECUTE FUNCTION remove_source()";
+
+#[tokio::test]
+async fn a_fork_is_refused_if_its_source_goes_altogether_meanwhile() {
+    let site = Site::start(StoreKind::Postgres, &[]).await;
+    let [source, fork] = ["source", "fork"].map(|id| Of("Files", id));
+    site.run(source, &["emit:secret"]).await;
+    site.store.execute(REMOVED_MEANWHILE.into()).await;
+    is_refused(
+        site.act(source, "fork", json!({"newId": fork.1})).await,
+        "out_of_range",
+        &["purged"],
+    );
+    assert_eq!(site.run(fork, &[]).await, "");
+}
+
 #[tokio::test]
 async fn no_fork_outlives_an_erasure_that_it_races_with() {
     on_both_stores(async |kind| {

@@ -139,6 +139,9 @@ impl Rebuild {
             stored.record =
                 adoption::adopt(&self.stored_groups().await?, name, Some((definition, module)));
         }
+        // First of all, or the view could wait for an entity that has come since the deploy.
+        let is_empty = stored.record.served.is_none()
+            && self.stores.journal.count_entities(&view.journal, 1).await? == 0;
         // After the record: a table that it calls created is among these, or lost.
         let states: TableStates =
             self.stores.database.tables().await?.iter().map(|it| (it.table.id, it.state)).collect();
@@ -177,7 +180,9 @@ impl Rebuild {
                 None => {}
             }
             record.lay_out(name, (definition, &view.layout), module);
-            if self.is_complete(record, service, &states, progress).await? {
+            let has_all =
+                is_empty && record.building.as_ref().is_some_and(|it| it.modules.len() == 1);
+            if has_all || self.is_complete(record, service, &states, progress).await? {
                 record.serve_new_rows();
             }
             self.note_deletions(record, progress);
@@ -303,12 +308,6 @@ impl Rebuild {
         };
         let (journal, group) = (&self.stores.journal, &rows.group);
         let is_compared = rows.modules.len() != 1;
-        if !is_compared
-            && record.served.is_none()
-            && journal.count_entities(&table.journal, 1).await? == 0
-        {
-            return Ok(true);
-        }
         let old = record.served.as_ref().and_then(RowSet::table);
         let served = match &old {
             Some(old) => Some(by_shard(self.stores.positions(&old.group, Some(old)).await?)),

@@ -13,7 +13,7 @@ use crate::registry::{Kind, Service};
 use crate::request::CallError;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Code, EntityId, Message, Seq, Status, clock, limits};
-use stead_journal::{EntityWrite, Fork, StoreError, TaskKey, TaskKind};
+use stead_journal::{EntityWrite, Fork, StoreError, StoredEvent, TaskKey, TaskKind};
 use stead_proto::history::v1::EventRange;
 use undone::Undone;
 
@@ -102,6 +102,7 @@ impl Entities {
         at: Option<Seq>,
         id: &EntityId,
     ) -> Result<Seq, CallError> {
+        let newest = self.newest_event(source).await?;
         let Past { kind, seq, events: ranges, state } = self.past(source, at, false).await?;
         let forked = history::forked(&source.id, seq, ranges.clone());
         let (events, snapshot) = match kind {
@@ -117,7 +118,11 @@ impl Entities {
         }
         let forget = || self.journal().forget_forks(std::slice::from_ref(&address));
         forget().await.map_err(unreadable)?;
-        if let Err(status) = self.announce(&held, source, seq, &ranges).await {
+        let announced = async {
+            self.announce(&held, source, seq, &ranges).await?;
+            self.check_not_removed(source, newest).await
+        };
+        if let Err(status) = announced.await {
             // Otherwise the source's events are kept a little longer.
             let _ = forget().await;
             return Err(status.into());
@@ -125,8 +130,7 @@ impl Entities {
         self.complete(&mut write);
         let head = held.store(write).await?;
         // Its erasure may have looked for forks before this one was recorded.
-        let newest = self.journal().newest_events(std::slice::from_ref(source)).await;
-        let newest = newest.map_err(unreadable)?.pop().flatten();
+        let newest = self.newest_event(source).await?;
         if newest.is_some_and(|it| ending::reason(&it.event) == Some(ending::Reason::Erased)) {
             let mut erasure = held.write_after(head);
             ending::complete_erasure(&mut erasure);
@@ -178,10 +182,27 @@ impl Entities {
         Ok(())
     }
 
+    /// A deleted entity that goes altogether leaves no task and no mark, and its numbers begin again. `seen` was its newest
+    /// event before its state was read.
+    async fn check_not_removed(
+        &self,
+        address: &Address,
+        seen: Option<StoredEvent>,
+    ) -> Result<(), Status> {
+        let Some(seen) = seen else { return Ok(()) };
+        let page = self.journal().events(address, seen.seq, 1, 0).await.map_err(unreadable)?;
+        let is_there = |it: &StoredEvent| it.seq > seen.seq || it.at_ms == seen.at_ms;
+        page.events.first().is_some_and(is_there).then_some(()).ok_or_else(|| purged(address))
+    }
+
+    async fn newest_event(&self, address: &Address) -> Result<Option<StoredEvent>, Status> {
+        let newest = self.journal().newest_events(std::slice::from_ref(address)).await;
+        Ok(newest.map_err(unreadable)?.pop().flatten())
+    }
+
     /// The number of the entity's newest event, which must be a tombstone.
     async fn tombstone(&self, address: &Address) -> Result<Seq, Status> {
-        let newest = self.journal().newest_events(std::slice::from_ref(address)).await;
-        match newest.map_err(unreadable)?.pop().flatten() {
+        match self.newest_event(address).await? {
             None => Err(Status::not_found(format!(
                 "there is no entity {address}; if it was deleted, its data is purged"
             ))),
