@@ -1,7 +1,7 @@
 //! The indexes that a query needs, and whether it reads a whole table even so.
 
+use crate::dialect::SqlDialect;
 use crate::layout::{ENTITY_ID, POSITION, TableLayout};
-use crate::sql::SqlDialect;
 use crate::tree::{Comparator, QueryCondition, SelectQuery, Term};
 use crate::value::SqlType;
 use stead_common::limits::{VIEW_INDEX_COLUMNS_MAX, VIEW_INDEX_LONG_COLUMNS_MAX};

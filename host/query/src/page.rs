@@ -7,8 +7,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use prost::Message as _;
 
+use crate::dialect::SqlDialect;
 use crate::input::QueryInput;
-use crate::sql::{self, SqlDialect, SqlStatement};
+use crate::sql::{self, SqlStatement};
 use crate::tree::SelectQuery;
 use crate::value::{SqlType, SqlValue};
 use stead_common::Status;
@@ -125,7 +126,7 @@ impl PageRead {
         }
         let values = end.values.iter().zip(&self.query.order);
         let values = values
-            .map(|(bytes, (term, _))| decode(bytes, term.kind).filter(|it| it.fits(term.kind)));
+            .map(|(bytes, (term, _))| decode(bytes, term.kind).filter(|it| is_key(it, term.kind)));
         Some((values.collect::<Option<_>>()?, end.left))
     }
 }
@@ -139,6 +140,13 @@ pub(crate) fn page_size(requested: i128) -> Result<usize, Status> {
             "page_size is {requested}; it must be 0, for {LIST_PAGE_DEFAULT}, or a number up to {LIST_PAGE_MAX}"
         ))),
     }
+}
+
+/// The bucket of the earliest time begins up to a year before it.
+fn is_key(value: &SqlValue, kind: SqlType) -> bool {
+    const TWO_YEARS_MICROS: i64 = 2 * 366 * 86_400 * 1_000_000;
+    value.fits(kind)
+        || matches!(*value, SqlValue::Time(it) if SqlValue::Time(it.saturating_add(TWO_YEARS_MICROS)).fits(kind))
 }
 
 fn encode(value: &SqlValue) -> Bytes {

@@ -13,6 +13,8 @@ const CRATES: &[&str] = &[
     "host/common/src",
     "host/crdt/src",
     "host/journal/src",
+    "host/query/src",
+    "host/tables/src",
     "host/wasm/src",
     "host/runtime/src",
     "host/codec/src",

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use crate::bucket::zone_name;
+use crate::dialect::SqlDialect;
 use crate::input::QueryInput;
-use crate::sql::SqlDialect;
 use crate::tree::{AggregateCall, AggregateFunction, Arithmetic, SelectQuery, Term, TermForm};
 use crate::value::{SqlType, SqlValue};
 use stead_common::Status;

@@ -112,11 +112,11 @@ impl Dice {
         let column = format!("{of}.{}", self.pick(&["small", "maybe", "wide", "real", "half"]));
         match self.below(8) {
             0 => format!("coalesce({column}, {})", self.pick(&["3", "0.5"])),
-            1 => format!(
-                "{of}.{} {} {of}.maybe",
-                self.pick(&["wide", "real", "maybe"]),
-                self.pick(&["+", "-", "/"])
-            ),
+            // SQLite refuses an integer below 64 bits.
+            1 => match (self.pick(&["wide", "real", "maybe"]), self.pick(&["+", "-", "/"])) {
+                ("wide", "/") => format!("{of}.wide / ({of}.maybe + 1)"),
+                (one, operator) => format!("{of}.{one} {operator} {of}.maybe"),
+            },
             2 => format!("{of}.{} * 3", self.pick(&["wide", "half"])),
             _ => column,
         }

@@ -45,7 +45,7 @@ async fn later_pages_begin_in_an_index() {
         let names: Vec<String> = (0..4_000).map(|number| format!("n{number}")).collect();
         let row = |number: usize| {
             let ends = format!("2030-01-01T00:{:02}:00Z", number % 60);
-            json!({"title": format!("t{}", number % 7), "seller": format!("s{}", number % 3), "ends": ends, "price": {"cents": number}})
+            json!({"title": format!("t{}", number % 7), "seller": format!("s{}", number % 30), "ends": ends, "price": {"cents": number}})
         };
         views
             .put(
@@ -73,7 +73,11 @@ async fn later_pages_begin_in_an_index() {
                 line.contains("stead_index_") && (line.contains("SEARCH") || line.contains("Index"))
             };
             assert!(!reads.is_empty() && reads.iter().all(is_sought), "{name}:\n{plan}");
-            assert!(!plan.contains("Filter: "), "{name}:\n{plan}");
+            // For a range of one row, PostgreSQL may take either index.
+            let lines: Vec<&str> = plan.lines().collect();
+            let filters_many =
+                |it: &[&str]| it[2].contains("Filter: ") && !it[0].contains("rows=1 ");
+            assert!(!lines.windows(3).any(filters_many), "{name}:\n{plan}");
         }
     }
 }
