@@ -42,6 +42,9 @@ pub struct BenchArgs {
     /// For how long --endings creates sessions in each store [default: 600]
     #[arg(long, requires = "endings", value_parser = clap::value_parser!(u64).range(4..))]
     seconds: Option<u64>,
+    /// Measure the queries of views instead
+    #[arg(long, group = "part")]
+    queries: bool,
     /// Measure one service beside a greedy one instead
     #[arg(long, group = "part")]
     neighbours: bool,
@@ -104,6 +107,8 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         dist::build(&stead)?;
     } else if args.checks {
         guests::build_carts(&stead)?;
+    } else if args.queries {
+        guests::build_lots(&stead)?;
     } else {
         guests::build_for_loads(&stead)?;
     }
@@ -124,6 +129,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--replicated", args.replicated),
             ("--live", args.live),
             ("--endings", args.endings),
+            ("--queries", args.queries),
             ("--neighbours", args.neighbours),
             ("--observability", args.observability),
         ] {

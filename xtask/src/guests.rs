@@ -23,6 +23,8 @@ const TCK: &str = "examples/tck-model";
 const CART: &str = "shopping-cart";
 /// The same cart for benchmarks.
 const MANY_CARTS: &str = "tests/guests/many-carts";
+/// Only for benchmarks.
+const LOTS: &str = "tests/guests/lots";
 /// Built only for WASI: it imports `wasi:http`.
 const WASI_HTTP: &str = "tests/guests/wasi-http";
 
@@ -98,6 +100,12 @@ pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
         build(stead, &tools::root().join(example), name, feature)?;
     }
     Ok(())
+}
+
+/// Builds the guest whose queries are measured, with its view and without.
+pub fn build_lots(stead: &Path) -> anyhow::Result<()> {
+    build(stead, &tools::root().join(LOTS), "lots", None)?;
+    build(stead, &tools::root().join(LOTS), "lots-without-view", Some("without-view"))
 }
 
 /// Builds the carts that benchmarks compare: that in Rust, with one and with many in an instance, and those in scripts.

@@ -63,7 +63,7 @@ impl MeasuredStore {
     }
 
     fn row(&self, what: &str, unit: Unit) -> Result {
-        Result::new(&format!("{}: {what}", self.name), unit)
+        Result::new(what, unit).of_store(self.name)
     }
 }
 

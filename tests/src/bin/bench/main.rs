@@ -18,6 +18,7 @@ mod observability;
 mod pace;
 mod page;
 mod process;
+mod queries;
 mod replicated;
 mod report;
 mod simulate;
@@ -65,6 +66,9 @@ struct Arguments {
     /// For how long --endings creates sessions
     #[arg(long)]
     seconds: Option<u64>,
+    /// Measure the queries of views instead
+    #[arg(long)]
+    queries: bool,
     /// Measure one service beside a greedy one instead
     #[arg(long)]
     neighbours: bool,
@@ -107,6 +111,7 @@ pub struct Settings {
     pub live_callers: usize,
     pub purged_entities: usize,
     pub sessions_for: Duration,
+    pub view_rows: u64,
 }
 
 const FULL: Settings = Settings {
@@ -120,6 +125,7 @@ const FULL: Settings = Settings {
     live_callers: 100_000,
     purged_entities: 1_000_000,
     sessions_for: Duration::from_secs(600),
+    view_rows: 1_000_000,
 };
 
 const QUICK: Settings = Settings {
@@ -133,6 +139,7 @@ const QUICK: Settings = Settings {
     live_callers: 10_000,
     purged_entities: 30_000,
     sessions_for: Duration::from_secs(30),
+    view_rows: 100_000,
 };
 
 /// A machine's speed changes within seconds. So rows that are compared take so many turns in the time of one round.
@@ -194,6 +201,7 @@ async fn measure(
         }
         Arguments { live: true, .. } => (live::all(settings).await?, Some("live")),
         Arguments { endings: true, .. } => (endings::all(settings).await?, Some("endings")),
+        Arguments { queries: true, .. } => (queries::all(settings).await?, Some("queries")),
         Arguments { neighbours: true, .. } => {
             (neighbours::all(settings).await?, Some("neighbours"))
         }

@@ -45,6 +45,10 @@ impl Result {
         Self { is_detail: true, ..self }
     }
 
+    pub fn of_store(self, store: &str) -> Self {
+        Self { name: format!("{store}: {}", self.name), ..self }
+    }
+
     pub fn value(&mut self, value: f64) {
         self.values.push(value);
     }
