@@ -1,6 +1,6 @@
 //! New tables take the place of old ones, and each event still counts once.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -16,9 +16,9 @@ const BIDDERS: usize = 3;
 const LOTS: u64 = 16;
 const STOPS_WITHIN: Duration = Duration::from_secs(60);
 
-/// Bids that are sent without a pause, to the node that is chosen last.
+/// Bids that are sent without a pause to one node.
 struct Load {
-    node: RefCell<Client>,
+    node: Client,
     sent: Cell<u64>,
     acknowledged: Cell<u64>,
     is_over: Cell<bool>,
@@ -26,12 +26,8 @@ struct Load {
 
 impl Load {
     fn on(host: &Host) -> Self {
-        let node = RefCell::new(host.services.clone());
+        let node = host.services.clone();
         Self { node, sent: 0.into(), acknowledged: 0.into(), is_over: false.into() }
-    }
-
-    fn client(&self) -> Client {
-        self.node.borrow().clone()
     }
 
     /// Returns the number of bids.
@@ -52,7 +48,7 @@ impl Load {
             self.sent.set(cents);
             let request = json!({"id": format!("lot-{}", cents % LOTS), "cents": cents});
             eventually("a bid is taken", async || {
-                let client = self.client().with_header("idempotency-key", &cents.to_string());
+                let client = self.node.with_header("idempotency-key", &cents.to_string());
                 let answer = client.try_post("/queries.Lot/Raise", &request).await;
                 answer.map_err(|failure| format!("{failure:?}"))
             })
@@ -65,8 +61,8 @@ impl Load {
     async fn check(&self) {
         while !self.is_over.get() {
             let least = self.acknowledged.get();
-            let counted = ask(&self.client(), "CountBids", json!({})).await;
-            let in_rows = ask(&self.client(), "Count", json!({})).await;
+            let counted = ask(&self.node, "CountBids", json!({})).await;
+            let in_rows = ask(&self.node, "Count", json!({})).await;
             assert_eq!(counted["bids"], counted["amounts"]);
             let possible = least..=self.sent.get();
             for bids in [number(&counted["bids"]), number(&in_rows["bids"])] {

@@ -50,7 +50,8 @@ pub fn checks_types_of(file: &str) -> bool {
     file.ends_with(".ts")
         && matches!(
             parts[..],
-            ["guest-sdk", "typescript", "src", ..] | ["examples", "typescript", _, "src" | "web", ..]
+            ["guest-sdk", "typescript", "src", ..]
+                | ["examples", "typescript", _, "src" | "web", ..]
         )
 }
 
