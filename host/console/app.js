@@ -21,6 +21,7 @@ const MENU = [
     ['functions', 'Functions', Functions, lazy('method', 'Method')],
     ['entities', 'Entities', lazy('entities', 'Entities'), lazy('entities', 'Entity')],
     ['workflows', 'Workflows', lazy('workflows', 'Workflows'), lazy('workflows', 'Workflow')],
+    ['sql', 'SQL', lazy('sql', 'Sql')],
   ],
   [['now', 'Now', lazy('now', 'Now')], ['live', 'Live', lazy('live', 'Live')], ['logs', 'Logs', lazy('live', 'Logs')]],
   [

@@ -1,6 +1,7 @@
 // Uses the console in Chromium: `node console.mjs CHROMIUM TEST ADMIN SERVICES SCREENSHOTS`.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import axe from 'axe-core';
 import { chromium } from 'playwright-core';
@@ -261,6 +262,46 @@ async function rows(page) {
   await first.getByText('jam').first().waitFor();
 }
 
+async function sql(page) {
+  const marked = '=1+1,"<b>pot</b>"';
+  for (const product of [marked, 'fork', 'spoon']) await add('ada', product, 1);
+  const stead = (...words) => execFileSync(process.env.BINARY, ['sql', '--admin-url', admin, ...words]).toString();
+  for (let tries = 0; !stead('SELECT count(*) FROM hot_items WHERE quantity = 1').includes('5'); tries += 1) assert.ok(tries < 1000, 'the view has all rows');
+  const click = (name) => page.getByRole('button', { name, exact: true }).click();
+  const editor = page.getByLabel('Query', { exact: true });
+  const result = page.getByRole('region', { name: 'Result' });
+  await follow(page, 'SQL');
+  await page.getByRole('row', { name: /^hot_items .*quantity integer/ }).waitFor();
+  await click('hot_items');
+  await result.getByRole('cell', { name: marked }).first().waitFor();
+  assert.equal(await result.locator('b').count(), 0, "a user's text has become HTML");
+  await shoot(page, 'sql');
+
+  await editor.fill('SELECT name,\n  nme FROM hot_items');
+  await page.keyboard.press('Control+Enter');
+  await page.getByRole('alert').getByText(/^line 2, column 3: .*nme/).waitFor();
+  await result.waitFor({ state: 'detached' });
+  assert.equal(await editor.evaluate((it) => it.value.slice(it.selectionStart)), 'nme FROM hot_items');
+
+  // Five items of the same quantity give 3,125 rows, so that an export has several pages.
+  const joins = [...'bcde'].map((it) => `JOIN hot_items ${it} ON ${it}.quantity = a.quantity`).join(' ');
+  const query = `SELECT a.name, 0 - 9007199254740993 AS large FROM hot_items a ${joins}`;
+  await editor.fill(query);
+  await click('Run');
+  await text(page, 'The first 50 rows');
+  await result.getByRole('cell', { name: '-9007199254740993' }).first().waitFor();
+  await click('More rows');
+  await text(page, 'The first 100 rows');
+  assert.equal(await result.getByRole('row').count(), 101);
+  for (const [button, format] of [['Export CSV', 'csv'], ['Export JSON lines', 'jsonl']]) {
+    const [download] = await Promise.all([page.waitForEvent('download'), click(button)]);
+    assert.equal(download.suggestedFilename(), `rows.${format}`);
+    const saved = readFileSync(await download.path(), 'utf8');
+    assert.ok(saved.split('\n').length > 3125, 'the export has all pages');
+    assert.equal(saved, stead(query, '--format', format));
+  }
+}
+
 async function deadLetters(page) {
   await follow(page, 'Dead letters');
   await page.getByRole('button', { name: 'Request' }).nth(1).waitFor();
@@ -334,7 +375,7 @@ async function showAll(browser) {
 }
 
 async function otherKinds(browser) {
-  await useAll(await open(browser), { streams, rows, replicated });
+  await useAll(await open(browser), { streams, rows, sql, replicated });
   await belowPath(browser);
 }
 

@@ -42,7 +42,7 @@ async fn every_page_shows_what_the_host_has() {
 }
 
 #[tokio::test]
-async fn the_console_calls_methods_that_stream_and_lists_rows_and_works_below_a_path() {
+async fn the_console_calls_methods_that_stream_and_queries_rows_and_works_below_a_path() {
     let Some(chromium) = chromium() else { return };
     let host = Host::with_guest(GUEST).await;
     for guest in ["hot-items", "tck-every-kind", "votes"] {

@@ -53,6 +53,8 @@ mod views;
 
 mod queries;
 
+mod sql;
+
 mod write_tokens;
 
 mod replicated;

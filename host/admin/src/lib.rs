@@ -25,6 +25,7 @@ pub mod reflection;
 mod secrets;
 mod shadow;
 mod store_usage;
+mod tables;
 mod trial;
 mod upload;
 mod usage;

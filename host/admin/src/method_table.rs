@@ -21,7 +21,7 @@ pub struct AdminMethod {
     pub name: &'static str,
     /// The least role that may call it.
     pub role: AdminRole,
-    /// It reads or changes journals, so the access log has its calls.
+    /// It reads or changes journals or the rows of views, so the access log has its calls.
     pub is_logged: bool,
     pub(crate) answered_by: AnsweredBy,
 }
@@ -143,6 +143,8 @@ static METHODS: &[AdminMethod] = &[
     any("ListErasures", Read, unary!(list_erasures)),
     any("GetStoreUsage", Read, unary!(get_store_usage())),
     method("ExportHistories", Read, streamed!(export_histories)).logged(),
+    any("ListTables", Read, unary!(list_tables())),
+    any("RunQuery", Read, unary!(run_query)).logged(),
     owner("Passivate", Everything, entity!(PassivateRequest.id), unary!(passivate)),
     owner(
         "CancelWorkflow",
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn the_role_that_reads_has_every_get_and_only_three_methods_more() {
+    fn the_role_that_reads_has_every_get_and_only_four_methods_more() {
         let mut more = Vec::new();
         for method in described() {
             let rule = http_rule(&method).unwrap_or_default();
@@ -284,6 +286,6 @@ mod tests {
             assert!(reads || !is_get, "{}", method.name());
             more.extend((reads && !is_get).then(|| method.name().to_owned()));
         }
-        assert_eq!(more, ["CallMethod", "StreamMethod", "TryCommand"]);
+        assert_eq!(more, ["CallMethod", "StreamMethod", "TryCommand", "RunQuery"]);
     }
 }

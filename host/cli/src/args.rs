@@ -34,7 +34,7 @@ Exit codes:
 #[command(name = "stead", version, styles = STYLES, after_help = ROOT_HELP)]
 #[command(disable_help_subcommand = true, max_term_width = 100)]
 pub struct Cli {
-    /// Output format: text for people, or json with stable fields for programs.
+    /// Output format: text for people, or json with stable fields for programs. `stead sql` also has jsonl and csv.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     #[arg(hide_possible_values = true, display_order = 900)]
     pub format: Format,
@@ -81,6 +81,8 @@ pub enum CliCommand {
     /// Show entities: their journals, and their state now or after any event.
     #[command(subcommand)]
     Entity(EntityCommand),
+    /// Query the tables of views with SQL, and export the rows.
+    Sql(SqlArgs),
     /// Show the progress of each consumer group and view; reset, skip or delete.
     #[command(subcommand)]
     Consumers(ConsumersCommand),
@@ -409,6 +411,7 @@ mod host;
 mod logs;
 mod project;
 mod secret;
+mod sql;
 mod store;
 mod top;
 mod trial;
@@ -430,6 +433,7 @@ pub use host::{AdminPort, ServicesPort, ServicesUrl};
 pub use logs::LogsArgs;
 pub use project::{BuildArgs, DevArgs, GenerateArgs, NewArgs, StageArgs};
 pub use secret::{SecretCommand, SecretDeleteArgs, SecretSetArgs};
+pub use sql::SqlArgs;
 pub use store::{
     StoreArgs, StoreBackupArgs, StoreCommand, StoreCompactArgs, StoreCopyArgs, StoreRestoreArgs,
 };

@@ -37,6 +37,7 @@ mod secret;
 mod serve;
 mod services;
 mod shadow;
+mod sql;
 mod stage;
 mod status;
 mod store;
@@ -117,6 +118,11 @@ fn run(
     sdks: &Sdks,
     out: &Printer,
 ) -> Result<(), Failed> {
+    if out.format().is_export() && !matches!(command, CliCommand::Sql(_)) {
+        return Err(Failed::usage(
+            "only `stead sql` has jsonl and csv; pass --format text or json",
+        ));
+    }
     match command {
         CliCommand::Serve(args) => serve::run(*args, typed, run_node),
         CliCommand::TestHost => test_host::run(run_node),
@@ -136,6 +142,7 @@ fn run(
         CliCommand::Logs(args) => on_runtime(logs::run(args, out)),
         CliCommand::Top(args) => on_runtime(top::run(args, out)),
         CliCommand::Entity(command) => on_runtime(entity::run(command, out)),
+        CliCommand::Sql(args) => on_runtime(sql::run(args, out)),
         CliCommand::Consumers(command) => on_runtime(consumers::run(command, out)),
         CliCommand::DeadLetters(command) => on_runtime(dead_letters::run(command, out)),
         CliCommand::Secret(command) => on_runtime(secret::run(command, out)),

@@ -26,6 +26,16 @@ pub enum Format {
     Text,
     /// JSON with stable fields, for programs.
     Json,
+    /// A JSON object for each row of `stead sql`.
+    Jsonl,
+    /// The rows of `stead sql`, for a spreadsheet.
+    Csv,
+}
+
+impl Format {
+    pub fn is_export(self) -> bool {
+        matches!(self, Self::Jsonl | Self::Csv)
+    }
 }
 
 const TABLE_WIDTH_MIN: u16 = 40;
@@ -56,8 +66,12 @@ impl Printer {
         }
     }
 
+    pub fn format(&self) -> Format {
+        self.format
+    }
+
     pub fn is_json(&self) -> bool {
-        self.format == Format::Json
+        matches!(self.format, Format::Json | Format::Jsonl)
     }
 
     /// Prints data as text; nothing with `--format json`.
@@ -74,6 +88,18 @@ impl Printer {
             false => printable_lines(text, self.colour_out).into(),
         };
         self.data(&mut io::stdout().lock(), &shown);
+    }
+
+    /// Prints whole lines of a file. Only for a terminal does it escape control characters.
+    pub fn export(&self, lines: &str) {
+        let Some(lines) = lines.strip_suffix('\n') else { return };
+        if io::stdout().is_terminal() {
+            let lines = lines.trim_start_matches('\u{feff}').trim_end_matches('\r');
+            let shown = printable_lines(&lines.replace("\r\n", "\n"), false);
+            self.data(&mut io::stdout().lock(), &shown);
+        } else {
+            self.data(&mut io::stdout().lock(), lines);
+        }
     }
 
     /// The next text replaces what the terminal shows.
@@ -171,6 +197,15 @@ impl Printer {
         header: [&str; N],
         rows: impl IntoIterator<Item = [String; N]>,
     ) {
+        self.table_of(header, rows);
+    }
+
+    /// The same for any number of columns.
+    pub fn table_of<'a>(
+        &self,
+        header: impl IntoIterator<Item = &'a str>,
+        rows: impl IntoIterator<Item = impl IntoIterator<Item = String>>,
+    ) {
         if !self.is_json() {
             let width = if io::stdout().is_terminal() { terminal_width() } else { None };
             self.print(&render_table(header, rows, width));
@@ -211,13 +246,13 @@ fn style_of(tone: Tone) -> Style {
 }
 
 /// Without a width, cells do not wrap. Cells have no colours, because their codes would count as text.
-fn render_table<const N: usize>(
-    header: [&str; N],
-    rows: impl IntoIterator<Item = [String; N]>,
+fn render_table<'a>(
+    header: impl IntoIterator<Item = &'a str>,
+    rows: impl IntoIterator<Item = impl IntoIterator<Item = String>>,
     width: Option<u16>,
 ) -> String {
     let mut table = Table::new();
-    table.load_style(comfy_table::presets::NOTHING).set_header(header);
+    table.load_style(comfy_table::presets::NOTHING).set_header(header.into_iter().map(printable));
     match width {
         Some(width) => {
             table.set_width(width.max(TABLE_WIDTH_MIN));
@@ -227,7 +262,7 @@ fn render_table<const N: usize>(
             table.set_content_arrangement(ContentArrangement::Disabled);
         }
     }
-    table.add_rows(rows.into_iter().map(|row| row.map(|cell| printable(&cell))));
+    table.add_rows(rows.into_iter().map(|row| row.into_iter().map(|cell| printable(&cell))));
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }

@@ -11,10 +11,10 @@ use crate::input::QueryInput;
 use crate::page::{PageRead, QueryRows, page_size};
 use crate::parse::{ParsedQuery, Selected, parse};
 use crate::schema::ViewTables;
-use crate::tree::Term;
+use crate::tree::{QuerySource, Term};
 use crate::value::{MICROS_PER_SECOND, SqlType, SqlValue};
 use stead_common::limits::{QUERY_AD_HOC_COLUMNS_MAX, REPLY_BYTES_MAX};
-use stead_common::{Status, clock};
+use stead_common::{Code, Status, clock};
 
 pub struct AdHocQuery {
     pub read: PageRead,
@@ -23,8 +23,8 @@ pub struct AdHocQuery {
 }
 
 pub struct AdHocPage {
-    /// Each is a JSON array.
-    pub rows: Vec<String>,
+    /// Each value is JSON.
+    pub rows: Vec<Vec<String>>,
     pub next_page_token: Option<String>,
 }
 
@@ -46,15 +46,7 @@ impl AdHocQuery {
         for item in selected {
             match item {
                 Selected::Named(name, term) => named.push((name, term)),
-                Selected::All(at) => {
-                    let (source, table) = (&query.sources[at], query.sources[at].schema());
-                    named.extend(
-                        source.key().iter().map(|it| (table.own_name(it), source.own(at, it))),
-                    );
-                    named.extend(
-                        table.columns.iter().map(|it| (it.name.clone(), source.column(at, it))),
-                    );
-                }
+                Selected::All(at) => named.extend(all_columns(&query.sources[at], at)),
             }
         }
         if named.len() > QUERY_AD_HOC_COLUMNS_MAX {
@@ -67,8 +59,7 @@ impl AdHocQuery {
             while columns.iter().any(|(taken, _)| *taken == name) {
                 name.push('_');
             }
-            columns
-                .push((name, if term.enumeration.is_some() { "enum" } else { term.kind.name() }));
+            columns.push((name, type_name(&term)));
             query.outputs.push(term);
         }
         let input = QueryInput { now_ms: clock::unix_ms(), ..QueryInput::default() };
@@ -78,21 +69,45 @@ impl AdHocQuery {
         })
     }
 
+    /// The name and the type of each column that `SELECT *` has for a view's table of this number.
+    pub fn columns_of(view: &Arc<ViewTables>, table: usize) -> Vec<(String, &'static str)> {
+        let (view, alias) = (view.clone(), String::new());
+        let source = QuerySource { view, table, alias, is_left_joined: false, on: None };
+        all_columns(&source, 0).map(|(name, term)| (name, type_name(&term))).collect()
+    }
+
     pub fn page(&self, read: QueryRows) -> Result<AdHocPage, Status> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
+        // JSON lines repeat the names in each row.
+        let names: usize = self.columns.iter().map(|(name, _)| name.len() + r#""":,"#.len()).sum();
         let next_page_token = self.read.take(read, |values| {
             let values = values.into_iter().zip(&self.read.query().outputs);
-            let row = format!(
-                "[{}]",
-                values.map(|(value, term)| json(value, term)).collect::<Vec<_>>().join(",")
-            );
-            bytes += row.len();
+            let row: Vec<String> = values.map(|(value, term)| json(value, term)).collect();
+            bytes += names + row.iter().map(String::len).sum::<usize>();
+            if rows.is_empty() && bytes > REPLY_BYTES_MAX {
+                return Err(Status::new(
+                    Code::OutOfRange,
+                    format!(
+                        "a row has {bytes} bytes, and the limit is {REPLY_BYTES_MAX}; select fewer columns"
+                    ),
+                ));
+            }
             let has_room = rows.is_empty() || bytes < REPLY_BYTES_MAX / 2;
             rows.extend(has_room.then_some(row));
             Ok(has_room)
         })?;
         Ok(AdHocPage { rows, next_page_token })
     }
+}
+
+fn all_columns(source: &QuerySource, at: usize) -> impl Iterator<Item = (String, Term)> {
+    let table = source.schema();
+    let own = source.key().iter().map(move |it| (table.own_name(it), source.own(at, it)));
+    own.chain(table.columns.iter().map(move |it| (it.name.clone(), source.column(at, it))))
+}
+
+fn type_name(term: &Term) -> &'static str {
+    if term.enumeration.is_some() { "enum" } else { term.kind.name() }
 }
 
 /// As in protobuf's JSON, except that an integer is a string only if a double would round it.

@@ -8,6 +8,7 @@ mod answer;
 mod bucket;
 mod column;
 mod dialect;
+mod export;
 mod indexes;
 mod input;
 mod layout;

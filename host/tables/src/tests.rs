@@ -230,7 +230,7 @@ impl TestViews {
                 page.rows.len() == size || page.next_page_token.is_none(),
                 "a short page of {text}"
             );
-            rows.extend(page.rows);
+            rows.extend(page.rows.iter().map(|row| format!("[{}]", row.join(","))));
             assert!(rows.len() < 100_000, "{text} does not end");
             let Some(next) = page.next_page_token else { return Ok(rows) };
             token = next;

@@ -44,6 +44,8 @@ async fn all_signals_arrive(collector: &Collector, options: Options) {
     }
     host.services.get("/carts/alan").await.refused(401, "unauthenticated");
     host.admin.get("/v1/entities/shopping-cart/alan/events").await.ok();
+    let query = json!({"query": "SELECT * FROM carts"});
+    host.admin.post("/v1/tables:query", &query).await.refused(400, "invalid_argument");
 
     let is = |value: f64| move |point: &Value| point["value"] == value;
     let commands = collector.span("stead_commands", is(3.0)).await;
@@ -64,5 +66,6 @@ async fn all_signals_arrive(collector: &Collector, options: Options) {
     assert_eq!([&added["resource"], &commands["resource"]], [&span["resource"]; 2], "one node");
     collector.span(&format!("{SERVICE}/GetCart UNAUTHENTICATED"), of_alan).await;
     collector.span("stead.admin.v1.Admin/ListEvents OK", of_alan).await;
-    collector.span("stead_access_records", is(5.0)).await;
+    collector.span("stead.admin.v1.Admin/RunQuery INVALID_ARGUMENT", |_: &Value| true).await;
+    collector.span("stead_access_records", is(6.0)).await;
 }

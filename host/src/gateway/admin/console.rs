@@ -55,6 +55,7 @@ static FILES: LazyLock<Vec<ConsoleFile>> = LazyLock::new(|| {
         "now.js",
         "parts.js",
         "preact.js",
+        "sql.js",
         "store.js",
         "request_form.js",
         "streamed_call.js",
@@ -114,7 +115,7 @@ mod tests {
 
     use super::*;
 
-    const BYTES_ALLOWED: usize = 150 * 1024;
+    const BYTES_ALLOWED: usize = 155 * 1024;
 
     #[test]
     fn every_file_of_the_console_is_served_and_together_they_are_small() {
