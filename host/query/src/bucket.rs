@@ -48,7 +48,7 @@ impl TimeUnit {
 
     /// The beginning of the unit in which a time lies. Times are microseconds since 1970.
     pub fn truncate(self, micros: i64, zone: &str) -> Option<i64> {
-        let zone = TimeZone::get(zone).ok()?;
+        let zone = ZONES.get(zone).ok()?;
         // The library's times end with the year 9999.
         let moved = (micros / CYCLE_MICROS - 1).max(0) * CYCLE_MICROS;
         let time = Timestamp::from_second((micros - moved).div_euclid(MICROS_PER_SECOND)).ok()?;
@@ -70,9 +70,13 @@ impl TimeUnit {
     }
 }
 
+/// Not those of the machine, so that nodes agree.
+static ZONES: std::sync::LazyLock<jiff::tz::TimeZoneDatabase> =
+    std::sync::LazyLock::new(jiff::tz::TimeZoneDatabase::bundled);
+
 /// The name as both databases know it. PostgreSQL would take a name like CET for a fixed offset.
 pub(crate) fn zone_name(name: &str) -> Result<String, String> {
-    let zone = TimeZone::get(name).ok();
+    let zone = ZONES.get(name).ok();
     let known = zone.as_ref().and_then(TimeZone::iana_name);
     let known = known.filter(|name| name.contains('/') || *name == "UTC");
     known.map(str::to_owned).ok_or_else(|| {

@@ -54,7 +54,7 @@ pub(crate) fn statement(
         Some(after) => keyset::ranges_after(&mut writer, after)?,
         None => vec!["TRUE".into()],
     };
-    let text = match (&query.group, &ranges[..]) {
+    let mut text = match (&query.group, &ranges[..]) {
         (Some(group), _) => {
             let group = group_by(&mut writer, group)?;
             let having = writer.optional_condition(query.having.as_ref())?;
@@ -77,7 +77,24 @@ pub(crate) fn statement(
             "the lists of this request have more than {QUERY_PARAMETERS_MAX} values together"
         )));
     }
+    if dialect != SqlDialect::Sqlite {
+        // Prepared statements are kept by their text, which lacks the parameters of conditions that the call has decided.
+        text += &format!(" /* {} */", parameters.iter().map(type_letter).collect::<String>());
+    }
     Ok(SqlStatement { text, parameters, columns: terms.iter().map(|term| term.kind).collect() })
+}
+
+fn type_letter(value: &SqlValue) -> char {
+    match value {
+        SqlValue::Null => 'n',
+        SqlValue::Bool(_) => 'b',
+        SqlValue::Int(_) if value.fits(SqlType::Int) => 'i',
+        SqlValue::Int(_) => 'w',
+        SqlValue::Float(_) => 'f',
+        SqlValue::Text(_) => 't',
+        SqlValue::Bytes(_) => 'y',
+        SqlValue::Time(_) => 'm',
+    }
 }
 
 fn sources(writer: &mut SqlWriter) -> Result<String, Status> {

@@ -105,9 +105,8 @@ impl QueryDatabase {
         insert_laggards(&mut changes, table.id, steps.iter().flat_map(|step| &step.laggards));
         changes.delete("stead_laggard", &[("id =", Int), ("entity =", Bytes)], caught_up.collect());
         rows::add_changes(&mut changes, table, rows);
-        // Events that change nothing can be read again. The others may be purged once this has returned.
-        let kind = if changes.all.len() == 1 { WriteKind::Repeatable } else { WriteKind::Durable };
-        self.write(kind, changes).await
+        // Also if no row changes: events may cancel each other out, and some of them may be trimmed once this has returned.
+        self.write(WriteKind::Durable, changes).await
     }
 
     /// Why the database refuses this row, if it does. Stores nothing.

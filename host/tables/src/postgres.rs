@@ -63,11 +63,11 @@ impl From<sqlx::Error> for TableError {
     }
 }
 
-fn time_limits(time_max: Duration) -> String {
+fn time_limits(time_max: Duration, lock_wait_max: Duration) -> String {
     format!(
         "SET statement_timeout = {}; SET lock_timeout = {}",
         time_max.as_millis(),
-        QUERY_LOCK_WAIT_MAX.as_millis()
+        lock_wait_max.as_millis()
     )
 }
 
@@ -75,7 +75,8 @@ impl PgTables {
     pub fn new(url: &Secret, owner: &[u8]) -> Result<Self, OpenError> {
         let database = Database::parse(url)?.named("views");
         let pool = |(kind, connections): (ReadKind, u32)| {
-            let settings = format!("{PLANNING}; {}", time_limits(kind.time_max()));
+            let settings =
+                format!("{PLANNING}; {}", time_limits(kind.time_max(), QUERY_LOCK_WAIT_MAX));
             let pool = ConnectionPool::new(&database.clone().with_settings(settings), connections);
             (pool, Arc::new(Semaphore::new(connections as usize)))
         };
@@ -85,8 +86,9 @@ impl PgTables {
             (ReadKind::Own, QUERY_WRITERS),
         ];
         let pools = sizes.map(pool);
-        let database =
-            database.with_settings(format!("{PLANNING}; {}", time_limits(QUERY_SCHEMA_CHANGE_MAX)));
+        // A vacuum gives way only to one who has waited for `deadlock_timeout`, by default a second.
+        let limits = time_limits(QUERY_SCHEMA_CHANGE_MAX, 2 * QUERY_LOCK_WAIT_MAX);
+        let database = database.with_settings(format!("{PLANNING}; {limits}"));
         Ok(Self {
             database,
             owner: owner.into(),
@@ -128,7 +130,8 @@ async fn open(
     owner: &[u8],
 ) -> Result<(SqlDialect, QueryRows), sqlx::Error> {
     let found = connection
-        .fetch_one("SELECT current_setting('server_encoding'), to_regclass('stead_name') IS NULL")
+        .fetch_one(
+"SELECT current_setting('server_encoding'), to_regclass(quote_ident(current_schema()) || '.stead_name') IS NULL")
         .await?;
     let dialect = if found.try_get::<&str, _>(0)? == "UTF8" {
         SqlDialect::Postgres

@@ -62,8 +62,6 @@ async fn a_file_of_views_that_is_deleted_or_ahead_of_the_journal_is_rebuilt() {
     copy(VIEWS_FILE, &store, &restored);
 
     let host = restored.options().start().await;
-    // Until the node has compared the positions with the journal, it serves the old table.
-    host.logs("a view is being rebuilt").await;
     has_bids(&host, 3).await;
     assert_eq!(found(&host, "Search", "blue").await, json!(["cup"]));
     bid(&host, "cup", "ada", [7]).await;

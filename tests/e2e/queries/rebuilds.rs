@@ -1,6 +1,6 @@
 //! New tables take the place of old ones, and each event still counts once.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -16,9 +16,9 @@ const BIDDERS: usize = 3;
 const LOTS: u64 = 16;
 const STOPS_WITHIN: Duration = Duration::from_secs(60);
 
-/// Bids that are sent without a pause to one node.
+/// Bids that are sent without a pause, to the node that is chosen last.
 struct Load {
-    node: Client,
+    node: RefCell<Client>,
     sent: Cell<u64>,
     acknowledged: Cell<u64>,
     is_over: Cell<bool>,
@@ -26,8 +26,12 @@ struct Load {
 
 impl Load {
     fn on(host: &Host) -> Self {
-        let node = host.services.clone();
+        let node = RefCell::new(host.services.clone());
         Self { node, sent: 0.into(), acknowledged: 0.into(), is_over: false.into() }
+    }
+
+    fn client(&self) -> Client {
+        self.node.borrow().clone()
     }
 
     /// Returns the number of bids.
@@ -48,7 +52,7 @@ impl Load {
             self.sent.set(cents);
             let request = json!({"id": format!("lot-{}", cents % LOTS), "cents": cents});
             eventually("a bid is taken", async || {
-                let client = self.node.with_header("idempotency-key", &cents.to_string());
+                let client = self.client().with_header("idempotency-key", &cents.to_string());
                 let answer = client.try_post("/queries.Lot/Raise", &request).await;
                 answer.map_err(|failure| format!("{failure:?}"))
             })
@@ -61,8 +65,8 @@ impl Load {
     async fn check(&self) {
         while !self.is_over.get() {
             let least = self.acknowledged.get();
-            let counted = ask(&self.node, "CountBids", json!({})).await;
-            let in_rows = ask(&self.node, "Count", json!({})).await;
+            let counted = ask(&self.client(), "CountBids", json!({})).await;
+            let in_rows = ask(&self.client(), "Count", json!({})).await;
             assert_eq!(counted["bids"], counted["amounts"]);
             let possible = least..=self.sent.get();
             for bids in [number(&counted["bids"]), number(&in_rows["bids"])] {

@@ -9,14 +9,14 @@ use crate::changes::{Changes, ForgottenEvents};
 use crate::sqlite::index::{EntityHead, TailRow, type_and_data};
 use crate::sqlite::inner::{Inner, Writer};
 use crate::sqlite::retention::{task_key, task_row};
-use crate::sqlite::rows::{RowStatement, SqlValue, TableRows};
+use crate::sqlite::rows::{RowStatement, SqliteValue, StatementRows};
 use crate::sqlite::segment::{id_key, seal};
 use crate::store::{EntityWrite, StoredEvent};
 use stead_common::{Address, Message, Seq};
 
 /// The rows of a batch, and the changes to the index once they are stored.
 pub struct BatchRows {
-    pub tables: [TableRows; RowStatement::ALL.len()],
+    pub tables: [StatementRows; RowStatement::ALL.len()],
     pub heads: HashMap<Address, EntityHead>,
     pub tail: Vec<(i64, TailRow)>,
     pub types: Vec<(Arc<str>, i64)>,
@@ -32,7 +32,7 @@ impl Inner {
         mut heads: HashMap<Address, EntityHead>,
     ) -> BatchRows {
         let mut rows = BatchRows {
-            tables: RowStatement::ALL.map(TableRows::new),
+            tables: RowStatement::ALL.map(StatementRows::new),
             heads: HashMap::new(),
             tail: Vec::new(),
             types: Vec::new(),
@@ -44,9 +44,9 @@ impl Inner {
                 head.no = writer.next_entity;
                 writer.next_entity += 1;
                 rows.table(RowStatement::Entity).push([
-                    SqlValue::Int(head.no),
-                    SqlValue::Text(write.address.journal.as_str().into()),
-                    SqlValue::Blob(write.address.id.as_str().as_bytes().to_vec()),
+                    SqliteValue::Int(head.no),
+                    SqliteValue::Text(write.address.journal.as_str().into()),
+                    SqliteValue::Blob(write.address.id.as_str().as_bytes().to_vec()),
                 ]);
             }
             let no = head.no;
@@ -62,19 +62,19 @@ impl Inner {
                 let (type_no, data) = self.type_and_data(&mut rows, state);
                 let key = [no as u64, seq.0, type_no as u64];
                 rows.table(RowStatement::Snapshot).push([
-                    SqlValue::Int(no),
-                    SqlValue::Int(seq.0 as i64),
-                    SqlValue::Int(type_no),
-                    SqlValue::Blob(seal(&key, &data)),
+                    SqliteValue::Int(no),
+                    SqliteValue::Int(seq.0 as i64),
+                    SqliteValue::Int(type_no),
+                    SqliteValue::Blob(seal(&key, &data)),
                 ]);
             }
             if let Some(receipt) = &write.receipt {
                 rows.table(RowStatement::Receipt).push([
-                    SqlValue::Int(no),
-                    SqlValue::Text(receipt.key.as_str().into()),
-                    SqlValue::Blob(receipt.request_hash.to_vec()),
-                    SqlValue::Blob(seal(&[no as u64, receipt.expires_at_ms], &receipt.reply)),
-                    SqlValue::Int(receipt.expires_at_ms as i64),
+                    SqliteValue::Int(no),
+                    SqliteValue::Text(receipt.key.as_str().into()),
+                    SqliteValue::Blob(receipt.request_hash.to_vec()),
+                    SqliteValue::Blob(seal(&[no as u64, receipt.expires_at_ms], &receipt.reply)),
+                    SqliteValue::Int(receipt.expires_at_ms as i64),
                 ]);
             }
         }
@@ -95,13 +95,13 @@ impl Inner {
         rows.types.push((name.clone(), number));
         rows.new_types.insert(name.clone(), number);
         rows.table(RowStatement::MessageType)
-            .push([SqlValue::Int(number), SqlValue::Text(name.clone())]);
+            .push([SqliteValue::Int(number), SqliteValue::Text(name.clone())]);
         type_and_data(Some(number), message)
     }
 }
 
 impl BatchRows {
-    fn table(&mut self, table: RowStatement) -> &mut TableRows {
+    fn table(&mut self, table: RowStatement) -> &mut StatementRows {
         &mut self.tables[table as usize]
     }
 
@@ -111,12 +111,12 @@ impl BatchRows {
         // The guest's buffer may be much larger than the event, so the event is copied out.
         let data = Bytes::copy_from_slice(&event.data);
         self.table(RowStatement::Journal).push([
-            SqlValue::Int(offset),
-            SqlValue::Int(no),
-            SqlValue::Int(seq as i64),
-            SqlValue::Int(at_ms as i64),
-            SqlValue::Int(type_no as i64),
-            SqlValue::Blob(sealed),
+            SqliteValue::Int(offset),
+            SqliteValue::Int(no),
+            SqliteValue::Int(seq as i64),
+            SqliteValue::Int(at_ms as i64),
+            SqliteValue::Int(type_no as i64),
+            SqliteValue::Blob(sealed),
         ]);
         let event = Message { type_name: event.type_name.clone(), data };
         let bytes = event.data.len();
@@ -135,23 +135,23 @@ impl BatchRows {
             let no = self.number(&write.address);
             let key = id_key(&effect.id.0);
             self.table(RowStatement::Outbox).push([
-                SqlValue::Blob(effect.id.0.to_vec()),
-                SqlValue::Int(write.fence.shard.0.into()),
-                SqlValue::Int(no),
-                SqlValue::Blob(seal(&key, &effect.call.encode())),
+                SqliteValue::Blob(effect.id.0.to_vec()),
+                SqliteValue::Int(write.fence.shard.0.into()),
+                SqliteValue::Int(no),
+                SqliteValue::Blob(seal(&key, &effect.call.encode())),
             ]);
         }
         for (_, change) in &changes.effects_changed {
             self.table(RowStatement::OutboxChanged).push([
-                SqlValue::Blob(change.id.0.to_vec()),
-                SqlValue::Int(change.tries.into()),
-                SqlValue::from(change.due_ms),
-                SqlValue::from(change.error),
-                SqlValue::Int(change.is_dead_letter.into()),
+                SqliteValue::Blob(change.id.0.to_vec()),
+                SqliteValue::Int(change.tries.into()),
+                SqliteValue::from(change.due_ms),
+                SqliteValue::from(change.error),
+                SqliteValue::Int(change.is_dead_letter.into()),
             ]);
         }
         for (_, id) in &changes.effects_done {
-            self.table(RowStatement::OutboxGone).push([SqlValue::Blob(id.0.to_vec())]);
+            self.table(RowStatement::OutboxGone).push([SqliteValue::Blob(id.0.to_vec())]);
         }
         self.timers(changes);
         self.retention(changes, next_offset as u64);
@@ -166,10 +166,11 @@ impl BatchRows {
                 continue;
             };
             let no = head.no;
-            self.table(RowStatement::Forgotten).push([SqlValue::Int(no), before.0.into()]);
+            self.table(RowStatement::Forgotten).push([SqliteValue::Int(no), before.0.into()]);
             if let Some(Message { type_name, data }) = state {
-                let (seq, name) = (before.0 - 1, SqlValue::Text(type_name.clone()));
-                let row = [SqlValue::Int(no), seq.into(), name, SqlValue::Blob(seal(&[seq], data))];
+                let (seq, name) = (before.0 - 1, SqliteValue::Text(type_name.clone()));
+                let row =
+                    [SqliteValue::Int(no), seq.into(), name, SqliteValue::Blob(seal(&[seq], data))];
                 self.table(RowStatement::Base).push(row);
             }
         }
@@ -191,35 +192,35 @@ impl BatchRows {
     fn timers(&mut self, changes: &Changes) {
         for write in &changes.timers_ended {
             let no = self.number(&write.address);
-            self.table(RowStatement::TimersEnded).push([SqlValue::Int(no)]);
+            self.table(RowStatement::TimersEnded).push([SqliteValue::Int(no)]);
         }
         for (write, change) in &changes.timers {
             let no = self.number(&write.address);
-            let name = SqlValue::from(change.name.as_str());
+            let name = SqliteValue::from(change.name.as_str());
             let Some(timer) = &change.set else {
-                self.table(RowStatement::TimerGone).push([SqlValue::Int(no), name]);
+                self.table(RowStatement::TimerGone).push([SqliteValue::Int(no), name]);
                 continue;
             };
             self.table(RowStatement::Timer).push([
-                SqlValue::Int(no),
+                SqliteValue::Int(no),
                 name,
-                SqlValue::Int(write.fence.shard.0.into()),
-                SqlValue::from(timer.due_ms),
-                timer.every_ms.map_or(SqlValue::Null, SqlValue::from),
-                SqlValue::from(timer.method.as_str()),
-                SqlValue::Blob(seal(&id_key(&timer.token), &timer.payload)),
-                SqlValue::Blob(timer.token.to_vec()),
+                SqliteValue::Int(write.fence.shard.0.into()),
+                SqliteValue::from(timer.due_ms),
+                timer.every_ms.map_or(SqliteValue::Null, SqliteValue::from),
+                SqliteValue::from(timer.method.as_str()),
+                SqliteValue::Blob(seal(&id_key(&timer.token), &timer.payload)),
+                SqliteValue::Blob(timer.token.to_vec()),
             ]);
         }
         for (_, later) in &changes.timers_later {
             self.table(RowStatement::TimerLater).push([
-                SqlValue::from(later.address.journal.as_str()),
-                SqlValue::Blob(later.address.id.as_str().into()),
-                SqlValue::from(later.name),
-                SqlValue::Blob(later.token.to_vec()),
-                SqlValue::from(later.due_ms),
-                SqlValue::Int(later.tries.into()),
-                SqlValue::from(later.error),
+                SqliteValue::from(later.address.journal.as_str()),
+                SqliteValue::Blob(later.address.id.as_str().into()),
+                SqliteValue::from(later.name),
+                SqliteValue::Blob(later.token.to_vec()),
+                SqliteValue::from(later.due_ms),
+                SqliteValue::Int(later.tries.into()),
+                SqliteValue::from(later.error),
             ]);
         }
     }
@@ -227,26 +228,26 @@ impl BatchRows {
     fn steps(&mut self, changes: &Changes) {
         for step in &changes.steps {
             self.table(RowStatement::Position).push([
-                SqlValue::from(step.place.group),
-                SqlValue::Int(step.place.shard.0.into()),
-                SqlValue::from(step.offset),
+                SqliteValue::from(step.place.group),
+                SqliteValue::Int(step.place.shard.0.into()),
+                SqliteValue::from(step.offset),
             ]);
         }
         for (place, address, laggard) in &changes.laggards {
-            let group = SqlValue::from(place.group);
-            let shard = SqlValue::Int(place.shard.0.into());
-            let journal = SqlValue::from(address.journal.as_str());
-            let id = SqlValue::Blob(address.id.as_str().into());
+            let group = SqliteValue::from(place.group);
+            let shard = SqliteValue::Int(place.shard.0.into());
+            let journal = SqliteValue::from(address.journal.as_str());
+            let id = SqliteValue::Blob(address.id.as_str().into());
             match laggard {
                 Some(laggard) => self.table(RowStatement::Laggard).push([
                     group,
                     shard,
                     journal,
                     id,
-                    SqlValue::from(laggard.next.0),
-                    SqlValue::Int(laggard.tries.into()),
-                    SqlValue::from(laggard.due_ms),
-                    SqlValue::from(laggard.error.as_str()),
+                    SqliteValue::from(laggard.next.0),
+                    SqliteValue::Int(laggard.tries.into()),
+                    SqliteValue::from(laggard.due_ms),
+                    SqliteValue::from(laggard.error.as_str()),
                 ]),
                 None => self.table(RowStatement::LaggardGone).push([group, shard, journal, id]),
             }
@@ -257,17 +258,17 @@ impl BatchRows {
         for (_, change) in &changes.rows {
             let view: Arc<str> = change.view.as_str().into();
             let key: Arc<str> = change.key.as_str().into();
-            let place = || [SqlValue::Text(view.clone()), SqlValue::Text(key.clone())];
+            let place = || [SqliteValue::Text(view.clone()), SqliteValue::Text(key.clone())];
             self.table(RowStatement::ViewValueGone).push(place());
             let Some(row) = &change.row else {
                 self.table(RowStatement::ViewRowGone).push(place());
                 continue;
             };
             self.table(RowStatement::ViewRow).push([
-                SqlValue::Text(view.clone()),
-                SqlValue::Text(key.clone()),
-                SqlValue::Text(row.type_name.clone()),
-                SqlValue::Blob(seal(&[], &row.data)),
+                SqliteValue::Text(view.clone()),
+                SqliteValue::Text(key.clone()),
+                SqliteValue::Text(row.type_name.clone()),
+                SqliteValue::Blob(seal(&[], &row.data)),
             ]);
         }
     }

@@ -10,7 +10,7 @@ use crate::sqlite::entities::{resolve, tail_events};
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::keys::{address_list, listed_entities, place};
 use crate::sqlite::readers::get;
-use crate::sqlite::rows::{RowStatement, SqlValue, TableRows};
+use crate::sqlite::rows::{RowStatement, SqliteValue, StatementRows};
 use crate::sqlite::segment::{EventSegment, seal, unseal};
 use crate::store::{
     Beginning, Erasure, FeedStore, Fork, Remains, Removal, RetentionStore, RetentionTask,
@@ -30,15 +30,33 @@ macro_rules! tasks {
 }
 
 /// The primary key of a task.
-pub fn task_key(address: &Address, key: TaskKey) -> [SqlValue; 4] {
+pub fn task_key(address: &Address, key: TaskKey) -> [SqliteValue; 4] {
     let (journal, id) = (address.journal.as_str(), address.id.as_str());
-    [journal.into(), SqlValue::Blob(id.into()), SqlValue::Int(key.kind as i64), key.seq.0.into()]
+    [
+        journal.into(),
+        SqliteValue::Blob(id.into()),
+        SqliteValue::Int(key.kind as i64),
+        key.seq.0.into(),
+    ]
 }
 
 /// The row of a task that is set.
-pub fn task_row(address: &Address, update: &TaskUpdate, due_ms: u64, offset: u64) -> [SqlValue; 7] {
+pub fn task_row(
+    address: &Address,
+    update: &TaskUpdate,
+    due_ms: u64,
+    offset: u64,
+) -> [SqliteValue; 7] {
     let [journal, id, kind, seq] = task_key(address, update.key);
-    [journal, id, kind, seq, due_ms.into(), offset.into(), SqlValue::Blob(update.detail.to_vec())]
+    [
+        journal,
+        id,
+        kind,
+        seq,
+        due_ms.into(),
+        offset.into(),
+        SqliteValue::Blob(update.detail.to_vec()),
+    ]
 }
 
 impl Inner {
@@ -113,8 +131,8 @@ impl RetentionStore for SqliteStore {
 
     async fn add_tasks(&self, tasks: &[(Address, TaskUpdate)]) -> Result<(), StoreError> {
         let end = self.feed_ends().await?.first().map_or(1, |end| end.offset);
-        let mut set = TableRows::new(RowStatement::Task);
-        let mut new = TableRows::new(RowStatement::TaskIfNew);
+        let mut set = StatementRows::new(RowStatement::Task);
+        let mut new = StatementRows::new(RowStatement::TaskIfNew);
         for (address, update) in tasks {
             let rows = if update.key.kind == TaskKind::Purge { &mut new } else { &mut set };
             if let Some(due_ms) = update.due_ms {
@@ -125,8 +143,8 @@ impl RetentionStore for SqliteStore {
     }
 
     async fn end_tasks(&self, outcomes: &[TaskOutcome]) -> Result<(), StoreError> {
-        let mut later = TableRows::new(RowStatement::TaskLater);
-        let mut done = TableRows::new(RowStatement::TaskDone);
+        let mut later = StatementRows::new(RowStatement::TaskLater);
+        let mut done = StatementRows::new(RowStatement::TaskDone);
         for TaskOutcome { task, again } in outcomes {
             let [journal, id, kind, seq] = task_key(&task.address, task.key);
             let was_due = task.due_ms.into();
@@ -139,9 +157,9 @@ impl RetentionStore for SqliteStore {
                     seq,
                     was_due,
                     again.due_ms.into(),
-                    SqlValue::Int(again.tries.into()),
+                    SqliteValue::Int(again.tries.into()),
                     again.reason.as_str().into(),
-                    SqlValue::Blob(again.detail.to_vec()),
+                    SqliteValue::Blob(again.detail.to_vec()),
                 ]),
             }
         }
@@ -239,15 +257,15 @@ impl RetentionStore for SqliteStore {
             let query = query.bind(no).bind(&after).bind(kept).bind(PURGE_ROWS_AT_ONCE as i64);
             let found = self.0.listers.all(query).await?;
             let Some(last) = found.last() else { break };
-            let mut blank = TableRows::new(RowStatement::Receipt);
+            let mut blank = StatementRows::new(RowStatement::Receipt);
             for row in &found {
                 let expires_at_ms: i64 = get(row, 1)?;
                 blank.push([
-                    SqlValue::Int(no),
+                    SqliteValue::Int(no),
                     get::<&str>(row, 0)?.into(),
-                    SqlValue::Blob(vec![0; 32]),
-                    SqlValue::Blob(seal(&[no as u64, expires_at_ms as u64], &[])),
-                    SqlValue::Int(expires_at_ms),
+                    SqliteValue::Blob(vec![0; 32]),
+                    SqliteValue::Blob(seal(&[no as u64, expires_at_ms as u64], &[])),
+                    SqliteValue::Int(expires_at_ms),
                 ]);
             }
             self.0.write_rows(vec![blank]).await?;

@@ -234,44 +234,44 @@ impl RowStatement {
 }
 
 /// Rows for one statement, as a list of values.
-pub struct TableRows {
+pub struct StatementRows {
     table: RowStatement,
     columns: usize,
-    values: Vec<SqlValue>,
+    values: Vec<SqliteValue>,
 }
 
-pub enum SqlValue {
+pub enum SqliteValue {
     Int(i64),
     Text(Arc<str>),
     Blob(Vec<u8>),
     Null,
 }
 
-impl From<u64> for SqlValue {
+impl From<u64> for SqliteValue {
     fn from(value: u64) -> Self {
-        SqlValue::Int(number(value))
+        SqliteValue::Int(number(value))
     }
 }
 
-impl From<&str> for SqlValue {
+impl From<&str> for SqliteValue {
     fn from(text: &str) -> Self {
-        SqlValue::Text(text.into())
+        SqliteValue::Text(text.into())
     }
 }
 
 impl EventSegment {
-    pub fn into_row(self) -> [SqlValue; 4] {
+    pub fn into_row(self) -> [SqliteValue; 4] {
         let Self { entity, seq_first, seq_last, data } = self;
-        [SqlValue::Int(entity), seq_first.into(), seq_last.into(), SqlValue::Blob(data)]
+        [SqliteValue::Int(entity), seq_first.into(), seq_last.into(), SqliteValue::Blob(data)]
     }
 }
 
-impl TableRows {
+impl StatementRows {
     pub fn new(table: RowStatement) -> Self {
         Self { table, columns: table.parts().1, values: Vec::new() }
     }
 
-    pub fn push<const N: usize>(&mut self, row: [SqlValue; N]) {
+    pub fn push<const N: usize>(&mut self, row: [SqliteValue; N]) {
         debug_assert_eq!(N, self.columns);
         self.values.extend(row);
     }
@@ -311,7 +311,7 @@ impl Statements {
     pub async fn change_all(
         &mut self,
         connection: &mut SqliteConnection,
-        tables: Vec<TableRows>,
+        tables: Vec<StatementRows>,
     ) -> Result<(), sqlx::Error> {
         let mut calls = Vec::new();
         for rows in tables {
@@ -339,13 +339,13 @@ impl Statements {
     }
 }
 
-impl SqlValue {
+impl SqliteValue {
     fn bind(self, arguments: &mut SqliteArguments) -> Result<(), sqlx::error::BoxDynError> {
         match self {
-            SqlValue::Int(number) => arguments.add(number),
-            SqlValue::Text(text) => arguments.add(text),
-            SqlValue::Blob(bytes) => arguments.add(bytes),
-            SqlValue::Null => arguments.add(None::<i64>),
+            SqliteValue::Int(number) => arguments.add(number),
+            SqliteValue::Text(text) => arguments.add(text),
+            SqliteValue::Blob(bytes) => arguments.add(bytes),
+            SqliteValue::Null => arguments.add(None::<i64>),
         }
     }
 }
@@ -367,7 +367,7 @@ mod tests {
             let text = format!("EXPLAIN QUERY PLAN {}", Statements::default().text(shape));
             let mut arguments = SqliteArguments::default();
             for _ in 0..2 * table.parts().1 {
-                SqlValue::Int(1).bind(&mut arguments).unwrap();
+                SqliteValue::Int(1).bind(&mut arguments).unwrap();
             }
             let plan = sqlx::query_with(AssertSqlSafe(text), arguments);
             for row in plan.fetch_all(&mut connection).await.unwrap() {

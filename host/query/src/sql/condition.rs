@@ -22,6 +22,7 @@ pub(super) fn all_of(parts: Vec<String>) -> String {
 
 fn combined(mut parts: Vec<String>, operator: &str, neutral: &str, deciding: &str) -> String {
     parts.retain(|part| part != neutral);
+    parts.dedup();
     match &parts[..] {
         _ if parts.iter().any(|part| part == deciding) => deciding.into(),
         [] => neutral.into(),

@@ -17,7 +17,7 @@ use crate::consumer::shard_position::{by_shard, is_recovered};
 use crate::consumer::stores::GroupStores;
 use crate::consumer::subscription::{Subscription, view_of};
 use crate::consumer::table_upkeep::{self, TableStates, TableUpkeep, ViewUpkeep};
-use crate::consumer::{adoption, comparison};
+use crate::consumer::{adoption, comparison, resumption};
 use crate::registry::{DeployError, Live, Registry, Service, ViewSchema};
 use stead_common::clock::{self, Instant};
 use stead_common::{Shard, limits};
@@ -43,6 +43,8 @@ struct ViewProgress {
     building: Option<CatchingUp>,
     /// Why rows are not served, complete or deleted, by their group.
     waiting: HashMap<String, String>,
+    /// The id of the last served table that was compared with the journal.
+    checked_table: u64,
     /// By their ids.
     tables: HashMap<u64, TableUpkeep>,
     /// When the rebuild began, or the log said last what it waits for.
@@ -145,6 +147,9 @@ impl Rebuild {
         // After the record: a table that it calls created is among these, or lost.
         let states: TableStates =
             self.stores.database.tables().await?.iter().map(|it| (it.table.id, it.state)).collect();
+        if self.marks_lost(&stored.record, &states, progress).await? {
+            return Ok(true);
+        }
         let before = stored.record.clone();
         let record = &mut stored.record;
         progress.waiting.clear();
@@ -219,6 +224,26 @@ impl Rebuild {
             }
         }
         Ok(is_busy || record.building.is_some() || !record.retired.is_empty())
+    }
+
+    /// Before this node serves a table, it looks whether that has events which a restored journal lacks.
+    async fn marks_lost(
+        &self,
+        record: &ViewRecord,
+        states: &TableStates,
+        progress: &mut ViewProgress,
+    ) -> Result<bool, StoreError> {
+        let served = record.served.as_ref().filter(|rows| is_ready(rows, states));
+        let unchecked = served.filter(|rows| rows.table_id != progress.checked_table);
+        let Some(table) = unchecked.and_then(RowSet::table) else { return Ok(false) };
+        let GroupStores { journal, database } = &self.stores;
+        let positions = database.positions(&table).await?;
+        let is_lost = !resumption::has_read_this_journal(journal, &positions).await?;
+        if is_lost {
+            database.mark_lost(table.id).await?;
+        }
+        progress.checked_table = table.id;
+        Ok(is_lost)
     }
 
     /// Only one node gives a table up, or one with a wrong `--query-store` would undo the rows of all.
@@ -465,7 +490,10 @@ fn log_changes(before: &ViewRecord, after: &ViewRecord) {
     {
         tracing::info!(group = new, "a view is being rebuilt");
     }
-    if before.served.is_some() && group(&before.served) != group(&after.served) {
+    if before.served.is_some()
+        && after.served.is_some()
+        && group(&before.served) != group(&after.served)
+    {
         tracing::info!(group = group(&after.served), "a view was rebuilt and is served now");
     }
 }
