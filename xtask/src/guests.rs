@@ -105,7 +105,8 @@ pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
 /// Builds the guest whose queries are measured, with its view and without.
 pub fn build_lots(stead: &Path) -> anyhow::Result<()> {
     build(stead, &tools::root().join(LOTS), "lots", None)?;
-    build(stead, &tools::root().join(LOTS), "lots-without-view", Some("without-view"))
+    build(stead, &tools::root().join(LOTS), "lots-without-view", Some("without-view"))?;
+    Ok(())
 }
 
 /// Builds the carts that benchmarks compare: that in Rust, with one and with many in an instance, and those in scripts.

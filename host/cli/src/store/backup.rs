@@ -82,6 +82,13 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     if repeated > 0 {
         out.text(&erasures::summary(repeated, erased));
     }
+    for unread in logs.unread_beside(&dir) {
+        out.warn(&format!(
+            "the erasures of {} were not repeated; if they are of this store, run `stead erasures apply` with that file \
+             before a node starts",
+            unread.display()
+        ));
+    }
     if let Some(missing) = &logs.missing {
         out.warn(&format!(
             "the erasure log {} is not there, so no erasure since the backup was repeated; before a node starts, run \

@@ -162,4 +162,19 @@ impl FoundLogs {
         found.missing = of_node.into_iter().next().filter(|_| found.files.is_empty());
         Ok(found)
     }
+
+    /// The logs with entries in directories like `data.2` beside `data`. They may be of another store, so they are not read.
+    pub fn unread_beside(&self, target: &Path) -> Vec<PathBuf> {
+        let (Ok(target), Some(name)) = (target.canonicalize(), target.file_name()) else {
+            return Vec::new();
+        };
+        let read: Vec<PathBuf> = self.files.iter().flat_map(|it| it.canonicalize()).collect();
+        let beside = target.parent().and_then(|parent| parent.read_dir().ok());
+        let beside = beside.into_iter().flatten().flatten().filter(|it| it.path() != target);
+        beside
+            .filter(|it| it.file_name().as_encoded_bytes().starts_with(name.as_encoded_bytes()))
+            .map(|it| it.path().join(log::FILE))
+            .filter(|file| !read.contains(file) && file.metadata().is_ok_and(|it| it.len() > 0))
+            .collect()
+    }
 }

@@ -103,6 +103,15 @@ pub fn append_to_file(path: &Path, entries: &[Erasure]) -> io::Result<()> {
     let mut file =
         OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
     let length = file.metadata()?.len();
+    let mut mark = [0; 2];
+    file.read_at(&mut mark, 0)?;
+    // An editor has saved it as UTF-16.
+    if let [0xff, 0xfe] | [0xfe, 0xff] = mark {
+        let bytes = if mark[0] == 0xff { u16::to_le_bytes } else { u16::to_be_bytes };
+        let text: String = ["\n".into()].into_iter().chain(entries.iter().map(line)).collect();
+        file.write_all(&text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>())?;
+        return file.sync_all();
+    }
     let mut end = vec![0; length.min(ERASURE_LINE_BYTES_MAX) as usize];
     let from = length - end.len() as u64;
     file.read_exact_at(&mut end, from)?;
@@ -192,5 +201,22 @@ pub(super) async fn follow(node: &RetentionNode) {
             }
         }
         since_ms = since_ms.max(began_ms.saturating_sub(reread_ms));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_that_was_saved_as_utf16_stays_readable() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(FILE);
+        let entries = [1, 2].map(|at_ms| Erasure { at_ms, salt: [1; 16], hash: [2; 32] });
+        let saved = format!("\u{feff}{}", line(&entries[0]).trim_end());
+        let saved: Vec<u8> = saved.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(&path, saved).unwrap();
+        append_to_file(&path, &entries[1..]).unwrap();
+        assert_eq!(read_file(&path).unwrap(), entries);
     }
 }
