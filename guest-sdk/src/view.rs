@@ -55,17 +55,25 @@ pub(crate) fn update<V: View>(
     let mut row = row.map(|row| row.decode::<V::Row>()).transpose()?;
     let mut changed = false;
     let mut elements = AppendedElements::new(appended);
-    let mut apply = |event| {
-        elements.take_from(row.as_mut());
-        match V::update(entity_id, row.clone(), event) {
-            Change::Keep => return,
-            Change::Update(new) => row = Some(new),
-            Change::Delete => row = None,
-        }
-        changed = true;
-    };
     for event in events {
-        V::Event::decode(&event.type_name, &event.data, &mut apply)?;
+        let (had_row, mut was_deleted) = (row.is_some(), false);
+        V::Event::decode(&event.type_name, &event.data, &mut |event| {
+            elements.take_from(row.as_mut());
+            match V::update(entity_id, row.clone(), event) {
+                Change::Keep => return,
+                Change::Update(new) => row = Some(new),
+                Change::Delete => (row, was_deleted) = (None, true),
+            }
+            changed = true;
+        })?;
+        // The host would add the new elements to the old ones.
+        if !appended.is_empty() && had_row && was_deleted && row.is_some() {
+            return Err(format!(
+                "{} deletes the row and makes a new one, which cannot be stored with an APPEND field; have it become \
+                 only one of the two",
+                event.type_name
+            ));
+        }
     }
     Ok(match row {
         _ if !changed => StateChange::None,
@@ -91,6 +99,7 @@ mod tests {
     }
 
     #[derive(crate::Events)]
+    #[older(Deleted => |_| [Amount { amount: -100 }, Amount { amount: 1 }])]
     enum Event {
         Added(Amount),
     }
@@ -127,6 +136,16 @@ mod tests {
         assert_eq!(after(Some(1), &[0, 0]), StateChange::None);
         assert_eq!(after(Some(1), &[-2]), StateChange::Delete);
         assert_eq!(after(Some(1), &[-2, 4]), StateChange::Update(encoded(4)));
+    }
+
+    #[test]
+    fn an_older_event_cannot_both_delete_the_row_and_append() {
+        let after = |row: Option<i64>, appended: &[u32]| {
+            update::<Sum>("one", row.map(encoded), &[EncodedMessage::of(&Deleted {})], appended)
+        };
+        assert_eq!(after(Some(5), &[]), Ok(StateChange::Update(encoded(1))));
+        assert_eq!(after(None, &[2]), Ok(StateChange::Update(encoded(1))));
+        assert!(after(Some(5), &[2]).unwrap_err().contains("deletes the row and makes a new one"));
     }
 
     #[test]

@@ -66,3 +66,17 @@ async fn the_role_of_the_manual_reads_views_by_name_across_a_rebuild_and_nothing
         assert!(refused.contains("permission denied"), "{sql}: {refused}");
     }
 }
+
+#[tokio::test]
+async fn a_deletion_promises_a_restore_only_if_one_can_succeed() {
+    let site = Site::start(StoreKind::Sqlite, &[]).await;
+    trimmed_row(&site).await;
+    assert_eq!(site.delete(LOG).await.ok()["isFinal"], true);
+    let file = Of("Files", "f");
+    site.run(file, &["emit:one"]).await;
+    assert_ne!(site.delete(file).await.ok()["isFinal"], true);
+    let told = async || site.admin.get(&file.path("")).await.text();
+    assert!(told().await.contains("may bring it back"));
+    site.act(file, "erase", serde_json::json!({})).await.ok();
+    assert!(told().await.contains("its data is purged or erased"));
+}

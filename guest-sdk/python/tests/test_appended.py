@@ -61,6 +61,19 @@ def test_an_older_event_that_becomes_several_appends_for_each() -> None:
     assert fold_view(Table, "kettle", BidTwice(cents=1), BidTwice(cents=5)) == lot(1, 2, 5, 6)
 
 
+def test_an_older_event_cannot_both_delete_the_row_and_append() -> None:
+    def anew(old: BidTwice) -> list[Bid]:
+        return bids(-1, 1)
+
+    class Replacing(View, Lots, journal="lot", older=[anew]):
+        def update(self, entity_id: str, row: Lot | None, event: Bid) -> Lot | None:
+            return None if event.cents < 0 else lot(event.cents)
+
+    assert fold_view(Replacing, "kettle", BidTwice()) == lot(1)
+    with pytest.raises(ValueError, match="BidTwice deletes the row and makes a new one"):
+        fold_view(Replacing, "kettle", *bids(2), BidTwice())
+
+
 def test_the_elements_go_with_their_row() -> None:
     assert fold_view(Table, "kettle", *bids(1, 2, -1)) is None
     assert fold_view(Table, "kettle", *bids(1, 2, -1, 3)) == lot(3)

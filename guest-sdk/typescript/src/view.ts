@@ -33,6 +33,8 @@ export function updateRow(type: ViewType, entityId: string, before: Message | nu
       isChanged = true;
       continue;
     }
+    const hadRow: boolean = row !== null;
+    let wasDeleted = false;
     for (const event of read(type, message)) {
       if (elements) row = elements.takeFrom(row);
       // Each event gets a row of its own, so that code that changes the old one changes nothing.
@@ -45,6 +47,11 @@ export function updateRow(type: ViewType, entityId: string, before: Message | nu
       }
       row = next && type.row.encode(next);
       isChanged = true;
+      wasDeleted ||= !row;
+    }
+    // The host would add the new elements to the old ones.
+    if (elements && hadRow && wasDeleted && row) {
+      throw `${message.typeName} deletes the row and makes a new one, which cannot be stored with an APPEND field; have it become only one of the two`;
     }
   }
   if (!isChanged) return NONE;

@@ -40,6 +40,19 @@ test("an older event that becomes several appends for each", () => {
   expect(foldView(lots, "kettle", BidTwice({ cents: 1 }), BidTwice({ cents: 5 }))).toEqual(lot(1, 2, 5, 6));
 });
 
+test("an older event cannot both delete the row and append", () => {
+  const replacing = view({
+    service: service("test.Lots", {}),
+    journal: "lot",
+    events: [Bid],
+    older: [older(BidTwice, () => bids(-1, 1))],
+    row: Lot,
+    update: (_, __, bid) => (bid.cents < 0 ? null : { bids: [bid], kept: [bid] }),
+  });
+  expect(foldView(replacing, "kettle", BidTwice({}))).toEqual(lot(1));
+  expect(() => foldView(replacing, "kettle", ...bids(2), BidTwice({}))).toThrow("test.BidTwice deletes the row and makes a new one");
+});
+
 test("the elements go with their row", () => {
   expect(foldView(lots, "kettle", ...bids(1, 2, -1))).toBeUndefined();
   expect(foldView(lots, "kettle", ...bids(1, 2, -1, 3))).toEqual(lot(3));

@@ -27,9 +27,15 @@ impl Admin {
     ) -> Result<api::DeleteEntityResponse, Status> {
         self.check_entity_type(&request.entity_type).await?;
         let address = self.address_of(&request.entity_type, &request.id)?;
+        let live = self.registry.live();
+        let has_view =
+            live.services.values().flat_map(|it| &it.view).any(|it| it.journal == address.journal);
+        let is_final =
+            has_view && self.journal.beginning(&address).await.map_err(from_store)?.state.is_some();
         let (seq, purge_ms) =
             self.entities.delete(&address).await.map_err(CallError::into_status)?;
-        Ok(api::DeleteEntityResponse { seq: seq.0, purge_time: Some(time::timestamp(purge_ms)) })
+        let purge_time = Some(time::timestamp(purge_ms));
+        Ok(api::DeleteEntityResponse { seq: seq.0, purge_time, is_final })
     }
 
     pub(crate) async fn delete_entities(

@@ -405,10 +405,14 @@ impl FoundEntity {
     fn missing(&self) -> Status {
         let Address { journal, id } = &self.address;
         if self.loaded.seq > Seq::ZERO {
-            return Status::not_found(format!(
-                "{} was deleted; until its data is purged, `stead entity restore` brings it back, and --show-deleted shows it",
-                self.address
-            ));
+            let is_erased = self.tasks.iter().any(|it| it.key.kind == TaskKind::Erase);
+            return Status::not_found(match is_erased || self.visible.is_purged {
+                true => format!("{} was deleted, and its data is purged or erased", self.address),
+                false => format!(
+                    "{} was deleted; until its data is purged, --show-deleted shows it, and `stead entity restore` may bring it back",
+                    self.address
+                ),
+            });
         }
         Status::not_found(match &self.service {
             Some(service) => format!("{} has no entity {id:?}", service.name),

@@ -77,6 +77,7 @@ async fn deploy(
     let own = stage::of_each(&digests(&modules), grants);
     // Older hosts know only grants for all modules.
     let common = grants.first().filter(|first| grants.iter().all(|it| it == *first));
+    args.allow.iter().filter_map(|it| mistyped_rule(it)).for_each(|text| out.warn(&text));
     let mut allow = allowed(&args.allow, &args.secret);
     allow.extend(common.into_iter().flat_map(ModuleGrants::texts));
     let request = api::DeployRequest {
@@ -329,6 +330,14 @@ pub fn allowed(given: &[String], secrets: &[String]) -> Vec<String> {
     given.chain(secrets.iter().map(|name| format!("secret={name}"))).collect()
 }
 
+/// Whatever is no rule is an origin, and the name of a host may look like a rule.
+fn mistyped_rule(given: &str) -> Option<String> {
+    let is_bare = given.contains(['-', '_']) && !given.contains(['.', ':', '=']);
+    let rules = Rule::ALL.into_iter().map(Rule::name);
+    let meant = stead_common::names::meant(given, rules).filter(|it| is_bare && *it != given)?;
+    Some(format!("--allow {given} is no rule, so it counts as an origin; did you mean {meant}?"))
+}
+
 /// Says what the host made of the grants.
 fn print_grants(grants: &[api::Grant], out: &Printer) {
     for grant in grants {
@@ -430,6 +439,14 @@ mod tests {
     fn the_live_revision_is_marked_in_plain_text() {
         let row = revision_row(&api::Revision { revision: 2, live: true, ..Default::default() });
         assert_eq!(row[..2], ["2", "live"]);
+    }
+
+    #[test]
+    fn a_mistyped_rule_is_told_from_an_origin() {
+        assert!(mistyped_rule("entity-expire").unwrap().ends_with("did you mean entities-expire?"));
+        for meant in ["entities-expire", "entities-expire.test", "localhost", "pay-gateway"] {
+            assert_eq!(mistyped_rule(meant), None);
+        }
     }
 
     #[test]

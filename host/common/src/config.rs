@@ -291,7 +291,7 @@ impl Config {
                 .get("live_every", value::duration(limits::LIVE_EVERY_MAX))?
                 .unwrap_or(default.live_every),
             purge_after: layers
-                .get("purge_after", value::duration(limits::RETENTION_MAX))?
+                .get("purge_after", value::duration_with_unit(limits::RETENTION_MAX))?
                 .unwrap_or(default.purge_after),
             erasure_log: layers.get("erasure_log", value::path)?,
             query_store: layers.get("query_store", value::store)?,

@@ -42,6 +42,12 @@ pub fn unknown<'a>(what: &str, typed: &str, names: impl Iterator<Item = &'a str>
     format!("{what}{hint} it has {}", listed(names.into_iter().map(|(_, name)| name)))
 }
 
+/// The name that somebody has probably meant.
+pub fn meant<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let nearest = names.map(|it| (similarity(it, typed), it)).max_by(|a, b| a.0.total_cmp(&b.0));
+    nearest.filter(|(near, _)| *near >= SIMILARITY_MIN).map(|(_, name)| name)
+}
+
 /// The first of many names in one sentence.
 pub fn listed<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.collect();

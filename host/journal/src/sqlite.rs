@@ -16,6 +16,7 @@ mod fault;
 mod feed;
 mod files;
 mod gaps;
+pub mod id_file;
 mod index;
 mod inner;
 mod keys;

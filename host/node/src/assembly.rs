@@ -15,7 +15,7 @@ use stead_common::clock::{self, Instant};
 use stead_common::config::Config;
 use stead_common::limits;
 use stead_common::telemetry::Metrics;
-use stead_journal::sqlite::{SqliteStore, pause_file};
+use stead_journal::sqlite::{SqliteStore, id_file, pause_file};
 use stead_journal::{Journal, OwnedShards, WorkPause};
 use stead_otlp::OtlpExport;
 use stead_outgoing::Outgoing;
@@ -91,11 +91,11 @@ impl RunningNode {
             }
         };
         let tables = match (&config.query_store, &config.cluster) {
-            (Some(url), _) => QueryDatabase::postgres(
-                url,
-                &bootstrap.as_ref().map_or([0; 16], ClusterBootstrap::cluster_id),
-            )
-            .context("--query-store cannot be used")?,
+            (Some(url), _) => {
+                let of_cluster = bootstrap.as_ref().map(ClusterBootstrap::cluster_id);
+                let owner = of_cluster.map_or_else(|| id_file::read_or_create(&data_dir), Ok)?;
+                QueryDatabase::postgres(url, &owner).context("--query-store cannot be used")?
+            }
             (None, Some(cluster)) => QueryDatabase::postgres(&cluster.store, &[])?,
             (None, None) => QueryDatabase::sqlite(&data_dir),
         };

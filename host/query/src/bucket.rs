@@ -74,13 +74,56 @@ impl TimeUnit {
 static ZONES: std::sync::LazyLock<jiff::tz::TimeZoneDatabase> =
     std::sync::LazyLock::new(jiff::tz::TimeZoneDatabase::bundled);
 
+/// Former names that browsers still report, and that some installations of PostgreSQL lack.
+const RENAMED: [(&str, &str); 19] = [
+    ("Africa/Asmera", "Africa/Asmara"),
+    ("America/Buenos_Aires", "America/Argentina/Buenos_Aires"),
+    ("America/Catamarca", "America/Argentina/Catamarca"),
+    ("America/Coral_Harbour", "America/Atikokan"),
+    ("America/Cordoba", "America/Argentina/Cordoba"),
+    ("America/Godthab", "America/Nuuk"),
+    ("America/Indianapolis", "America/Indiana/Indianapolis"),
+    ("America/Jujuy", "America/Argentina/Jujuy"),
+    ("America/Louisville", "America/Kentucky/Louisville"),
+    ("America/Mendoza", "America/Argentina/Mendoza"),
+    ("Asia/Calcutta", "Asia/Kolkata"),
+    ("Asia/Katmandu", "Asia/Kathmandu"),
+    ("Asia/Rangoon", "Asia/Yangon"),
+    ("Asia/Saigon", "Asia/Ho_Chi_Minh"),
+    ("Atlantic/Faeroe", "Atlantic/Faroe"),
+    ("Europe/Kiev", "Europe/Kyiv"),
+    ("Pacific/Enderbury", "Pacific/Kanton"),
+    ("Pacific/Ponape", "Pacific/Pohnpei"),
+    ("Pacific/Truk", "Pacific/Chuuk"),
+];
+
 /// The name as both databases know it. PostgreSQL would take a name like CET for a fixed offset.
 pub(crate) fn zone_name(name: &str) -> Result<String, String> {
     let zone = ZONES.get(name).ok();
     let known = zone.as_ref().and_then(TimeZone::iana_name);
     let known = known.filter(|name| name.contains('/') || *name == "UTC");
-    known.map(str::to_owned).ok_or_else(|| {
+    let renamed = RENAMED.iter().find(|(former, _)| Some(*former) == known).map(|(_, now)| *now);
+    renamed.or(known).map(str::to_owned).ok_or_else(|| {
         let shown: String = name.chars().take(64).collect();
         format!("{shown:?} is no time zone like Europe/Berlin or UTC")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_former_name_of_a_zone_becomes_the_present_one_with_the_same_rules() {
+        assert_eq!(zone_name("asia/calcutta").unwrap(), "Asia/Kolkata");
+        for (former, now) in RENAMED {
+            let changes = |name| {
+                let zone = ZONES.get(name).unwrap();
+                let changes = zone.following(jiff::Timestamp::UNIX_EPOCH).take(200);
+                let changes: Vec<_> = changes.map(|it| (it.timestamp(), it.offset())).collect();
+                (zone.to_offset(jiff::Timestamp::UNIX_EPOCH), changes)
+            };
+            assert_eq!(changes(former), changes(now), "{former}");
+        }
+    }
 }

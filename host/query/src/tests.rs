@@ -129,7 +129,9 @@ fn a_mistake_is_told_with_its_place() {
             "SELECT * FROM lots\n WHERE titel = 'x'",
             "line 2, column 8: there is no column titel in lots; did you mean title?",
         ),
-        ("SELECT * FROM lots WHERE", "found the end"),
+        ("SELECT * FROM lots WHERE", "the query ends too early: expected an expression"),
+        ("SELECT * FROM lots; SELECT 1", "column 21: a query is one statement"),
+        ("SELECT * FROM lots WHERE title = :x", "write a value instead of :x"),
         (
             "SELECT * FROM lots WHERE cents = 'x'",
             "column 26: in this comparison, integer does not go with text",

@@ -164,7 +164,8 @@ pub(crate) fn check_claim(found: QueryRows, owner: &[u8]) -> Result<(), TableErr
             "a newer stead has written it; start that version"
         }
         Some([_, SqlValue::Bytes(found)]) if !owner.is_empty() && found != owner => {
-            "it has the views of another store; give --query-store a database or a schema of its own"
+            "it has the views of another store; give --query-store a database or a schema of its own. \
+             If this store replaces that one, as after a restore, run `DELETE FROM stead_owner` there"
         }
         _ => return Ok(()),
     };

@@ -129,10 +129,9 @@ async fn open(
     connection: &mut PgConnection,
     owner: &[u8],
 ) -> Result<(SqlDialect, QueryRows), sqlx::Error> {
-    let found = connection
-        .fetch_one(
-"SELECT current_setting('server_encoding'), to_regclass(quote_ident(current_schema()) || '.stead_name') IS NULL")
-        .await?;
+    const LOOK: &str = "SELECT current_setting('server_encoding'), \
+        to_regclass(quote_ident(current_schema()) || '.stead_name') IS NULL";
+    let found = connection.fetch_one(LOOK).await?;
     let dialect = if found.try_get::<&str, _>(0)? == "UTF8" {
         SqlDialect::Postgres
     } else {
@@ -144,7 +143,13 @@ async fn open(
             .execute(AssertSqlSafe(format!("{ONE_AT_A_TIME}{}{claim}", own_tables(dialect))))
             .await?;
     }
-    Ok((dialect, read(connection, dialect, claimed, usize::MAX).await?.unwrap_or_default()))
+    let mut owners = read(connection, dialect, claimed.clone(), usize::MAX).await?;
+    // An operator has released it.
+    if owners.as_ref().is_some_and(|it| it.rows.is_empty()) {
+        connection.execute(AssertSqlSafe(claim)).await?;
+        owners = read(connection, dialect, claimed, usize::MAX).await?;
+    }
+    Ok((dialect, owners.unwrap_or_default()))
 }
 
 /// None if a number of the result is out of range.

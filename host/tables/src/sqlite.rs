@@ -5,6 +5,7 @@ mod values;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,7 +21,7 @@ use crate::error::TableError;
 use stead_common::clock;
 use stead_common::limits::{
     QUERY_AD_HOC_READERS, QUERY_CACHE_BYTES, QUERY_LOCK_WAIT_MAX, QUERY_LOG_BYTES, QUERY_READERS,
-    QUERY_STATEMENTS_KEPT, QUERY_WRITERS,
+    QUERY_STATEMENTS_KEPT, QUERY_TIME_MAX, QUERY_WRITERS,
 };
 use stead_journal::sqlite::clearing_vfs;
 use stead_query::{QueryRows, SqlDialect, SqlStatement, SqlValue};
@@ -29,6 +30,8 @@ pub const FILE: &str = stead_journal::sqlite::VIEWS_FILE;
 /// SQLite's instructions between two looks at the time.
 const CHECK_EVERY: i32 = 10_000;
 const PAGE_BYTES: usize = 4_096;
+/// SQLite cuts a log to half of this when it begins it again, which queries that overlap can put off for ever.
+const LONG_LOG_BYTES: u64 = 4 * QUERY_LOG_BYTES as u64;
 
 pub(crate) struct SqliteTables {
     path: PathBuf,
@@ -36,6 +39,8 @@ pub(crate) struct SqliteTables {
     writer: SqlitePool,
     /// By [`ReadKind`].
     readers: [SqlitePool; 3],
+    /// The size at which the writer waits for the readers, and empties the log.
+    log_bytes_max: AtomicU64,
 }
 
 struct SqlitePool {
@@ -166,12 +171,41 @@ fn limit_time(connection: &Connection, most: Duration) -> rusqlite::Result<()> {
     connection.progress_handler(CHECK_EVERY, Some(move || clock::now() > end))
 }
 
+fn bytes_of(file: &Path) -> u64 {
+    std::fs::metadata(file).map_or(0, |it| it.len())
+}
+
 impl SqliteTables {
     pub fn new(data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);
         let readers = [QUERY_READERS, QUERY_AD_HOC_READERS, QUERY_WRITERS]
             .map(|it| SqlitePool::new(&path, it, false));
-        Self { opened: OnceCell::new(), writer: SqlitePool::new(&path, 1, true), readers, path }
+        let (writer, log_bytes_max) = (SqlitePool::new(&path, 1, true), LONG_LOG_BYTES.into());
+        Self { opened: OnceCell::new(), writer, readers, path, log_bytes_max }
+    }
+
+    fn log_bytes(&self) -> u64 {
+        bytes_of(&self.path.with_extension("db-wal"))
+    }
+
+    /// Holds all writes back, so queries that begin meanwhile soon need no log. False if another reader is in the way.
+    async fn empty_log(&self) -> Result<bool, TableError> {
+        let queries = self.readers[ReadKind::Query as usize].permits.clone();
+        let attempts = move |connection: &mut Connection| {
+            // Once until the log is in the file, and once until nobody reads it.
+            let end = clock::now() + 2 * QUERY_TIME_MAX;
+            loop {
+                let has_queries = queries.available_permits() < QUERY_READERS as usize;
+                let is_busy: bool =
+                    connection
+                        .query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0))?;
+                if !(is_busy && has_queries && clock::now() < end) {
+                    connection.execute_batch("PRAGMA shrink_memory")?;
+                    return Ok(!is_busy);
+                }
+            }
+        };
+        self.writer.run(attempts).await
     }
 }
 
@@ -204,7 +238,16 @@ impl TableBackend for SqliteTables {
     }
 
     async fn write(&self, kind: WriteKind, changes: Vec<TableChange>) -> Result<(), TableError> {
-        self.writer.run(move |connection| write(connection, kind, &changes)).await
+        self.writer.run(move |connection| write(connection, kind, &changes)).await?;
+        let log_bytes = self.log_bytes();
+        if log_bytes <= LONG_LOG_BYTES {
+            self.log_bytes_max.store(LONG_LOG_BYTES, Ordering::Relaxed);
+        } else if log_bytes > self.log_bytes_max.load(Ordering::Relaxed) {
+            // A backup or an analyst may read for hours, and must not delay every step.
+            self.log_bytes_max.store(2 * log_bytes, Ordering::Relaxed);
+            _ = self.empty_log().await;
+        }
+        Ok(())
     }
 
     async fn snapshot(&self) -> Result<Box<dyn TableSnapshot>, TableError> {
@@ -214,23 +257,12 @@ impl TableBackend for SqliteTables {
     }
 
     async fn overwrite_deleted(&self) -> Result<Vec<String>, TableError> {
-        let empty_log = |connection: &mut Connection| {
-            let is_busy = connection
-                .query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0))?;
-            connection.execute_batch("PRAGMA shrink_memory")?;
-            Ok(is_busy)
-        };
-        match self.writer.run(empty_log).await? {
-            true => Err(TableError::Unavailable(format!(
-                "a long read keeps {FILE}-wal from being emptied"
-            ))),
-            false => Ok(Vec::new()),
-        }
+        let is_read = || format!("a long read keeps {FILE}-wal from being emptied");
+        self.empty_log().await?.then(Vec::new).ok_or_else(|| TableError::Unavailable(is_read()))
     }
 
     fn file_bytes(&self) -> u64 {
-        let files = [self.path.clone(), self.path.with_extension("db-wal")];
-        files.iter().filter_map(|file| std::fs::metadata(file).ok()).map(|it| it.len()).sum()
+        bytes_of(&self.path) + self.log_bytes()
     }
 
     async fn close(&self) {

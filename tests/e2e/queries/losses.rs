@@ -1,12 +1,13 @@
-//! A view is rebuilt if its tables are gone, or have events that the journal lacks.
+//! A view is rebuilt if its tables are gone, have events that the journal lacks, or are from a backup.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::json;
+use stead_journal::sqlite;
 use stead_tests::cluster::relay::Relay;
-use stead_tests::endings::{self, on_both_stores};
+use stead_tests::endings::{self, Of, Site, on_both_stores};
 use stead_tests::postgres::Server;
 use stead_tests::releases::stores::{Store, StoreKind};
 
@@ -31,7 +32,7 @@ async fn copy_of_journal(store: &Store) -> Store {
     let other = Store::empty(store.kind());
     match store.dump() {
         Some(sql) => other.execute(sql).await,
-        None => copy(stead_journal::sqlite::FILE, store, &other),
+        None => [sqlite::FILE, sqlite::id_file::FILE].iter().for_each(|it| copy(it, store, &other)),
     }
     other
 }
@@ -99,4 +100,46 @@ async fn a_restored_journal_is_noticed_although_it_has_grown_past_the_views_posi
         assert_eq!(found(&host, "Search", "lost").await, json!([]));
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_file_of_views_from_a_backup_loses_the_rows_of_what_was_purged_since() {
+    let (file, row) = (|id| Of("Files", id), |id| Of("FileView", id));
+    let mut site = Site::start(StoreKind::Sqlite, &["--purge-after=0s"]).await;
+    for id in ["gone", "stays"] {
+        site.run(file(id), &["emit:one"]).await;
+        site.row_becomes(row(id), Some("one")).await;
+    }
+    let stopped = site.host.terminate(STOPS_WITHIN).await;
+    let backup = Store::empty(StoreKind::Sqlite);
+    copy(VIEWS_FILE, &site.store, &backup);
+
+    site.host = stopped.start().await;
+    site.delete(file("gone")).await.ok();
+    site.row_becomes(row("gone"), None).await;
+    // A node notes at its start how far the tables are.
+    site.host = site.host.terminate(STOPS_WITHIN).await.start().await;
+    site.row_becomes(row("stays"), Some("one")).await;
+    let stopped = site.host.terminate(STOPS_WITHIN).await;
+    files_of(&site.store, VIEWS_FILE).iter().for_each(|it| std::fs::remove_file(it).unwrap());
+    copy(VIEWS_FILE, &backup, &site.store);
+
+    site.host = stopped.start().await;
+    site.host.logs("the table of a view is older than its journal").await;
+    site.host.logs("a view was rebuilt and is served now").await;
+    site.row_becomes(row("gone"), None).await;
+    site.row_becomes(row("stays"), Some("one")).await;
+}
+
+#[tokio::test]
+async fn a_single_node_leaves_the_tables_of_another_alone() {
+    let url = Server::shared().database();
+    let options = |store: &Store| store.options().argument("--query-store").argument(&url);
+    let stores = [(); 2].map(|()| Store::empty(StoreKind::Sqlite));
+    let first = lots::start(options(&stores[0])).await;
+    bid(&first, "cup", "ada", 1..=3).await;
+    has_bids(&first, 3).await;
+    let second = lots::start(options(&stores[1])).await;
+    second.logs("it has the views of another store").await;
+    has_bids(&first, 3).await;
 }

@@ -103,7 +103,10 @@ def update(
 
     is_computed = False
     appended: dict[str, list[Message]] = {name: [] for name in _appended_fields(function)}
-    for event in (each for stored in events for each in read_event(stored)):
+    begun: tuple[int, bool] | None = None
+    for at, event in ((at, each) for at, stored in enumerate(events) for each in read_event(stored)):
+        if begun is None or begun[0] != at:
+            begun = at, message is not None
         if is_computed and message is not None:
             # As if the row had been stored in between: a float has lost digits, and a map its order.
             message = decode(type(message), encode(message))
@@ -115,6 +118,12 @@ def update(
                 setattr(message, name, [])
         had_row, is_computed = message is not None, True
         message = None if event is None else view.update(entity_id, message, event)
+        if appended and begun[1] and not had_row and message is not None:
+            # The host would add the new elements to the old ones.
+            raise ValueError(
+                f"{events[at].type_name} deletes the row and makes a new one, which cannot be stored with an APPEND field; "
+                "have it become only one of the two"
+            )
         if had_row and message is None and event is not None and not _may_delete(function):
             advice = "return the row to keep it, or declare the result as `Row | None`"
             warn(f"{function.__qualname__}.update returned None, which deletes the row: {advice}")

@@ -27,7 +27,7 @@ pub enum EntityCommand {
     Fork(EntityForkArgs),
     /// Bring a deleted entity back, or an entity to an earlier state, by an event that says so.
     Restore(EntityRestoreArgs),
-    /// Delete an entity, or all whose ids have a prefix. It can be restored until its data is purged.
+    /// Delete an entity, or all whose ids have a prefix. It can be restored until its data is purged, unless it is trimmed and has a view.
     Delete(EntityDeleteArgs),
     /// Remove an entity at once and for good from every place that the host controls.
     Erase(EntityEraseArgs),
@@ -250,7 +250,7 @@ const DELETE_HELP: &str = "\
 The entity then behaves as if it had never existed. Its timers end and its rows leave the views; its pending effects are \
 still delivered. A workflow must have ended.
 
-JSON: {seq, purge_time}; with --prefix: {deleted, undeleted: [{id, reason}]}
+JSON: {seq, purge_time, is_final}; with --prefix: {deleted, undeleted: [{id, reason}]}
 
 Examples:
   stead entity delete ShoppingCart ada

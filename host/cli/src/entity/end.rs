@@ -21,11 +21,18 @@ pub async fn delete(args: EntityDeleteArgs, out: &Printer) -> Result<(), Failed>
     let deleted =
         admin.call(AdminApi::delete_entity, api::DeleteEntityRequest { entity_type, id }).await?;
     let purge_time = render::time(deleted.purge_time.as_ref());
-    out.json(&json!({ "seq": deleted.seq, "purge_time": purge_time }));
-    out.say(&format!(
-        "deleted; until {}, when its data is purged, `stead entity restore {name}` brings it back",
-        purge_time.unwrap_or_default()
-    ));
+    out.json(
+        &json!({ "seq": deleted.seq, "purge_time": purge_time, "is_final": deleted.is_final }),
+    );
+    let time = purge_time.unwrap_or_default();
+    out.say(&match deleted.is_final {
+        true => format!(
+            "deleted; its data is purged at {time}. It cannot be restored, because it is trimmed and has a view"
+        ),
+        false => format!(
+            "deleted; until {time}, when its data is purged, `stead entity restore {name}` brings it back"
+        ),
+    });
     Ok(())
 }
 

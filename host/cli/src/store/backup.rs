@@ -82,6 +82,12 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     if repeated > 0 {
         out.text(&erasures::summary(repeated, erased));
     }
+    for file in &logs.files {
+        out.text(&printable(&format!("read the erasure log {}", file.display())));
+    }
+    if !args.erasures.is_empty() && logs.entries.is_empty() {
+        out.warn("--erasures names no log with entries; if entities were erased, check the file");
+    }
     for unread in logs.unread_beside(&dir) {
         out.warn(&format!(
             "the erasures of {} were not repeated; if they are of this store, run `stead erasures apply` with that file \

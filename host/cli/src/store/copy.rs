@@ -22,8 +22,6 @@ use stead_tables::QueryDatabase;
 const NOT_EMPTY: &str =
     "the target is not empty, perhaps because a copy was interrupted; use a new one";
 
-const NO_CLUSTER: [u8; 16] = [0; 16];
-
 /// What is copied.
 struct CopySource<'a> {
     store: &'a dyn Store,
@@ -47,7 +45,7 @@ pub async fn copy(args: StoreCopyArgs, out: &Printer) -> Result<(), Failed> {
             // Opening it would create the file.
             let exists = args.from_query_store.is_some() || dir.join(stead_tables::FILE).exists();
             let done = async {
-                let tables = (database(NO_CLUSTER)?, exists);
+                let tables = (database(None)?, exists);
                 copy_from((&source, &journal), tables, &to, &args, out).await
             };
             let done = done.await;
@@ -59,7 +57,7 @@ pub async fn copy(args: StoreCopyArgs, out: &Printer) -> Result<(), Failed> {
             let (store, shards) = (cluster.store.clone(), cluster.owned_shards.clone());
             let journal = Journal::start(store, shards, Metrics::default());
             let done = async {
-                let tables = (database(cluster.cluster_id)?, true);
+                let tables = (database(Some(cluster.cluster_id))?, true);
                 copy_from((&cluster.store, &journal), tables, &to, &args, out).await
             };
             let done = done.await;
@@ -163,7 +161,7 @@ async fn copy_to(
     match to {
         StoreLocation::Directory(dir) => {
             let target = SqliteStore::open(dir).await.map_err(not_opened)?;
-            let done = write(&target, NO_CLUSTER, &|shard| Fence { shard, epoch: Epoch(0) }).await;
+            let done = write(&target, None, &|shard| Fence { shard, epoch: Epoch(0) }).await;
             target.close().await;
             done
         }
@@ -174,7 +172,7 @@ async fn copy_to(
                 // An owned shard never has the epoch 0, so such a write is refused.
                 Fence { shard, epoch: owned_shards.epoch(shard).unwrap_or(Epoch(0)) }
             };
-            let done = write(&cluster.store, cluster.cluster_id, &fence).await;
+            let done = write(&cluster.store, Some(cluster.cluster_id), &fence).await;
             cluster.close(done).await
         }
     }

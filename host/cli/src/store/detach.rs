@@ -10,6 +10,7 @@ use crate::store::location::{StoreLocation, not_opened, pause_failed, require_da
 use crate::units::counted;
 use stead_journal::directory;
 use stead_journal::postgres::{ClusterHome, DETACHED, Detachment};
+use stead_journal::sqlite::id_file;
 use stead_journal::sqlite::pause_file;
 
 pub const PAUSED: &str = "effects, timers and consumers are paused until `stead store resume`";
@@ -20,6 +21,7 @@ pub async fn detach(args: StoreArgs, out: &Printer) -> Result<(), Failed> {
         StoreLocation::Directory(dir) => {
             require_database(dir)?;
             let _no_node = directory::lock_to_read(dir).map_err(not_opened)?;
+            id_file::remove(dir).map_err(not_opened)?;
             store.pause(DETACHED).await?;
             out.json(&json!({ "cluster_id": null, "secrets": null }));
         }

@@ -4,6 +4,7 @@ use crate::args::StoreCopyArgs;
 use crate::failed::Failed;
 use crate::store::location::{StoreLocation, not_opened};
 use stead_common::config::Secret;
+use stead_journal::sqlite::id_file;
 use stead_tables::QueryDatabase;
 
 /// Called before anything is opened.
@@ -30,14 +31,18 @@ pub fn check_flags(args: &StoreCopyArgs) -> Result<(), Failed> {
     Ok(())
 }
 
-/// The one that a node of this store would use. `cluster_id` is all zeros for a single node.
+/// The one that a node of this store would use. A single node has no `cluster_id`.
 pub fn of(
     store: &StoreLocation,
     query_store: Option<&str>,
-    cluster_id: [u8; 16],
+    cluster_id: Option<[u8; 16]>,
 ) -> Result<QueryDatabase, Failed> {
+    let elsewhere = |url, owner: [u8; 16]| QueryDatabase::postgres(&Secret::new(url), &owner);
     match (query_store, store) {
-        (Some(url), _) => QueryDatabase::postgres(&Secret::new(url), &cluster_id),
+        (Some(url), StoreLocation::Directory(dir)) => {
+            id_file::read_or_create(dir).and_then(|id| elsewhere(url, id))
+        }
+        (Some(url), StoreLocation::Database(_)) => elsewhere(url, cluster_id.unwrap_or_default()),
         (None, StoreLocation::Database(url)) => QueryDatabase::postgres(url, &[]),
         (None, StoreLocation::Directory(dir)) => Ok(QueryDatabase::sqlite(dir)),
     }

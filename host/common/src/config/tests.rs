@@ -69,6 +69,18 @@ fn reads_bytes_and_durations_as_texts_or_numbers() {
 }
 
 #[test]
+fn the_time_until_a_purge_needs_a_unit() {
+    for (environment, file) in [(&[("STEAD_PURGE_AFTER", "7")][..], ""), (&[], "purge_after = 7")] {
+        let text = refusal(Overrides::default(), environment, file);
+        assert!(text.contains("7 has no unit; write it like 7d or 7s"), "{text}");
+    }
+    for (file, seconds) in [("purge_after = 0", 0), ("purge_after = '2h'", 7_200)] {
+        let config = resolve(Overrides::default(), &[], file).unwrap();
+        assert_eq!(config.purge_after.as_secs(), seconds);
+    }
+}
+
+#[test]
 fn an_unknown_key_is_refused_by_name() {
     let text = refusal(Overrides::default(), &[], "listn = '127.0.0.1:1'");
     assert!(text.starts_with("/etc/stead/stead.toml has an unknown key `listn`; the keys are"));

@@ -197,6 +197,21 @@ pub(super) fn duration(max: Duration) -> impl Fn(&RawSetting) -> Result<Duration
     }
 }
 
+/// For a time that people would as soon mean in days as in seconds.
+pub(super) fn duration_with_unit(
+    max: Duration,
+) -> impl Fn(&RawSetting) -> Result<Duration, String> {
+    move |setting| {
+        let time = duration(max)(setting)?;
+        let is_bare = setting.value.as_str().is_none_or(|it| scaled(it, &[("", 1)]).is_some());
+        if is_bare && !time.is_zero() {
+            let number = time.as_secs();
+            return Err(format!("{number} has no unit; write it like {number}d or {number}s"));
+        }
+        Ok(time)
+    }
+}
+
 /// True for JSON.
 pub(super) fn log_format(setting: &RawSetting) -> Result<bool, String> {
     match text(setting)? {

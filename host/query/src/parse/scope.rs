@@ -185,6 +185,12 @@ impl<'a> QueryScope<'a> {
                 "a parameter is a field of the request, written like :seller",
             ));
         };
+        if self.fields.is_empty() {
+            let fault = format!(
+                "a parameter is a field of a method's request, and this query has none; write a value instead of {written}"
+            );
+            return Err(fault_at(at, &fault));
+        }
         let Some(field) = self.fields.iter().find(|field| field.name == name) else {
             let known = self.fields.iter().map(|field| field.name.as_str());
             let what = format!("the request has no parameter {name}");

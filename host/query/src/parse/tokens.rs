@@ -43,9 +43,12 @@ pub(super) fn syntax_of(text: &str) -> Result<Box<Query>, String> {
     let parser = Parser::new(&ViewDialect).with_recursion_limit(QUERY_NESTING_MAX);
     let mut parser = parser.with_tokens_with_locations(tokens);
     let query = parser.parse_query().map_err(reason)?;
-    _ = parser.consume_token(&Token::SemiColon);
+    let has_ended = parser.consume_token(&Token::SemiColon);
     match parser.next_token() {
         next if next.token == Token::EOF => Ok(query),
+        next if has_ended => {
+            Err(fault_at(next.span, "a query is one statement; nothing may follow its semicolon"))
+        }
         next => Err(fault_at(
             next.span,
             &format!(
@@ -60,7 +63,10 @@ fn reason(error: ParserError) -> String {
     let (ParserError::ParserError(text) | ParserError::TokenizerError(text)) = error else {
         return "the query is nested too deeply".into();
     };
-    let text = text.replace("Expected: ", "expected ").replace("found: EOF", "found the end");
+    let text = text.replace("Expected: ", "expected ");
+    if let Some((expected, _)) = text.split_once(", found: EOF") {
+        return format!("the query ends too early: {expected}");
+    }
     match text.rsplit_once(" at Line: ") {
         Some((what, at)) => format!("line {}: {what}", at.replace("Column:", "column")),
         None => text,

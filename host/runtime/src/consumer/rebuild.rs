@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::consumer::catching_up::CatchingUp;
-use crate::consumer::record::{self, RowSet, StoredRecord, ViewRecord};
+use crate::consumer::record::{self, RowSet, SeenSteps, StoredRecord, ViewRecord};
 use crate::consumer::served::{ServedView, ServedViews};
 use crate::consumer::shard_position::{by_shard, is_recovered};
 use crate::consumer::stores::GroupStores;
@@ -165,6 +165,9 @@ impl Rebuild {
             record.revision = live.revision.0;
             self.note_losses(record, view, &states, progress).await?;
             record.follow(name, definition, module);
+            if self.is_leader() && self.misses_removals(record, view, &states).await? {
+                record.begin_again(name, definition, module);
+            }
             match self.has_same_rows(name, record, progress) {
                 Some(true) => {
                     tracing::info!(
@@ -244,6 +247,37 @@ impl Rebuild {
         }
         progress.checked_table = table.id;
         Ok(is_lost)
+    }
+
+    /// Whether the served table is from a backup, and can be rebuilt. It catches up, but not with what was purged or erased since.
+    async fn misses_removals(
+        &self,
+        record: &mut ViewRecord,
+        view: &ViewSchema,
+        states: &TableStates,
+    ) -> Result<bool, StoreError> {
+        let served = record.served.as_ref().filter(|rows| is_ready(rows, states));
+        let Some(table) = served.and_then(RowSet::table) else { return Ok(false) };
+        let positions = self.stores.database.positions(&table).await?;
+        let steps = positions.iter().map(|it| it.step).sum();
+        let seen = std::mem::replace(&mut record.seen, SeenSteps { table_id: table.id, steps });
+        if positions.is_empty() || seen.table_id != table.id || seen.steps <= steps {
+            return Ok(false);
+        }
+        let is_trimmed = self.stores.journal.has_trimmed(&view.journal).await?;
+        let outcome = match is_trimmed {
+            true => {
+                "the journal is trimmed, so it continues, without the events that were trimmed since and with the rows of \
+                 entities that were purged or erased since"
+            }
+            false => "it is served until it is rebuilt",
+        };
+        tracing::warn!(
+            group = table.group,
+            outcome,
+            "the table of a view is older than its journal"
+        );
+        Ok(!is_trimmed)
     }
 
     /// Only one node gives a table up, or one with a wrong `--query-store` would undo the rows of all.

@@ -33,6 +33,17 @@ pub struct ViewRecord {
     /// Counts the sets of rows that were begun.
     #[prost(uint64, tag = "5")]
     begun: u64,
+    #[prost(message, required, tag = "6")]
+    pub seen: SeenSteps,
+}
+
+/// How many steps the served table had when a node last looked. One with fewer is from a backup.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct SeenSteps {
+    #[prost(fixed64, tag = "1")]
+    pub table_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub steps: u64,
 }
 
 /// The rows of one group.
@@ -149,6 +160,13 @@ impl ViewRecord {
             self.building = Some(self.retired.remove(own));
             return;
         }
+        self.begin(service, definition, module);
+    }
+
+    /// Begins new rows, and continues none that exist.
+    pub fn begin_again(&mut self, service: &str, definition: &ViewDefinition, module: Digest) {
+        self.retired.extend(self.building.take());
+        self.retired.iter_mut().for_each(|rows| rows.modules.clear());
         self.begin(service, definition, module);
     }
 

@@ -87,7 +87,13 @@ impl TableTransfer {
                     _ => laggard.address.shard(store.shards()),
                 };
             }
-            let positions = ends.iter().map(|it| TablePosition::new(it.shard, it.offset)).collect();
+            let mut positions: Vec<_> =
+                ends.iter().map(|it| TablePosition::new(it.shard, it.offset)).collect();
+            // With fewer steps it would count as one from a backup.
+            let steps = source.positions(&table).await.map_err(failed)?;
+            if let Some(first) = positions.first_mut() {
+                first.step = steps.iter().map(|it| it.step).sum();
+            }
             let progress = TableProgress { positions, laggards };
             rows += source.transfer(&table, target, progress).await.map_err(failed)?;
         }

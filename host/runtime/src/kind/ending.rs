@@ -102,6 +102,8 @@ pub struct VisibleEvents {
     pub tombstone: Seq,
     /// The oldest event that is kept, if there is one behind the tombstone.
     pub first: Seq,
+    /// No event before the tombstone is left.
+    pub is_purged: bool,
 }
 
 impl VisibleEvents {
@@ -119,7 +121,7 @@ impl VisibleEvents {
             tombstone =
                 oldest.filter(|it| reason(&it.event).is_some()).map_or(tombstone, |it| it.seq);
         }
-        Ok(Self { tombstone, first: first.max(tombstone.plus(1)) })
+        Ok(Self { tombstone, first: first.max(tombstone.plus(1)), is_purged: first >= tombstone })
     }
 }
 

@@ -259,7 +259,10 @@ async fn a_query_that_runs_too_long_is_ended_and_delays_no_step() {
             _ = &mut slow => panic!("the step has waited"),
             () = views.put(0, &row) => {}
         }
-        assert_eq!(slow.await.unwrap_err().code, Code::DeadlineExceeded);
+        // An erasure outwaits it.
+        let (slow, overwritten) = tokio::join!(slow, test.database.overwrite_deleted());
+        assert_eq!(slow.unwrap_err().code, Code::DeadlineExceeded);
+        overwritten.unwrap();
         assert_eq!(views.rows("SELECT count(*) FROM rows").await, "[1001]");
     };
     futures_util::future::join_all(TestDatabase::both().map(run)).await;

@@ -149,4 +149,17 @@ async fn a_query_database_belongs_to_one_store() {
     QueryDatabase::postgres(&url, &[1; 16]).unwrap().tables().await.unwrap();
     let refused = QueryDatabase::postgres(&url, &[2; 16]).unwrap().tables().await.unwrap_err();
     assert!(refused.to_string().contains("the views of another store"), "{refused}");
+    let name = url.expose().rsplit('/').next().unwrap();
+    Server::shared().sql(name, "DELETE FROM stead_owner");
+    QueryDatabase::postgres(&url, &[2; 16]).unwrap().tables().await.unwrap();
+    QueryDatabase::postgres(&url, &[1; 16]).unwrap().tables().await.unwrap_err();
+}
+
+#[tokio::test]
+async fn a_schema_gets_its_own_tables_although_a_later_one_of_the_search_path_has_some() {
+    let url = Server::shared().database();
+    QueryDatabase::postgres(&Secret::new(&url), &[1; 16]).unwrap().tables().await.unwrap();
+    Server::shared().sql(url.rsplit('/').next().unwrap(), "CREATE SCHEMA shop");
+    let url = Secret::new(format!("{url}?options=-csearch_path%3Dshop,public"));
+    QueryDatabase::postgres(&url, &[2; 16]).unwrap().tables().await.unwrap();
 }
