@@ -3,6 +3,7 @@ import { type Message, NONE, type StateChange } from "./contract.js";
 import { Deleted } from "./deleted.js";
 import { stored } from "./instance/entity.js";
 import { changedField, isAsStored } from "./instance/lost-change.js";
+import { misspelt } from "./misspelt.js";
 import { type EventTypes, newer } from "./older.js";
 import type { MessageType } from "./protobuf/types.js";
 
@@ -46,6 +47,8 @@ export function updateRow(type: ViewType, entityId: string, before: Message | nu
         continue;
       }
       row = next && type.row.encode(next);
+      const slip = next && !hasWarned && misspelt(type.row, next, event);
+      if (slip) warn(`update has returned ${slip[0]}, which is dropped because ${type.row.$type} lacks it: did you mean ${slip[1]}?`);
       isChanged = true;
       wasDeleted ||= !row;
     }

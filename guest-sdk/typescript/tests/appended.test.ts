@@ -53,6 +53,15 @@ test("an older event cannot both delete the row and append", () => {
   expect(() => foldView(replacing, "kettle", ...bids(2), BidTwice({}))).toThrow("test.BidTwice deletes the row and makes a new one");
 });
 
+test("a misspelt property of a row fails a test, and one that a spread has brought does not", () => {
+  const folded = (more: object) => {
+    const update = (_: string, __: unknown, bid: Bid) => ({ ...bid, kept: [bid], ...more });
+    return foldView(view({ service: service("test.Lots", {}), journal: "lot", events: [Bid], row: Lot, update }), "kettle", ...bids(1));
+  };
+  expect(folded({ other: 1 })?.kept).toHaveLength(1);
+  for (const key of ["kpet", "keptt", "kopt", "Kept", "ke_pt"]) expect(() => folded({ [key]: [] })).toThrow("did you mean kept?");
+});
+
 test("the elements go with their row", () => {
   expect(foldView(lots, "kettle", ...bids(1, 2, -1))).toBeUndefined();
   expect(foldView(lots, "kettle", ...bids(1, 2, -1, 3))).toEqual(lot(3));

@@ -35,7 +35,8 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
     for consumer in &consumers {
         let (group, reason) = (&consumer.group, &consumer.waiting_reason);
         if !reason.is_empty() {
-            out.warn(&printable(&format!("{group} is not served yet: {reason}")));
+            let state = if consumer.serving { "waits" } else { "is not served yet" };
+            out.warn(&printable(&format!("{group} {state}: {reason}")));
         }
         for laggard in &consumer.laggards {
             out.warn(&printable(&format!(

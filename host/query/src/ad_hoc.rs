@@ -37,7 +37,7 @@ impl AdHocQuery {
     ) -> Result<Self, Status> {
         let ParsedQuery { mut query, selected, uses } =
             parse(text, views, &[]).map_err(Status::invalid_argument)?;
-        if uses.claims {
+        if !uses.claims.is_empty() {
             return Err(Status::invalid_argument(
                 "only the query of a method has a caller; write the claim's value",
             ));

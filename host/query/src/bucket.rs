@@ -1,4 +1,4 @@
-//! `date_trunc`, as PostgreSQL computes it. SQLite calls this.
+//! `date_trunc` in both databases, by the host's rules of time zones. Those of PostgreSQL are of another age.
 
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
@@ -8,6 +8,8 @@ use crate::value::MICROS_PER_SECOND;
 
 /// Dates and weekdays repeat after 400 years.
 const CYCLE_MICROS: i64 = 146_097 * 86_400 * MICROS_PER_SECOND;
+/// From the year 2100 on, a zone keeps its offset.
+const RULES_END: Timestamp = Timestamp::constant(4_102_444_800, 0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeUnit {
@@ -52,7 +54,8 @@ impl TimeUnit {
         // The library's times end with the year 9999.
         let moved = (micros / CYCLE_MICROS - 1).max(0) * CYCLE_MICROS;
         let time = Timestamp::from_second((micros - moved).div_euclid(MICROS_PER_SECOND)).ok()?;
-        let offset = zone.to_offset(time);
+        let last = zone.to_offset(RULES_END);
+        let offset = if moved > 0 || time > RULES_END { last } else { zone.to_offset(time) };
         let date = offset.to_datetime(time).date();
         let first = match self {
             Self::Second | Self::Minute | Self::Hour => {
@@ -65,8 +68,43 @@ impl TimeUnit {
             Self::Quarter => Date::new(date.year(), (date.month() - 1) / 3 * 3 + 1, 1).ok()?,
             Self::Year => date.first_of_year(),
         };
-        let midnight = zone.to_ambiguous_timestamp(first.to_datetime(Time::midnight()));
-        Some(midnight.later().ok()?.as_microsecond() + moved)
+        let midnight = first.to_datetime(Time::midnight());
+        let begins = match moved > 0 || midnight > last.to_datetime(RULES_END) {
+            true => last.to_timestamp(midnight),
+            false => zone.to_ambiguous_timestamp(midnight).compatible(),
+        };
+        Some(begins.ok()?.as_microsecond() + moved)
+    }
+
+    /// What [`Self::truncate`] computes, for PostgreSQL. `time` is an expression.
+    pub(crate) fn sql(self, time: &str, zone: &str) -> Option<String> {
+        let zone = ZONES.get(zone).ok()?;
+        let mut offsets = vec![i64::from(zone.to_offset(Timestamp::MIN).seconds())];
+        // When each further offset begins, in UTC and by the local clock, whose repeated times count as the earlier ones.
+        let (mut starts, mut local_starts) = (Vec::new(), Vec::new());
+        for change in zone.following(Timestamp::MIN).take_while(|it| it.timestamp() <= RULES_END) {
+            let (start, offset) =
+                (change.timestamp().as_second(), change.offset().seconds().into());
+            starts.push(start);
+            local_starts.push(start + offsets[offsets.len() - 1].max(offset));
+            offsets.push(offset);
+        }
+        let array = |all: &[i64]| all.iter().map(i64::to_string).collect::<Vec<_>>().join(",");
+        let offset_at = |time: &str, starts: &[i64]| match offsets[..] {
+            [only] => format!("interval '{only} s'"),
+            _ => format!(
+                "interval '1 s' * ('{{{}}}'::int[])[1 + width_bucket(date_part('epoch', {time}), '{{{}}}'::float8[])]",
+                array(&offsets),
+                array(starts)
+            ),
+        };
+        let offset = offset_at(time, &starts);
+        let local = format!("date_trunc('{}', timezone('UTC', {time}) + {offset})", self.name());
+        let offset = match self {
+            Self::Second | Self::Minute | Self::Hour => offset,
+            _ => offset_at(&local, &local_starts),
+        };
+        Some(format!("timezone('UTC', {local} - {offset})"))
     }
 }
 
@@ -74,56 +112,11 @@ impl TimeUnit {
 static ZONES: std::sync::LazyLock<jiff::tz::TimeZoneDatabase> =
     std::sync::LazyLock::new(jiff::tz::TimeZoneDatabase::bundled);
 
-/// Former names that browsers still report, and that some installations of PostgreSQL lack.
-const RENAMED: [(&str, &str); 19] = [
-    ("Africa/Asmera", "Africa/Asmara"),
-    ("America/Buenos_Aires", "America/Argentina/Buenos_Aires"),
-    ("America/Catamarca", "America/Argentina/Catamarca"),
-    ("America/Coral_Harbour", "America/Atikokan"),
-    ("America/Cordoba", "America/Argentina/Cordoba"),
-    ("America/Godthab", "America/Nuuk"),
-    ("America/Indianapolis", "America/Indiana/Indianapolis"),
-    ("America/Jujuy", "America/Argentina/Jujuy"),
-    ("America/Louisville", "America/Kentucky/Louisville"),
-    ("America/Mendoza", "America/Argentina/Mendoza"),
-    ("Asia/Calcutta", "Asia/Kolkata"),
-    ("Asia/Katmandu", "Asia/Kathmandu"),
-    ("Asia/Rangoon", "Asia/Yangon"),
-    ("Asia/Saigon", "Asia/Ho_Chi_Minh"),
-    ("Atlantic/Faeroe", "Atlantic/Faroe"),
-    ("Europe/Kiev", "Europe/Kyiv"),
-    ("Pacific/Enderbury", "Pacific/Kanton"),
-    ("Pacific/Ponape", "Pacific/Pohnpei"),
-    ("Pacific/Truk", "Pacific/Chuuk"),
-];
-
-/// The name as both databases know it. PostgreSQL would take a name like CET for a fixed offset.
+/// The name as the database of zones writes it.
 pub(crate) fn zone_name(name: &str) -> Result<String, String> {
     let zone = ZONES.get(name).ok();
-    let known = zone.as_ref().and_then(TimeZone::iana_name);
-    let known = known.filter(|name| name.contains('/') || *name == "UTC");
-    let renamed = RENAMED.iter().find(|(former, _)| Some(*former) == known).map(|(_, now)| *now);
-    renamed.or(known).map(str::to_owned).ok_or_else(|| {
+    zone.as_ref().and_then(TimeZone::iana_name).map(str::to_owned).ok_or_else(|| {
         let shown: String = name.chars().take(64).collect();
         format!("{shown:?} is no time zone like Europe/Berlin or UTC")
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_former_name_of_a_zone_becomes_the_present_one_with_the_same_rules() {
-        assert_eq!(zone_name("asia/calcutta").unwrap(), "Asia/Kolkata");
-        for (former, now) in RENAMED {
-            let changes = |name| {
-                let zone = ZONES.get(name).unwrap();
-                let changes = zone.following(jiff::Timestamp::UNIX_EPOCH).take(200);
-                let changes: Vec<_> = changes.map(|it| (it.timestamp(), it.offset())).collect();
-                (zone.to_offset(jiff::Timestamp::UNIX_EPOCH), changes)
-            };
-            assert_eq!(changes(former), changes(now), "{former}");
-        }
-    }
 }

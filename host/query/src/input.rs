@@ -21,6 +21,10 @@ impl QueryInput {
     pub(crate) fn value(&self, constant: &Constant, kind: SqlType) -> Result<SqlValue, Status> {
         let value = match constant {
             Constant::Literal(value) => value.clone(),
+            // Only IS NULL asks for a list.
+            Constant::Field(field) if field.path.last().is_some_and(|it| it.is_list()) => {
+                if self.elements(field)?.is_empty() { SqlValue::Null } else { SqlValue::Bool(true) }
+            }
             Constant::Field(field) => match &self.request {
                 Some(request) => column::read(request, &field.numbers(), field.kind)
                     .map_err(Status::invalid_argument)?,

@@ -124,7 +124,11 @@ impl QueryMethod {
     }
 
     pub fn uses_claims(&self) -> bool {
-        self.uses.claims
+        !self.uses.claims.is_empty()
+    }
+
+    pub fn claims(&self) -> impl Iterator<Item = &str> {
+        self.uses.claims.iter().map(String::as_str)
     }
 
     /// Whether its answer can change while no row does.
@@ -158,7 +162,7 @@ impl QueryMethod {
         };
         let token = value(&self.page_token).and_then(SqlValue::into_text).unwrap_or_default();
         let claims =
-            metadata.iter().filter(|(name, _)| self.uses.claims && name.starts_with(CLAIM));
+            metadata.iter().filter(|(name, _)| self.uses_claims() && name.starts_with(CLAIM));
         let input = QueryInput {
             request: Some(request),
             claims: claims.cloned().collect(),
@@ -197,7 +201,7 @@ impl QueryMethod {
             (_, Some(_), None) if !self.is_paged => {
                 return too_much(format!(
                     "the rows that match are more than the {LIST_PAGE_MAX} or the {REPLY_BYTES_MAX} bytes of a \
-                     response; ask for fewer, or give the method a LIMIT or pages"
+                     response; ask for fewer, or give the method pages or a lower LIMIT"
                 ));
             }
             _ => {}

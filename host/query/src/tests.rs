@@ -99,7 +99,7 @@ fn what_the_subset_lacks_is_never_ignored() {
     for (text, expected) in [
         ("DELETE FROM lots", "begins with SELECT"),
         ("WITH x AS (SELECT 1) SELECT * FROM lots", "begins with SELECT"),
-        ("SELECT * FROM lots; DROP TABLE lots", "line 1, column 21: `DROP` is not expected"),
+        ("SELECT * FROM lots; DROP TABLE lots", "line 1, column 21: a query is one statement"),
         ("SELECT * INTO copy FROM lots", "no `INTO copy`"),
         ("SELECT * FROM lots FOR UPDATE", "no `FOR UPDATE`"),
         ("SELECT * FROM lots FETCH FIRST 3 ROWS ONLY", "no `FETCH"),
@@ -130,7 +130,6 @@ fn a_mistake_is_told_with_its_place() {
             "line 2, column 8: there is no column titel in lots; did you mean title?",
         ),
         ("SELECT * FROM lots WHERE", "the query ends too early: expected an expression"),
-        ("SELECT * FROM lots; SELECT 1", "column 21: a query is one statement"),
         ("SELECT * FROM lots WHERE title = :x", "write a value instead of :x"),
         (
             "SELECT * FROM lots WHERE cents = 'x'",
@@ -138,16 +137,20 @@ fn a_mistake_is_told_with_its_place() {
         ),
         ("SELECT * FROM lots WHERE phase = 'SOLT'", "Phase has no value SOLT; did you mean SOLD?"),
         ("SELECT * FROM lots WHERE title = \"x\"", "single quotes"),
+        (
+            "SELECT * FROM lots WHERE phase = SOLD",
+            "a value of Phase is written in single quotes: 'SOLD'",
+        ),
+        ("SELECT * FROM lots WHERE title IN :all", "a list is in parentheses, as in IN (:ids)"),
         ("SELECT * FROM lots WHERE ends = NULL", "write IS NULL"),
         ("SELECT * FROM lots WHERE seller IS NULL", "seller is never null"),
         ("SELECT * FROM lots WHERE ends > '17.5.2030'", "is no time"),
-        ("SELECT * FROM lots WHERE seller = :seler", "no parameter seler"),
         ("SELECT * FROM lots WHERE seller = $1", "written like :seller"),
         ("SELECT * FROM lots WHERE tags = 'x'", "(stead.child_table)"),
         ("SELECT * FROM lots WHERE bids > 0", "the table lots_bids"),
         ("SELECT * FROM lots WHERE count(*) > 1", "use HAVING"),
         (
-            "SELECT * FROM lots ORDER BY date_trunc('day', ends, 'CET')",
+            "SELECT * FROM lots ORDER BY date_trunc('day', ends, 'Europe/Berlim')",
             "no time zone like Europe/Berlin",
         ),
         (

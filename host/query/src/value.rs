@@ -143,7 +143,11 @@ impl SqlValue {
             Value::I64(value) => Self::Int((*value).into()),
             Value::U32(value) => Self::Int((*value).into()),
             Value::U64(value) => Self::Int((*value).into()),
-            Value::F32(value) => Self::float((*value).into()),
+            // The number that people see and write: 0.1, not 0.10000000149.
+            Value::F32(value) => {
+                let shown = value.to_string().parse().ok();
+                Self::float(shown.filter(|it| *it as f32 == *value).unwrap_or((*value).into()))
+            }
             Value::F64(value) => Self::float(*value),
             Value::String(value) => Self::text(value),
             Value::Bytes(value) => Self::Bytes(value.clone()),

@@ -59,8 +59,22 @@ impl ChangeList {
         self.add(format!("DELETE FROM {table}{using} WHERE {conditions}"), kinds, rows);
     }
 
-    /// Each row has the values of `set`, and then those of the conditions. Fails unless each changes one.
+    /// Fails unless each row changes one.
     pub fn update(
+        &mut self,
+        table: &str,
+        set: &[(&str, SqlType)],
+        conditions: &[(&str, SqlType)],
+        rows: CellRows,
+    ) {
+        if !rows.is_empty() {
+            self.update_any(table, set, conditions, rows);
+            self.check();
+        }
+    }
+
+    /// Each row has the values of `set`, and then those of the conditions.
+    pub fn update_any(
         &mut self,
         table: &str,
         set: &[(&str, SqlType)],
@@ -71,11 +85,7 @@ impl ChangeList {
         let from = self.joined("FROM", &kinds);
         let (assigned, conditions) =
             (self.each(set, 1).join(", "), self.each(conditions, set.len() + 1).join(" AND "));
-        let is_empty = rows.is_empty();
         self.add(format!("UPDATE {table} SET {assigned}{from} WHERE {conditions}"), kinds, rows);
-        if !is_empty {
-            self.check();
-        }
     }
 
     /// Has the last statement fail unless each row changes one.

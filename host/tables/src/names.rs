@@ -44,7 +44,11 @@ fn shown(dialect: SqlDialect, column: &RowColumn, name: &str) -> String {
         (_, kind) if kind.is_long() => dialect.joined(name, &format!("{name}_rest"), kind),
         (SqlDialect::Postgres, SqlType::Json) => format!("{name}::json"),
         (SqlDialect::Sqlite, SqlType::Time) => {
-            format!("strftime('%Y-%m-%dT%H:%M:%fZ', {name} / 1e6, 'unixepoch')")
+            let micros = format!("(({name} % 1000000 + 1000000) % 1000000)");
+            let second = format!(
+                "strftime('%Y-%m-%dT%H:%M:%S', ({name} - {micros}) / 1000000, 'unixepoch')"
+            );
+            format!("{second} || printf('.%06dZ', {micros})")
         }
         (SqlDialect::Sqlite, SqlType::Wide) => {
             format!("iif(typeof({name}) = 'text', ltrim({name}, '0'), {name})")

@@ -2,12 +2,12 @@
 
 use crate::backend::{ReadKind, WriteKind};
 use crate::catalogue::{TableEntry, TableState, ViewTable, change_state};
-use crate::changes::int;
+use crate::changes::{blob, int};
 use crate::database::QueryDatabase;
 use crate::error::TableError;
 use crate::rows::{self, RowWrite};
 use stead_common::{Address, Shard};
-use stead_query::SqlType::Int;
+use stead_query::SqlType::{Bytes, Int};
 use stead_query::SqlValue;
 
 impl QueryDatabase {
@@ -78,6 +78,13 @@ impl QueryDatabase {
                     }
                     TableState::Lost => {}
                 }
+                // Why it lags behind may quote its events.
+                changes.update_any(
+                    "stead_laggard",
+                    &[("error =", Bytes), ("due_ms =", Int)],
+                    &[("id =", Int), ("entity =", Bytes)],
+                    vec![vec![blob(""), int(0), int(table.id), blob(address.id.as_str())]],
+                );
                 rows::add_changes(
                     &mut changes,
                     &table,

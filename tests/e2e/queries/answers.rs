@@ -170,4 +170,10 @@ async fn a_value_that_fits_no_column_holds_up_only_its_entity(host: &Host) {
     })
     .await;
     has_bids(host, 12).await;
+
+    // Its deletion does not wait for the next attempt.
+    command(host, "Offer", json!({"id": "far", "endsAtSeconds": i64::MAX.to_string()})).await;
+    has_bids(host, 12).await;
+    command(host, "Delete", json!({"id": "far"})).await;
+    has_bids(host, 10).await;
 }

@@ -3,7 +3,7 @@
 use stead_tests::cli::stead;
 use stead_tests::{Host, files};
 
-use super::lots::GUEST;
+use super::lots::{self, GUEST};
 
 const PROTO: &str = r#"
 syntax = "proto3";
@@ -77,4 +77,39 @@ async fn a_plan_names_the_queries_that_read_a_whole_table() {
     for method in ["Search", "Tagged", "Mine", "WatchTop"] {
         assert!(!said.contains(&warning(method)), "{said}");
     }
+}
+
+#[tokio::test]
+async fn a_plan_names_a_view_that_cannot_keep_its_table() {
+    let host = Host::with_guest(GUEST).await;
+    for (variant, words) in [("next", "is rebuilt from its events"), ("wider", "gets a new table")]
+    {
+        let file = lots::variant(variant);
+        let planned =
+            host.stead(&["deploy", &file.path().display().to_string(), "--plan"]).await.ok();
+        let said = planned.stdout + &planned.stderr;
+        assert!(said.contains(&format!("queries.Listing {words}")), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn a_query_drops_a_claim_only_with_permission() {
+    let host = Host::start().await;
+    let right = &PROTO[..PROTO.find("  rpc OfHost").expect("a method")];
+    let deploy = async |condition: &str| {
+        let proto = right.replace("FROM things", &format!("FROM things {condition}")) + "}";
+        let project = files::script_project(&proto, SOURCE);
+        let (dir, file) = (project.path(), project.path().join("app.wasm"));
+        let [dir, out] = [dir, &file].map(|path| path.to_str().expect("a path"));
+        stead(&["build", dir, "--out", out, "--no-check"]).await.ok();
+        host.stead(&["deploy", out]).await
+    };
+    deploy("WHERE id = claim('org')").await.ok();
+    let refused = deploy("").await;
+    let said = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    let words = "the query of app.Things.Right no longer uses the claim org";
+    assert!(
+        refused.code != 0 && said.contains(words) && said.contains("access-loosened"),
+        "{said}"
+    );
 }

@@ -19,10 +19,13 @@ pub async fn start(options: Options) -> Host {
 }
 
 /// `names` are `next` for another version of the view, `wider` for more columns, and `trimmed`.
-pub async fn deploy_variant(host: &Host, names: &str) {
+pub fn variant(names: &str) -> tempfile::NamedTempFile {
     let dashes = format!("variant={:-<16}", "");
-    let file = files::renamed(GUEST, &dashes, &format!("variant={names:-<16}"));
-    host.deploy_file(file.path()).await;
+    files::renamed(GUEST, &dashes, &format!("variant={names:-<16}"))
+}
+
+pub async fn deploy_variant(host: &Host, names: &str) {
+    host.deploy_file(variant(names).path()).await;
 }
 
 pub async fn command(host: &Host, method: &str, request: Value) {

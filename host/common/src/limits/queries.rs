@@ -51,6 +51,8 @@ pub const QUERY_LIST_VALUES_MAX: usize = 1_000;
 pub const QUERY_PARAMETERS_MAX: usize = 10_000;
 pub const QUERY_SEARCH_WORDS_MAX: usize = 32;
 pub const QUERY_SEARCH_BYTES_MAX: usize = KIB;
+/// Of the buckets of time in a statement for PostgreSQL. Each has the rules of its zone, about 15 KiB.
+pub const QUERY_BUCKET_BYTES_MAX: usize = 4 * MIB;
 /// The time of a method's query, and of one that an operator has typed.
 pub const QUERY_TIME_MAX: Duration = Duration::from_secs(5);
 pub const QUERY_AD_HOC_TIME_MAX: Duration = Duration::from_secs(25);

@@ -9,14 +9,14 @@ use crate::changes::{Changes, ForgottenEvents};
 use crate::sqlite::index::{EntityHead, TailRow, type_and_data};
 use crate::sqlite::inner::{Inner, Writer};
 use crate::sqlite::retention::{task_key, task_row};
-use crate::sqlite::rows::{RowStatement, SqliteValue, StatementRows};
+use crate::sqlite::rows::{RowStatement, SqliteRows, SqliteValue};
 use crate::sqlite::segment::{id_key, seal};
 use crate::store::{EntityWrite, StoredEvent};
 use stead_common::{Address, Message, Seq};
 
 /// The rows of a batch, and the changes to the index once they are stored.
 pub struct BatchRows {
-    pub tables: [StatementRows; RowStatement::ALL.len()],
+    pub tables: [SqliteRows; RowStatement::ALL.len()],
     pub heads: HashMap<Address, EntityHead>,
     pub tail: Vec<(i64, TailRow)>,
     pub types: Vec<(Arc<str>, i64)>,
@@ -32,7 +32,7 @@ impl Inner {
         mut heads: HashMap<Address, EntityHead>,
     ) -> BatchRows {
         let mut rows = BatchRows {
-            tables: RowStatement::ALL.map(StatementRows::new),
+            tables: RowStatement::ALL.map(SqliteRows::new),
             heads: HashMap::new(),
             tail: Vec::new(),
             types: Vec::new(),
@@ -101,7 +101,7 @@ impl Inner {
 }
 
 impl BatchRows {
-    fn table(&mut self, table: RowStatement) -> &mut StatementRows {
+    fn table(&mut self, table: RowStatement) -> &mut SqliteRows {
         &mut self.tables[table as usize]
     }
 

@@ -12,7 +12,7 @@ use crate::sqlite::inner::{Inner, SqliteStore, closed};
 use crate::sqlite::keys::{address_list, listed_entities, place};
 use crate::sqlite::lookup::head;
 use crate::sqlite::readers::{get, json_list, segment};
-use crate::sqlite::rows::{RowStatement, SqliteValue, StatementRows};
+use crate::sqlite::rows::{RowStatement, SqliteRows, SqliteValue};
 use crate::sqlite::segment::{EventSegment, SegmentEncoder};
 use crate::store::Removal;
 use stead_common::limits::{
@@ -121,8 +121,8 @@ impl Inner {
             if found.is_empty() {
                 return Ok(());
             }
-            let mut rests = StatementRows::new(RowStatement::Segment);
-            let mut gone = StatementRows::new(RowStatement::SegmentPurged);
+            let mut rests = SqliteRows::new(RowStatement::Segment);
+            let mut gone = SqliteRows::new(RowStatement::SegmentPurged);
             for (old, before) in found {
                 gone.push([SqliteValue::Int(old.entity), old.seq_first.into()]);
                 if old.seq_last >= before {

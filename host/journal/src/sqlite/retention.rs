@@ -10,7 +10,7 @@ use crate::sqlite::entities::{resolve, tail_events};
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::keys::{address_list, listed_entities, place};
 use crate::sqlite::readers::get;
-use crate::sqlite::rows::{RowStatement, SqliteValue, StatementRows};
+use crate::sqlite::rows::{RowStatement, SqliteRows, SqliteValue};
 use crate::sqlite::segment::{EventSegment, seal, unseal};
 use crate::store::{
     Beginning, Erasure, FeedStore, Fork, Remains, Removal, RetentionStore, RetentionTask,
@@ -131,8 +131,8 @@ impl RetentionStore for SqliteStore {
 
     async fn add_tasks(&self, tasks: &[(Address, TaskUpdate)]) -> Result<(), StoreError> {
         let end = self.feed_ends().await?.first().map_or(1, |end| end.offset);
-        let mut set = StatementRows::new(RowStatement::Task);
-        let mut new = StatementRows::new(RowStatement::TaskIfNew);
+        let mut set = SqliteRows::new(RowStatement::Task);
+        let mut new = SqliteRows::new(RowStatement::TaskIfNew);
         for (address, update) in tasks {
             let rows = if update.key.kind == TaskKind::Purge { &mut new } else { &mut set };
             if let Some(due_ms) = update.due_ms {
@@ -143,8 +143,8 @@ impl RetentionStore for SqliteStore {
     }
 
     async fn end_tasks(&self, outcomes: &[TaskOutcome]) -> Result<(), StoreError> {
-        let mut later = StatementRows::new(RowStatement::TaskLater);
-        let mut done = StatementRows::new(RowStatement::TaskDone);
+        let mut later = SqliteRows::new(RowStatement::TaskLater);
+        let mut done = SqliteRows::new(RowStatement::TaskDone);
         for TaskOutcome { task, again } in outcomes {
             let [journal, id, kind, seq] = task_key(&task.address, task.key);
             let was_due = task.due_ms.into();
@@ -257,7 +257,7 @@ impl RetentionStore for SqliteStore {
             let query = query.bind(no).bind(&after).bind(kept).bind(PURGE_ROWS_AT_ONCE as i64);
             let found = self.0.listers.all(query).await?;
             let Some(last) = found.last() else { break };
-            let mut blank = StatementRows::new(RowStatement::Receipt);
+            let mut blank = SqliteRows::new(RowStatement::Receipt);
             for row in &found {
                 let expires_at_ms: i64 = get(row, 1)?;
                 blank.push([

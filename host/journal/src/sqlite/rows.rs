@@ -234,7 +234,7 @@ impl RowStatement {
 }
 
 /// Rows for one statement, as a list of values.
-pub struct StatementRows {
+pub struct SqliteRows {
     table: RowStatement,
     columns: usize,
     values: Vec<SqliteValue>,
@@ -266,7 +266,7 @@ impl EventSegment {
     }
 }
 
-impl StatementRows {
+impl SqliteRows {
     pub fn new(table: RowStatement) -> Self {
         Self { table, columns: table.parts().1, values: Vec::new() }
     }
@@ -311,7 +311,7 @@ impl Statements {
     pub async fn change_all(
         &mut self,
         connection: &mut SqliteConnection,
-        tables: Vec<StatementRows>,
+        tables: Vec<SqliteRows>,
     ) -> Result<(), sqlx::Error> {
         let mut calls = Vec::new();
         for rows in tables {

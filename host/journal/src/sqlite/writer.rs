@@ -13,7 +13,7 @@ use crate::sqlite::fault;
 use crate::sqlite::index::EntityHead;
 use crate::sqlite::inner::{Inner, Writer, closed};
 use crate::sqlite::readers::SqliteQuery;
-use crate::sqlite::rows::{RowStatement, SqliteValue, StatementRows};
+use crate::sqlite::rows::{RowStatement, SqliteRows, SqliteValue};
 use crate::sqlite::segment::EventSegment;
 use crate::store::{EffectId, EntityWrite, Receipt, ShardWrite};
 use stead_common::Address;
@@ -121,8 +121,8 @@ impl Inner {
         segments: &[EventSegment],
         forgotten: &[(i64, u64)],
     ) -> Result<(), StoreError> {
-        let mut rows = StatementRows::new(RowStatement::Segment);
-        let mut gone = StatementRows::new(RowStatement::SegmentGone);
+        let mut rows = SqliteRows::new(RowStatement::Segment);
+        let mut gone = SqliteRows::new(RowStatement::SegmentGone);
         for (entity, before) in forgotten {
             gone.push([SqliteValue::Int(*entity), SqliteValue::from(*before)]);
         }
@@ -131,7 +131,7 @@ impl Inner {
     }
 
     /// Changes rows in a transaction of their own, which must be safe to repeat.
-    pub async fn write_rows(&self, tables: Vec<StatementRows>) -> Result<(), StoreError> {
+    pub async fn write_rows(&self, tables: Vec<SqliteRows>) -> Result<(), StoreError> {
         let mut writer = self.writer.lock().await;
         self.refuse_if_poisoned()?;
         self.no_task_before_ms.store(0, Ordering::SeqCst);

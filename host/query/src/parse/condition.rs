@@ -110,6 +110,10 @@ impl QueryScope<'_> {
     }
 
     fn is_null(&mut self, expr: &Expr) -> Result<QueryCondition, String> {
+        if let Some((ListItem::Field(list), _)) = self.list(expr)? {
+            let form = TermForm::Constant(Constant::Field(list));
+            return Ok(QueryCondition::IsNull(Term::new(form, SqlType::Json, true)));
+        }
         let term = self.term(expr)?;
         let is_field =
             matches!(term.form, TermForm::Column(_) | TermForm::Constant(Constant::Field(_)));

@@ -99,7 +99,7 @@ impl QueryScope<'_> {
                 constant(Constant::Now, SqlType::Time)
             }
             ("caller", []) => {
-                self.uses.claims = true;
+                self.uses.claims.insert("sub".into());
                 constant(Constant::Claim("sub".into()), SqlType::Text)
             }
             ("claim", [name]) => constant(Constant::Claim(self.claim_name(name)?), SqlType::Text),
@@ -120,8 +120,8 @@ impl QueryScope<'_> {
     }
 
     pub fn claim_name(&mut self, name: &Expr) -> Result<String, String> {
-        self.uses.claims = true;
         let text = self.literal_text(name)?.filter(|it| !it.is_empty());
+        self.uses.claims.extend(text.clone());
         text.ok_or_else(|| fault_at(name.span(), "the name of a claim is text in single quotes"))
     }
 

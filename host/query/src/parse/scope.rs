@@ -17,7 +17,7 @@ use stead_common::names;
 pub(crate) struct QueryUses {
     /// Of the request, by their names as columns.
     pub fields: BTreeSet<String>,
-    pub claims: bool,
+    pub claims: BTreeSet<String>,
     pub clock: bool,
 }
 
@@ -167,6 +167,11 @@ impl<'a> QueryScope<'a> {
         }
         if path.iter().any(|part| part.quote_style.is_some()) {
             return format!("there is no column {name}; text is written in single quotes");
+        }
+        let written = path.last().map_or("", |it| it.value.as_str());
+        let mut enums = tables().flat_map(|table| &table.columns).flat_map(|it| &it.enumeration);
+        if let Some(of) = enums.find(|it| it.get_value_by_name(written).is_some()) {
+            return format!("a value of {} is written in single quotes: '{written}'", of.name());
         }
         let own =
             sources.iter().flat_map(|it| it.key().iter().map(|own| it.schema().own_name(own)));

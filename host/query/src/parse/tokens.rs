@@ -64,6 +64,7 @@ fn reason(error: ParserError) -> String {
         return "the query is nested too deeply".into();
     };
     let text = text.replace("Expected: ", "expected ");
+    let text = text.replace("expected (, found: :", "a list is in parentheses, as in IN (:ids)");
     if let Some((expected, _)) = text.split_once(", found: EOF") {
         return format!("the query ends too early: {expected}");
     }

@@ -8,6 +8,7 @@ use crate::input::QueryInput;
 use crate::tree::{AggregateCall, AggregateFunction, Arithmetic, SelectQuery, Term, TermForm};
 use crate::value::{SqlType, SqlValue};
 use stead_common::Status;
+use stead_common::limits::QUERY_BUCKET_BYTES_MAX;
 
 pub(super) struct SqlWriter<'a> {
     pub query: &'a SelectQuery,
@@ -17,6 +18,7 @@ pub(super) struct SqlWriter<'a> {
     ids: &'a [u64],
     /// Equal values are one parameter, or PostgreSQL would not know a selected expression for a grouped one.
     numbers: HashMap<String, usize>,
+    bucket_bytes: usize,
 }
 
 impl<'a> SqlWriter<'a> {
@@ -26,7 +28,8 @@ impl<'a> SqlWriter<'a> {
         ids: &'a [u64],
         input: &'a QueryInput,
     ) -> Self {
-        Self { query, dialect, input, parameters: Vec::new(), ids, numbers: HashMap::new() }
+        let (parameters, numbers) = Default::default();
+        Self { query, dialect, input, parameters, ids, numbers, bucket_bytes: 0 }
     }
 
     pub fn id_of(&self, source: usize) -> u64 {
@@ -80,12 +83,16 @@ impl<'a> SqlWriter<'a> {
                     self.input.value(zone, SqlType::Text)?.into_text().filter(|it| !it.is_empty());
                 let zone = zone_name(zone.as_deref().unwrap_or("UTC"))
                     .map_err(Status::invalid_argument)?;
-                let (time, mut zone) =
-                    (self.term(time)?, self.value(SqlValue::Text(zone), SqlType::Text));
-                if dialect == SqlDialect::PostgresBytes {
-                    zone = format!("encode({zone}, 'escape')");
+                let time = self.term(time)?;
+                if dialect == SqlDialect::Sqlite {
+                    let zone = self.value(SqlValue::Text(zone), SqlType::Text);
+                    return Ok(format!("date_trunc('{}', {time}, {zone})", unit.name()));
                 }
-                format!("date_trunc('{}', {time}, {zone})", unit.name())
+                let bucket = unit.sql(&time, &zone);
+                self.bucket_bytes += bucket.as_ref().map_or(0, String::len);
+                bucket.filter(|_| self.bucket_bytes <= QUERY_BUCKET_BYTES_MAX).ok_or_else(|| {
+                    Status::invalid_argument("the query uses date_trunc in a zone too often")
+                })?
             }
             TermForm::Arithmetic(operator, both) => {
                 let (one, other) = (self.term(&both[0])?, self.term(&both[1])?);

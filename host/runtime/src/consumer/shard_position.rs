@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use crate::consumer::entity_events::EntityEvents;
+use crate::history;
 use stead_common::clock::{self, Instant};
 use stead_common::{Address, Seq, Shard, backoff, limits};
-use stead_journal::{Fence, GroupPosition, Laggard};
+use stead_journal::{Fence, GroupPosition, Laggard, StoredEvent};
 use stead_tables::TablePosition;
 
 /// The first offset of every feed.
@@ -59,7 +60,7 @@ impl ShardPosition {
     }
 
     /// Whether to consume events of the feed now. Removes those that were consumed already.
-    pub fn takes(&self, entity: &mut EntityEvents) -> bool {
+    pub fn takes(&self, entity: &mut EntityEvents, is_view: bool) -> bool {
         match self.laggards.get(&entity.address) {
             None => true,
             Some(laggard) if is_recovered(laggard) => {
@@ -67,8 +68,12 @@ impl ShardPosition {
                 entity.next = entity.next.max(laggard.next);
                 !entity.events.is_empty()
             }
-            // A laggard's events are read from its own journal.
-            Some(_) => false,
+            // A laggard's events are read from its own journal. But a view needs none from before a deletion or a restore.
+            Some(laggard) => {
+                let is_new_start =
+                    |it: &StoredEvent| it.seq >= laggard.next && history::is_of_host(&it.event);
+                is_view && entity.events.iter().any(is_new_start)
+            }
         }
     }
 

@@ -119,7 +119,7 @@ impl ShardReader {
                 step.change.position.mark = FeedMark::of(last);
             }
             let mut found = entity_events::by_entity(&self.subscription.journal, entries);
-            found.retain_mut(|events| step.position.takes(events));
+            found.retain_mut(|events| step.position.takes(events, is_view));
             places.extend(found.iter().map(|it| (it.address.clone(), steps.len())));
             entities.extend(found);
             steps.push(step);

@@ -81,7 +81,10 @@ impl Consumers {
                 is_serving: served.is_serving(&group),
                 waiting_reason: table
                     .and(away.as_ref())
-                    .map(StoreError::to_string)
+                    .map(|error| match error {
+                        StoreError::Read { reason } => reason.to_string(),
+                        other => other.to_string(),
+                    })
                     .or(waiting_reason),
                 behind: behind(&ends, &by_shard(positions)),
                 laggards,

@@ -14,6 +14,7 @@ use crate::registry::key::key_paths;
 use crate::registry::live::Service;
 use crate::registry::modules::LoadedModule;
 pub use crate::registry::rule::{Break, Rule};
+use crate::registry::view_queries;
 
 pub use history::changed_on_return;
 pub use messages::{RENAMED, Schema, SchemaComparison};
@@ -36,6 +37,16 @@ impl SchemaComparison {
                         self.methods(&method.descriptor, &now.descriptor);
                         for lost in method.access.lost_in(&now.access) {
                             let what = format!("{}.{name} no longer demands that {lost}", is.name);
+                            self.broken(Rule::AccessLoosened, what);
+                        }
+                        let kept = view_queries::claims(is, name);
+                        let mut lost = view_queries::claims(was, name);
+                        lost.retain(|claim| !kept.contains(claim) && !now.access.is_internal);
+                        for claim in lost {
+                            let what = format!(
+                                "the query of {}.{name} no longer uses the claim {claim}",
+                                is.name
+                            );
                             self.broken(Rule::AccessLoosened, what);
                         }
                     }

@@ -330,7 +330,8 @@ fn order(view: &ViewSchema, text: &str) -> Result<Vec<(u32, bool)>, String> {
     let field = |part: &str| {
         let mut words = part.split_whitespace();
         let name = words.next()?;
-        let descending = match (words.next(), words.next()) {
+        let descending = match (words.next().map(str::to_ascii_lowercase).as_deref(), words.next())
+        {
             (None | Some("asc"), None) => false,
             (Some("desc"), None) => true,
             _ => return None,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use prost_reflect::DescriptorPool;
 use tokio::sync::Semaphore;
 
+use crate::registry::Service;
 use crate::registry::view::{DeclaredQuery, ViewMethod, ViewSchema};
 use stead_common::limits::{QUERY_READERS_OF_METHOD, VIEW_TABLE_INDEXES_MAX};
 use stead_query::{ListShape, QueryMethod, SelectQuery, TableIndex, ViewLayout, declared_query};
@@ -70,4 +71,22 @@ pub fn scans(view: &ViewSchema) -> impl Iterator<Item = String> {
             declared.query.query().scan()?
         ))
     })
+}
+
+/// The claims that limit what a method returns.
+pub fn claims<'s>(service: &'s Service, method: &str) -> Vec<&'s str> {
+    let method = service.view.as_ref().and_then(|view| view.methods.get(method));
+    method.and_then(ViewMethod::query).into_iter().flat_map(QueryMethod::claims).collect()
+}
+
+/// What a deploy says if a view's table cannot stay.
+pub fn new_table(old: &ViewSchema, new: &ViewSchema) -> Option<String> {
+    let service = &new.tables.service;
+    if !old.definition.covers(&new.definition) {
+        return Some(format!(
+            "{service} is rebuilt from its events; its old rows are served meanwhile"
+        ));
+    }
+    let lacks = "queries that need its new columns or words wait until it is filled";
+    (!old.layout.covers(&new.layout)).then(|| format!("{service} gets a new table; {lacks}"))
 }

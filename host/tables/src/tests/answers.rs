@@ -220,7 +220,7 @@ async fn a_response_that_cannot_hold_all_rows_is_an_error() {
         let many = views.call("Search", json!({"words": "many"}), &[]).await.unwrap_err();
         assert!(
             many.code == Code::OutOfRange
-                && many.message.contains("give the method a LIMIT or pages"),
+                && many.message.contains("give the method pages or a lower LIMIT"),
             "{many:?}"
         );
 
@@ -266,4 +266,41 @@ async fn a_query_that_runs_too_long_is_ended_and_delays_no_step() {
         assert_eq!(views.rows("SELECT count(*) FROM rows").await, "[1001]");
     };
     futures_util::future::join_all(TestDatabase::both().map(run)).await;
+}
+
+#[tokio::test]
+async fn a_day_begins_at_its_first_midnight_by_the_rules_that_the_host_has() {
+    for test in TestDatabase::both() {
+        let views = TestViews::create(&test.database, AUCTIONS).await;
+        for (zone, time, day) in [
+            ("Atlantic/Azores", "2024-10-27T00:30:00Z", "2024-10-27T00:00:00Z"),
+            ("Atlantic/Azores", "2024-10-27T01:30:00Z", "2024-10-27T00:00:00Z"),
+            ("America/Sao_Paulo", "2018-11-04T12:00:00Z", "2018-11-04T03:00:00Z"),
+            ("Asia/Calcutta", "2024-01-01T20:00:00Z", "2024-01-01T18:30:00Z"),
+            // PostgreSQL takes this name for a fixed offset.
+            ("CET", "2024-07-01T12:00:00Z", "2024-06-30T22:00:00Z"),
+            ("Etc/GMT+5", "2024-07-01T02:00:00Z", "2024-06-30T05:00:00Z"),
+            ("Europe/Berlin", "9999-07-01T12:00:00Z", "9999-06-30T23:00:00Z"),
+        ] {
+            views.put(0, &[("a", json!({"ends": time}))]).await;
+            let query = format!("SELECT date_trunc('day', ends, '{zone}') FROM auctions");
+            assert_eq!(views.rows(&query).await, format!("[\"{day}\"]"), "{zone}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_float_equals_its_literal_and_an_empty_list_is_null() {
+    let source = r#"message Row { float share = 1; } message Ids { repeated string ids = 1; } message Count { int32 count = 1; }
+        service Rows { option (stead.table) = {row: "Row"}; rpc Count(Ids) returns (Count) {
+            option (stead.query) = "SELECT count(*) FROM rows WHERE :ids IS NULL OR entity_id IN (:ids)"; } }"#;
+    for test in TestDatabase::both() {
+        let views = TestViews::create(&test.database, source).await;
+        views.put(0, &[("a", json!({"share": 0.1})), ("b", json!({"share": 0.3}))]).await;
+        assert_eq!(views.rows("SELECT * FROM rows WHERE share = 0.1").await, r#"["a",0.1]"#);
+        for (ids, count) in [(json!([]), 2), (json!(["b", "c"]), 1)] {
+            let counted = views.call("Count", json!({"ids": ids}), &[]).await.unwrap();
+            assert_eq!(counted["count"], count);
+        }
+    }
 }

@@ -77,13 +77,18 @@ async fn an_erasure_reaches_all_tables_and_fails_a_step_that_began_before() {
         let views = TestViews::create(&test.database, AUCTIONS).await;
         let row = json!({"title": MARKER, "tags": [MARKER], "bids": [{"bidder": MARKER, "note": MARKER}]});
         views.put(0, &[("a", row.clone()), ("b", json!({"title": "stays"}))]).await;
+        let (mut step, address) = (views.next_step(0).await, Address::new("j", "a"));
+        let (shard, next, error) = (Shard(0), Seq(2), MARKER.into());
+        step.laggards.push(Laggard { shard, address, next, tries: 1, due_ms: 5, error });
+        views.store(0, step, &[]).await.unwrap();
         let (step, late) = (views.next_step(0).await, views.writes(0, &[("a", row)]).await);
         let address = Address::new("j", "a");
         assert_eq!(test.database.count_rows(&address).await.unwrap(), 1);
         test.database.erase(&address, Shard(0), |_| true).await.unwrap();
         assert!(matches!(views.store(0, step, &late).await, Err(TableError::Moved)));
         assert_eq!(test.database.overwrite_deleted().await.unwrap(), [""; 0]);
-        let mut found = Vec::new();
+        let laggards = test.database.laggards(&views.tables[0], &[Shard(0)], 9).await.unwrap();
+        let mut found = laggards[0].error.clone().into_bytes();
         for file in std::fs::read_dir(test.dir.path()).unwrap() {
             found.extend(std::fs::read(file.unwrap().path()).unwrap());
         }
@@ -100,13 +105,16 @@ async fn other_programs_read_a_view_by_its_name_also_after_a_rebuild() {
     for test in TestDatabase::both() {
         let old = TestViews::create(&test.database, AUCTIONS).await;
         let title = "t".repeat(3_000);
-        let row = json!({"title": title, "phase": "SOLD", "views": u64::MAX, "sizes": [4], "price": {"cents": 5}, "tags": ["x"]});
+        let row = json!({"title": title, "phase": "SOLD", "views": u64::MAX, "sizes": [4], "price": {"cents": 5}, "tags": ["x"],
+            "ends": "1969-12-31T23:59:59.999999Z"});
         old.put(0, &[("a", row)]).await;
         test.database.publish(&old.views[0], &old.tables[0], |_| true).await.unwrap();
         let shown =
             "SELECT entity_id, length(title), phase, views, sizes, price_cents FROM auctions";
         assert_eq!(test.sql(shown), "a|3000|SOLD|18446744073709551615|[4]|5");
         assert_eq!(test.sql("SELECT * FROM auctions_tags"), "a|0|x");
+        let of_time = "SELECT entity_id FROM auctions WHERE ends = '1969-12-31T23:59:59.999999Z'";
+        assert_eq!(test.sql(of_time), "a");
 
         let new = TestViews::describe(
             &test.database,

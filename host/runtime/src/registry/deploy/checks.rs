@@ -92,6 +92,11 @@ pub async fn check_deploy(
     let methods = new.iter().flat_map(|new| &new.services).flat_map(|it| it.methods.values());
     notes.extend(methods.filter_map(|it| crate::registry::Consume::unpublished(&it.descriptor)));
     let views = new.iter().flat_map(|new| &new.services).flat_map(|it| &it.view);
+    for view in views.clone() {
+        let mut before = current.loaded().flat_map(|old| &old.services).flat_map(|it| &it.view);
+        let before = before.find(|it| it.tables.service == view.tables.service);
+        notes.extend(before.and_then(|before| view_queries::new_table(before, view)));
+    }
     notes.extend(views.flat_map(view_queries::scans));
     notes.truncate(FAULTS_TOLD_MAX);
     Ok(notes)
