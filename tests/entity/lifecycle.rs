@@ -33,6 +33,20 @@ async fn more_entities_than_the_budget_allows_evict_those_unused_for_longest() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entities_that_have_left_do_not_count_as_busy_ones() {
+    use stead_common::limits::{EVICTION_SAMPLE, EVICTION_SAMPLES_MAX};
+    let room = EVICTION_SAMPLE * EVICTION_SAMPLES_MAX + 1;
+    let node = TestNode::sized(&["shopping-cart"], room).await;
+    for n in 0..=2 * room {
+        if (room..2 * room).contains(&n) {
+            node.entities.passivate(&cart(&format!("user-{}", n - room))).await;
+        }
+        node.cart(&format!("user-{n}")).await.unwrap();
+    }
+    assert_eq!(node.entities.hot_count(), room);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hot_entities_are_listed_in_order_page_by_page() {
     let node = TestNode::with(&["shopping-cart"]).await;
     for user in ["c", "a", "b", "x"] {

@@ -197,8 +197,10 @@ impl Residents {
     fn evict_one(&self) -> Option<Evicted> {
         let mut sample: Vec<Arc<Actor>> = {
             let mut ring = self.ring.lock();
-            let size = ring.len().min(limits::EVICTION_SAMPLE);
-            ring.drain(..size).collect()
+            // Those that have left because they were idle lie at the front, and may be many.
+            let hot = std::iter::from_fn(|| ring.pop_front())
+                .filter(|actor| stays(actor, &actor.listed.in_ring));
+            hot.take(limits::EVICTION_SAMPLE).collect()
         };
         let takes_much = |actor: &Actor| self.budget.takes_much(&actor.address.journal);
         sample.sort_by_cached_key(|actor| (!takes_much(actor), *actor.used_at.lock()));

@@ -180,6 +180,10 @@ impl DirectSql {
         let (connection, id): (_, i64) = match &of.url {
             Some(url) => {
                 let mut connection = PgConnection::connect(url).await?;
+                // As the host does. A plan for any values may sort all lots of a seller.
+                sqlx::query("SET plan_cache_mode = force_custom_plan")
+                    .execute(&mut connection)
+                    .await?;
                 let id = sqlx::query_scalar(table).fetch_one(&mut connection).await?;
                 (Self::Postgres(connection), id)
             }
