@@ -65,7 +65,10 @@ def test_an_older_event_cannot_both_delete_the_row_and_append() -> None:
     def anew(old: BidTwice) -> list[Bid]:
         return bids(-1, 1)
 
-    class Replacing(View, Lots, journal="lot", older=[anew]):
+    class Replaced(Service, name="test.Replaced"):
+        pass
+
+    class Replacing(View, Replaced, journal="lot", older=[anew]):
         def update(self, entity_id: str, row: Lot | None, event: Bid) -> Lot | None:
             return None if event.cents < 0 else lot(event.cents)
 
