@@ -330,7 +330,7 @@ pub fn allowed(given: &[String], secrets: &[String]) -> Vec<String> {
     given.chain(secrets.iter().map(|name| format!("secret={name}"))).collect()
 }
 
-/// Whatever is no rule is an origin, and the name of a host may look like a rule.
+/// `--allow` takes an unknown word for an origin. This only warns, because a host name may look like a rule.
 fn mistyped_rule(given: &str) -> Option<String> {
     let is_bare = given.contains(['-', '_']) && !given.contains(['.', ':', '=']);
     let rules = Rule::ALL.into_iter().map(Rule::name);

@@ -1,4 +1,4 @@
-//! `date_trunc` in both databases, by the host's rules of time zones. Those of PostgreSQL are of another age.
+//! `date_trunc` in both databases, by the host's rules of time zones. PostgreSQL may have older or newer rules.
 
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
@@ -76,7 +76,7 @@ impl TimeUnit {
         Some(begins.ok()?.as_microsecond() + moved)
     }
 
-    /// What [`Self::truncate`] computes, for PostgreSQL. `time` is an expression.
+    /// The SQL with which PostgreSQL gives the result of [`Self::truncate`]. `time` is an expression.
     pub(crate) fn sql(self, time: &str, zone: &str) -> Option<String> {
         let zone = ZONES.get(zone).ok()?;
         let mut offsets = vec![i64::from(zone.to_offset(Timestamp::MIN).seconds())];

@@ -197,7 +197,7 @@ impl Residents {
     fn evict_one(&self) -> Option<Evicted> {
         let mut sample: Vec<Arc<Actor>> = {
             let mut ring = self.ring.lock();
-            // Those that have left because they were idle lie at the front, and may be many.
+            // The ring still lists entities that were passivated as idle, often many in a row.
             let hot = std::iter::from_fn(|| ring.pop_front())
                 .filter(|actor| stays(actor, &actor.listed.in_ring));
             hot.take(limits::EVICTION_SAMPLE).collect()

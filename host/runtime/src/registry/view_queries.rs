@@ -79,7 +79,7 @@ pub fn claims<'s>(service: &'s Service, method: &str) -> Vec<&'s str> {
     method.and_then(ViewMethod::query).into_iter().flat_map(QueryMethod::claims).collect()
 }
 
-/// What a deploy says if a view's table cannot stay.
+/// The note of a deploy about a view that must be rebuilt or copied into a new table.
 pub fn new_table(old: &ViewSchema, new: &ViewSchema) -> Option<String> {
     let service = &new.tables.service;
     if !old.definition.covers(&new.definition) {
