@@ -107,8 +107,9 @@ impl ChangeList {
             .collect()
     }
 
+    /// SQLite's have no numbers, so that a statement can be repeated for further rows.
     fn cell(&self, at: usize) -> String {
-        if self.dialect == SqlDialect::Sqlite { format!("?{at}") } else { format!("e.v{at}") }
+        if self.dialect == SqlDialect::Sqlite { "?".into() } else { format!("e.v{at}") }
     }
 
     fn joined(&self, word: &str, kinds: &[SqlType]) -> String {

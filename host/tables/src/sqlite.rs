@@ -1,37 +1,36 @@
 //! The tables in a file of SQLite, beside the journal's.
 
 mod functions;
+mod pool;
 mod values;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use async_trait::async_trait;
-use parking_lot::Mutex;
-use rusqlite::{Connection, ErrorCode, OpenFlags, Statement, TransactionBehavior};
-use tokio::sync::{OnceCell, Semaphore};
+use futures_util::TryStreamExt;
+use libsqlite3_sys::{SQLITE_CORRUPT, SQLITE_INTERRUPT, SQLITE_NOTADB, SQLITE_TOOBIG};
+use sqlx::{AssertSqlSafe, Connection as _, Executor, Row, SqliteConnection};
+use tokio::sync::OnceCell;
 
 use crate::backend::{
     ReadKind, RowCollector, TableBackend, TableChange, TableSnapshot, WriteKind, check_claim,
     claim_statements, own_tables,
 };
-use crate::error::TableError;
+use crate::error::{TableError, damaged};
+use crate::sqlite::pool::{Connection, SqlitePool};
+use crate::sqlite::values::Stored;
 use stead_common::clock;
 use stead_common::limits::{
-    QUERY_AD_HOC_READERS, QUERY_CACHE_BYTES, QUERY_LOCK_WAIT_MAX, QUERY_LOG_BYTES, QUERY_READERS,
-    QUERY_STATEMENTS_KEPT, QUERY_TIME_MAX, QUERY_WRITERS,
+    QUERY_AD_HOC_READERS, QUERY_LONG_LOG_BYTES, QUERY_READERS, QUERY_TIME_MAX, QUERY_WRITERS,
 };
-use stead_journal::sqlite::clearing_vfs;
-use stead_query::{QueryRows, SqlDialect, SqlStatement, SqlValue};
+use stead_query::{QueryRows, SqlDialect, SqlStatement};
 
 pub const FILE: &str = stead_journal::sqlite::VIEWS_FILE;
-/// SQLite's instructions between two looks at the time.
-const CHECK_EVERY: i32 = 10_000;
-const PAGE_BYTES: usize = 4_096;
-/// SQLite cuts a log to half of this when it begins it again, which queries that overlap can put off for ever.
-const LONG_LOG_BYTES: u64 = 4 * QUERY_LOG_BYTES as u64;
+/// How many rows go to SQLite's thread at once, each with a copy of the statement. Few sizes keep few texts prepared.
+const ROWS_AT_ONCE: [usize; 3] = [16, 4, 1];
+/// The size of the log is read after so many writes.
+const MEASURE_LOG_EVERY: u64 = 16;
 
 pub(crate) struct SqliteTables {
     path: PathBuf,
@@ -39,136 +38,123 @@ pub(crate) struct SqliteTables {
     writer: SqlitePool,
     /// By [`ReadKind`].
     readers: [SqlitePool; 3],
+    writes: AtomicU64,
     /// The size at which the writer waits for the readers, and empties the log.
     log_bytes_max: AtomicU64,
 }
 
-struct SqlitePool {
-    permits: Arc<Semaphore>,
-    idle: Arc<Mutex<Vec<Connection>>>,
-    path: PathBuf,
-    may_write: bool,
-}
-
 struct SqliteSnapshot(SqlitePool);
 
-impl SqlitePool {
-    fn new(path: &Path, connections: u32, may_write: bool) -> Self {
-        let permits = Arc::new(Semaphore::new(connections as usize));
-        Self { permits, idle: Arc::default(), path: path.into(), may_write }
-    }
-
-    /// Works on a thread that may block, to the end even if the caller has gone.
-    async fn run<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut Connection) -> Result<T, TableError> + Send + 'static,
-    ) -> Result<T, TableError> {
-        let closed = || TableError::Unavailable("the node is stopping".into());
-        let permit = self.permits.clone().acquire_owned().await.map_err(|_| closed())?;
-        let (idle, path, may_write) = (self.idle.clone(), self.path.clone(), self.may_write);
-        let work = move || {
-            let kept = idle.lock().pop();
-            let mut connection = kept.map_or_else(|| connect(&path, may_write), Ok)?;
-            let done = work(&mut connection);
-            idle.lock().push(connection);
-            drop(permit);
-            done
-        };
-        tokio::task::spawn_blocking(work).await.map_err(|_| closed())?
-    }
-
-    fn close(&self) {
-        self.permits.close();
-        self.idle.lock().clear();
+/// An error of sqlx for SQLite. PostgreSQL's have other codes.
+fn fault(error: sqlx::Error) -> TableError {
+    let Some(found) = error.as_database_error() else {
+        return TableError::Unavailable(format!("{FILE}: {error}"));
+    };
+    let (code, reason) = (found.code().and_then(|it| it.parse::<i32>().ok()), found.message());
+    match code.map(|extended| extended & 0xff) {
+        Some(SQLITE_INTERRUPT) => TableError::TooLong,
+        Some(SQLITE_TOOBIG) => TableError::Refused(reason.into()),
+        Some(SQLITE_CORRUPT | SQLITE_NOTADB) => TableError::Unavailable(format!(
+            "{FILE} is damaged ({reason}); stop the node and restore a backup, or delete the file to rebuild the views"
+        )),
+        _ if reason == functions::OUT_OF_RANGE => TableError::OutOfRange,
+        _ => TableError::Unavailable(format!("{FILE}: {reason}")),
     }
 }
 
-fn connect(path: &Path, may_write: bool) -> Result<Connection, TableError> {
-    let create = if may_write { OpenFlags::SQLITE_OPEN_CREATE } else { OpenFlags::empty() };
-    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX | create;
-    let connection = Connection::open_with_flags_and_vfs(path, flags, clearing_vfs())?;
-    connection.busy_timeout(QUERY_LOCK_WAIT_MAX)?;
-    connection.set_prepared_statement_cache_capacity(QUERY_STATEMENTS_KEPT);
-    connection.execute_batch(&format!("PRAGMA cache_size = -{}", QUERY_CACHE_BYTES / 1024))?;
-    connection.execute_batch(&match may_write {
-        true => format!(
-            "PRAGMA page_size = {PAGE_BYTES}; PRAGMA journal_mode = wal; PRAGMA fullfsync = on; PRAGMA secure_delete = on; \
-             PRAGMA wal_autocheckpoint = {}; PRAGMA journal_size_limit = {}",
-            QUERY_LOG_BYTES / PAGE_BYTES,
-            2 * QUERY_LOG_BYTES
-        ),
-        false => "PRAGMA query_only = on".into(),
-    })?;
-    functions::add(&connection)?;
-    Ok(connection)
+/// For statements that are not worth keeping prepared.
+async fn run_once(sql: &mut SqliteConnection, text: String) -> Result<(), TableError> {
+    sql.execute(sqlx::raw_sql(AssertSqlSafe(text))).await.map(drop).map_err(fault)
 }
 
-impl From<rusqlite::Error> for TableError {
-    fn from(error: rusqlite::Error) -> Self {
-        match error.sqlite_error_code() {
-            Some(ErrorCode::OperationInterrupted) => Self::TooLong,
-            Some(ErrorCode::TooBig) => Self::Refused(error.to_string()),
-            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => {
-                Self::Unavailable(format!(
-                    "{FILE} is damaged ({error}); stop the node and restore a backup, or delete the file to rebuild the views"
-                ))
-            }
-            _ if error.to_string() == functions::OUT_OF_RANGE => Self::OutOfRange,
-            _ => Self::Unavailable(format!("{FILE}: {error}")),
-        }
-    }
-}
-
-fn bind(statement: &mut Statement, parameters: &[SqlValue]) -> rusqlite::Result<()> {
-    let mut numbered = parameters.iter().zip(1..=statement.parameter_count());
-    numbered.try_for_each(|(value, at)| statement.raw_bind_parameter(at, values::stored(value)))
-}
-
-fn read(
-    connection: &Connection,
-    read: &SqlStatement,
+async fn read(
+    sql: &mut SqliteConnection,
+    SqlStatement { text, parameters, columns }: SqlStatement,
     bytes_max: usize,
 ) -> Result<QueryRows, TableError> {
-    let mut statement = connection.prepare_cached(&read.text)?;
-    bind(&mut statement, &read.parameters)?;
-    let (mut rows, mut collected) = (statement.raw_query(), RowCollector::new(bytes_max));
-    while let Some(row) = rows.next()?
-        && collected.wants_row()
-    {
-        let cell = |(at, kind)| values::typed(row.get_ref(at)?, kind);
-        collected
-            .add(read.columns.iter().copied().enumerate().map(cell).collect::<Result<_, _>>()?);
+    let arguments = values::arguments(&parameters).map_err(fault)?;
+    let mut rows = sqlx::query_with(AssertSqlSafe(text), arguments).fetch(&mut *sql);
+    let collect = async move {
+        let mut collected = RowCollector::new(bytes_max);
+        while let Some(row) = rows.try_next().await.map_err(fault)?
+            && collected.wants_row()
+        {
+            let cell = |(at, kind)| {
+                let cell = Stored::read(row.try_get_raw(at).map_err(fault)?);
+                cell.map_err(|_| damaged("a value"))?.typed(kind)
+            };
+            collected.add(columns.iter().copied().enumerate().map(cell).collect::<Result<_, _>>()?);
+        }
+        Ok(collected.read)
+    };
+    let read: Result<QueryRows, TableError> = collect.await;
+    if !read.as_ref().is_ok_and(|it| !it.is_cut) {
+        // SQLite may still look for the next row, and must do so in the time of this read.
+        _ = sql.ping().await;
     }
-    Ok(collected.read)
+    read
 }
 
-fn write(
+async fn write(
     connection: &mut Connection,
     kind: WriteKind,
-    changes: &[TableChange],
+    changes: Vec<TableChange>,
 ) -> Result<(), TableError> {
-    let is_repeatable = kind == WriteKind::Repeatable;
-    connection.execute_batch(if is_repeatable {
-        "PRAGMA synchronous = normal"
-    } else {
-        "PRAGMA synchronous = full"
-    })?;
-    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    for change in changes {
-        let mut statement = transaction.prepare_cached(&change.text)?;
-        for row in &change.rows {
-            bind(&mut statement, row)?;
-            if statement.raw_execute()? != 1 && change.is_checked {
-                return Err(TableError::Moved);
-            }
-        }
+    let is_synchronous = kind != WriteKind::Repeatable;
+    if connection.is_synchronous != is_synchronous {
+        let level = if is_synchronous { "full" } else { "normal" };
+        run_once(&mut connection.sql, format!("PRAGMA synchronous = {level}")).await?;
+        connection.is_synchronous = is_synchronous;
     }
-    Ok(if kind == WriteKind::Trial { transaction.rollback() } else { transaction.commit() }?)
+    let sql = &mut connection.sql;
+    let written = async {
+        sql.execute("BEGIN IMMEDIATE").await.map_err(fault)?;
+        for change in changes {
+            apply(sql, change).await?;
+        }
+        let end = if kind == WriteKind::Trial { "ROLLBACK" } else { "COMMIT" };
+        sql.execute(end).await.map(drop).map_err(fault)
+    }
+    .await;
+    if written.is_err() {
+        // After some errors, SQLite has rolled back already.
+        _ = sql.execute("ROLLBACK").await;
+    }
+    written
 }
 
-fn limit_time(connection: &Connection, most: Duration) -> rusqlite::Result<()> {
-    let end = clock::now() + most;
-    connection.progress_handler(CHECK_EVERY, Some(move || clock::now() > end))
+async fn apply(sql: &mut SqliteConnection, change: TableChange) -> Result<(), TableError> {
+    if change.kinds.is_empty() {
+        return run_once(sql, change.text).await;
+    }
+    let mut rest = &change.rows[..];
+    for size in ROWS_AT_ONCE {
+        while let Some((rows, after)) = rest.split_at_checked(size) {
+            let text = vec![change.text.as_str(); size].join(";");
+            let arguments = values::arguments(rows.iter().flatten()).map_err(fault)?;
+            let done = sql.execute(sqlx::query_with(AssertSqlSafe(text), arguments));
+            if done.await.map_err(fault)?.rows_affected() != size as u64 && change.is_checked {
+                return Err(TableError::Moved);
+            }
+            rest = after;
+        }
+    }
+    Ok(())
+}
+
+/// False if a reader is in the way that is no query, or no longer one.
+async fn empty_log(sql: &mut SqliteConnection, queries: SqlitePool) -> Result<bool, TableError> {
+    // Once until the log is in the file, and once until nobody reads it.
+    let end = clock::now() + 2 * QUERY_TIME_MAX;
+    loop {
+        let has_queries = queries.is_at_work();
+        let rows = sql.fetch_all("PRAGMA wal_checkpoint(TRUNCATE)").await.map_err(fault)?;
+        let is_busy = rows.first().is_none_or(|row| row.try_get(0).unwrap_or(true));
+        if !(is_busy && has_queries && clock::now() < end) {
+            run_once(sql, "PRAGMA shrink_memory".into()).await?;
+            return Ok(!is_busy);
+        }
+    }
 }
 
 fn bytes_of(file: &Path) -> u64 {
@@ -179,33 +165,33 @@ impl SqliteTables {
     pub fn new(data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);
         let readers = [QUERY_READERS, QUERY_AD_HOC_READERS, QUERY_WRITERS]
-            .map(|it| SqlitePool::new(&path, it, false));
-        let (writer, log_bytes_max) = (SqlitePool::new(&path, 1, true), LONG_LOG_BYTES.into());
-        Self { opened: OnceCell::new(), writer, readers, path, log_bytes_max }
+            .map(|it| SqlitePool::readers(&path, it));
+        let (writer, log_bytes_max) = (SqlitePool::writer(&path), QUERY_LONG_LOG_BYTES.into());
+        Self { opened: OnceCell::new(), writer, readers, path, writes: 0.into(), log_bytes_max }
     }
 
-    fn log_bytes(&self) -> u64 {
-        bytes_of(&self.path.with_extension("db-wal"))
+    fn log(&self) -> PathBuf {
+        self.path.with_extension("db-wal")
     }
 
     /// Holds all writes back, so queries that begin meanwhile soon need no log. False if another reader is in the way.
     async fn empty_log(&self) -> Result<bool, TableError> {
-        let queries = self.readers[ReadKind::Query as usize].permits.clone();
-        let attempts = move |connection: &mut Connection| {
-            // Once until the log is in the file, and once until nobody reads it.
-            let end = clock::now() + 2 * QUERY_TIME_MAX;
-            loop {
-                let has_queries = queries.available_permits() < QUERY_READERS as usize;
-                let is_busy: bool =
-                    connection
-                        .query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0))?;
-                if !(is_busy && has_queries && clock::now() < end) {
-                    connection.execute_batch("PRAGMA shrink_memory")?;
-                    return Ok(!is_busy);
-                }
-            }
+        let queries = self.readers[ReadKind::Query as usize].clone();
+        self.writer.run(|it| Box::pin(empty_log(&mut it.sql, queries))).await
+    }
+
+    async fn keep_log_short(&self) {
+        let log = self.log();
+        let Ok(log_bytes) = tokio::task::spawn_blocking(move || bytes_of(&log)).await else {
+            return;
         };
-        self.writer.run(attempts).await
+        if log_bytes <= QUERY_LONG_LOG_BYTES {
+            self.log_bytes_max.store(QUERY_LONG_LOG_BYTES, Ordering::Relaxed);
+        } else if log_bytes > self.log_bytes_max.load(Ordering::Relaxed) {
+            // A backup or an analyst may read for hours, and must not delay every step.
+            self.log_bytes_max.store(2 * log_bytes, Ordering::Relaxed);
+            _ = self.empty_log().await;
+        }
     }
 }
 
@@ -214,11 +200,21 @@ impl TableBackend for SqliteTables {
     async fn dialect(&self) -> Result<SqlDialect, TableError> {
         let open = || {
             self.writer.run(|connection| {
-                let (claim, claimed) = claim_statements(SqlDialect::Sqlite, &[]);
-                let transaction = connection.transaction()?;
-                transaction.execute_batch(&(own_tables(SqlDialect::Sqlite) + &claim))?;
-                check_claim(read(&transaction, &claimed, usize::MAX)?, &[])?;
-                Ok(transaction.commit()?)
+                Box::pin(async move {
+                    let (claim, claimed) = claim_statements(SqlDialect::Sqlite, &[]);
+                    let sql = &mut connection.sql;
+                    let opened = async {
+                        let tables = own_tables(SqlDialect::Sqlite);
+                        run_once(sql, format!("BEGIN IMMEDIATE;{tables}{claim}")).await?;
+                        check_claim(read(sql, claimed, usize::MAX).await?, &[])?;
+                        run_once(sql, "COMMIT".into()).await
+                    }
+                    .await;
+                    if opened.is_err() {
+                        _ = sql.execute("ROLLBACK").await;
+                    }
+                    opened
+                })
             })
         };
         self.opened.get_or_try_init(open).await.map(|()| SqlDialect::Sqlite)
@@ -230,29 +226,24 @@ impl TableBackend for SqliteTables {
         statement: SqlStatement,
         bytes_max: usize,
     ) -> Result<QueryRows, TableError> {
-        let read = move |connection: &mut Connection| {
-            limit_time(connection, kind.time_max())?;
-            read(connection, &statement, bytes_max)
-        };
-        self.readers[kind as usize].run(read).await
+        let read = self.readers[kind as usize].run(move |connection| {
+            connection.limit_time(kind.time_max());
+            Box::pin(read(&mut connection.sql, statement, bytes_max))
+        });
+        read.await
     }
 
     async fn write(&self, kind: WriteKind, changes: Vec<TableChange>) -> Result<(), TableError> {
-        self.writer.run(move |connection| write(connection, kind, &changes)).await?;
-        let log_bytes = self.log_bytes();
-        if log_bytes <= LONG_LOG_BYTES {
-            self.log_bytes_max.store(LONG_LOG_BYTES, Ordering::Relaxed);
-        } else if log_bytes > self.log_bytes_max.load(Ordering::Relaxed) {
-            // A backup or an analyst may read for hours, and must not delay every step.
-            self.log_bytes_max.store(2 * log_bytes, Ordering::Relaxed);
-            _ = self.empty_log().await;
+        self.writer.run(move |connection| Box::pin(write(connection, kind, changes))).await?;
+        if self.writes.fetch_add(1, Ordering::Relaxed).is_multiple_of(MEASURE_LOG_EVERY) {
+            self.keep_log_short().await;
         }
         Ok(())
     }
 
     async fn snapshot(&self) -> Result<Box<dyn TableSnapshot>, TableError> {
-        let own = SqlitePool::new(&self.path, 1, false);
-        own.run(|connection| Ok(connection.execute_batch("BEGIN")?)).await?;
+        let own = SqlitePool::readers(&self.path, 1);
+        own.run(|it| Box::pin(run_once(&mut it.sql, "BEGIN".into()))).await?;
         Ok(Box::new(SqliteSnapshot(own)))
     }
 
@@ -262,14 +253,13 @@ impl TableBackend for SqliteTables {
     }
 
     fn file_bytes(&self) -> u64 {
-        bytes_of(&self.path) + self.log_bytes()
+        bytes_of(&self.path) + bytes_of(&self.log())
     }
 
     async fn close(&self) {
-        self.readers.iter().for_each(SqlitePool::close);
+        futures_util::future::join_all(self.readers.iter().map(SqlitePool::close)).await;
         // The last connection moves the log into the file.
-        _ = tokio::time::timeout(QUERY_LOCK_WAIT_MAX, self.writer.permits.acquire()).await;
-        self.writer.close();
+        self.writer.close().await;
     }
 }
 
@@ -280,6 +270,6 @@ impl TableSnapshot for SqliteSnapshot {
         statement: SqlStatement,
         bytes_max: usize,
     ) -> Result<QueryRows, TableError> {
-        self.0.run(move |connection| read(connection, &statement, bytes_max)).await
+        self.0.run(move |it| Box::pin(read(&mut it.sql, statement, bytes_max))).await
     }
 }

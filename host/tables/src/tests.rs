@@ -16,6 +16,8 @@ use protox::file::{
     ChainFileResolver, File, FileResolver, GoogleFileResolver, IncludeFileResolver,
 };
 use serde_json::Value as Json;
+use sqlx::sqlite::{SqliteConnectOptions, SqliteRow};
+use sqlx::{AssertSqlSafe, ConnectOptions, Executor, Row};
 use stead_common::config::Secret;
 use stead_common::{Status, limits};
 use stead_query::{
@@ -64,22 +66,20 @@ impl TestDatabase {
     }
 
     /// As another program, with `|` between columns.
-    fn sql(&self, text: &str) -> String {
+    async fn sql(&self, text: &str) -> String {
         if let Some(name) = &self.name {
             return Server::shared()
                 .sql(name, &format!("SET search_path = stead_views, public; {text}"));
         }
-        let connection = rusqlite::Connection::open(self.dir.path().join(crate::FILE)).unwrap();
-        let mut statement = connection.prepare(text).unwrap();
-        let count = statement.column_count();
-        let cell = |row: &rusqlite::Row, at| match row.get_ref_unwrap(at) {
-            rusqlite::types::ValueRef::Integer(number) => number.to_string(),
-            other => other.as_str().unwrap_or_default().to_owned(),
+        let file = SqliteConnectOptions::new().filename(self.dir.path().join(crate::FILE));
+        let mut connection = file.connect().await.unwrap();
+        let rows = connection.fetch_all(AssertSqlSafe(text)).await.unwrap();
+        let line = |row: &SqliteRow| {
+            let cell = |at| row.try_get_unchecked::<Vec<u8>, _>(at).unwrap();
+            let cells = (0..row.len()).map(|at| String::from_utf8_lossy(&cell(at)).into_owned());
+            cells.collect::<Vec<_>>().join("|")
         };
-        let rows = statement.query_map([], |row| {
-            Ok((0..count).map(|at| cell(row, at)).collect::<Vec<_>>().join("|"))
-        });
-        rows.unwrap().map(Result::unwrap).collect::<Vec<_>>().join("\n")
+        rows.iter().map(line).collect::<Vec<_>>().join("\n")
     }
 }
 

@@ -79,3 +79,5 @@ pub const QUERY_CACHE_BYTES: usize = 16 * MIB;
 pub const QUERY_STATEMENTS_KEPT: usize = 128;
 /// SQLite moves its log into the file when that has this size.
 pub const QUERY_LOG_BYTES: usize = 32 * MIB;
+/// Queries that overlap can put that off for ever. At this size, the steps of views wait until the log is empty.
+pub const QUERY_LONG_LOG_BYTES: u64 = 4 * QUERY_LOG_BYTES as u64;

@@ -1,64 +1,93 @@
 //! Values as SQLite stores them. It orders text after all numbers, so text stands for the numbers that it lacks: NaN, and
 //! integers beyond 63 bits.
 
-use rusqlite::types::{ToSqlOutput, Value, ValueRef};
+use std::borrow::Cow;
+
+use sqlx::error::BoxDynError;
+use sqlx::sqlite::{SqliteArguments, SqliteValueRef};
+use sqlx::{Arguments, Decode, Sqlite, TypeInfo, ValueRef};
 
 use crate::error::{TableError, damaged};
 use stead_query::{SqlType, SqlValue};
 
-const NAN: &[u8] = b"NaN";
+const NAN: &str = "NaN";
 
-pub(super) fn stored(value: &SqlValue) -> ToSqlOutput<'_> {
-    ToSqlOutput::Borrowed(match value {
-        SqlValue::Null => ValueRef::Null,
-        SqlValue::Bool(value) => ValueRef::Integer((*value).into()),
-        SqlValue::Time(value) => ValueRef::Integer(*value),
-        SqlValue::Text(text) => ValueRef::Text(text.as_bytes()),
-        SqlValue::Bytes(bytes) => ValueRef::Blob(bytes),
-        number => return ToSqlOutput::Owned(stored_number(number)),
-    })
+/// A value in one of SQLite's storage classes.
+pub(super) enum Stored<'v> {
+    Null,
+    Integer(i64),
+    Real(f64),
+    Text(Cow<'v, str>),
+    Blob(&'v [u8]),
 }
 
-pub(super) fn stored_number(number: &SqlValue) -> Value {
-    match *number {
-        SqlValue::Float(number) if number.is_nan() => Value::Text("NaN".into()),
-        SqlValue::Float(number) => Value::Real(number),
-        SqlValue::Int(number) => match i64::try_from(number) {
-            Ok(number) => Value::Integer(number),
-            Err(_) if number > 0 => Value::Text(format!("{number:039}")),
-            // It has its place in an order, but cannot be read. No field could hold it.
-            Err(_) => Value::Real(number as f64),
-        },
-        _ => Value::Null,
-    }
-}
-
-/// An argument of a function.
-pub(super) fn number(value: ValueRef) -> SqlValue {
-    match value {
-        ValueRef::Integer(number) => SqlValue::Int(number.into()),
-        ValueRef::Real(number) => SqlValue::float(number),
-        ValueRef::Text(NAN) => SqlValue::Float(f64::NAN),
-        ValueRef::Text(digits) => str::from_utf8(digits)
-            .ok()
-            .and_then(|it| it.parse().ok())
-            .map_or(SqlValue::Null, SqlValue::Int),
-        _ => SqlValue::Null,
-    }
-}
-
-pub(super) fn typed(value: ValueRef, kind: SqlType) -> Result<SqlValue, TableError> {
-    Ok(match (value, kind) {
-        (ValueRef::Null, _) => SqlValue::Null,
-        (ValueRef::Integer(value), SqlType::Bool) => SqlValue::Bool(value != 0),
-        (ValueRef::Integer(value), SqlType::Time) => SqlValue::Time(value),
-        (ValueRef::Integer(value), SqlType::Float) => SqlValue::Float(value as f64),
-        (ValueRef::Real(_), SqlType::Int | SqlType::Wide) => return Err(TableError::OutOfRange),
-        (_, SqlType::Int | SqlType::Wide | SqlType::Float) => number(value),
-        (ValueRef::Text(text), SqlType::Text | SqlType::Json) => {
-            SqlValue::Text(str::from_utf8(text).map_err(|_| damaged("a text"))?.into())
+impl<'v> Stored<'v> {
+    pub fn of(value: &'v SqlValue) -> Self {
+        match value {
+            SqlValue::Bool(value) => Self::Integer((*value).into()),
+            SqlValue::Time(value) => Self::Integer(*value),
+            SqlValue::Text(text) => Self::Text(Cow::Borrowed(text)),
+            SqlValue::Bytes(bytes) => Self::Blob(bytes),
+            SqlValue::Float(number) if number.is_nan() => Self::Text(NAN.into()),
+            SqlValue::Float(number) => Self::Real(*number),
+            SqlValue::Int(number) => match i64::try_from(*number) {
+                Ok(number) => Self::Integer(number),
+                Err(_) if *number > 0 => Self::Text(format!("{number:039}").into()),
+                // It has its place in an order, but cannot be read. No field could hold it.
+                Err(_) => Self::Real(*number as f64),
+            },
+            SqlValue::Null => Self::Null,
         }
-        (ValueRef::Blob(bytes), SqlType::Bytes) => SqlValue::Bytes(bytes.to_vec().into()),
-        _ => return Err(damaged("a value")),
-    })
+    }
+
+    pub fn read(cell: SqliteValueRef<'v>) -> Result<Self, BoxDynError> {
+        if cell.is_null() {
+            return Ok(Self::Null);
+        }
+        Ok(match cell.type_info().into_owned().name() {
+            "INTEGER" => Self::Integer(Decode::<Sqlite>::decode(cell)?),
+            "REAL" => Self::Real(Decode::<Sqlite>::decode(cell)?),
+            "TEXT" => Self::Text(Cow::Borrowed(Decode::<Sqlite>::decode(cell)?)),
+            _ => Self::Blob(Decode::<Sqlite>::decode(cell)?),
+        })
+    }
+
+    pub fn number(&self) -> SqlValue {
+        match self {
+            Self::Integer(number) => SqlValue::Int((*number).into()),
+            Self::Real(number) => SqlValue::float(*number),
+            Self::Text(text) if text == NAN => SqlValue::Float(f64::NAN),
+            Self::Text(digits) => digits.parse().map_or(SqlValue::Null, SqlValue::Int),
+            Self::Null | Self::Blob(_) => SqlValue::Null,
+        }
+    }
+
+    pub fn typed(self, kind: SqlType) -> Result<SqlValue, TableError> {
+        Ok(match (self, kind) {
+            (Self::Null, _) => SqlValue::Null,
+            (Self::Integer(value), SqlType::Bool) => SqlValue::Bool(value != 0),
+            (Self::Integer(value), SqlType::Time) => SqlValue::Time(value),
+            (Self::Integer(value), SqlType::Float) => SqlValue::Float(value as f64),
+            (Self::Real(_), SqlType::Int | SqlType::Wide) => return Err(TableError::OutOfRange),
+            (value, SqlType::Int | SqlType::Wide | SqlType::Float) => value.number(),
+            (Self::Text(text), SqlType::Text | SqlType::Json) => SqlValue::Text(text.into()),
+            (Self::Blob(bytes), SqlType::Bytes) => SqlValue::Bytes(bytes.to_vec().into()),
+            _ => return Err(damaged("a value")),
+        })
+    }
+}
+
+pub(super) fn arguments<'v>(
+    values: impl IntoIterator<Item = &'v SqlValue>,
+) -> Result<SqliteArguments, sqlx::Error> {
+    let mut all = SqliteArguments::default();
+    let add = |value| match Stored::of(value) {
+        Stored::Null => all.add(None::<i64>),
+        Stored::Integer(number) => all.add(number),
+        Stored::Real(number) => all.add(number),
+        Stored::Text(text) => all.add(&*text),
+        Stored::Blob(bytes) => all.add(bytes),
+    };
+    values.into_iter().try_for_each(add).map_err(sqlx::Error::Encode)?;
+    Ok(all)
 }

@@ -57,7 +57,9 @@ async fn later_pages_begin_in_an_index() {
                     .collect::<Vec<_>>(),
             )
             .await;
-        test.name.iter().for_each(|_| drop(test.sql("ANALYZE")));
+        if test.name.is_some() {
+            test.sql("ANALYZE").await;
+        }
         for (name, request) in [
             ("Ending", json!({"page_size": 5})),
             ("Of", json!({"page_size": 5})),

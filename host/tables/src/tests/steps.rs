@@ -93,7 +93,7 @@ async fn an_erasure_reaches_all_tables_and_fails_a_step_that_began_before() {
             found.extend(std::fs::read(file.unwrap().path()).unwrap());
         }
         for name in test.name.iter().flat_map(|_| views.tables[0].names()) {
-            found.extend(test.sql(&format!("SELECT * FROM {name}")).into_bytes());
+            found.extend(test.sql(&format!("SELECT * FROM {name}")).await.into_bytes());
         }
         let found = String::from_utf8_lossy(&found);
         assert!(found.contains("stays") && !found.contains(MARKER));
@@ -111,10 +111,10 @@ async fn other_programs_read_a_view_by_its_name_also_after_a_rebuild() {
         test.database.publish(&old.views[0], &old.tables[0], |_| true).await.unwrap();
         let shown =
             "SELECT entity_id, length(title), phase, views, sizes, price_cents FROM auctions";
-        assert_eq!(test.sql(shown), "a|3000|SOLD|18446744073709551615|[4]|5");
-        assert_eq!(test.sql("SELECT * FROM auctions_tags"), "a|0|x");
+        assert_eq!(test.sql(shown).await, "a|3000|SOLD|18446744073709551615|[4]|5");
+        assert_eq!(test.sql("SELECT * FROM auctions_tags").await, "a|0|x");
         let of_time = "SELECT entity_id FROM auctions WHERE ends = '1969-12-31T23:59:59.999999Z'";
-        assert_eq!(test.sql(of_time), "a");
+        assert_eq!(test.sql(of_time).await, "a");
 
         let new = TestViews::describe(
             &test.database,
@@ -123,10 +123,10 @@ async fn other_programs_read_a_view_by_its_name_also_after_a_rebuild() {
         );
         test.database.create(&new.tables[0], Some(2)).await.unwrap();
         new.put(0, &[("b", json!({}))]).await;
-        test.sql("CREATE VIEW own AS SELECT entity_id FROM auctions");
+        test.sql("CREATE VIEW own AS SELECT entity_id FROM auctions").await;
         test.database.publish(&new.views[0], &new.tables[0], |_| true).await.unwrap();
         test.database.drop_table(&old.tables[0]).await.unwrap();
-        assert_eq!(test.sql("SELECT * FROM own"), "b");
+        assert_eq!(test.sql("SELECT * FROM own").await, "b");
         // Nothing cascades.
         let dropped = test.database.drop_table(&new.tables[0]).await;
         assert_eq!(dropped.is_err(), test.name.is_some(), "{dropped:?}");
