@@ -26,7 +26,7 @@ mod conformance;
 pub use change_watchers::{ChangeWatch, ChangeWatchers, ViewRelay};
 pub use commit::{Commit, Journal};
 pub use error::{AppendError, OpenError, StoreError};
-pub use feed_notifier::FeedNotifier;
+pub use feed_notifier::{FeedNotifier, JournalNews};
 pub use owned_shards::{OwnedShards, ShardEvent, ShardEvents};
 pub use pause::WorkPause;
 pub use store::{

@@ -97,6 +97,9 @@ impl Inner {
             if goal.is_empty() {
                 break;
             }
+            for shard in goal.keys() {
+                self.stores.journal.feed_notifier().urge(&table.journal, *shard);
+            }
             let look = tokio::time::timeout(limits::WRITE_TOKEN_LOOK_EVERY, steps.after(count));
             if look.await.is_err() {
                 // After a fail-over the feeds may be shorter than they were.

@@ -18,7 +18,7 @@ use crate::request::Caller;
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{GroupLabels, Metrics};
 use stead_common::{Shard, limits};
-use stead_journal::{Fence, ShardEvent, StoreError};
+use stead_journal::{Fence, JournalNews, ShardEvent, StoreError};
 
 pub struct ConsumerGroup {
     pub subscription: watch::Receiver<Subscription>,
@@ -39,8 +39,8 @@ struct Positions {
     /// Tasks, since steps hold connections of the store and must go on while the group waits for
     /// one.
     work: JoinSet<(Vec<ShardPosition>, AfterWork)>,
-    /// A view that is not behind waits until then.
-    next_step_at: Option<Instant>,
+    /// When the newest step began.
+    stepped_at: Option<Instant>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -56,8 +56,10 @@ impl ConsumerGroup {
         let mut positions = Positions::default();
         let mut shards = journal.owned_shards().follow();
         let mut news = journal.feed_notifier().watch();
+        let (mut own, mut own_news) = self.own_news();
         loop {
             news.mark_unchanged();
+            own_news.mark_unchanged();
             if let Err(error) = self.read_positions(&mut positions).await {
                 let group = &*self.subscription.borrow().group.clone();
                 tracing::warn!(group, %error, "the positions of a group cannot be read yet");
@@ -75,20 +77,23 @@ impl ConsumerGroup {
             // Operators can reset a paused group.
             let mut idle = limits::CONSUMER_TICK;
             if !journal.pause().is_on() {
-                self.begin_work(&mut positions, is_view);
+                self.begin_work(&mut positions, &own, is_view);
                 idle = wait(&positions.at_rest);
             }
             self.gauge(&positions);
-            let pause =
-                positions.next_step_at.and_then(|at| at.checked_duration_since(clock::now()));
+            let since = positions.stepped_at.map_or(Duration::MAX, |at| at.elapsed());
+            let rest = limits::VIEW_STEP_EVERY.checked_sub(since).filter(|_| is_view);
+            let pause = rest.or(limits::OTHER_JOURNALS_READ_EVERY.checked_sub(since));
             tokio::select! {
                 events = shards.next() => positions.follow(events, journal.feeds()),
                 Some(ended) = positions.work.join_next() => positions.end_work(ended),
                 changed = news.changed(), if pause.is_none() => if changed.is_err() { return },
+                _ = own_news.changed(), if rest.is_none() => {}
                 changed = self.subscription.changed() => {
                     if changed.is_err() {
                         return;
                     }
+                    (own, own_news) = self.own_news();
                     // Steps that still run have the old code, and their laggards must be forgiven too.
                     while is_view && let Some(ended) = positions.work.join_next().await {
                         positions.end_work(ended);
@@ -105,6 +110,13 @@ impl ConsumerGroup {
                 () = tokio::time::sleep(pause.unwrap_or(idle)) => {}
             }
         }
+    }
+
+    fn own_news(&self) -> (Arc<JournalNews>, watch::Receiver<()>) {
+        let news =
+            self.stores.journal.feed_notifier().of_journal(&self.subscription.borrow().journal);
+        let watch = news.watch();
+        (news, watch)
     }
 
     pub fn reader(&self) -> ShardReader {
@@ -131,11 +143,12 @@ impl ConsumerGroup {
     }
 
     /// Starts tasks for shards that have something to do, up to a limit.
-    fn begin_work(&self, positions: &mut Positions, is_view: bool) {
+    fn begin_work(&self, positions: &mut Positions, own: &JournalNews, is_view: bool) {
         let at_once =
             if is_view { limits::VIEW_STEPS_AT_ONCE } else { limits::SHARDS_CONSUMED_AT_ONCE };
         let now = clock::now();
-        let is_early = positions.next_step_at.is_some_and(|at| now < at);
+        let is_early =
+            is_view && positions.stepped_at.is_some_and(|at| now < at + limits::VIEW_STEP_EVERY);
         if positions.work.len() >= at_once
             || is_early && !positions.at_rest.values().any(|it| it.is_behind)
         {
@@ -143,7 +156,14 @@ impl ConsumerGroup {
         }
         let news = self.stores.journal.feed_notifier();
         let is_ready = |position: &&ShardPosition| {
-            let has_news = position.at_end != Some(news.of(position.shard()));
+            let shard = position.shard();
+            let is_rested = || {
+                position.stepped_at.is_none_or(|at| now >= at + limits::OTHER_JOURNALS_READ_EVERY)
+            };
+            let has_news = position.at_end.is_none_or(|seen| {
+                seen != news.of(shard)
+                    && (position.is_behind || own.has_any(shard, seen) || is_rested())
+            });
             let has_work = has_news || position.must_store_beginning() || position.is_due();
             has_work && position.retry_at.is_none_or(|at| at <= now)
         };
@@ -168,7 +188,7 @@ impl ConsumerGroup {
             taken.iter_mut().for_each(|position| position.stepped_at = Some(now));
             let task = positions.work.spawn(work(self.reader(), taken, self.served.clone())).id();
             positions.at_work.extend(shards.into_iter().map(|shard| (shard, task)));
-            positions.next_step_at = is_view.then(|| now + limits::VIEW_STEP_EVERY);
+            positions.stepped_at = Some(now);
         }
     }
 
