@@ -65,6 +65,22 @@ async fn hot_entities_are_listed_in_order_page_by_page() {
     assert_eq!(hot("x", None, 9).len(), 1);
 }
 
+/// Or a list would have the erased entities that a purge holds.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_entity_that_the_host_holds_is_not_listed_as_hot() {
+    let node = TestNode::with(&["shopping-cart"]).await;
+    node.add("a", "cup").await.unwrap();
+    let (address, commits) = (cart("a"), node.store.hold().await);
+    let look = async {
+        eventually("the deletion waits for its commit", || node.store.waiting() == 1).await;
+        let hot = node.entities.hot(&EntityFilter { limit: 9, ..Default::default() });
+        drop(commits);
+        hot.len()
+    };
+    let (deleted, listed) = tokio::join!(node.entities.delete(&address), look);
+    assert_eq!((deleted.is_ok(), listed), (true, 0));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_of_the_past_is_folded_without_touching_the_entity() {
     let node = TestNode::with(&["tck-model"]).await;

@@ -98,7 +98,7 @@ async fn operators_delete_restore_and_erase_and_confirm_what_is_large_or_final()
     let warned = said(&site, "entity erase Files/nobody --yes").await.ok().stderr;
     assert!(warned.contains("nothing was stored"), "{warned}");
     assert_eq!(json_of(&site, "entity delete --prefix= Files --yes").await["deleted"], 1);
-    assert!(listed(&site, "").await.is_empty());
+    assert_eq!(listed(&site, "").await, [""; 0]);
 
     site.run(Of("Boards", "b"), &["set:x"]).await;
     fails(&site, "entity delete Boards/b", "replicated").await;

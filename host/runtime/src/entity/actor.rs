@@ -27,8 +27,8 @@ pub(super) struct Actor {
     // Read by operators and the eviction without disturbing a turn.
     seq: AtomicU64,
     memory_bytes: AtomicUsize,
-    /// It is deleted, and only in memory because it was read.
-    is_deleted: AtomicBool,
+    /// It is loaded and not deleted. Otherwise only the store can say whether it exists.
+    is_present: AtomicBool,
     pub(super) used_at: Mutex<Instant>,
     /// It kept the entities waiting with which it shared an instance.
     lives_alone: AtomicBool,
@@ -154,7 +154,7 @@ impl Actor {
             inner: Mutex::new(Inner { phase: COLD, queue, last_write, retire, holder: None }),
             seq: AtomicU64::new(0),
             memory_bytes: AtomicUsize::new(0),
-            is_deleted: AtomicBool::new(false),
+            is_present: AtomicBool::new(false),
             used_at: Mutex::new(clock::now()),
             lives_alone: AtomicBool::new(false),
             listed: Listed::default(),
@@ -252,13 +252,18 @@ impl Actor {
 
     /// For operators.
     pub(super) fn note_size(&self, seq: Seq, life: &Life, memory_bytes: usize) {
-        self.is_deleted.store(life.is_new && seq > Seq::ZERO, Ordering::Relaxed);
+        self.is_present.store(!life.is_new || seq == Seq::ZERO, Ordering::Relaxed);
         self.seq.store(seq.0, Ordering::Relaxed);
         self.memory_bytes.store(memory_bytes, Ordering::Relaxed);
     }
 
-    pub(super) fn is_deleted(&self) -> bool {
-        self.is_deleted.load(Ordering::Relaxed)
+    /// The host acts in its place, and may delete it.
+    pub(super) fn note_held(&self) {
+        self.is_present.store(false, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_present(&self) -> bool {
+        self.is_present.load(Ordering::Relaxed)
     }
 
     pub(super) fn seq(&self) -> Seq {

@@ -192,13 +192,13 @@ impl Entities {
         let found = self
             .inner
             .residents
-            .first_hot(filter.limit, |actor| filter.matches(&actor.address) && !actor.is_deleted());
+            .first_hot(filter.limit, |actor| filter.matches(&actor.address) && actor.is_present());
         found.iter().map(|actor| describe(actor)).collect()
     }
 
     pub fn hot_one(&self, address: &Address) -> Option<HotEntity> {
         let actor = self.inner.residents.find(address)?;
-        (actor.is_hot() && !actor.is_deleted()).then(|| describe(&actor))
+        actor.is_hot().then(|| describe(&actor))
     }
 
     pub fn hot_count(&self) -> usize {

@@ -64,6 +64,9 @@ impl Entities {
     }
 
     async fn held(&self, lent: LentGuard, address: &Address, fence: Fence) -> HeldEntity {
+        if let Some(actor) = self.inner.residents.find(address) {
+            actor.note_held();
+        }
         let (runner, last_write) = (self.inner.commands.runner.clone(), lent.last_write());
         if let Some(write) = last_write {
             write.ended().await;
