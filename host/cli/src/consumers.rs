@@ -35,7 +35,7 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
     for consumer in &consumers {
         let (group, reason) = (&consumer.group, &consumer.waiting_reason);
         if !reason.is_empty() {
-            let state = if consumer.serving { "waits" } else { "is not served yet" };
+            let state = if consumer.serving { "needs attention" } else { "is not served yet" };
             out.warn(&printable(&format!("{group} {state}: {reason}")));
         }
         for laggard in &consumer.laggards {

@@ -8,6 +8,7 @@ use serde_json::json;
 use stead_journal::sqlite;
 use stead_tests::cluster::relay::Relay;
 use stead_tests::endings::{self, Of, Site, on_both_stores};
+use stead_tests::eventually::eventually;
 use stead_tests::postgres::Server;
 use stead_tests::releases::stores::{Store, StoreKind};
 
@@ -129,6 +130,36 @@ async fn a_file_of_views_from_a_backup_loses_the_rows_of_what_was_purged_since()
     site.host.logs("a view was rebuilt and is served now").await;
     site.row_becomes(row("gone"), None).await;
     site.row_becomes(row("stays"), Some("one")).await;
+}
+
+#[tokio::test]
+async fn a_file_of_views_from_a_backup_is_reported_for_as_long_as_a_trimmed_journal_keeps_it() {
+    let (log, row) = (Of("Logs", "l"), Of("LogView", "l"));
+    let mut site = Site::start(StoreKind::Sqlite, &[]).await;
+    site.run(Of("Logs", "other"), &["emit:one"]).await;
+    site.row_becomes(Of("LogView", "other"), Some("one")).await;
+    let stopped = site.host.terminate(STOPS_WITHIN).await;
+    let backup = Store::empty(StoreKind::Sqlite);
+    copy(VIEWS_FILE, &site.store, &backup);
+
+    site.host = stopped.start().await;
+    let state = site.count(log, 1..=20).await;
+    site.keeps_only(log, "17;18;19;20;").await;
+    site.host = site.host.terminate(STOPS_WITHIN).await.start().await;
+    site.row_becomes(row, Some(&state)).await;
+    let stopped = site.host.terminate(STOPS_WITHIN).await;
+    files_of(&site.store, VIEWS_FILE).iter().for_each(|it| std::fs::remove_file(it).unwrap());
+    copy(VIEWS_FILE, &backup, &site.store);
+
+    site.host = stopped.start().await;
+    for _ in 0..2 {
+        eventually("the list names the gaps", async || {
+            let listed = site.admin.get("/v1/consumers").await.text();
+            listed.contains("its table is from a backup").then_some(()).ok_or(listed)
+        })
+        .await;
+        site.host = site.host.terminate(STOPS_WITHIN).await.start().await;
+    }
 }
 
 #[tokio::test]

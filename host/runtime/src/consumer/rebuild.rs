@@ -3,6 +3,8 @@
 //! New rows are built beside the old ones, which their own module keeps current and which are served until every entity is
 //! in the new ones. Then the old rows are deleted. Each step is a change of the view's record.
 
+mod losses;
+
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -11,21 +13,18 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::consumer::catching_up::CatchingUp;
-use crate::consumer::record::{self, RowSet, SeenSteps, StoredRecord, ViewRecord};
+use crate::consumer::record::{self, RowSet, StoredRecord, ViewRecord};
 use crate::consumer::served::{ServedView, ServedViews};
 use crate::consumer::shard_position::{by_shard, is_recovered};
 use crate::consumer::stores::GroupStores;
 use crate::consumer::subscription::{Subscription, view_of};
 use crate::consumer::table_upkeep::{self, TableStates, TableUpkeep, ViewUpkeep};
-use crate::consumer::{adoption, comparison, resumption};
-use crate::registry::{DeployError, Live, Registry, Service, ViewSchema};
+use crate::consumer::{adoption, comparison};
+use crate::registry::{DeployError, Live, Registry, Service};
 use stead_common::clock::{self, Instant};
 use stead_common::{Shard, limits};
 use stead_journal::StoreError;
 use stead_tables::TableState;
-
-const LOST: &str =
-    "its table is missing in the query database, or has events that the journal lacks";
 
 /// The groups of each live view, by its service.
 pub type ViewGroups = HashMap<String, Vec<Subscription>>;
@@ -168,6 +167,7 @@ impl Rebuild {
             if self.is_leader() && self.misses_removals(record, view, &states).await? {
                 record.begin_again(name, definition, module);
             }
+            progress.waiting.extend(losses::gaps(record));
             match self.has_same_rows(name, record, progress) {
                 Some(true) => {
                     tracing::info!(
@@ -227,94 +227,6 @@ impl Rebuild {
             }
         }
         Ok(is_busy || record.building.is_some() || !record.retired.is_empty())
-    }
-
-    /// Before this node serves a table, it looks whether that has events which a restored journal lacks.
-    async fn marks_lost(
-        &self,
-        record: &ViewRecord,
-        states: &TableStates,
-        progress: &mut ViewProgress,
-    ) -> Result<bool, StoreError> {
-        let served = record.served.as_ref().filter(|rows| is_ready(rows, states));
-        let unchecked = served.filter(|rows| rows.table_id != progress.checked_table);
-        let Some(table) = unchecked.and_then(RowSet::table) else { return Ok(false) };
-        let GroupStores { journal, database } = &self.stores;
-        let positions = database.positions(&table).await?;
-        let is_lost = !resumption::has_read_this_journal(journal, &positions).await?;
-        if is_lost {
-            database.mark_lost(table.id).await?;
-        }
-        progress.checked_table = table.id;
-        Ok(is_lost)
-    }
-
-    /// Whether the served table is from a backup, and can be rebuilt. It catches up, but not with what was purged or erased since.
-    async fn misses_removals(
-        &self,
-        record: &mut ViewRecord,
-        view: &ViewSchema,
-        states: &TableStates,
-    ) -> Result<bool, StoreError> {
-        let served = record.served.as_ref().filter(|rows| is_ready(rows, states));
-        let Some(table) = served.and_then(RowSet::table) else { return Ok(false) };
-        let positions = self.stores.database.positions(&table).await?;
-        let steps = positions.iter().map(|it| it.step).sum();
-        let seen = std::mem::replace(&mut record.seen, SeenSteps { table_id: table.id, steps });
-        if positions.is_empty() || seen.table_id != table.id || seen.steps <= steps {
-            return Ok(false);
-        }
-        let is_trimmed = self.stores.journal.has_trimmed(&view.journal).await?;
-        let outcome = match is_trimmed {
-            true => {
-                "the journal is trimmed, so it continues, without the events that were trimmed since and with the rows of \
-                 entities that were purged or erased since"
-            }
-            false => "it is served until it is rebuilt",
-        };
-        tracing::warn!(
-            group = table.group,
-            outcome,
-            "the table of a view is older than its journal"
-        );
-        Ok(!is_trimmed)
-    }
-
-    /// Only one node gives a table up, or one with a wrong `--query-store` would undo the rows of all.
-    async fn note_losses(
-        &self,
-        record: &mut ViewRecord,
-        view: &ViewSchema,
-        states: &TableStates,
-        progress: &mut ViewProgress,
-    ) -> Result<(), StoreError> {
-        for rows in record.served.iter_mut().chain(&mut record.building) {
-            rows.is_created |= states.contains_key(&rows.table_id);
-        }
-        let is_lost = |rows: &RowSet| {
-            rows.is_created && states.get(&rows.table_id).is_none_or(|it| *it == TableState::Lost)
-        };
-        let lost = record.served.iter().chain(&record.building).filter(|rows| is_lost(rows));
-        let lost: Vec<String> = lost.map(|rows| rows.group.clone()).collect();
-        if lost.is_empty() {
-            return Ok(());
-        }
-        let is_trimmed = self.stores.journal.has_trimmed(&view.journal).await?;
-        let reason = match is_trimmed {
-            true => format!(
-                "{LOST}, and the journal is trimmed; restore the table, or raise the view's version"
-            ),
-            false => format!("{LOST}; it is rebuilt, unless nodes differ in --query-store"),
-        };
-        if progress.told_at.is_none_or(|at| at.elapsed() >= limits::VIEW_LOOK_EVERY) {
-            tracing::warn!(group = lost.join(", "), reason, "the rows of a view are lost");
-            progress.told_at = Some(clock::now());
-        }
-        progress.waiting.extend(lost.into_iter().map(|group| (group, reason.clone())));
-        if self.is_leader() {
-            record.forget(is_lost, !is_trimmed);
-        }
-        Ok(())
     }
 
     /// Some work is done by only one node of a cluster.

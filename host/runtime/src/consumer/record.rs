@@ -44,6 +44,9 @@ pub struct SeenSteps {
     pub table_id: u64,
     #[prost(uint64, tag = "2")]
     pub steps: u64,
+    /// It was from a backup, and went on because the journal is trimmed.
+    #[prost(bool, tag = "3")]
+    pub has_gaps: bool,
 }
 
 /// The rows of one group.
