@@ -71,6 +71,9 @@ async fn the_role_of_the_manual_reads_views_by_name_across_a_rebuild_and_nothing
 async fn a_deletion_promises_a_restore_only_if_one_can_succeed() {
     let site = Site::start(StoreKind::Sqlite, &[]).await;
     trimmed_row(&site).await;
+    let asked = site.stead(&["entity", "delete", "--prefix=", "Logs"]).await.stderr;
+    let asked = asked.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(asked.contains("1 cannot be restored"), "{asked}");
     assert_eq!(site.delete(LOG).await.ok()["isFinal"], true);
     let file = Of("Files", "f");
     site.run(file, &["emit:one"]).await;

@@ -27,15 +27,19 @@ impl Admin {
     ) -> Result<api::DeleteEntityResponse, Status> {
         self.check_entity_type(&request.entity_type).await?;
         let address = self.address_of(&request.entity_type, &request.id)?;
-        let live = self.registry.live();
-        let has_view =
-            live.services.values().flat_map(|it| &it.view).any(|it| it.journal == address.journal);
-        let is_final =
-            has_view && self.journal.beginning(&address).await.map_err(from_store)?.state.is_some();
+        let is_final = self.is_deletion_final(&address).await?;
         let (seq, purge_ms) =
             self.entities.delete(&address).await.map_err(CallError::into_status)?;
         let purge_time = Some(time::timestamp(purge_ms));
         Ok(api::DeleteEntityResponse { seq: seq.0, purge_time, is_final })
+    }
+
+    /// A view could not build the row of a trimmed entity again.
+    async fn is_deletion_final(&self, address: &Address) -> Result<bool, Status> {
+        let live = self.registry.live();
+        let has_view =
+            live.services.values().flat_map(|it| &it.view).any(|it| it.journal == address.journal);
+        Ok(has_view && self.journal.beginning(address).await.map_err(from_store)?.state.is_some())
     }
 
     pub(crate) async fn delete_entities(
@@ -65,10 +69,11 @@ impl Admin {
             ..Default::default()
         };
         if request.validate_only {
-            return Ok(api::DeleteEntitiesResponse {
-                count: found.entities.len() as u32,
-                ..response
-            });
+            for entity in &found.entities {
+                response.count += 1;
+                response.final_count += u32::from(self.is_deletion_final(&entity.address).await?);
+            }
+            return Ok(response);
         }
         let method = AdminMethod::named("DeleteEntity")?;
         let deletions = stream::iter(found.entities).map(|entity| async move {
@@ -80,7 +85,11 @@ impl Admin {
         let deletions: Vec<_> = deletions.buffered(limits::DELETED_AT_ONCE).collect().await;
         for (deleted, id) in deletions {
             match deleted {
-                Ok(_) => response.count += 1,
+                Ok(deleted) => {
+                    response.count += 1;
+                    let deleted = api::DeleteEntityResponse::decode(deleted);
+                    response.final_count += u32::from(deleted.is_ok_and(|it| it.is_final));
+                }
                 // Somebody else was faster.
                 Err(status) if status.code == Code::NotFound => {}
                 Err(status) => {

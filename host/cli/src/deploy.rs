@@ -331,7 +331,7 @@ pub fn allowed(given: &[String], secrets: &[String]) -> Vec<String> {
 }
 
 /// `--allow` takes an unknown word for an origin. This only warns, because a host name may look like a rule.
-fn mistyped_rule(given: &str) -> Option<String> {
+pub fn mistyped_rule(given: &str) -> Option<String> {
     let is_bare = given.contains(['-', '_']) && !given.contains(['.', ':', '=']);
     let rules = Rule::ALL.into_iter().map(Rule::name);
     let meant = stead_common::names::meant(given, rules).filter(|it| is_bare && *it != given)?;

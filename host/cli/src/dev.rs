@@ -39,6 +39,7 @@ pub async fn run(mut args: DevArgs, out: &Printer) -> Result<(), Failed> {
     let project = Project::find(&args.dir)?;
     // A wrong flag ends the command. Later, a mistake in the file waits for its correction.
     staged(&project, &args)?;
+    args.allow.iter().filter_map(|it| deploy::mistyped_rule(it)).for_each(|text| out.warn(&text));
     let data = project.private_dir()?.join("data");
     let mut signals = Signals::listen().context("signals cannot be received")?;
     let cache = sdk::compiled_dir().unwrap_or_else(|| data.join("compiled"));

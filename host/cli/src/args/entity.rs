@@ -250,7 +250,7 @@ const DELETE_HELP: &str = "\
 The entity then behaves as if it had never existed. Its timers end and its rows leave the views; its pending effects are \
 still delivered. A workflow must have ended.
 
-JSON: {seq, purge_time, is_final}; with --prefix: {deleted, undeleted: [{id, reason}]}
+JSON: {seq, purge_time, is_final}; with --prefix: {deleted, final, undeleted: [{id, reason}]}
 
 Examples:
   stead entity delete ShoppingCart ada

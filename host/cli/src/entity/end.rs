@@ -59,26 +59,31 @@ async fn delete_many(
         ..Default::default()
     };
     let entities =
-        |count: u64| format!("{count} {}", if count == 1 { "entity" } else { "entities" });
+        |count: u32| format!("{count} {}", if count == 1 { "entity" } else { "entities" });
+    let for_good = |count: u32| match count {
+        0 => String::new(),
+        _ => format!(
+            "; {count} cannot be restored, because they are trimmed and have rows in a view"
+        ),
+    };
     if !args.yes {
-        let (count, _) = all_pages(
-            &mut admin,
-            api::DeleteEntitiesRequest { validate_only: true, ..request.clone() },
-        )
-        .await?;
+        let counted = api::DeleteEntitiesRequest { validate_only: true, ..request.clone() };
+        let api::DeleteEntitiesResponse { count, final_count, .. } =
+            all_pages(&mut admin, counted).await?;
         if count > 0 {
             confirm(
-                &format!("this deletes {} {which}", entities(count)),
+                &format!("this deletes {} {which}{}", entities(count), for_good(final_count)),
                 "see them with `stead entity list`",
             )?;
         }
     }
-    let (count, undeleted) = all_pages(&mut admin, request).await?;
+    let api::DeleteEntitiesResponse { count, final_count, undeleted, .. } =
+        all_pages(&mut admin, request).await?;
     let listed: Value =
         undeleted.iter().map(|it| json!({ "id": it.id, "reason": it.reason })).collect();
     if undeleted.is_empty() {
-        out.json(&json!({ "deleted": count, "undeleted": listed }));
-        out.say(&format!("deleted {} {which}", entities(count)));
+        out.json(&json!({ "deleted": count, "final": final_count, "undeleted": listed }));
+        out.say(&format!("deleted {} {which}{}", entities(count), for_good(final_count)));
         return Ok(());
     }
     let reasons: Vec<&str> = undeleted
@@ -97,15 +102,16 @@ async fn delete_many(
 async fn all_pages(
     admin: &mut AdminConnection,
     mut request: api::DeleteEntitiesRequest,
-) -> Result<(u64, Vec<api::UndeletedEntity>), Failed> {
-    let (mut count, mut undeleted) = (0, Vec::new());
+) -> Result<api::DeleteEntitiesResponse, Failed> {
+    let mut all = api::DeleteEntitiesResponse::default();
     loop {
         let page = admin.call(AdminApi::delete_entities, request.clone()).await?;
-        count += u64::from(page.count);
-        undeleted.extend(page.undeleted);
+        all.count = all.count.saturating_add(page.count);
+        all.final_count = all.final_count.saturating_add(page.final_count);
+        all.undeleted.extend(page.undeleted);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() {
-            return Ok((count, undeleted));
+            return Ok(all);
         }
     }
 }
