@@ -1951,6 +1951,9 @@ pub mod stead {
                 /// Repeats the timer after this many milliseconds, at least 100, until it is cancelled.
                 pub every_ms: Option<u64>,
                 /// A unary method of the entity's own service.
+                ///
+                /// As `METHOD|EXPRESSION|ZONE`, without `every-ms`, it repeats at the times of a cron expression in a time zone
+                /// that come after `due`. The command then has its time in the metadata `stead-planned-ms`.
                 pub method: _rt::String,
                 pub payload: _rt::Vec<u8>,
             }

@@ -7,6 +7,7 @@ fn main() -> Result<(), stead_build::Error> {
         "tickets/review.proto",
         "tickets/show.proto",
         "tickets/stored.proto",
+        "tickets/till.proto",
         "tickets/wallet.proto",
     ];
     stead_build::compile(&files, &["proto"])

@@ -24,6 +24,8 @@ pub(crate) const SETTING: &str = "stead-setting-";
 pub(crate) const STREAM_TURN: &str = "stead-stream-turn";
 /// Metadata from the host: the name of the timer whose command this is.
 pub(crate) const TIMER: &str = "stead-timer";
+/// Metadata from the host: the time of a calendar for which this call was planned.
+pub(crate) const PLANNED_MS: &str = "stead-planned-ms";
 
 /// A call of a method that answers `R`. Making one calls nothing: forward to it, give it to an
 /// effect or a timer, await it as a workflow's step, or call it from an action. Generated clients

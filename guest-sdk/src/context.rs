@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::action::Action;
-use crate::call::{CLAIM, Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, UntypedCall};
+use crate::call::{CLAIM, Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, UntypedCall};
 use crate::entity::EventSourced;
 use crate::host;
 use crate::http::{HttpRequest, HttpResponse, HttpStream};
@@ -215,6 +215,17 @@ impl<E: 'static> Context<E> {
     /// The name of the timer that sent this command; none if a caller did.
     pub fn fired_timer(&self) -> Option<&str> {
         self.metadata().get(TIMER)
+    }
+
+    /// The time for which a schedule, or a timer with a [calendar](TimerSetting::cron), has planned this
+    /// call; none for other calls. It is earlier than [`now`](Self::now) if the call is late.
+    pub fn planned_time(&self) -> Option<SystemTime> {
+        self.planned_ms().map(|ms| UNIX_EPOCH + Duration::from_millis(ms))
+    }
+
+    /// [`planned_time`](Self::planned_time) in milliseconds since 1970-01-01T00:00:00Z.
+    pub fn planned_ms(&self) -> Option<u64> {
+        self.metadata().get(PLANNED_MS)?.parse().ok()
     }
 
     /// The time. It stands still during a command of an entity, and runs in an action once that has

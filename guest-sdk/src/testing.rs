@@ -21,6 +21,7 @@
 //! [`TestHost`] runs the real component instead.
 
 mod action;
+mod calendar;
 mod event_sourced;
 mod expected;
 mod fakes;

@@ -14,6 +14,8 @@ pub struct TimerSetting<'a> {
     name: String,
     due: Option<Due>,
     every_ms: Option<u64>,
+    /// What follows the name of the method.
+    calendar: Option<String>,
 }
 
 impl<'a> TimerSetting<'a> {
@@ -22,7 +24,7 @@ impl<'a> TimerSetting<'a> {
         changes: &'a mut Vec<TimerChange>,
         name: String,
     ) -> Self {
-        Self { service, changes, name, due: None, every_ms: None }
+        Self { service, changes, name, due: None, every_ms: None, calendar: None }
     }
 
     /// Fires this long after the present command.
@@ -45,6 +47,18 @@ impl<'a> TimerSetting<'a> {
         self
     }
 
+    /// Repeats the timer at the times of a cron expression in a time zone, until it is cancelled:
+    /// `.cron("0 9 * * MON-FRI", "Europe/Berlin")`. It first fires at the next of them, or at the
+    /// first after `after` or `at`. The handler finds the time in
+    /// [`planned_time`](crate::Context::planned_time).
+    ///
+    /// The command fails and changes nothing if the expression or the zone is wrong, if no time
+    /// matches, or if the timer also has `every`.
+    pub fn cron(mut self, expression: &str, zone: &str) -> Self {
+        self.calendar = Some(calendar(expression, zone));
+        self
+    }
+
     /// Sets the timer, and replaces one with the same name. `call` is a call of a unary method of
     /// the entity's own service. The entity receives it as a command with the timer's name in the
     /// metadata `stead-timer`; the reply and the metadata of `call` are dropped.
@@ -62,8 +76,16 @@ impl<'a> TimerSetting<'a> {
             call.service
         );
         let due = self.due.unwrap_or(Due::AfterMs(self.every_ms.unwrap_or(0)));
-        let timer =
-            Timer { due, every_ms: self.every_ms, method: call.method, payload: call.payload };
+        let method = match self.calendar {
+            Some(calendar) => (call.method.into_owned() + &calendar).into(),
+            None => call.method,
+        };
+        let timer = Timer { due, every_ms: self.every_ms, method, payload: call.payload };
         self.changes.push(TimerChange { name: self.name, timer: Some(timer) });
     }
+}
+
+/// The contract has a timer's calendar behind its method.
+pub(crate) fn calendar(expression: &str, zone: &str) -> String {
+    ["|", expression, "|", zone].concat()
 }

@@ -27,6 +27,7 @@ const MENU = [
   [
     ['deployments', 'Deployments', lazy('deployments', 'Deployments')],
     ['consumers', 'Consumers', lazy('consumers', 'Consumers'), lazy('view_rows', 'ViewRows')],
+    ['schedules', 'Schedules', lazy('schedules', 'Schedules')],
     ['dead-letters', 'Dead letters', lazy('dead_letters', 'DeadLetters')],
     ['store', 'Store', lazy('store', 'Store')],
     ['cluster', 'Cluster', lazy('cluster', 'Cluster')],

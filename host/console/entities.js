@@ -14,7 +14,7 @@ function Heat({ entity }) {
   return html`<span class=${entity.hot ? 'heat is-hot' : 'heat'}>${entity.hot ? 'in memory' : 'on disk'}</span>`;
 }
 
-export const EntityLink = ({ journal, id }) => html`<a class="name" href=${to('entities', journal, id)}>${id}</a>`;
+export const EntityLink = ({ journal, id }) => html`<a class="name" href=${journal === 'stead.schedules' ? to('schedules') : to('entities', journal, id)}>${id}</a>`;
 
 // A type may also be the journal of a service that is no longer live.
 export function TypeChoice({ types, type, onChange }) {
@@ -191,7 +191,7 @@ function Pending({ entity }) {
     ${entity.timers.length > 0 && html`<section><h2>Timers</h2>
       <${Table} label="Timers" columns=${['Name', 'Due', 'Every', 'Method', 'Last error']}>
         ${entity.timers.map((timer) => html`<tr key=${timer.name}>
-          <td>${timer.name}</td><td><${Time} at=${timer.dueTime} /></td><td>${timer.every && span(secondsOf(timer.every))}</td><td>${timer.method}</td><td class="is-fault">${timer.error}</td>
+          <td>${timer.name}</td><td><${Time} at=${timer.dueTime} /></td><td>${timer.every ? span(secondsOf(timer.every)) : `${timer.cron} ${timer.zone}`}</td><td>${timer.method}</td><td class="is-fault">${timer.error}</td>
         </tr>`)}
       <//></section>`}`;
 }

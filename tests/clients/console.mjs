@@ -400,6 +400,24 @@ async function belowPath(browser) {
   proxy.close();
 }
 
+async function schedules(browser) {
+  const page = await open(browser);
+  await page.goto(admin);
+  await follow(page, 'Schedules');
+  const row = page.getByRole('row', { name: /Nightly 30 2 \* \* \* Europe\/Berlin/ });
+  const order = async (name) => {
+    await row.getByRole('button', { name }).click();
+    await page.getByRole('dialog').getByRole('button', { name }).click();
+  };
+  await order('Pause');
+  await row.getByRole('cell', { name: 'paused' }).waitFor();
+  await order('Run');
+  await row.getByRole('cell', { name: /succeeded/ }).waitFor();
+  await shoot(page, 'schedules');
+  await order('Resume');
+  await row.getByRole('button', { name: 'Pause' }).waitFor();
+}
+
 async function cluster(browser) {
   const page = await open(browser);
   await page.goto(`${admin}/#/cluster`);
@@ -504,7 +522,7 @@ async function strangers(browser) {
 
 const browser = await chromium.launch({ executablePath, args: ['--no-proxy-server', '--host-resolver-rules=MAP kittens.example 127.0.0.1'] });
 try {
-  await { showAll, otherKinds, cluster, login, roles, strangers }[test](browser);
+  await { showAll, otherKinds, schedules, cluster, login, roles, strangers }[test](browser);
   assert.deepEqual(faults, []);
   console.log('ok');
 } finally {

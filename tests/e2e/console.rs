@@ -51,6 +51,12 @@ async fn the_console_calls_methods_that_stream_and_queries_rows_and_works_below_
     browse(chromium, "otherKinds", &host, "").await;
 }
 
+#[tokio::test]
+async fn the_console_pauses_runs_and_resumes_a_schedule() {
+    let Some(chromium) = chromium() else { return };
+    browse(chromium, "schedules", &Host::with_guest("calendars").await, "").await;
+}
+
 /// Carts, a diary with a crash, orders of which one waits, and dead letters.
 async fn fill(host: &Host) {
     for user in ["ada", "alan", "grace"] {

@@ -23,6 +23,8 @@ mod idempotency;
 
 mod deploy;
 
+mod schedules;
+
 mod consumers;
 
 mod output;

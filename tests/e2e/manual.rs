@@ -77,6 +77,23 @@ async fn reminds(host: &Host, mail: &Server) {
     delivered(mail, &["Enjoy!", "Soon", "Now"]).await;
 }
 
+async fn closes_tills(host: &Host) {
+    let open = async |zone| call(host, "Tills/Open", json!({"till": "soho", "zone": zone})).await;
+    open("Soho").await.refused(500, "internal");
+    open("Asia/Tokyo").await.ok();
+    let timer = &host.entity("till", "soho").await["timers"][0];
+    let shown = json!([timer["method"], timer["cron"], timer["zone"]]);
+    assert_eq!(shown, json!(["Close", "0 23 * * MON-SAT", "Asia/Tokyo"]));
+    assert!(timer["dueTime"].as_str().is_some_and(|due| due.ends_with("T14:00:00Z")), "{timer}");
+
+    let run = host.admin.post("/v1/schedules:run", &json!({"name": "Close"})).await.ok();
+    let planned: prost_types::Timestamp =
+        run["lastRun"]["plannedTime"].as_str().expect("a time").parse().expect("RFC 3339");
+    let planned_ms = planned.seconds * 1_000 + i64::from(planned.nanos) / 1_000_000;
+    let online = json!({"till": "online"});
+    until(host, "Tills/GetClosings", online, "untilMs", json!(planned_ms.to_string())).await;
+}
+
 async fn takes_reviews(host: &Host) {
     let rating = |stars: u32| json!({"show": "hamlet", "customer": "ada", "stars": stars});
     call(host, "Reviews/Rate", rating(1)).await.ok();
@@ -107,6 +124,7 @@ async fn the_samples_of_the_manual_work_in_every_language() {
         sells_seats(&host).await;
         books(&host, &mail).await;
         reminds(&host, &mail).await;
+        closes_tills(&host).await;
         takes_reviews(&host).await;
         refuses_strangers(&host).await;
     }

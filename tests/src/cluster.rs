@@ -5,7 +5,7 @@ pub mod net;
 pub mod relay;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -455,12 +455,10 @@ impl Cluster {
     }
 }
 
-fn with_clock(options: Options, file: &PathBuf) -> Options {
+/// The host gets a wall clock of its own, which [`write_clock`] sets.
+pub fn with_clock(options: Options, file: &Path) -> Options {
     const LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
-    assert!(
-        std::path::Path::new(LIBRARY).exists(),
-        "{LIBRARY} is missing: `apt-get install faketime`"
-    );
+    assert!(Path::new(LIBRARY).exists(), "{LIBRARY} is missing: `apt-get install faketime`");
     write_clock(file, 0);
     options
         .env("LD_PRELOAD", LIBRARY)
@@ -469,7 +467,8 @@ fn with_clock(options: Options, file: &PathBuf) -> Options {
         .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
 }
 
-fn write_clock(file: &PathBuf, seconds: i64) {
+/// Sets the clock to `seconds` from the true time.
+pub fn write_clock(file: &Path, seconds: i64) {
     let partial = file.with_extension("partial");
     std::fs::write(&partial, format!("{seconds:+}\n")).expect("the clock can be written");
     std::fs::rename(&partial, file).expect("the clock can be set");

@@ -13,6 +13,7 @@ use crate::{cargo, steps, tools};
 const EXAMPLES: &str = "examples";
 const MISBEHAVING: &str = "tests/guests/misbehaving";
 const INTEROP: &str = "tests/guests/interop";
+const CALENDARS: &str = "tests/guests/calendars";
 const CHATTY: &str = "tests/guests/chatty";
 const ENDINGS: &str = "tests/guests/endings";
 const QUERIES: &str = "tests/guests/queries";
@@ -59,6 +60,7 @@ pub fn build_in_rust(stead: &Path) -> anyhow::Result<()> {
     build(stead, &tools::root().join(WASI_HTTP), "wasi-http", None)?;
     build_wasip2(CART, &format!("{CART}-wasip2"))?;
     build(stead, &tools::root().join(INTEROP), "interop", None)?;
+    build(stead, &tools::root().join(CALENDARS), "calendars", None)?;
     build(stead, &tools::root().join(CHATTY), "chatty", None)?;
     build(stead, &tools::root().join(ENDINGS), "endings", None)?;
     build(stead, &tools::root().join(QUERIES), "queries", None)?;

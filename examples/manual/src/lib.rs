@@ -10,10 +10,11 @@ mod office;
 mod reminder;
 mod review;
 mod show;
+mod till;
 mod wallet;
 
-use api::{Balance, Bookings, BoxOffice, Letter, ListingsRows};
-use api::{Mail, Reminders, Reviews, Rewards, Shows, Wallets};
+use api::{Balance, Bookings, BoxOffice, Closings, Letter, ListingsRows};
+use api::{Mail, Reminders, Reviews, Rewards, Shows, Tills, Wallets};
 use booking::Booking;
 use listing::{Rewarder, Table};
 use office::{Clerk, Mailer};
@@ -26,6 +27,7 @@ stead_sdk::export! {
     value Balance: Wallets, journal = "wallet";
     // sample: end
     value Letter: Reminders, journal = "reminder";
+    value Closings: Tills, journal = "till";
     action Mailer: Mail;
     action Rewarder: Rewards;
     // sample: export

@@ -141,3 +141,31 @@ fn a_customer_counts_once_however_often_she_rates() {
         .when(Review::rate, rating(5))
         .then_reply(Summary { ratings: 2, customers: 1 });
 }
+
+/// Saturday 27 March 2027, 00:00 UTC. Europe's clocks go forward on the next day.
+const SATURDAY_MS: u64 = 1_806_105_600_000;
+const HOUR_MS: u64 = 3_600_000;
+
+fn opened(zone: &str) -> stead_sdk::testing::Then<ValueScenario<Closings>, ()> {
+    let opening = Opening { till: "soho".into(), zone: zone.into() };
+    ValueScenario::new("soho").at_ms(SATURDAY_MS).when(Closings::open, opening)
+}
+
+#[test]
+fn a_till_closes_by_its_own_clocks() {
+    let close = TillsClient::close(TillId { till: "soho".into() });
+    let first = timer("close", SATURDAY_MS + 23 * HOUR_MS, close);
+    let till =
+        opened("Europe/London").then_timers([first.cron("0 23 * * MON-SAT", "Europe/London")]);
+    let till = till.and().advance(Tills::<Closings>(), Duration::from_hours(72));
+    assert_eq!(*till.state(), Closings { count: 2, until_ms: SATURDAY_MS + 70 * HOUR_MS });
+    // Tuesday and Wednesday were missed.
+    let till = till.at_ms(SATURDAY_MS + 120 * HOUR_MS).advance(Tills::<Closings>(), Duration::ZERO);
+    assert_eq!(*till.state(), Closings { count: 3, until_ms: SATURDAY_MS + 118 * HOUR_MS });
+}
+
+#[test]
+#[should_panic(expected = "is unknown; write a name like")]
+fn a_till_in_an_unknown_zone_fails_its_test() {
+    let _ = opened("Soho");
+}

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use super::calendar;
 use crate::call::{Call, UntypedCall};
-use crate::outcome::{Due, Effect, TimerChange, whole_ms};
+use crate::outcome::{Effect, TimerChange, whole_ms};
 
 /// Create it with [`effect`] or [`effect_sync`].
 pub struct ExpectedEffect(pub(super) Effect);
@@ -54,12 +55,17 @@ impl ExpectedTimer {
         self
     }
 
+    /// The timer repeats by this calendar. It is due at the first of its times.
+    pub fn cron(mut self, expression: &str, zone: &str) -> Self {
+        if let Some(set) = &mut self.set {
+            set.method += &crate::timer::calendar(expression, zone);
+        }
+        self
+    }
+
     pub(super) fn of(change: &TimerChange, now_ms: u64) -> Self {
         let set = change.timer.as_ref().map(|timer| Set {
-            due_ms: match timer.due {
-                Due::AfterMs(ms) => now_ms.saturating_add(ms),
-                Due::AtMs(ms) => ms,
-            },
+            due_ms: calendar::due_ms(timer, now_ms),
             every_ms: timer.every_ms,
             method: timer.method.to_string(),
             payload: timer.payload.clone(),

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::metadata_of;
-use crate::call::TIMER;
+use super::{calendar, metadata_of};
+use crate::call::{PLANNED_MS, TIMER};
 use crate::context::{Context, Invocation, Outcome};
 use crate::lifetime::{Ending, Expiry, checked_ms};
-use crate::outcome::{Answer, Due, Handled, StateChange, Timer, TimerChange, whole_ms};
+use crate::outcome::{Answer, Handled, StateChange, Timer, TimerChange, whole_ms};
 use crate::rejection::Rejection;
 use crate::service::Service;
 
@@ -47,8 +47,9 @@ pub(super) fn advance<E>(scenario: &mut impl Timed<E>, service: &Service<E>, dur
             return;
         };
         // As in a host, a timer whose command is rejected has fired.
+        let method = calendar::method_of(&timer);
         let _ = scenario
-            .run(fired, |state, ctx| (service.dispatch)(state, ctx, &timer.method, &timer.payload));
+            .run(fired, |state, ctx| (service.dispatch)(state, ctx, method, &timer.payload));
     }
 }
 
@@ -133,11 +134,7 @@ impl Schedule {
         for TimerChange { name, timer } in changes {
             self.timers.retain(|(_, other, _)| other != name);
             if let Some(timer) = timer {
-                let due_ms = match timer.due {
-                    Due::AfterMs(delay) => now_ms.saturating_add(delay),
-                    Due::AtMs(at) => at,
-                };
-                self.timers.push((due_ms, name.clone(), timer.clone()));
+                self.timers.push((calendar::due_ms(timer, now_ms), name.clone(), timer.clone()));
             }
         }
     }
@@ -156,7 +153,17 @@ impl Schedule {
         if let Some(every) = timer.every_ms {
             self.timers.push((invocation.now_ms + every, name.clone(), timer.clone()));
         }
-        let metadata = metadata_of([(TIMER, &name)], invocation);
+        let mut metadata = metadata_of([(TIMER, &name)], invocation);
+        if let Some(mut next_ms) = calendar::next_ms(&timer, due_ms) {
+            // The test may have set the clock past several times, as an outage does.
+            let mut planned_ms = due_ms;
+            while next_ms <= invocation.now_ms {
+                planned_ms = next_ms;
+                next_ms = calendar::next_ms(&timer, next_ms).unwrap_or(u64::MAX);
+            }
+            metadata.push(PLANNED_MS, &planned_ms.to_string());
+            self.timers.push((next_ms, name.clone(), timer.clone()));
+        }
         self.fired.push(name);
         Some((Invocation { metadata, ..invocation.clone() }, timer))
     }

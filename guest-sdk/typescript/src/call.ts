@@ -15,6 +15,8 @@ export const SETTING = "stead-setting-";
 export const STREAM_TURN = "stead-stream-turn";
 /** Metadata from the host: the name of the timer whose command this is. */
 export const TIMER = "stead-timer";
+/** Metadata from the host: the time of a calendar for which this call was planned. */
+export const PLANNED_MS = "stead-planned-ms";
 
 /**
  * A call of a method that answers `R`. Making one calls nothing: forward to it, give it to an effect or a timer, make it a
@@ -66,4 +68,9 @@ export class Metadata implements Iterable<readonly [string, string]> {
   *[Symbol.iterator](): Iterator<readonly [string, string]> {
     for (const { name, value } of this.entries) yield [name, value];
   }
+}
+
+/** The contract has a timer's calendar behind its method. */
+export function withCalendar(method: string, { cron, zone }: { readonly cron: string; readonly zone: string }): string {
+  return `${method}|${cron}|${zone}`;
 }

@@ -1,6 +1,6 @@
 // What a handler learns about its command, and asks for.
 
-import { CLAIM, type Call, Metadata, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf } from "./call.js";
+import { CLAIM, type Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf, withCalendar } from "./call.js";
 import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, TimerChange } from "./contract.js";
 import { NO_BYTES, NONE } from "./contract.js";
 import { host, orRejected } from "./host.js";
@@ -42,6 +42,12 @@ export abstract class CommandContext {
   /** The time. It stands still during a command of an entity, and runs in an action. Put it into an event if the state needs it. */
   get now(): Date {
     return new Date(Number(this.command_.nowMs));
+  }
+
+  /** The time for which a schedule, or a timer with `cron`, has planned this call; undefined for other calls. */
+  get plannedTime(): Date | undefined {
+    const milliseconds = this.metadata.get(PLANNED_MS);
+    return milliseconds === undefined ? undefined : new Date(Number(milliseconds));
   }
 
   /** The caller's metadata, without credentials. */
@@ -129,7 +135,8 @@ export abstract class CommandContext {
 export type Schedule =
   | { readonly after: number; readonly every?: number }
   | { readonly at: Date; readonly every?: number }
-  | { readonly every: number };
+  | { readonly every: number }
+  | { readonly cron: string; readonly zone: string; readonly after?: number; readonly at?: Date; readonly every?: never };
 
 /** The context of an entity's command. */
 export abstract class EntityContext extends CommandContext {
@@ -151,6 +158,9 @@ export abstract class EntityContext extends CommandContext {
    * Reminders.ring({ .. }))`. A timer of the same name is replaced. The name has 1 to 256 bytes. `every` repeats it until
    * it is cancelled, at least 100 ms apart.
    *
+   * `{ cron: "0 9 * * MON-FRI", zone: "Europe/Berlin" }` repeats it by a calendar, from now or from `after` or `at`. The handler
+   * finds the time in `plannedTime`. The command fails and changes nothing if the expression or the zone is wrong.
+   *
    * `call` is a call of a method of the entity's own service. The entity receives it as a command with the timer's name in
    * `firedTimer`; the reply and the metadata of `call` are dropped.
    */
@@ -160,11 +170,13 @@ export abstract class EntityContext extends CommandContext {
       throw new TypeError(`the timer "${name}" of a ${this.service_} cannot carry a command for ${call.service}`);
     }
     const every = schedule.every;
+    const start = "cron" in schedule ? (schedule.at ? { at: schedule.at } : { after: schedule.after ?? 0 }) : schedule;
     const due =
-      "at" in schedule
-        ? ({ tag: "at-ms", val: whole(Math.max(0, schedule.at.getTime())) } as const)
-        : ({ tag: "after-ms", val: whole("after" in schedule ? schedule.after : schedule.every) } as const);
-    const timer = { due, everyMs: every === undefined ? null : whole(every), method: call.method, payload: call.payload };
+      "at" in start && start.at
+        ? ({ tag: "at-ms", val: whole(Math.max(0, start.at.getTime())) } as const)
+        : ({ tag: "after-ms", val: whole(("after" in start ? start.after : every) as number) } as const);
+    const method = "cron" in schedule ? withCalendar(call.method, schedule) : call.method;
+    const timer = { due, everyMs: every === undefined ? null : whole(every), method, payload: call.payload };
     this.changeTimer_({ name, timer });
   }
 

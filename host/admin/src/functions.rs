@@ -9,6 +9,7 @@ use crate::{Admin, page};
 use stead_common::{Address, Seq, Shard, Status, limits};
 use stead_journal::{EffectId, Laggard, OutboxRow, TimerRow};
 use stead_runtime::consumer::GroupStatus;
+use stead_runtime::kind::timer::TimerMethod;
 use stead_runtime::registry::Start;
 use stead_runtime::request::CallError;
 
@@ -178,11 +179,15 @@ fn effect(row: &OutboxRow) -> api::Effect {
 
 fn timer(row: &TimerRow) -> api::EntityTimer {
     let every = row.timer.every_ms.map(std::time::Duration::from_millis);
+    let called = TimerMethod::of(&row.timer.method);
+    let (cron, zone) = called.cron.unwrap_or_default();
     api::EntityTimer {
         name: row.name.clone(),
         due_time: Some(time::timestamp(row.timer.due_ms)),
         every: every.map(time::duration),
-        method: row.timer.method.clone(),
+        method: called.name.into(),
+        cron: cron.into(),
+        zone: zone.into(),
         tries: row.tries,
         error: row.error.clone(),
     }

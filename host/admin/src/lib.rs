@@ -22,6 +22,7 @@ mod output;
 mod page;
 mod pseudonyms;
 pub mod reflection;
+mod schedules;
 mod secrets;
 mod shadow;
 mod store_usage;

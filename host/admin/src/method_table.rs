@@ -6,13 +6,13 @@ use futures_util::future::BoxFuture;
 use prost::Message;
 use stead_proto::admin::v1 as api;
 
-use crate::Admin;
 use crate::methods::{request, unknown};
+use crate::{Admin, schedules};
 use stead_common::config::AdminRole;
 use stead_common::config::AdminRole::{Deploy, Everything, Read};
 use stead_common::{Address, Status};
 use stead_runtime::action::Replies;
-use stead_runtime::entity::WorkflowEnd;
+use stead_runtime::entity::{ScheduleOrder, WorkflowEnd, schedule_address};
 
 type MethodHandler<T> = for<'a> fn(&'a Admin, Bytes) -> BoxFuture<'a, Result<T, Status>>;
 type StreamHandler = for<'a> fn(&'a Admin, Bytes, Replies) -> BoxFuture<'a, Result<(), Status>>;
@@ -167,6 +167,10 @@ static METHODS: &[AdminMethod] = &[
         unary!(retry_dead_letter),
     ),
     owner("DropDeadLetter", Everything, source!(DropDeadLetterRequest), unary!(drop_dead_letter)),
+    any("ListSchedules", Read, unary!(list_schedules())),
+    owner("RunSchedule", Everything, schedule, unary!(order_schedule, ScheduleOrder::Run)),
+    owner("PauseSchedule", Everything, schedule, unary!(order_schedule, ScheduleOrder::Pause)),
+    owner("ResumeSchedule", Everything, schedule, unary!(order_schedule, ScheduleOrder::Resume)),
     any("ListConsumers", Read, unary!(list_consumers())),
     all("ResetConsumer", Everything, unary!(reset_consumer_of_all), unary!(reset_consumer)),
     any("DeleteConsumer", Everything, unary!(delete_consumer)),
@@ -235,6 +239,13 @@ const fn gateway(name: &'static str, role: AdminRole, which: GatewayMethod) -> A
 
 fn entity_in_group(admin: &Admin, payload: Bytes) -> BoxFuture<'_, Result<Address, Status>> {
     Box::pin(async move { admin.address_in_group(&request(payload)?) })
+}
+
+fn schedule(admin: &Admin, payload: Bytes) -> BoxFuture<'_, Result<Address, Status>> {
+    Box::pin(async move {
+        let request: api::ScheduleRequest = request(payload)?;
+        Ok(schedule_address(schedules::named(&admin.registry.live(), &request.name)?.0))
+    })
 }
 
 fn encoded(reply: impl Message) -> Bytes {

@@ -13,6 +13,7 @@ use stead_common::limits::METADATA_ENTRIES_MAX;
 use stead_common::{CLAIM, EntityId, ModuleSettings, Seq, Status, clock, names};
 use stead_journal::{StoredEvent, StoredTimer, TimerUpdate};
 use stead_runtime::entity::TrialEnd;
+use stead_runtime::kind::timer::TimerMethod;
 use stead_runtime::registry::key::key_paths;
 use stead_runtime::registry::{Live, Method, Service};
 use stead_runtime::request::{Request, SentBy};
@@ -188,12 +189,16 @@ impl MethodTypes<'_> {
             return api::TriedTimer { name, ..Default::default() };
         };
         let every = every_ms.map(std::time::Duration::from_millis);
+        let called = TimerMethod::of(&method);
+        let (cron, zone) = called.cron.unwrap_or_default();
         api::TriedTimer {
             name,
             due_time: Some(time::timestamp(due_ms)),
             every: every.map(time::duration),
-            request: self.call(self.service.name.to_string(), method.clone(), payload).request,
-            method,
+            request: self.call(self.service.name.to_string(), called.name.into(), payload).request,
+            method: called.name.into(),
+            cron: cron.into(),
+            zone: zone.into(),
         }
     }
 }

@@ -86,6 +86,9 @@ pub enum CliCommand {
     /// Show the progress of each consumer group and view; reset, skip or delete.
     #[command(subcommand)]
     Consumers(ConsumersCommand),
+    /// Show the last and next runs of schedules; run, pause or resume one.
+    #[command(subcommand)]
+    Schedules(SchedulesCommand),
     /// List effects that ran out of tries; retry or drop them.
     #[command(subcommand, name = "dead-letters")]
     DeadLetters(DeadLettersCommand),
@@ -410,6 +413,7 @@ mod functions;
 mod host;
 mod logs;
 mod project;
+mod schedules;
 mod secret;
 mod sql;
 mod store;
@@ -432,6 +436,7 @@ pub use functions::{
 pub use host::{AdminPort, ServicesPort, ServicesUrl};
 pub use logs::LogsArgs;
 pub use project::{BuildArgs, DevArgs, GenerateArgs, NewArgs, StageArgs};
+pub use schedules::{ScheduleArgs, ScheduleTimesArgs, SchedulesCommand};
 pub use secret::{SecretCommand, SecretDeleteArgs, SecretSetArgs};
 pub use sql::SqlArgs;
 pub use store::{

@@ -172,7 +172,10 @@ fn described(entity: &api::Entity, out: &Printer) -> String {
 
 fn timer_line(timer: &api::EntityTimer) -> String {
     let due = render::time(timer.due_time.as_ref()).unwrap_or_default();
-    let every = render::millis(timer.every.as_ref()).map(|ms| format!(", every {ms} ms"));
+    let every = match timer.cron.as_str() {
+        "" => render::millis(timer.every.as_ref()).map(|ms| format!(", every {ms} ms")),
+        cron => Some(format!(", by \"{cron}\" in {}", timer.zone)),
+    };
     let failed = match timer.tries {
         0 => String::new(),
         tries => format!("; failed {tries} times: {}", timer.error),

@@ -32,6 +32,7 @@ mod project;
 mod project_file;
 mod remote;
 mod render;
+mod schedules;
 mod sdk;
 mod secret;
 mod serve;
@@ -144,6 +145,7 @@ fn run(
         CliCommand::Entity(command) => on_runtime(entity::run(command, out)),
         CliCommand::Sql(args) => on_runtime(sql::run(args, out)),
         CliCommand::Consumers(command) => on_runtime(consumers::run(command, out)),
+        CliCommand::Schedules(command) => on_runtime(schedules::run(command, out)),
         CliCommand::DeadLetters(command) => on_runtime(dead_letters::run(command, out)),
         CliCommand::Secret(command) => on_runtime(secret::run(command, out)),
         CliCommand::Cluster(command) => on_runtime(cluster::run(command, out)),

@@ -159,6 +159,8 @@ pub fn timer(timer: &api::EntityTimer) -> Value {
         "name": timer.name,
         "due_time": time(timer.due_time.as_ref()),
         "every_ms": millis(timer.every.as_ref()),
+        "cron": timer.cron,
+        "zone": timer.zone,
         "method": timer.method,
         "tries": timer.tries,
         "error": timer.error,

@@ -86,6 +86,8 @@ fn timer(timer: &api::TriedTimer) -> Value {
         "name": timer.name,
         "due_time": render::time(timer.due_time.as_ref()),
         "every_ms": render::millis(timer.every.as_ref()),
+        "cron": timer.cron,
+        "zone": timer.zone,
         "method": timer.method,
         "request": decoded(timer.request.as_ref()),
     })

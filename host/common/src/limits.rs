@@ -14,6 +14,7 @@ mod postgres;
 mod queries;
 mod retention;
 mod sandbox;
+mod timers;
 mod tools;
 mod traces;
 
@@ -33,6 +34,7 @@ pub use postgres::*;
 pub use queries::*;
 pub use retention::*;
 pub use sandbox::*;
+pub use timers::*;
 pub use tools::*;
 pub use traces::*;
 
@@ -434,7 +436,7 @@ pub const CRASH_REPORT_BYTES_MAX: usize = 8 * KIB;
 /// Workflows of which a node remembers that their code crashes, and the dead letters that it searches for them.
 pub const STUCK_WORKFLOWS_MAX: usize = 20_000;
 
-// Runtime: effects and timers.
+// Runtime: effects.
 /// The time for one try of an effect, unless the effect has its own.
 pub const EFFECT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 pub const EFFECT_BACKOFF_MIN: Duration = Duration::from_millis(100);
@@ -460,20 +462,6 @@ pub const OUTBOX_LOOKS_EVERY: Duration = Duration::from_millis(100);
 pub const WALL_CLOCK_LOOKS_EVERY: Duration = Duration::from_secs(1);
 /// The pause after the store could not be read or written.
 pub const OUTBOX_RETRY_AFTER: Duration = Duration::from_millis(500);
-/// In the year 5138. Leaves room for arithmetic.
-pub const TIMER_DUE_MS_MAX: u64 = 100_000_000_000_000;
-/// Timers that are due within this time are kept in memory, up to the maximum below.
-pub const TIMERS_AHEAD: Duration = Duration::from_secs(60);
-pub const TIMERS_SCAN_EVERY: Duration = Duration::from_secs(30);
-pub const TIMERS_IN_MEMORY_MAX: usize = 100_000;
-/// Timers of one entity type whose commands run at the same time.
-pub const TIMERS_PER_TYPE_AT_ONCE_MAX: usize = 32;
-/// How far the wall clock may be from where it should be before it counts as set.
-pub const WALL_CLOCK_SET_MS_MIN: u64 = 1_000;
-/// The time for the command of a timer, its wait in the mailbox included.
-pub const TIMER_DEADLINE: Duration = Duration::from_secs(30);
-pub const TIMER_BACKOFF_MIN: Duration = Duration::from_millis(200);
-pub const TIMER_BACKOFF_MAX: Duration = Duration::from_secs(5 * 60);
 
 // Runtime: actions.
 /// Calls of actions that run or wait for an instance.

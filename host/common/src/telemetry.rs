@@ -23,7 +23,7 @@ pub use totals::NodeTotals;
 pub struct CommandLabels {
     pub service: Arc<str>,
     pub method: Arc<str>,
-    /// A gRPC status code's name, `ok` included.
+    /// Of a command: a gRPC status code's name, `ok` included.
     pub result: &'static str,
 }
 
@@ -184,6 +184,8 @@ metrics! {
     timers_pending: Gauge,
     /// Time from when a timer was due until its command was stored.
     timer_late_seconds: Histogram = Seconds.new_metric(),
+    /// Runs of schedules, by result: started, skipped, succeeded, rejected.
+    schedule_runs: Family<CommandLabels, Counter>,
     /// Commands that were forwarded to another function, by result.
     command_forwards: Family<ResultLabels, Counter>,
     /// Rows of a journal commit.

@@ -67,6 +67,8 @@ mod remembered;
 
 mod commands;
 
+mod schedules;
+
 mod outbox;
 
 mod timers;
@@ -101,6 +103,7 @@ pub use heavy::{HeavyEntity, TurnCosts};
 pub use inspect::StateAt;
 pub use operate::WorkflowEnd;
 pub use remembered::RememberedAnswer;
+pub use schedules::{ScheduleOrder, ScheduleState, ScheduleStatus, StoredRun, schedule_address};
 pub use trial::{Trial, TrialEnd};
 
 #[derive(Clone, Debug)]

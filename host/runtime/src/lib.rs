@@ -1,6 +1,8 @@
 //! The functions of a node: what is deployed, how entities, actions and consumers run, which node owns
 //! which shard, and how a call finds it.
 
+pub mod calendar;
+
 pub mod history;
 
 pub mod output;

@@ -17,6 +17,7 @@ mod modules;
 mod needs;
 pub mod plan;
 pub mod rule;
+mod schedule;
 mod schema_history;
 
 pub mod validate;
@@ -48,5 +49,6 @@ pub use message_schema::MessageSchema;
 pub use modules::LoadedModule;
 pub use plan::{ChangeKind, DeployPlan, ServiceChange, TypeName};
 pub use rule::{Allowed, Break, Rule};
+pub use schedule::{SCHEDULES_JOURNAL, Schedule};
 pub use validate::is_journal_name;
 pub use view::{ViewMethod, ViewSchema};

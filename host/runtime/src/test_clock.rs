@@ -41,6 +41,7 @@ impl TestClock {
         let end_ms = u64::try_from(u128::from(clock::unix_ms()) + by.as_millis()).ok();
         let end_ms = end_ms.filter(|end_ms| *end_ms <= limits::TEST_CLOCK_MS_MAX);
         let end_ms = end_ms.ok_or("the clock cannot go beyond the year 9999")?;
+        self.node.entities.start_schedules().await.map_err(|status| status.message.to_string())?;
         loop {
             let next_ms = self.settle().await?;
             if clock::unix_ms() >= end_ms {

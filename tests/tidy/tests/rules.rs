@@ -36,6 +36,7 @@ const RUNTIME: &str = "host/runtime/src";
 /// The layers of the runtime crate, from the ground up. A module names only its own layer or lower ones.
 /// Between crates the compiler sees to that.
 const LAYERS: &[(&str, u32)] = &[
+    ("calendar", 0),
     ("history", 0),
     ("output", 0),
     ("registry", 0),

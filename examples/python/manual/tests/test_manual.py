@@ -1,4 +1,7 @@
-from manual import Booking, Clerk, Mailer, Reminder, Review, Rewarder, Show, Table, Wallet
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from manual import Booking, Clerk, Mailer, Reminder, Review, Rewarder, Show, Table, Till, Wallet
 from manual.proto.tickets.booking import BookingsClient, Order
 from manual.proto.tickets.listing import Listing
 from manual.proto.tickets.office import Letter, MailClient
@@ -6,6 +9,7 @@ from manual.proto.tickets.reminder import Later, ReminderId, RemindersClient
 from manual.proto.tickets.review import Rating, Summary
 from manual.proto.tickets.show import Release, Reserve, Seats, ShowId, ShowsClient
 from manual.proto.tickets.stored import Balance, Released, Reserved, SeatTaken
+from manual.proto.tickets.till import Closings, Opening, TillId, TillsClient
 from manual.proto.tickets.wallet import Points, WalletId, WalletsClient
 from stead import Code, HttpResponse
 from stead.testing import effect, fixtures, fold_view, no_timer, scenario, timer
@@ -88,3 +92,19 @@ def test_the_second_rating_of_a_customer_replaces_the_first():
     hamlet.when(Review.rate, Rating(customer="ada", stars=5)).then_reply(Summary(ratings=1, customers=1))
     with hamlet.data() as review:
         assert review.stars["ada"].get() == 5
+
+
+def test_a_till_closes_by_its_own_clocks() -> None:
+    def ms(month: int, day: int, hour: int) -> int:
+        return round(datetime(2027, month, day, hour, tzinfo=UTC).timestamp() * 1000)
+
+    till, which = scenario(Till, "soho").at_ms(ms(3, 27, 0)), TillId(till="soho")
+    first = timer("close", ms(3, 27, 23), TillsClient.close(which), cron="0 23 * * MON-SAT", zone="Europe/London")
+    till.when(Till.open, Opening(till="soho", zone="Europe/London")).then_timers(first)
+    till.advance(timedelta(days=3))
+    till.when(Till.get_closings, which).then_reply(Closings(count=2, until_ms=ms(3, 29, 22)))
+    # Tuesday and Wednesday were missed.
+    till.at_ms(ms(4, 1, 0)).advance(0)
+    till.when(Till.get_closings, which).then_reply(Closings(count=3, until_ms=ms(3, 31, 22)))
+    with pytest.raises(AssertionError, match="is unknown; write a name like"):
+        till.when(Till.open, Opening(till="soho", zone="Soho"))

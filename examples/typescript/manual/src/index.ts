@@ -6,6 +6,7 @@ import { boxOffice, mail } from "./office.js";
 import { reminder } from "./reminder.js";
 import { review } from "./review.js";
 import { show } from "./show.js";
+import { till } from "./till.js";
 import { wallet } from "./wallet.js";
 
-export default [show, wallet, reminder, booking, mail, boxOffice, listings, rewards, review];
+export default [show, wallet, reminder, till, booking, mail, boxOffice, listings, rewards, review];

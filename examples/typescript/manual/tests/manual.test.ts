@@ -18,12 +18,14 @@ import { Mail } from "../src/gen/tickets/office.js";
 import { Reminders } from "../src/gen/tickets/reminder.js";
 import { Shows } from "../src/gen/tickets/show.js";
 import { Released, Reserved, SeatTaken } from "../src/gen/tickets/stored.js";
+import { Tills } from "../src/gen/tickets/till.js";
 import { Wallets } from "../src/gen/tickets/wallet.js";
 import { listings, Rewarder } from "../src/listing.js";
 import { Clerk, Mailer } from "../src/office.js";
 import { Reminder } from "../src/reminder.js";
 import { Review } from "../src/review.js";
 import { Show } from "../src/show.js";
+import { Till } from "../src/till.js";
 import { Wallet } from "../src/wallet.js";
 
 test("a show sells no more seats than it has", () => {
@@ -121,4 +123,17 @@ test("a customer's second rating replaces the first", () => {
     .when("rate", { customer: "ada", stars: 5 })
     .thenReply({ ratings: 1n, customers: 1 })
     .thenData((review) => expect(review.stars.at("ada").get()).toBe(5));
+});
+
+test("a till closes by its own clocks", () => {
+  const opened = (zone: string) => valueScenario(Till, "soho").at(Date.parse("2027-03-27T00:00Z")).when("open", { till: "soho", zone });
+  const calendar = { cron: "0 23 * * MON-SAT", zone: "Europe/London" };
+  const first = timer("close", Date.parse("2027-03-27T23:00Z"), Tills.close({ till: "soho" }), calendar);
+  const till = opened("Europe/London").thenTimers(first).and();
+  till.advance(72 * 3_600_000);
+  till.when("getClosings").thenReply({ count: 2, untilMs: BigInt(Date.parse("2027-03-29T22:00Z")) });
+  // Tuesday and Wednesday were missed.
+  till.at(Date.parse("2027-04-01T00:00Z")).advance(0);
+  till.when("getClosings").thenReply({ count: 3, untilMs: BigInt(Date.parse("2027-03-31T22:00Z")) });
+  expect(() => opened("Soho")).toThrow("is unknown; write a name like");
 });

@@ -20,6 +20,7 @@ TIMEOUT_MS = "stead-timeout-ms"
 IDEMPOTENCY_KEY = "stead-idempotency-key"
 RESULT_TO = "stead-result-to"
 CLAIM = "stead-claim-"
+PLANNED_MS = "stead-planned-ms"
 SETTING = "stead-setting-"
 TIMER = "stead-timer"
 #: Metadata from the host: which turn of a streamed command this is.
@@ -122,3 +123,10 @@ class Metadata:
 
     def __repr__(self) -> str:
         return repr(list(self))
+
+
+def with_calendar(method: str, cron: str | None, zone: str | None) -> str:
+    """The contract has a timer's calendar behind its method."""
+    if (cron is None) != (zone is None):
+        raise TypeError('a timer takes cron and zone together, as in cron="0 9 * * *", zone="Europe/Berlin"')
+    return method if cron is None else f"{method}|{cron}|{zone}"

@@ -9,7 +9,18 @@ from typing import Any, Generic, Literal, TypeVar, cast
 from stead import _host, _tasks
 from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Encoded, Target, Timer, TimerChange
 from stead._random import split_mix
-from stead.call import CLAIM, STREAM_TURN, TIMEOUT_MS, TIMER, Call, Duration, Metadata, whole_ms
+from stead.call import (
+    CLAIM,
+    PLANNED_MS,
+    STREAM_TURN,
+    TIMEOUT_MS,
+    TIMER,
+    Call,
+    Duration,
+    Metadata,
+    whole_ms,
+    with_calendar,
+)
 from stead.http import HttpRequest, HttpResponse, HttpStream
 from stead.lifetime import ERASE, NEVER_EXPIRE, expire_order, without_lifetime
 from stead.message import Message, encode
@@ -93,6 +104,12 @@ class AnyContext:
         return None if milliseconds is None else timedelta(milliseconds=int(milliseconds))
 
     @property
+    def planned_time(self) -> datetime | None:
+        """The time for which a schedule, or a timer with `cron`, has planned this call; None for other calls."""
+        milliseconds = self.metadata.get(PLANNED_MS)
+        return None if milliseconds is None else EPOCH + timedelta(milliseconds=int(milliseconds))
+
+    @property
     def caller(self) -> str | None:
         """The caller's name (`sub`) in the token that the host has checked. None if there was no token, or if a
         function calls by an effect or a call of its own. A forward keeps the caller."""
@@ -160,12 +177,18 @@ class EntityContext(AnyContext):
         after: Duration | None = None,
         at: datetime | None = None,
         every: Duration | None = None,
+        cron: str | None = None,
+        zone: str | None = None,
     ) -> None:
         """Sets a timer of this entity, which is stored with the change of this command. An existing timer of that
         name is replaced.
 
         It fires `after` a time or `at` one, or repeats `every` so often, at least 100 ms, until it is cancelled.
         `call` is a call of a unary method of the entity's own service; the entity receives it as a command.
+
+        `cron="0 9 * * MON-FRI", zone="Europe/Berlin"` repeats it by a calendar, from now or from `after` or `at`. The
+        handler finds the time in `planned_time`. The command fails and changes nothing if the expression or the zone is
+        wrong.
         """
         if call.service != self._service:
             raise ValueError(
@@ -177,7 +200,7 @@ class EntityContext(AnyContext):
         if at is not None:
             due = AtMs(whole_ms(at - EPOCH))
         target = call._target()
-        self._change(TimerChange(name, Timer(due, every_ms, target.method, target.payload)))
+        self._change(TimerChange(name, Timer(due, every_ms, with_calendar(target.method, cron, zone), target.payload)))
 
     def cancel_timer(self, name: str) -> None:
         """Cancels the timer of this name, if there is one."""

@@ -12,8 +12,7 @@ pub struct HostProcess(Mutex<(Child, BufReader<ChildStdout>)>);
 impl HostProcess {
     #[track_caller]
     pub fn start() -> Self {
-        let binary = std::env::var_os("STEAD_BINARY").filter(|name| !name.is_empty());
-        let binary = binary.unwrap_or_else(|| "stead".into());
+        let binary = crate::testing::calendar::binary();
         let mut command = Command::new(&binary);
         let mut child =
             match command.arg("test-host").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn() {

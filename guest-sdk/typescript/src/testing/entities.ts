@@ -2,7 +2,7 @@
 
 import { deepStrictEqual, fail } from "node:assert";
 import { Ambient, seedOf, within } from "../ambient.js";
-import { TIMER } from "../call.js";
+import { PLANNED_MS, TIMER } from "../call.js";
 import { type Command, type Message, NONE, type Outcome as Handled, type StateChange } from "../contract.js";
 import { type Registered, registeredFor } from "../functions.js";
 import type { Entity } from "../instance/entity.js";
@@ -15,6 +15,7 @@ import { Rejection } from "../rejection.js";
 import { elsewhere, mustAgree, ONLY_APPLY, otherTimes } from "./determinism.js";
 import { FakeHost, Invocation } from "./fakes.js";
 import { EntityOutcome, type Happened } from "./outcome.js";
+import { methodOf as calledBy } from "./calendar.js";
 import { Schedule } from "./schedule.js";
 
 export type Class = new () => any;
@@ -125,10 +126,10 @@ export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C
     this.fired = [];
     this.schedule.dateGiven(invocation.nowMs);
     for (let due; (due = this.schedule.take(invocation.nowMs, Math.min(untilMs, this.expiresAtMs ?? Infinity))); ) {
-      const { name, atMs, timer } = due;
+      const { name, atMs, timer, plannedMs } = due;
       if (this.fired.length === FIRED_MAX) throw new Error(`the timer "${name}" still fires after ${FIRED_MAX} commands; advance by less`);
-      const { handler, request } = methods.find(({ method }) => method === timer.method)!;
-      this.at(atMs).withMetadata({ [TIMER]: name });
+      const { handler, request } = methods.find(({ method }) => method === calledBy(timer))!;
+      this.at(atMs).withMetadata({ [TIMER]: name, ...(plannedMs !== undefined && { [PLANNED_MS]: String(plannedMs) }) });
       this.fired.push(this.when(handler as Handler<C>, request.decode(timer.payload) as never));
     }
     const { expiresAtMs } = this;

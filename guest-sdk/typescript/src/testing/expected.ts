@@ -1,7 +1,8 @@
 // The effects and timers that a test expects.
 
-import { type Call, targetOf } from "../call.js";
+import { type Call, targetOf, withCalendar } from "../call.js";
 import type { Effect, TimerChange } from "../contract.js";
+import { dueMsOf } from "./calendar.js";
 
 /** An effect that nobody waits for. */
 export function effect(call: Call<any>): Effect {
@@ -18,10 +19,10 @@ export interface ExpectedTimer {
   set?: { dueMs: number; everyMs?: number; method: string; payload: Uint8Array };
 }
 
-/** A timer that is set, due at a time in milliseconds since 1970; with `everyMs`, it repeats. */
-export function timer(name: string, dueMs: number, call: Call<any>, everyMs?: number): ExpectedTimer {
-  const { method, payload } = call;
-  return { name, set: { dueMs, ...(everyMs !== undefined && { everyMs }), method, payload } };
+/** A timer that is set, due at a time in milliseconds since 1970; `every` repeats it, by milliseconds or a calendar. */
+export function timer(name: string, dueMs: number, call: Call<any>, every?: number | { cron: string; zone: string }): ExpectedTimer {
+  const method = typeof every === "object" ? withCalendar(call.method, every) : call.method;
+  return { name, set: { dueMs, ...(typeof every === "number" && { everyMs: every }), method, payload: call.payload } };
 }
 
 /** A timer that is cancelled. */
@@ -31,7 +32,7 @@ export function noTimer(name: string): ExpectedTimer {
 
 export function timerOf({ name, timer }: TimerChange, nowMs: number): ExpectedTimer {
   if (!timer) return { name };
-  const { due, everyMs, method, payload } = timer;
-  const dueMs = Number(due.val) + (due.tag === "after-ms" ? nowMs : 0);
+  const { everyMs, method, payload } = timer;
+  const dueMs = dueMsOf(timer, nowMs);
   return { name, set: { dueMs, ...(everyMs !== null && { everyMs: Number(everyMs) }), method, payload } };
 }

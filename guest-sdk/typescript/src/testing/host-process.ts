@@ -4,6 +4,10 @@ import { spawn } from "node:child_process";
 import type { Socket } from "node:net";
 import { createInterface } from "node:readline";
 
+export function steadBinary(): string {
+  return process.env["STEAD_BINARY"] || "stead";
+}
+
 export class HostProcess {
   private readonly child;
   private readonly waiting: { resolve(text: string): void; reject(error: Error): void }[] = [];
@@ -15,7 +19,7 @@ export class HostProcess {
   private readonly ended: Promise<string>;
 
   constructor() {
-    const binary = process.env["STEAD_BINARY"] || "stead";
+    const binary = steadBinary();
     const child = (this.child = spawn(binary, ["test-host"]));
     let [log, stderr] = ["", ""];
     child.stdin.on("error", () => {});

@@ -2,6 +2,7 @@
 
 import type { EntityType, Outcome, Timer, TimerChange } from "../contract.js";
 import { ERASE, EXPIRE_AFTER } from "../lifetime.js";
+import { dueMsOf, nextMsOf } from "./calendar.js";
 
 /** The setting of a type; for a workflow, its retention. */
 export function expireAfterOf({ settings }: EntityType): number | undefined {
@@ -56,12 +57,12 @@ export class Schedule {
   private change(changes: readonly TimerChange[], nowMs: number): void {
     for (const { name, timer } of changes) {
       this.timers.delete(name);
-      if (timer) this.timers.set(name, { dueMs: Number(timer.due.val) + (timer.due.tag === "after-ms" ? nowMs : 0), timer });
+      if (timer) this.timers.set(name, { dueMs: dueMsOf(timer, nowMs), timer });
     }
   }
 
   /** Takes the first timer that is due until then. One that repeats is set again. */
-  take(nowMs: number, untilMs: number): { name: string; atMs: number; timer: Timer } | undefined {
+  take(nowMs: number, untilMs: number): { name: string; atMs: number; timer: Timer; plannedMs?: number } | undefined {
     const [first] = [...this.timers].sort(([, one], [, other]) => one.dueMs - other.dueMs);
     if (!first || first[1].dueMs > untilMs) return undefined;
     const [name, { dueMs, timer }] = first;
@@ -69,6 +70,11 @@ export class Schedule {
     const atMs = Math.max(nowMs, dueMs);
     this.timers.delete(name);
     if (timer.everyMs !== null) this.timers.set(name, { dueMs: atMs + Number(timer.everyMs), timer });
-    return { name, atMs, timer };
+    let [plannedMs, nextMs] = [dueMs, nextMsOf(timer, dueMs)];
+    if (nextMs === undefined) return { name, atMs, timer };
+    // The test may have set the clock past several times, as an outage does.
+    while (nextMs <= atMs) [plannedMs, nextMs] = [nextMs, nextMsOf(timer, nextMs) ?? Infinity];
+    this.timers.set(name, { dueMs: nextMs, timer });
+    return { name, atMs, timer, plannedMs };
   }
 }

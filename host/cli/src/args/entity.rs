@@ -12,7 +12,7 @@ pub enum EntityCommand {
     List(EntityListArgs),
     /// Show an entity: journal, memory, timers, pending effects, last crash.
     #[command(
-        after_help = "JSON: {service, journal, id, seq, first_seq, expire_time, snapshot_seq, hot, memory_bytes, idle_ms, queued, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, effects: [{id, journal, entity_id, service, method, payload_bytes, create_time, tries, error, next_try_time, dead_letter}], timers: [{name, due_time, every_ms, method, tries, error}]}"
+        after_help = "JSON: {service, journal, id, seq, first_seq, expire_time, snapshot_seq, hot, memory_bytes, idle_ms, queued, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, effects: [{id, journal, entity_id, service, method, payload_bytes, create_time, tries, error, next_try_time, dead_letter}], timers: [{name, due_time, every_ms, cron, zone, method, tries, error}]}"
     )]
     Get(EntityArgs),
     /// Print the events of an entity, oldest first.

@@ -166,4 +166,13 @@ pub async fn lists_timers_of_all_entities_in_order(mut fixture: impl Fixture) {
         found.extend(page);
     }
     assert_eq!(found, all);
+
+    let shards: Vec<_> = all.iter().map(|row| row.shard).collect();
+    let count = async |shards, journal, limit| {
+        store.timers_of_journal(shards, journal, limit).await.unwrap().len()
+    };
+    assert_eq!(count(&shards, "carts", 10).await, 3);
+    assert_eq!(count(&shards, "carts", 2).await, 2);
+    assert_eq!(count(&shards, "cart", 10).await, 0);
+    assert_eq!(count(&[], "carts", 10).await, 0);
 }

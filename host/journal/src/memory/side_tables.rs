@@ -238,6 +238,19 @@ impl TimerStore for MemoryStore {
         Ok(rows.take(limit).map(due).collect())
     }
 
+    async fn timers_of_journal(
+        &self,
+        shards: &[Shard],
+        journal: &str,
+        limit: usize,
+    ) -> Result<Vec<DueTimer>, StoreError> {
+        let is_wanted = |row: &&TimerRow| {
+            shards.contains(&row.shard) && row.address.journal.as_str() == journal
+        };
+        let state = self.state()?;
+        Ok(state.side_tables.timers.values().filter(is_wanted).take(limit).map(due).collect())
+    }
+
     async fn timers_of(
         &self,
         address: &Address,

@@ -49,6 +49,22 @@ impl TimerStore for PgStore {
         rows(&self.0.listers, query).await?.iter().map(due_timer).collect()
     }
 
+    async fn timers_of_journal(
+        &self,
+        shards: &[Shard],
+        journal: &str,
+        limit: usize,
+    ) -> Result<Vec<DueTimer>, StoreError> {
+        let query = sqlx::query(
+            "SELECT shard_id, journal, id, name, due_ms, token FROM timer \
+             WHERE shard_id = ANY($1) AND journal = $2 LIMIT $3",
+        )
+        .bind(shard_numbers(shards))
+        .bind(journal.as_bytes())
+        .bind(number(limit as u64));
+        rows(&self.0.listers, query).await?.iter().map(due_timer).collect()
+    }
+
     async fn timers_of(
         &self,
         address: &Address,

@@ -51,6 +51,23 @@ impl TimerStore for SqliteStore {
         self.0.listers.all(query).await?.iter().map(due_timer).collect()
     }
 
+    async fn timers_of_journal(
+        &self,
+        shards: &[Shard],
+        journal: &str,
+        limit: usize,
+    ) -> Result<Vec<DueTimer>, StoreError> {
+        let query = sqlx::query(
+            "SELECT t.shard, e.journal, e.id, t.name, t.due_ms, t.token \
+             FROM entity e CROSS JOIN timer t ON t.entity = e.no \
+             WHERE e.journal = ? AND t.shard IN (SELECT value FROM json_each(?)) LIMIT ? + 0",
+        )
+        .bind(journal)
+        .bind(json_list(shards))
+        .bind(limit as i64);
+        self.0.listers.all(query).await?.iter().map(due_timer).collect()
+    }
+
     async fn timers_of(
         &self,
         address: &Address,

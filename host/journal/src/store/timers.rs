@@ -47,12 +47,19 @@ const RELATIVE: [u8; 2] = [0xf1, 0x5e];
 const ABSOLUTE: [u8; 2] = [0xf1, 0x5f];
 const TIME_BYTES: usize = 6;
 const WAIT_BYTES: usize = 5;
+const WAIT_MASK: u64 = (1 << (8 * WAIT_BYTES)) - 1;
 
 impl TimerOrigin {
+    /// Of a timer whose token must give its time back exactly, even if that has passed or is further away than a token's wait.
+    pub fn until(due_ms: u64, now_ms: u64) -> Self {
+        let wait_ms = due_ms.saturating_sub(now_ms).min(WAIT_MASK);
+        Self { set_ms: due_ms - wait_ms, wait_ms, is_relative: false }
+    }
+
     /// A token with this origin and some random bits.
     pub fn token(self, random: u64) -> [u8; 16] {
         let mut token = [0; 16];
-        let wait_ms = self.wait_ms.min((1 << (8 * WAIT_BYTES)) - 1);
+        let wait_ms = self.wait_ms.min(WAIT_MASK);
         token[..2].copy_from_slice(if self.is_relative { &RELATIVE } else { &ABSOLUTE });
         token[2..8].copy_from_slice(&self.set_ms.to_be_bytes()[8 - TIME_BYTES..]);
         token[8..13].copy_from_slice(&wait_ms.to_be_bytes()[8 - WAIT_BYTES..]);
@@ -127,6 +134,14 @@ pub trait TimerStore {
         &self,
         shards: &[Shard],
         now_ms: u64,
+        limit: usize,
+    ) -> Result<Vec<DueTimer>, StoreError>;
+
+    /// Timers of one journal in these shards, in no order: at most `limit`. Reads no rows of other journals.
+    async fn timers_of_journal(
+        &self,
+        shards: &[Shard],
+        journal: &str,
         limit: usize,
     ) -> Result<Vec<DueTimer>, StoreError>;
 

@@ -19,13 +19,14 @@ use crate::entity::outbox::{self, Outbox};
 use crate::entity::remembered::{RememberedAnswer, RememberedAnswers};
 use crate::entity::residents::{self, Residents};
 use crate::entity::runner::Runner;
+use crate::entity::schedules::{self, Schedules};
 use crate::entity::timers::Timers;
 use crate::entity::{EntitiesConfig, HotEntity};
 use crate::registry::{Method, Registry, Service};
 use crate::request::{CallError, Caller, Request};
 use stead_common::telemetry::Metrics;
 use stead_common::{
-    Address, Code, FairPermits, JournalName, PoolSizes, Revision, Shard, clock, limits,
+    Address, Code, FairPermits, JournalName, PoolSizes, Revision, Shard, Status, clock, limits,
 };
 use stead_journal::{ChangeWatchers, EntityFilter, Journal, OutboxRow, StoreError};
 
@@ -44,6 +45,7 @@ pub(super) struct Inner {
     pub(super) residents: Arc<Residents>,
     pub(super) loader: Arc<Loader>,
     pub(super) outbox: Arc<Outbox>,
+    pub(super) schedules: Arc<Schedules>,
     /// The task that follows writes has only a weak reference.
     timers: Arc<Timers>,
     /// Permits to evaluate live methods.
@@ -87,20 +89,24 @@ impl Entities {
         let runner = Arc::new(Runner::new(registry.clone(), journal, activator, &config));
         let admission = Admission::new(owned_shards, metrics);
         let commands = Arc::new(Commands::new(runner.clone(), residents.clone(), admission));
-        let (outbox, outbox_tasks) = outbox::start(&commands, &config);
-        let (timers, timer_task) = Timers::start(&commands, config.timers_in_memory_max);
+        let schedules = Schedules::new(commands.clone());
+        let (outbox, outbox_tasks) = outbox::start(&commands, &schedules, &config);
+        let (timers, timer_task) =
+            Timers::start(&commands, &schedules, config.timers_in_memory_max);
         follow_writes(&runner, &outbox, &timers);
         let mut tasks: Vec<_> = outbox_tasks.into();
         tasks.push(timer_task);
         let passivate = stead_common::spawn(residents::passivate_idle(residents.clone()));
         let follow =
             stead_common::spawn(follow_deployments(registry, residents.clone(), revisions));
-        tasks.extend([passivate, follow].map(AbortOnDropHandle::new));
+        let schedule = stead_common::spawn(schedules::follow_revisions(schedules.clone()));
+        tasks.extend([passivate, follow, schedule].map(AbortOnDropHandle::new));
         let inner = Inner {
             commands,
             residents,
             loader,
             outbox,
+            schedules,
             timers,
             live_reads: FairPermits::new(PoolSizes {
                 total: limits::LIVE_READS_MAX,
@@ -233,6 +239,11 @@ impl Entities {
     pub(crate) async fn look_for_timers(&self, shards: &[Shard]) -> Result<(), StoreError> {
         self.endings().look.notify_one();
         self.inner.timers.look(shards).await
+    }
+
+    /// Returns once the schedules of the live revision are stored, so that a standing clock finds them.
+    pub(crate) async fn start_schedules(&self) -> Result<(), Status> {
+        schedules::match_revision(&self.inner.schedules).await
     }
 
     /// Tries an effect again whose backoff has ended by a standing clock.

@@ -1,12 +1,13 @@
-//! Operators end workflows, and retry or drop effects.
+//! Operators end workflows, retry or drop effects, and run or pause schedules.
 
 use std::sync::Arc;
 
 use crate::entity::entities::Entities;
 use crate::entity::outbox;
+use crate::entity::schedules::{ScheduleOrder, ScheduleStatus, ScheduleStep, schedule_address};
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::kind::workflow;
-use crate::registry::Method;
+use crate::registry::{Method, Schedule};
 use crate::request::{CallError, Request};
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Code, Fence, Status, clock};
@@ -98,6 +99,22 @@ impl Entities {
         limit: usize,
     ) -> Result<Vec<TimerRow>, Status> {
         self.journal().timers_of(address, limit).await.map_err(unreadable)
+    }
+
+    /// Of a schedule of the live revision, on any node.
+    pub async fn schedule_status(
+        &self,
+        name: &str,
+        schedule: &Schedule,
+    ) -> Result<ScheduleStatus, Status> {
+        self.inner.schedules.status(name, schedule).await
+    }
+
+    /// Returns once the order is stored. [`CallError::NotHere`] if another node holds the schedule's shard.
+    pub async fn order_schedule(&self, name: &str, order: ScheduleOrder) -> Result<(), CallError> {
+        self.inner.schedules.take(&schedule_address(name), ScheduleStep::Ordered(order)).await?;
+        tracing::info!(target: OPERATOR, schedule = name, ?order, "an operator gave a schedule an order");
+        Ok(())
     }
 
     /// How many effects wait in memory. Others may be in the store alone.

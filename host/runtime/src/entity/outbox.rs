@@ -23,6 +23,7 @@ use crate::entity::commands::Commands;
 use crate::entity::outbox::effect::{EffectBatch, PendingEffect};
 use crate::entity::outbox::shard::ShardLoading;
 use crate::entity::runner::FollowUp;
+use crate::entity::schedules::Schedules;
 use stead_common::Fence;
 use stead_journal::{NewEffect, OutboxRow};
 
@@ -32,9 +33,10 @@ pub(super) use memory::Outbox;
 /// Starts the tasks of the outbox. They end with their handles.
 pub(super) fn start(
     commands: &Arc<Commands>,
+    schedules: &Arc<Schedules>,
     config: &EntitiesConfig,
 ) -> (Arc<Outbox>, [AbortOnDropHandle<()>; 3]) {
-    let outbox = Arc::new(Outbox::new(commands.clone(), config));
+    let outbox = Arc::new(Outbox::new(commands.clone(), schedules.clone(), config));
     let shards = commands.runner.owned_shards.follow();
     let tasks = [
         stead_common::spawn(load::run(outbox.clone(), shards)),

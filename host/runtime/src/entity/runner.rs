@@ -512,6 +512,18 @@ impl Runner {
         result
     }
 
+    /// Queues a write that belongs to no turn, and has its effects and timers followed.
+    pub(super) fn append_for_host(&self, write: EntityWrite) -> Commit {
+        let (source, fence, now_ms) = (write.address.clone(), write.fence, write.at_ms);
+        let (effects, timers) = (write.effects.clone(), write.timers.clone());
+        let commit = self.journal.append(write);
+        if let Some(take) = self.follow_up.get() {
+            let (commit, synchronous) = (commit.clone(), Vec::new());
+            take(FollowUp { source, fence, commit, effects, synchronous, timers, now_ms });
+        }
+        commit
+    }
+
     fn record_crash(
         &self,
         live: &LiveInstance,

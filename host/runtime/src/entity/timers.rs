@@ -18,6 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::entity::commands::Commands;
 use crate::entity::runner::FollowUp;
+use crate::entity::schedules::Schedules;
 use crate::entity::timers::queue::{TimerEntry, TimerQueue};
 use stead_common::clock::{self, Instant};
 use stead_common::{JournalName, Revision, Shard, limits};
@@ -25,6 +26,7 @@ use stead_journal::{DueTimer, ShardEvent, ShardEvents, StoreError, TimerOrigin};
 
 pub(super) struct Timers {
     commands: Arc<Commands>,
+    schedules: Arc<Schedules>,
     queue: TimerQueue,
 }
 
@@ -32,10 +34,12 @@ impl Timers {
     /// Starts the task that fires what is due. It ends with its handle.
     pub(super) fn start(
         commands: &Arc<Commands>,
+        schedules: &Arc<Schedules>,
         timers_max: usize,
     ) -> (Arc<Self>, AbortOnDropHandle<()>) {
         let queue = TimerQueue::new(timers_max, commands.runner.metrics.clone());
-        let timers = Arc::new(Self { commands: commands.clone(), queue });
+        let timers =
+            Arc::new(Self { commands: commands.clone(), schedules: schedules.clone(), queue });
         let shards = commands.runner.owned_shards.follow();
         let revisions = commands.runner.registry.watch();
         let task = stead_common::spawn(run(timers.clone(), shards, revisions));
@@ -124,7 +128,7 @@ async fn run(
 /// Fires timers of one entity type until none is due.
 async fn fire_due(timers: Arc<Timers>, journal: JournalName) {
     while let Some(entry) = timers.queue.next_due(&journal) {
-        fire::fire(&timers.commands, &timers.queue, entry).await;
+        fire::fire(&timers.commands, &timers.schedules, &timers.queue, entry).await;
     }
 }
 

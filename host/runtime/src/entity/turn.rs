@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::calendar::PLANNED;
 use crate::entity::ids::Ids;
 use crate::entity::life::{self, Life};
 use crate::entity::twin::{Checked, GuestResponse, HandledByLive, PlannedCheck, Twin};
@@ -326,15 +327,24 @@ impl Turn<'_> {
             && !deletes
             && changes.iter().all(|change| change.name != row.name)
         {
-            let again = row.timer.every_ms.map(|every| {
-                let mut again = kind::timer::repeated(&row.timer, every, self.now_ms);
+            let mut again = match row.timer.every_ms {
+                Some(every) => Some(kind::timer::repeated(&row.timer, every, self.now_ms)),
+                None => self.planned_ms().and_then(|planned_ms| {
+                    kind::timer::next_of_calendar(&row.timer, planned_ms, self.now_ms)
+                }),
+            };
+            if let Some(again) = &mut again {
                 // Entries in memory of the timer that fired must not match this one.
                 self.ids.mark_timer(&mut again.token);
-                again
-            });
+            }
             changes.push(TimerUpdate { name: row.name.clone(), set: again });
         }
         changes
+    }
+
+    /// What the handler was told. The next time follows this one, so none is lost while the command waits.
+    fn planned_ms(&self) -> Option<u64> {
+        self.request.metadata.iter().find(|(name, _)| name == PLANNED)?.1.parse().ok()
     }
 
     /// The snapshot that is due, and the crash if the instance was lost over it.

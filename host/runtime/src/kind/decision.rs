@@ -7,6 +7,7 @@ use stead_proto::stream::v1::Stream;
 
 use crate::kind::ending::HostOrders;
 use crate::registry::Kind;
+use stead_common::limits::CALENDAR_TIMERS_PER_COMMAND_MAX;
 use stead_common::{Message, Seq};
 use stead_journal::{StoredCall, TimerUpdate};
 use stead_wasm::Answer;
@@ -70,6 +71,10 @@ pub enum Violation {
     OptionMalformed { option: &'static str, found: String, must_be: &'static str },
     #[error("a timer for the method {method:?}, which is no unary method of its service")]
     TimerMethod { method: String },
+    #[error("the timer {timer:?}, but {fault}")]
+    Calendar { timer: String, fault: String },
+    #[error("more than {CALENDAR_TIMERS_PER_COMMAND_MAX} timers with a calendar in one command")]
+    Calendars,
     #[error("a timer without a name")]
     NamelessTimer,
     #[error("an expiry that is not between 1 ms and 100 years")]

@@ -236,3 +236,57 @@ fn only_a_write_to_a_durable_stream_can_forward() {
     assert!(matches!(forward.answer, Answer::Forward(_)));
     assert!(Decision::nothing(Seq(3)).name_newest_event(true).is_ok());
 }
+
+fn with_calendars(
+    methods: &[&str],
+    due: Due,
+    every_ms: Option<u64>,
+) -> Result<Decision, Violation> {
+    let change = |method: &&str| stead_wasm::TimerChange {
+        name: "t".into(),
+        timer: Some(stead_wasm::Timer {
+            due,
+            every_ms,
+            method: (*method).into(),
+            payload: Bytes::new(),
+        }),
+    };
+    let timers = methods.iter().map(change).collect();
+    decide(Outcome { timers, ..outcome() }, &before(Kind::Value, 1))
+}
+
+#[test]
+fn a_timer_with_a_calendar_is_due_at_its_first_time_after_the_start() {
+    const HOUR_MS: u64 = 3_600_000;
+    let far_ms = 1_000_000 * HOUR_MS;
+    for (due, due_ms) in [
+        (Due::AfterMs(0), HOUR_MS),
+        (Due::AtMs(0), HOUR_MS),
+        (Due::AfterMs(HOUR_MS), 2 * HOUR_MS),
+        (Due::AtMs(far_ms), far_ms + HOUR_MS),
+    ] {
+        let mut decision = with_calendars(&["Ring|0  * * * *|"], due, None).unwrap();
+        let set = decision.timers.remove(0).set.unwrap();
+        assert_eq!((set.due_ms, set.method.as_str()), (due_ms, "Ring|0 * * * *|UTC"));
+        let put_off = StoredTimer { due_ms: due_ms + 200, ..set };
+        assert_eq!(timer::scheduled_ms(&put_off), due_ms);
+        // The next time has passed too.
+        let next = timer::next_of_calendar(&put_off, due_ms, due_ms + HOUR_MS + 1).unwrap();
+        assert_eq!(timer::scheduled_ms(&next), due_ms + HOUR_MS);
+    }
+}
+
+#[test]
+fn a_timer_with_a_bad_calendar_is_refused() {
+    for (methods, every_ms, reason) in [
+        (&["Ring|0 0 30 2 *|UTC"][..], None, "the timer \"t\", but the cron expression"),
+        (&["Ring|@daily|Mars"], None, "the zone \"Mars\" is unknown"),
+        (&["Ring|"], None, "must have 5 fields"),
+        (&["Rung|@daily|UTC"], None, "the method \"Rung\""),
+        (&["Ring|@daily|UTC"], Some(100), "both a calendar and a period"),
+        (&["Ring|@daily|UTC"; 65], None, "more than 64 timers"),
+    ] {
+        let violation = with_calendars(methods, Due::AfterMs(0), every_ms).unwrap_err();
+        assert!(violation.to_string().contains(reason), "{violation}");
+    }
+}

@@ -16,6 +16,7 @@ use crate::registry::consume::Consume;
 use crate::registry::key::KeyReader;
 use crate::registry::lifetime::Lifetime;
 use crate::registry::message_schema::MessageSchema;
+use crate::registry::schedule::Schedule;
 use crate::registry::view::ViewSchema;
 use stead_common::telemetry::{CommandMetrics, Metrics};
 use stead_common::{Address, Digest, JournalName, ModuleSettings, Revision, ServiceName};
@@ -238,6 +239,8 @@ pub struct Method {
     pub grants_journal: bool,
     /// The journal whose events an action consumes.
     pub consume: Option<Consume>,
+    /// The host calls it by a calendar.
+    pub schedule: Option<Box<Schedule>>,
     pub request: MessageSchema,
     pub response: MessageSchema,
     /// Resolved with the first command.
@@ -273,6 +276,7 @@ impl Method {
             response: other.response.clone(),
             metrics: OnceLock::new(),
             consume: None,
+            schedule: None,
         }
     }
 }
@@ -286,6 +290,17 @@ impl Live {
     pub fn method(&self, service: &str, method: &str) -> Option<(&Arc<Service>, &Arc<Method>)> {
         let service = self.services.get(service)?;
         Some((service, service.methods.get(method)?))
+    }
+
+    /// Each with its name, `package.Service/Method`.
+    pub fn schedules(&self) -> impl Iterator<Item = (&str, &Schedule)> {
+        let methods = self.services.values().flat_map(|service| service.methods.values());
+        methods.filter_map(|it| Some((it.path.trim_start_matches('/'), it.schedule.as_deref()?)))
+    }
+
+    pub fn schedule(&self, name: &str) -> Option<&Schedule> {
+        let (service, method) = name.split_once('/')?;
+        self.method(service, method)?.1.schedule.as_deref()
     }
 
     /// The module that serves a service.

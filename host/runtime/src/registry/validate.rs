@@ -20,12 +20,14 @@ use crate::registry::live::{Kind, Method, Module, RESULT_METHOD, Service};
 use crate::registry::live_method;
 use crate::registry::message_schema::MessageSchemas;
 use crate::registry::plan::TypeName;
+use crate::registry::schedule::{SCHEDULES_JOURNAL, Schedule};
 use crate::registry::validate::settings::Settings;
 use crate::registry::view::ViewSchema;
 use crate::registry::view_queries;
 use stead_common::limits::{
     ENTITY_TYPES_PER_MODULE_MAX, FAULTS_TOLD_MAX, JOURNAL_NAME_BYTES_MAX, METHODS_PER_SERVICE_MAX,
-    PASSIVATE_AFTER_DEFAULT, SDK_NAME_BYTES_MAX, SNAPSHOT_EVERY_DEFAULT, TEMPLATES_PER_METHOD_MAX,
+    PASSIVATE_AFTER_DEFAULT, SCHEDULES_PER_MODULE_MAX, SDK_NAME_BYTES_MAX, SNAPSHOT_EVERY_DEFAULT,
+    TEMPLATES_PER_METHOD_MAX,
 };
 use stead_common::{Digest, JournalName, ServiceName, text};
 use stead_wasm::{Component, Description, EntityType, Interfaces, Pool, needs_newer_host};
@@ -155,6 +157,8 @@ struct Faults {
     untold: usize,
     /// The module asks for something that this host does not know, and a newer one might.
     unknown: Option<String>,
+    /// The methods with a `(stead.cron)` so far.
+    schedules: usize,
 }
 
 impl Faults {
@@ -223,7 +227,7 @@ fn check_type(
     if let Some(package) = RESERVED_PACKAGES.iter().find(|package| service.starts_with(**package)) {
         faults.add(format!("{service}: the package {package}* belongs to the host"));
     }
-    if journal == AWARENESS_JOURNAL {
+    if journal == AWARENESS_JOURNAL || journal == SCHEDULES_JOURNAL {
         faults.add(format!("{service}: the journal name {journal:?} belongs to the host"));
     }
     if !is_journal_name(journal) {
@@ -395,6 +399,9 @@ fn check_method(
             return None;
         }
     };
+    let schedule = Schedule::is_declared(&descriptor)
+        .then(|| check_schedule(&descriptor, kind, key.as_ref(), consume.is_some(), faults))
+        .flatten();
     let service = descriptor.parent_service().full_name();
     Some(Method {
         name: descriptor.name().into(),
@@ -407,11 +414,39 @@ fn check_method(
         is_durable_stream,
         grants_journal: is_durable_stream && descriptor::may_serve_get(&descriptor),
         consume,
+        schedule,
         request: schemas.schema(&descriptor.input())?,
         response: schemas.schema(&descriptor.output())?,
         metrics: OnceLock::new(),
         descriptor,
     })
+}
+
+fn check_schedule(
+    method: &MethodDescriptor,
+    kind: Option<Kind>,
+    key: Option<&KeyReader>,
+    consumes: bool,
+    faults: &mut Faults,
+) -> Option<Box<Schedule>> {
+    faults.schedules += 1;
+    let schedule = if faults.schedules > SCHEDULES_PER_MODULE_MAX {
+        Err(format!(
+            "the module has more than {SCHEDULES_PER_MODULE_MAX} methods with a (stead.cron); use timers of entities"
+        ))
+    } else if matches!(kind, Some(Kind::Workflow | Kind::View)) {
+        // A workflow with a fixed id would start only once.
+        Err("only a method of an action or an entity can have a (stead.cron); schedule an action that calls this one"
+            .into())
+    } else if consumes {
+        Err("it consumes events, so it cannot have a (stead.cron); give the schedule a method of its own".into())
+    } else {
+        Schedule::of(method, key)
+    };
+    schedule
+        .map(Box::new)
+        .map_err(|fault| faults.add(format!("{}: {fault}", method.full_name())))
+        .ok()
 }
 
 #[cfg(test)]

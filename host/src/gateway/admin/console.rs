@@ -55,6 +55,7 @@ static FILES: LazyLock<Vec<ConsoleFile>> = LazyLock::new(|| {
         "now.js",
         "parts.js",
         "preact.js",
+        "schedules.js",
         "sql.js",
         "store.js",
         "request_form.js",

@@ -6,6 +6,7 @@ from .office import Clerk, Mailer
 from .reminder import Reminder
 from .review import Review
 from .show import Show
+from .till import Till
 from .wallet import Wallet
 
-__all__ = ["Booking", "Clerk", "Mailer", "Reminder", "Review", "Rewarder", "Show", "Table", "Wallet"]
+__all__ = ["Booking", "Clerk", "Mailer", "Reminder", "Review", "Rewarder", "Show", "Table", "Till", "Wallet"]

@@ -9,11 +9,12 @@ from typing import Any, Generic, Self, TypeVar
 from stead._ambient import Ambient, seed_of
 from stead._contract import NO_ANSWER, UNCHANGED, Answer, Command, Deleted, Encoded, Entry, Outcome
 from stead._picture import fields
-from stead.call import SETTING, TIMER, Duration, whole_ms
+from stead.call import PLANNED_MS, SETTING, TIMER, Duration, whole_ms
 from stead.entity import EventSourced, EventSourcedInstance, snapshots_of
 from stead.function import Method, encoded
 from stead.message import Message, encode
 from stead.rejection import Rejected
+from stead.testing.calendar import called_by
 from stead.testing.determinism import ONLY_APPLY, elsewhere, must_agree, other_times
 from stead.testing.host import FakeHost
 from stead.testing.schedule import Schedule
@@ -104,11 +105,12 @@ class TimedScenario(Scenario):
         self.fired = []
         self._schedule.date_given(self._now_ms)
         while (due := self._schedule.take(self._now_ms, until_ms)) is not None:
-            name, at_ms, timer = due
+            name, at_ms, timer, planned_ms = due
             if len(self.fired) == FIRED_MAX:
                 raise AssertionError(f"the timer {name!r} still fires after {FIRED_MAX} commands; advance by less")
-            method = self._function._methods[timer.method]
-            self.at_ms(at_ms).with_metadata({TIMER: name})
+            method = self._function._methods[called_by(timer)]
+            planned = {} if planned_ms is None else {PLANNED_MS: str(planned_ms)}
+            self.at_ms(at_ms).with_metadata({TIMER: name, **planned})
             self.fired.append(self.when(method.handler, method.read(timer.payload)))
         self._metadata = metadata
         expiry_ms = self.expires_at_ms

@@ -15,10 +15,14 @@ from typing import IO, cast
 from urllib.parse import unquote
 
 
+def stead_binary() -> str:
+    beside = shutil.which("stead", path=str(Path(sys.executable).parent))
+    return os.environ.get("STEAD_BINARY") or beside or "stead"
+
+
 class HostProcess:
     def __init__(self) -> None:
-        beside = shutil.which("stead", path=str(Path(sys.executable).parent))
-        self._binary = os.environ.get("STEAD_BINARY") or beside or "stead"
+        self._binary = stead_binary()
         try:
             self._child = subprocess.Popen([self._binary, "test-host"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         except OSError as fault:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from stead._contract import AfterMs, Deleted, EntityType, Outcome, Timer, TimerChange, Updated
+from stead._contract import Deleted, EntityType, Outcome, Timer, TimerChange, Updated
 from stead.lifetime import ERASE, EXPIRE_AFTER
+from stead.testing.calendar import due_ms_of, has_calendar, next_ms_of
 
 
 def expire_after_ms(declared: EntityType) -> int | None:
@@ -58,11 +59,11 @@ class Schedule:
         for change in changes:
             self._timers.pop(change.name, None)
             if (timer := change.timer) is not None:
-                self._timers[change.name] = timer.due.value + (now_ms if isinstance(timer.due, AfterMs) else 0), timer
+                self._timers[change.name] = due_ms_of(timer, now_ms), timer
 
-    def take(self, now_ms: int, until_ms: int) -> tuple[str, int, Timer] | None:
-        """Takes the first timer that is due until then, with its name and time. One that repeats is set again. One that is
-        due after the expiry is not taken; an earlier one may renew the entity."""
+    def take(self, now_ms: int, until_ms: int) -> tuple[str, int, Timer, int | None] | None:
+        """Takes the first timer that is due until then, with its name, its time and that of its calendar. One that repeats is
+        set again. One that is due after the expiry is not taken; an earlier one may renew the entity."""
         if (expiry_ms := self.expiry_ms(now_ms)) is not None:
             until_ms = min(until_ms, expiry_ms)
         name = min(self._timers, key=lambda name: self._timers[name][0], default=None)
@@ -72,4 +73,10 @@ class Schedule:
         at_ms = max(now_ms, due_ms)
         if timer.every_ms is not None:
             self._timers[name] = at_ms + timer.every_ms, timer
-        return name, at_ms, timer
+        if not has_calendar(timer):
+            return name, at_ms, timer, None
+        # The test may have set the clock past several times, as an outage does.
+        while (next_ms := next_ms_of(timer, due_ms)) <= at_ms:
+            due_ms = next_ms
+        self._timers[name] = next_ms, timer
+        return name, at_ms, timer, due_ms

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import Any, Generic, Self, TypeVar, cast
 
 from stead._contract import (
-    AfterMs,
     Answer,
     AtMs,
     Deleted,
@@ -26,6 +25,7 @@ from stead.function import Method, encoded
 from stead.lifetime import ERASE, NEVER_EXPIRE, expire_order
 from stead.message import Message, decode
 from stead.rejection import Code, Rejected
+from stead.testing.calendar import due_ms_of
 from stead.testing.host import FakeHost
 from stead.testing.schedule import order_among
 
@@ -171,9 +171,9 @@ class Then(Generic[S, R]):
 
     def _dated(self, change: TimerChange) -> TimerChange:
         timer = change.timer
-        if timer is None or not isinstance(timer.due, AfterMs):
+        if timer is None:
             return change
-        due = AtMs(self._now_ms + timer.due.value)
+        due = AtMs(due_ms_of(timer, self._now_ms))
         return TimerChange(change.name, Timer(due, timer.every_ms, timer.method, timer.payload))
 
     def then_header(self, name: str, value: str) -> Self:

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::entity::keys::{effect_key, own_key, result_key};
 use crate::entity::outbox::effect::PendingEffect;
 use crate::entity::outbox::memory::Outbox;
+use crate::entity::schedules::{ScheduleStep, is_schedule};
 use crate::kind::workflow;
 use crate::output::OutputEntry;
 use crate::request::{CallError, Request, SentBy};
@@ -79,10 +80,14 @@ async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
     }
     let StoredCall { service, method, payload, metadata, hops, through, .. } = effect.call.clone();
     let target = Call { service, method, payload, metadata };
-    let request = match Request::to(&outbox.commands.runner.registry.live(), target) {
+    let mut request = match Request::to(&outbox.commands.runner.registry.live(), target) {
         Ok(request) => request,
         Err(status) => return Tried::Failed(status),
     };
+    if is_schedule(&effect.source) {
+        // The host has written it, so its reserved names stay.
+        request.metadata.clone_from(&effect.call.metadata);
+    }
     let own_key = effect.own_key().map(|key| own_key(&effect.source, key));
     // An effect before it may have had the same key of its own.
     let is_fresh = effect.is_untried() && own_key.is_none();
@@ -104,7 +109,7 @@ async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
     }
 }
 
-/// Gives the result to the workflow that asked for it. The effect is over once the workflow has it,
+/// Gives the result to the workflow or the schedule that asked for it. The effect is over once that has it,
 /// or if none waits.
 async fn hand_back(
     outbox: &Arc<Outbox>,
@@ -112,6 +117,15 @@ async fn hand_back(
     result: &Result<Bytes, Status>,
 ) -> Tried {
     let over = Tried::Ended(Ok(Bytes::new()));
+    if is_schedule(&effect.source) {
+        let rejection = result.as_ref().err().map(error_text);
+        let step = ScheduleStep::Ended { effect: effect.id, rejection };
+        return match outbox.schedules.take(&effect.source, step).await {
+            Ok(()) => over,
+            Err(CallError::NotHere) => Tried::NotOurs,
+            Err(CallError::Status(status)) => Tried::Failed(status),
+        };
+    }
     let Some(token) = &effect.call.result_to else { return over };
     let live = outbox.commands.runner.registry.live();
     let Some(service) = live.by_journal(&effect.source.journal) else {

@@ -11,6 +11,7 @@ use crate::entity::EntitiesConfig;
 use crate::entity::commands::Commands;
 use crate::entity::outbox::effect::{EffectBatch, EffectRef, PendingEffect};
 use crate::entity::outbox::shard::{ShardEffects, ShardLoading};
+use crate::entity::schedules::Schedules;
 use stead_common::clock::Instant;
 use stead_common::telemetry::{Metrics, ResultLabels};
 use stead_common::{Address, Epoch, Fence, JournalName, Shard, has_share, limits};
@@ -18,6 +19,7 @@ use stead_journal::EffectId;
 
 pub(in crate::entity) struct Outbox {
     pub(super) commands: Arc<Commands>,
+    pub(super) schedules: Arc<Schedules>,
     pub(super) state: Mutex<State>,
     /// Delivered effects that the store still has.
     pub(super) delivered: Mutex<Vec<EffectRef>>,
@@ -79,10 +81,15 @@ pub(super) struct SourceEffects {
 }
 
 impl Outbox {
-    pub(super) fn new(commands: Arc<Commands>, config: &EntitiesConfig) -> Self {
+    pub(super) fn new(
+        commands: Arc<Commands>,
+        schedules: Arc<Schedules>,
+        config: &EntitiesConfig,
+    ) -> Self {
         Self {
             metrics: commands.runner.metrics.clone(),
             commands,
+            schedules,
             state: Mutex::default(),
             delivered: Mutex::default(),
             signals: OutboxSignals::default(),

@@ -1,21 +1,32 @@
 //! One timer that is due.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::entity::commands::Commands;
 use crate::entity::due_timer;
+use crate::entity::schedules::{ScheduleStep, Schedules, is_schedule};
 use crate::entity::timers::queue::{TimerEntry, TimerQueue};
 use crate::request::CallError;
 use stead_common::telemetry::ResultLabels;
 use stead_common::{Fence, Status, backoff, clock, limits, text};
 use stead_journal::{DueTimer, ShardChange, ShardWrite};
 
-pub(super) async fn fire(commands: &Commands, queue: &TimerQueue, entry: TimerEntry) {
+pub(super) async fn fire(
+    commands: &Commands,
+    schedules: &Arc<Schedules>,
+    queue: &TimerQueue,
+    entry: TimerEntry,
+) {
     let TimerEntry { failures, timer, .. } = entry;
     let Some(epoch) = commands.runner.owned_shards.epoch(timer.shard) else { return };
     let fence = Fence { shard: timer.shard, epoch };
     let deadline = clock::now() + limits::TIMER_DEADLINE;
-    match commands.fire(&timer, deadline).await {
+    let fired = match is_schedule(&timer.address) {
+        true => schedules.take(&timer.address, ScheduleStep::Due(timer.clone())).await,
+        false => commands.fire(&timer, deadline).await,
+    };
+    match fired {
         Ok(()) => {}
         // The shard's next owner finds the timer in the store.
         Err(CallError::NotHere) if !commands.serves(fence) => {}

@@ -143,6 +143,10 @@ pub async fn beside_older_nodes(
         ),
         (compares_fields, "has a rule with equals_field"),
         (
+            new.services.iter().flat_map(|it| it.methods.values()).any(|it| it.schedule.is_some()),
+            "has a (stead.cron)",
+        ),
+        (
             new.services.iter().any(|it| it.lifetime != Lifetime::default()),
             "expires, purges or trims",
         ),

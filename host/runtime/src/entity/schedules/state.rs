@@ -1,0 +1,90 @@
+//! What is stored of a schedule: the payload of its timer.
+
+use prost::Message;
+
+use crate::calendar::Calendar;
+use crate::registry::SCHEDULES_JOURNAL;
+use stead_common::{Address, Revision, Status};
+use stead_journal::{EffectId, TimerRow};
+
+/// The name of a schedule's only timer.
+pub(super) const TIMER: &str = "next";
+/// A time that no clock reaches, and that both stores can hold.
+pub(super) const NEVER_MS: u64 = i64::MAX as u64;
+
+/// All times are milliseconds since 1970.
+#[derive(Clone, PartialEq, Message)]
+pub struct ScheduleState {
+    #[prost(string, tag = "1")]
+    pub expression: String,
+    #[prost(string, tag = "2")]
+    pub zone: String,
+    /// The revision that brought this calendar. A node with an older one leaves the schedule alone.
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+    #[prost(bool, tag = "4")]
+    pub is_paused: bool,
+    /// None while it is paused.
+    #[prost(uint64, optional, tag = "5")]
+    pub next_ms: Option<u64>,
+    #[prost(message, optional, tag = "6")]
+    pub last_run: Option<StoredRun>,
+    /// Times at which the last run had not ended.
+    #[prost(uint32, tag = "7")]
+    pub skipped: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct StoredRun {
+    #[prost(bytes = "vec", tag = "1")]
+    pub effect: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub planned_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub start_ms: u64,
+    #[prost(bool, tag = "4")]
+    pub is_manual: bool,
+    /// When the method has responded.
+    #[prost(uint64, optional, tag = "5")]
+    pub end_ms: Option<u64>,
+    #[prost(string, optional, tag = "6")]
+    pub rejection: Option<String>,
+}
+
+/// Where the schedule `package.Service/Method` is stored. So it belongs to one shard, and has one owner.
+pub fn schedule_address(name: &str) -> Address {
+    Address::new(SCHEDULES_JOURNAL, name)
+}
+
+impl ScheduleState {
+    pub(super) fn of(row: &TimerRow) -> Result<Self, Status> {
+        Self::decode(row.timer.payload.clone()).map_err(|error| {
+            Status::internal(format!("the schedule {} cannot be read: {error}", row.address.id))
+        })
+    }
+
+    /// Takes the calendar of a revision. A pause and the last run outlast that.
+    pub(super) fn follow(&mut self, calendar: &Calendar, revision: Revision, now_ms: u64) {
+        if self.expression != calendar.expression() || self.zone != calendar.zone() {
+            calendar.expression().clone_into(&mut self.expression);
+            calendar.zone().clone_into(&mut self.zone);
+            self.revision = revision.0;
+            self.plan(calendar, now_ms);
+        }
+    }
+
+    pub(super) fn plan(&mut self, calendar: &Calendar, after_ms: u64) {
+        self.next_ms = if self.is_paused { None } else { calendar.next(after_ms).ok() };
+    }
+
+    /// The effect of the last run, unless the method has responded to it.
+    pub(super) fn open_run(&self) -> Option<EffectId> {
+        self.last_run.as_ref().filter(|run| run.end_ms.is_none()).map(StoredRun::effect_id)
+    }
+}
+
+impl StoredRun {
+    pub fn effect_id(&self) -> EffectId {
+        EffectId(self.effect.as_slice().try_into().unwrap_or_default())
+    }
+}
