@@ -24,6 +24,8 @@ const VACUUM_EVERY_MAX: Duration = Duration::from_secs(60);
 const ERASED_EVENTS: usize = 10_000;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const PURGE_STALLS_AFTER: Duration = Duration::from_secs(120);
+/// A purge gives way to commands, so a large one takes longer than anybody would watch it.
+const PURGE_WATCHED_FOR: Duration = Duration::from_secs(60);
 const SHUTDOWN: Duration = Duration::from_secs(120);
 
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
@@ -165,12 +167,13 @@ async fn purge(store: &MeasuredStore, settings: &Settings) -> anyhow::Result<Vec
     IS_PURGED.store(false, Ordering::Relaxed);
     let watch = async {
         let (mut done, mut resident) = (early, Vec::new());
+        let end = Instant::now() + PURGE_WATCHED_FOR.min(settings.sessions_for);
         let watched = async {
-            while done < count {
+            while done < count && Instant::now() < end {
                 resident.push(process::resident_kib(host.pid())? as f64);
                 done = removed_more(&host, done, PURGE_STALLS_AFTER).await?;
             }
-            anyhow::Ok(resident)
+            anyhow::Ok((done, resident))
         };
         let resident = watched.await;
         IS_PURGED.store(true, Ordering::Relaxed);
@@ -178,14 +181,17 @@ async fn purge(store: &MeasuredStore, settings: &Settings) -> anyhow::Result<Vec
     };
     let (measured, resident) =
         tokio::join!(call(address, &busy, CONNECTIONS, Until::Set(&IS_PURGED)), watch);
-    let (measured, resident) = (measured?, resident?);
-    rounds().await?;
+    let (measured, (done, resident)) = (measured?, resident?);
+    if done == count {
+        rounds().await?;
+    }
 
     let mut pace = store.row(&format!("purging {count} entities beside them"), Unit::PerSecond);
-    pace.value((count - early) as f64 / measured.seconds);
+    pace.value((done - early) as f64 / measured.seconds);
+    pace.note = Some(format!("in its first {:.0} s", measured.seconds));
     let mut purging = store.row("commands during the purge", Unit::PerSecond);
     let share = measured.per_second() / idle.mean();
-    purging.note = Some(format!("{share:.2}× those before and after it"));
+    purging.note = Some(format!("{share:.2}× those without it"));
     purging.measured(measured);
     let mut memory = store.row("most memory of the host during the purge", Unit::Kib);
     let most = resident.iter().copied().fold(0.0, f64::max);
