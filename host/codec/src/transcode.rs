@@ -45,7 +45,10 @@ fn text_of(json: &[u8]) -> Result<Cow<'_, str>, Status> {
 
 /// The same in protobuf's binary encoding.
 pub fn to_proto(message: &MessageDescriptor, json: &[u8]) -> Result<Bytes, Status> {
-    Ok(from_json(message, json)?.encode_to_vec().into())
+    // `encode_to_vec` would walk through the message once more, for its length.
+    let mut encoded = Vec::with_capacity(json.len().min(4_096));
+    from_json(message, json)?.encode_raw(&mut encoded);
+    Ok(encoded.into())
 }
 
 /// Reads a request of the host's own services.

@@ -72,10 +72,14 @@ impl ViewTable {
 
 /// The key, the columns that the host adds, and the others. Returns also how many are the key.
 pub(crate) fn columns_of(table: &TableLayout) -> (Vec<(String, SqlType)>, usize) {
-    let (second, key) = if table.field == 0 { (APPENDED, 1) } else { (POSITION, 2) };
+    let second = if table.field == 0 { APPENDED } else { POSITION };
     let own = [(ENTITY_ID, Text), (second, Int), (ROW, Bytes)]
         .map(|(name, kind)| (name.to_owned(), kind));
-    (own.into_iter().chain(table.cells()).collect(), key)
+    (own.into_iter().chain(table.cells()).collect(), key_columns(table))
+}
+
+pub(crate) fn key_columns(table: &TableLayout) -> usize {
+    if table.field == 0 { 1 } else { 2 }
 }
 
 pub(crate) const WORD_COLUMNS: [(&str, SqlType); 4] =

@@ -1,22 +1,61 @@
 //! Writes the statements that change many rows at once, and simple reads.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::backend::TableChange;
 use crate::error::{TableError, damaged};
+use stead_common::limits::QUERY_STATEMENTS_KEPT;
 use stead_query::{SqlDialect, SqlStatement, SqlType, SqlValue};
 
 /// The statements of one transaction. Those without rows are left out.
 pub(crate) struct ChangeList {
     pub dialect: SqlDialect,
     pub all: Vec<TableChange>,
+    known: KnownStatements,
 }
+
+/// The statements that every step needs again, without rows, by table id, field and name. Cheap to clone.
+#[derive(Clone, Default)]
+pub(crate) struct KnownStatements(Arc<Mutex<BTreeMap<StatementName, (SqlDialect, TableChange)>>>);
+
+type StatementName = (u64, u32, &'static str);
 
 pub(crate) type CellRows = Vec<Vec<SqlValue>>;
 
 impl ChangeList {
-    pub fn new(dialect: SqlDialect) -> Self {
-        Self { dialect, all: Vec::new() }
+    pub fn new(dialect: SqlDialect, known: KnownStatements) -> Self {
+        Self { dialect, all: Vec::new(), known }
+    }
+
+    /// `write` adds one statement for the rows, and is called only if that is not known by its name.
+    pub fn repeat(
+        &mut self,
+        name: StatementName,
+        rows: CellRows,
+        write: impl FnOnce(&mut Self, CellRows),
+    ) {
+        if rows.is_empty() {
+            return;
+        }
+        if let Some((_, change)) = self.known.0.lock().get(&name).filter(|it| it.0 == self.dialect)
+        {
+            return self.all.push(TableChange { rows, ..change.clone() });
+        }
+        write(self, rows);
+        let Some(TableChange { text, kinds, is_checked, .. }) = self.all.last() else { return };
+        let (text, kinds, is_checked) = (text.clone(), kinds.clone(), *is_checked);
+        let mut known = self.known.0.lock();
+        if known.len() >= 8 * QUERY_STATEMENTS_KEPT {
+            known.clear();
+        }
+        known.insert(
+            name,
+            (self.dialect, TableChange { text, kinds, rows: Vec::new(), is_checked }),
+        );
     }
 
     pub fn run(&mut self, text: String) {

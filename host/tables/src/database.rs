@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::backend::{ReadKind, TableBackend, WriteKind};
-use crate::changes::{ChangeList, OwnRow, select};
+use crate::changes::{ChangeList, KnownStatements, OwnRow, select};
 use crate::error::TableError;
 use crate::postgres::PgTables;
 use crate::sqlite::SqliteTables;
@@ -16,17 +16,17 @@ use stead_query::{PageRead, QueryRows, SqlStatement, SqlType, SqlValue};
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub struct QueryDatabase(pub(crate) Arc<dyn TableBackend>);
+pub struct QueryDatabase(pub(crate) Arc<dyn TableBackend>, KnownStatements);
 
 impl QueryDatabase {
     /// The file in a data directory, which the caller has locked.
     pub fn sqlite(data_dir: &Path) -> Self {
-        Self(Arc::new(SqliteTables::new(data_dir)))
+        Self(Arc::new(SqliteTables::new(data_dir)), KnownStatements::default())
     }
 
     /// `owner` identifies the journal's store, if that is elsewhere. No other store can then use the database.
     pub fn postgres(url: &Secret, owner: &[u8]) -> Result<Self, OpenError> {
-        Ok(Self(Arc::new(PgTables::new(url, owner)?)))
+        Ok(Self(Arc::new(PgTables::new(url, owner)?), KnownStatements::default()))
     }
 
     /// `ids` are those of the query's tables.
@@ -55,7 +55,7 @@ impl QueryDatabase {
     }
 
     pub(crate) async fn changes(&self) -> Result<ChangeList, TableError> {
-        Ok(ChangeList::new(self.0.dialect().await?))
+        Ok(ChangeList::new(self.0.dialect().await?, self.1.clone()))
     }
 
     pub(crate) async fn write(

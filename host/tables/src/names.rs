@@ -104,7 +104,7 @@ impl QueryDatabase {
         for (name, hash, select) in wanted {
             let full_name = self.created_schema().await? + &quoted(name);
             let write = |statements: Vec<String>| {
-                let mut changes = ChangeList::new(dialect);
+                let mut changes = ChangeList::new(dialect, Default::default());
                 let entry = vec![blob(name), int(table.id), int(hash)];
                 changes.upsert(
                     "stead_name",

@@ -94,16 +94,16 @@ impl QueryDatabase {
             ]
         });
         let set = [("off =", Int), ("step =", Int), ("mark_off =", Int), ("mark =", Int)];
-        changes.update(
-            "stead_position",
-            &set,
-            &[("id =", Int), ("shard =", Int), ("step =", Int)],
-            moved.collect(),
-        );
+        let read = [("id =", Int), ("shard =", Int), ("step =", Int)];
+        changes.repeat((0, 0, "position"), moved.collect(), |changes, rows| {
+            changes.update("stead_position", &set, &read, rows)
+        });
         let caught_up = steps.iter().flat_map(|step| &step.caught_up);
         let caught_up = caught_up.map(|address| vec![id(), blob(address.id.as_str())]);
         insert_laggards(&mut changes, table.id, steps.iter().flat_map(|step| &step.laggards));
-        changes.delete("stead_laggard", &[("id =", Int), ("entity =", Bytes)], caught_up.collect());
+        changes.repeat((0, 0, "caught up"), caught_up.collect(), |changes, rows| {
+            changes.delete("stead_laggard", &[("id =", Int), ("entity =", Bytes)], rows)
+        });
         rows::add_changes(&mut changes, table, rows);
         // Also if no row changes: events may cancel each other out, and some of them may be trimmed once this has returned.
         self.write(WriteKind::Durable, changes).await
@@ -197,5 +197,7 @@ pub(crate) fn insert_laggards<'l>(
         ("due_ms", Int),
         ("error", Bytes),
     ];
-    changes.upsert("stead_laggard", &columns, 2, laggards.map(row).collect());
+    changes.repeat((0, 0, "laggard"), laggards.map(row).collect(), |changes, rows| {
+        changes.upsert("stead_laggard", &columns, 2, rows)
+    });
 }

@@ -7,7 +7,7 @@ use prost::Message as _;
 use prost_reflect::{DynamicMessage, MessageDescriptor, Value};
 
 use crate::backend::ReadKind;
-use crate::catalogue::{ViewTable, WORD_COLUMNS, columns_of};
+use crate::catalogue::{ViewTable, WORD_COLUMNS, columns_of, key_columns};
 use crate::changes::{CellRows, ChangeList, OwnRow, int, select};
 use crate::database::QueryDatabase;
 use crate::error::TableError;
@@ -217,22 +217,30 @@ impl TableRows {
     }
 
     pub fn into_changes(self, changes: &mut ChangeList, id: u64, table: &TableLayout) {
-        let (name, words) = (table_name(id, table.field), words_name(id, table.field));
+        let field = table.field;
         let from = [("entity_id =", Text), ("position >=", Int)];
         if !table.searched.is_empty() {
-            changes.delete(&words, &from, self.gone.clone());
+            let words = || words_name(id, field);
+            changes.repeat((id, field, "words from"), self.gone.clone(), |changes, rows| {
+                changes.delete(&words(), &from, rows)
+            });
             let word =
                 [("word =", Text), ("cell =", Text), ("entity_id =", Text), ("position =", Int)];
-            changes.delete(&words, &word, self.words_gone);
-            changes.upsert(&words, &WORD_COLUMNS, WORD_COLUMNS.len(), self.words);
+            changes.repeat((id, field, "words gone"), self.words_gone, |changes, rows| {
+                changes.delete(&words(), &word, rows)
+            });
+            changes.repeat((id, field, "words"), self.words, |changes, rows| {
+                changes.upsert(&words(), &WORD_COLUMNS, WORD_COLUMNS.len(), rows)
+            });
         }
-        let (columns, key) = columns_of(table);
-        changes.delete(
-            &name,
-            &from[..key],
-            self.gone.into_iter().map(|row| row[..key].to_vec()).collect(),
-        );
-        changes.upsert(&name, &columns, key, self.rows);
+        let key = key_columns(table);
+        let gone = self.gone.into_iter().map(|row| row[..key].to_vec()).collect();
+        changes.repeat((id, field, "rows from"), gone, |changes, rows| {
+            changes.delete(&table_name(id, field), &from[..key], rows)
+        });
+        changes.repeat((id, field, "rows"), self.rows, |changes, rows| {
+            changes.upsert(&table_name(id, field), &columns_of(table).0, key, rows)
+        });
     }
 }
 

@@ -107,15 +107,8 @@ async fn write(
         connection.is_synchronous = is_synchronous;
     }
     let sql = &mut connection.sql;
-    let written = async {
-        sql.execute("BEGIN IMMEDIATE").await.map_err(fault)?;
-        for change in changes {
-            apply(sql, change).await?;
-        }
-        let end = if kind == WriteKind::Trial { "ROLLBACK" } else { "COMMIT" };
-        sql.execute(end).await.map(drop).map_err(fault)
-    }
-    .await;
+    let end = if kind == WriteKind::Trial { "ROLLBACK" } else { "COMMIT" };
+    let written = transact(sql, &changes, end).await;
     if written.is_err() {
         // After some errors, SQLite has rolled back already.
         _ = sql.execute("ROLLBACK").await;
@@ -123,23 +116,40 @@ async fn write(
     written
 }
 
-async fn apply(sql: &mut SqliteConnection, change: TableChange) -> Result<(), TableError> {
-    if change.kinds.is_empty() {
-        return run_once(sql, change.text).await;
-    }
-    let mut rest = &change.rows[..];
-    for size in ROWS_AT_ONCE {
-        while let Some((rows, after)) = rest.split_at_checked(size) {
-            let text = vec![change.text.as_str(); size].join(";");
+/// BEGIN and the end go to SQLite's thread together with other statements, since each trip there costs more than a row.
+async fn transact(
+    sql: &mut SqliteConnection,
+    changes: &[TableChange],
+    end: &str,
+) -> Result<(), TableError> {
+    let (mut before, mut end) = ("BEGIN IMMEDIATE;", Some(end));
+    for (at, change) in changes.iter().enumerate() {
+        let mut rest = &change.rows[..];
+        while let Some((rows, after)) =
+            ROWS_AT_ONCE.iter().find_map(|size| rest.split_at_checked(*size))
+        {
+            let mut text = String::from(std::mem::take(&mut before));
+            rows.iter().for_each(|_| text.extend([&change.text, ";"]));
+            let is_last = after.is_empty() && at + 1 == changes.len();
+            text.extend(end.take_if(|_| is_last && !change.is_checked));
             let arguments = values::arguments(rows.iter().flatten()).map_err(fault)?;
-            let done = sql.execute(sqlx::query_with(AssertSqlSafe(text), arguments));
-            if done.await.map_err(fault)?.rows_affected() != size as u64 && change.is_checked {
+            let query = sqlx::query_with(AssertSqlSafe(text), arguments);
+            let mut results = sql.fetch_many(query.persistent(!change.kinds.is_empty()));
+            // BEGIN has a count too: that of the statement before it.
+            let mut counts = Vec::new();
+            while let Some(result) = results.try_next().await.map_err(fault)? {
+                counts.extend(result.left().map(|done| done.rows_affected()));
+            }
+            if change.is_checked && counts.iter().rev().take(rows.len()).any(|count| *count != 1) {
                 return Err(TableError::Moved);
             }
             rest = after;
         }
     }
-    Ok(())
+    match end.filter(|_| before.is_empty()) {
+        Some(end) => sql.execute(AssertSqlSafe(end)).await.map(drop).map_err(fault),
+        None => Ok(()),
+    }
 }
 
 /// False if a reader is in the way that is no query, or no longer one.

@@ -1,6 +1,6 @@
 //! The task of one group on this node. It reads the feeds of the shards that the node owns.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,14 +33,16 @@ pub struct ConsumerGroup {
 /// work has to be read from the store.
 #[derive(Default)]
 struct Positions {
-    owned: HashMap<Shard, Fence>,
-    at_rest: HashMap<Shard, ShardPosition>,
-    at_work: HashMap<Shard, task::Id>,
+    owned: BTreeMap<Shard, Fence>,
+    at_rest: BTreeMap<Shard, ShardPosition>,
+    at_work: BTreeMap<Shard, task::Id>,
     /// Tasks, since steps hold connections of the store and must go on while the group waits for
     /// one.
     work: JoinSet<(Vec<ShardPosition>, AfterWork)>,
     /// When the newest step began.
     stepped_at: Option<Instant>,
+    /// What the gauge of laggards says.
+    lagging: Option<usize>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -57,6 +59,7 @@ impl ConsumerGroup {
         let mut shards = journal.owned_shards().follow();
         let mut news = journal.feed_notifier().watch();
         let (mut own, mut own_news) = self.own_news();
+        let mut reader = Arc::new(self.reader());
         loop {
             news.mark_unchanged();
             own_news.mark_unchanged();
@@ -77,23 +80,27 @@ impl ConsumerGroup {
             // Operators can reset a paused group.
             let mut idle = limits::CONSUMER_TICK;
             if !journal.pause().is_on() {
-                self.begin_work(&mut positions, &own, is_view);
+                self.begin_work(&mut positions, &own, &reader);
                 idle = wait(&positions.at_rest);
             }
-            self.gauge(&positions);
+            self.gauge(&mut positions);
+            // News wait for a shard that is at rest.
+            let has_room = !positions.at_rest.is_empty();
             let since = positions.stepped_at.map_or(Duration::MAX, |at| at.elapsed());
             let rest = limits::VIEW_STEP_EVERY.checked_sub(since).filter(|_| is_view);
             let pause = rest.or(limits::OTHER_JOURNALS_READ_EVERY.checked_sub(since));
+            let wake_after = pause.filter(|_| has_room).unwrap_or(idle);
             tokio::select! {
                 events = shards.next() => positions.follow(events, journal.feeds()),
                 Some(ended) = positions.work.join_next() => positions.end_work(ended),
-                changed = news.changed(), if pause.is_none() => if changed.is_err() { return },
-                _ = own_news.changed(), if rest.is_none() => {}
+                changed = news.changed(), if pause.is_none() && has_room => if changed.is_err() { return },
+                _ = own_news.changed(), if rest.is_none() && has_room => {}
                 changed = self.subscription.changed() => {
                     if changed.is_err() {
                         return;
                     }
                     (own, own_news) = self.own_news();
+                    reader = Arc::new(self.reader());
                     // Steps that still run have the old code, and their laggards must be forgiven too.
                     while is_view && let Some(ended) = positions.work.join_next().await {
                         positions.end_work(ended);
@@ -107,7 +114,7 @@ impl ConsumerGroup {
                     }
                     self.obey(&mut positions.at_rest, request).await;
                 }
-                () = tokio::time::sleep(pause.unwrap_or(idle)) => {}
+                () = tokio::time::sleep(wake_after) => {}
             }
         }
     }
@@ -132,6 +139,10 @@ impl ConsumerGroup {
     /// Reads the positions in shards that are new here, and in those whose position was lost.
     async fn read_positions(&self, positions: &mut Positions) -> Result<(), StoreError> {
         let Positions { owned, at_rest, at_work, .. } = positions;
+        // Shards at rest are always owned, but those at work need not be.
+        if at_rest.len() == owned.len() {
+            return Ok(());
+        }
         let is_known = |shard: &Shard| at_rest.contains_key(shard) || at_work.contains_key(shard);
         let new: Vec<Fence> =
             owned.values().filter(|fence| !is_known(&fence.shard)).copied().collect();
@@ -143,7 +154,8 @@ impl ConsumerGroup {
     }
 
     /// Starts tasks for shards that have something to do, up to a limit.
-    fn begin_work(&self, positions: &mut Positions, own: &JournalNews, is_view: bool) {
+    fn begin_work(&self, positions: &mut Positions, own: &JournalNews, reader: &Arc<ShardReader>) {
+        let is_view = reader.subscription.table().is_some();
         let at_once =
             if is_view { limits::VIEW_STEPS_AT_ONCE } else { limits::SHARDS_CONSUMED_AT_ONCE };
         let now = clock::now();
@@ -186,14 +198,17 @@ impl ConsumerGroup {
             let mut taken: Vec<_> =
                 shards.iter().filter_map(|shard| positions.at_rest.remove(shard)).collect();
             taken.iter_mut().for_each(|position| position.stepped_at = Some(now));
-            let task = positions.work.spawn(work(self.reader(), taken, self.served.clone())).id();
+            let task = positions.work.spawn(work(reader.clone(), taken, self.served.clone())).id();
             positions.at_work.extend(shards.into_iter().map(|shard| (shard, task)));
             positions.stepped_at = Some(now);
         }
     }
 
-    fn gauge(&self, positions: &Positions) {
+    fn gauge(&self, positions: &mut Positions) {
         let lagging: usize = positions.at_rest.values().map(ShardPosition::lagging).sum();
+        if positions.lagging.replace(lagging) == Some(lagging) {
+            return;
+        }
         let group = self.subscription.borrow().group.clone();
         self.metrics.consumer_laggards.get_or_create(&GroupLabels { group }).set(lagging as i64);
     }
@@ -237,7 +252,7 @@ impl Positions {
 
 /// Takes steps until there is nothing to do, or other shards have to have their turn. A view chooses its shards for each.
 async fn work(
-    reader: ShardReader,
+    reader: Arc<ShardReader>,
     mut positions: Vec<ShardPosition>,
     served: Arc<ServedViews>,
 ) -> (Vec<ShardPosition>, AfterWork) {
@@ -270,7 +285,7 @@ async fn work(
 }
 
 /// How long nothing is due.
-fn wait(positions: &HashMap<Shard, ShardPosition>) -> Duration {
+fn wait(positions: &BTreeMap<Shard, ShardPosition>) -> Duration {
     let now_ms = clock::unix_ms();
     let due = positions.values().filter_map(ShardPosition::next_due_ms).min();
     let due = due.map(|due| Duration::from_millis(due.saturating_sub(now_ms)));

@@ -1,6 +1,6 @@
 //! Requests of operators to a group: to begin again, to skip an event, or to say when it has work.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use tokio::sync::oneshot;
 
@@ -33,7 +33,7 @@ impl ConsumerGroup {
     /// Removes positions that have to be read again.
     pub async fn obey(
         &self,
-        positions: &mut HashMap<Shard, ShardPosition>,
+        positions: &mut BTreeMap<Shard, ShardPosition>,
         request: OperatorRequest,
     ) {
         // The caller may have gone away.
@@ -59,7 +59,7 @@ impl ConsumerGroup {
     /// Returns the shards that were reset: of the given ones, those that this node reads.
     async fn reset(
         &self,
-        positions: &mut HashMap<Shard, ShardPosition>,
+        positions: &mut BTreeMap<Shard, ShardPosition>,
         to: Start,
         shards: &[Shard],
     ) -> Result<Vec<Shard>, Status> {
@@ -96,7 +96,7 @@ impl ConsumerGroup {
 
     async fn skip(
         &self,
-        positions: &mut HashMap<Shard, ShardPosition>,
+        positions: &mut BTreeMap<Shard, ShardPosition>,
         address: &Address,
         seq: Seq,
     ) -> Result<(), Status> {

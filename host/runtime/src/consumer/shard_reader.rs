@@ -48,8 +48,6 @@ impl From<TableError> for StepError {
     }
 }
 
-/// Cheap to clone.
-#[derive(Clone)]
 pub struct ShardReader {
     pub subscription: Subscription,
     pub caller: Arc<dyn Caller>,
