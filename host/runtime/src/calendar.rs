@@ -87,9 +87,12 @@ fn parse_expression(expression: &str) -> Result<Cron, String> {
         return Err(format!("must be ASCII of at most {CRON_EXPRESSION_BYTES_MAX} bytes"));
     }
     // A seventh field would be years, with which a calendar could end.
-    let fields = expression.split_whitespace().count();
-    if !(matches!(fields, 5 | 6) || fields == 1 && expression.trim().starts_with('@')) {
+    let fields: Vec<&str> = expression.split_whitespace().collect();
+    if !(matches!(fields.len(), 5 | 6) || fields.len() == 1 && expression.trim().starts_with('@')) {
         return Err(format!("must have 5 fields, or 6 with the second first; {FORM}"));
+    }
+    if let [.., day, _, weekday] = fields[..] {
+        check_days(day, weekday, fields.len() == 6)?;
     }
     // By default, `30 2,14 * * *` would lose a run in spring and gain one in autumn.
     let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
@@ -102,4 +105,23 @@ fn parse_expression(expression: &str) -> Result<Cron, String> {
         };
         format!("cannot be read ({}); {FORM}", reason.trim_end_matches('.'))
     })
+}
+
+/// Refuses what other schedulers accept with another meaning.
+fn check_days(day: &str, weekday: &str, has_seconds: bool) -> Result<(), String> {
+    let days = weekday.split(',').map(|part| part.split(['#', '/']).next().unwrap_or_default());
+    let has_number = days.flat_map(str::bytes).any(|byte| byte.is_ascii_digit());
+    if has_seconds && day == "?" && has_number {
+        return Err("looks like one for Quartz, whose weekdays have other numbers; write their names, as in MON-FRI".into());
+    }
+    let is_any = |field| matches!(field, "*" | "?");
+    let has_step = day.starts_with("*/") || weekday.starts_with("*/");
+    if has_step && !is_any(day) && !is_any(weekday) && !weekday.starts_with('+') {
+        return Err(
+            "has a day and a weekday, and one begins with */, which schedulers read differently; put + before the \
+             weekday if both must match, or write a range such as 1-31/2 if either is enough"
+                .into(),
+        );
+    }
+    Ok(())
 }

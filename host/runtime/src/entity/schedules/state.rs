@@ -74,6 +74,8 @@ impl ScheduleState {
     }
 
     pub(super) fn plan(&mut self, calendar: &Calendar, after_ms: u64) {
+        // The clock may have been set back since the last run.
+        let after_ms = self.last_run.as_ref().map_or(after_ms, |run| after_ms.max(run.planned_ms));
         self.next_ms = if self.is_paused { None } else { calendar.next(after_ms).ok() };
     }
 
@@ -86,5 +88,19 @@ impl ScheduleState {
 impl StoredRun {
     pub fn effect_id(&self) -> EffectId {
         EffectId(self.effect.as_slice().try_into().unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_that_has_had_its_run_is_not_planned_again() {
+        let (hourly, hour_ms) = (Calendar::parse("@hourly", "").unwrap(), 3_600_000);
+        let last_run = Some(StoredRun { planned_ms: 6 * hour_ms, ..StoredRun::default() });
+        let mut state = ScheduleState { last_run, ..ScheduleState::default() };
+        state.plan(&hourly, 6 * hour_ms - 120_000);
+        assert_eq!(state.next_ms, Some(7 * hour_ms));
     }
 }
