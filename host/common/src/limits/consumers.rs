@@ -38,7 +38,7 @@ pub const LAGGARD_PAGE_EVENTS: usize = 256;
 pub const LAGGARD_ERROR_BYTES_MAX: usize = KIB;
 pub const LAGGARD_BACKOFF_MIN: Duration = Duration::from_secs(1);
 pub const LAGGARD_BACKOFF_MAX: Duration = Duration::from_secs(5 * 60);
-/// A group passes over the events of other journals at most once in this time, unless a query waits for that.
+/// A group passes over the events of other journals at most once in this time, unless a query on its node waits for that.
 pub const OTHER_JOURNALS_READ_EVERY: Duration = Duration::from_millis(100);
 /// How often a group checks whether a retry is due.
 pub const CONSUMER_TICK: Duration = Duration::from_millis(500);

@@ -77,16 +77,21 @@ impl ConsumerGroup {
                 .await;
                 continue;
             }
+            if self.subscription.has_changed().unwrap_or(false) {
+                reader = Arc::new(self.reader());
+            }
+            // One time for what begins and for what waits, so that nothing falls between them.
+            let now = clock::now();
             // Operators can reset a paused group.
             let mut idle = limits::CONSUMER_TICK;
             if !journal.pause().is_on() {
-                self.begin_work(&mut positions, &own, &reader);
+                self.begin_work(&mut positions, &own, &reader, now);
                 idle = wait(&positions.at_rest);
             }
             self.gauge(&mut positions);
             // News wait for a shard that is at rest.
             let has_room = !positions.at_rest.is_empty();
-            let since = positions.stepped_at.map_or(Duration::MAX, |at| at.elapsed());
+            let since = positions.stepped_at.map_or(Duration::MAX, |at| now - at);
             let rest = limits::VIEW_STEP_EVERY.checked_sub(since).filter(|_| is_view);
             let pause = rest.or(limits::OTHER_JOURNALS_READ_EVERY.checked_sub(since));
             let wake_after = pause.filter(|_| has_room).unwrap_or(idle);
@@ -154,11 +159,16 @@ impl ConsumerGroup {
     }
 
     /// Starts tasks for shards that have something to do, up to a limit.
-    fn begin_work(&self, positions: &mut Positions, own: &JournalNews, reader: &Arc<ShardReader>) {
+    fn begin_work(
+        &self,
+        positions: &mut Positions,
+        own: &JournalNews,
+        reader: &Arc<ShardReader>,
+        now: Instant,
+    ) {
         let is_view = reader.subscription.table().is_some();
         let at_once =
             if is_view { limits::VIEW_STEPS_AT_ONCE } else { limits::SHARDS_CONSUMED_AT_ONCE };
-        let now = clock::now();
         let is_early =
             is_view && positions.stepped_at.is_some_and(|at| now < at + limits::VIEW_STEP_EVERY);
         if positions.work.len() >= at_once
