@@ -62,6 +62,11 @@ fn fault(error: sqlx::Error) -> TableError {
     }
 }
 
+/// If SQLite's thread panics, sqlx ends the results without an error.
+fn crashed() -> TableError {
+    fault(sqlx::Error::WorkerCrashed)
+}
+
 /// For statements that are not worth keeping prepared.
 async fn run_once(sql: &mut SqliteConnection, text: String) -> Result<(), TableError> {
     sql.execute(sqlx::raw_sql(AssertSqlSafe(text))).await.map(drop).map_err(fault)
@@ -73,10 +78,11 @@ async fn read(
     bytes_max: usize,
 ) -> Result<QueryRows, TableError> {
     let arguments = values::arguments(&parameters).map_err(fault)?;
-    let mut rows = sqlx::query_with(AssertSqlSafe(text), arguments).fetch(&mut *sql);
+    let mut results = sql.fetch_many(sqlx::query_with(AssertSqlSafe(text), arguments));
     let collect = async move {
         let mut collected = RowCollector::new(bytes_max);
-        while let Some(row) = rows.try_next().await.map_err(fault)?
+        // The rows end with a count.
+        while let Some(row) = results.try_next().await.map_err(fault)?.ok_or_else(crashed)?.right()
             && collected.wants_row()
         {
             let cell = |(at, kind)| {
@@ -128,10 +134,16 @@ async fn transact(
         while let Some((rows, after)) =
             ROWS_AT_ONCE.iter().find_map(|size| rest.split_at_checked(*size))
         {
+            let mut statements = rows.len() + usize::from(!before.is_empty());
             let mut text = String::from(std::mem::take(&mut before));
             rows.iter().for_each(|_| text.extend([&change.text, ";"]));
             let is_last = after.is_empty() && at + 1 == changes.len();
-            text.extend(end.take_if(|_| is_last && !change.is_checked));
+            if let Some(end) =
+                end.take_if(|_| is_last && !change.is_checked && !change.kinds.is_empty())
+            {
+                text.push_str(end);
+                statements += 1;
+            }
             let arguments = values::arguments(rows.iter().flatten()).map_err(fault)?;
             let query = sqlx::query_with(AssertSqlSafe(text), arguments);
             let mut results = sql.fetch_many(query.persistent(!change.kinds.is_empty()));
@@ -140,6 +152,9 @@ async fn transact(
             while let Some(result) = results.try_next().await.map_err(fault)? {
                 counts.extend(result.left().map(|done| done.rows_affected()));
             }
+            if counts.len() < statements {
+                return Err(crashed());
+            }
             if change.is_checked && counts.iter().rev().take(rows.len()).any(|count| *count != 1) {
                 return Err(TableError::Moved);
             }
@@ -147,7 +162,10 @@ async fn transact(
         }
     }
     match end.filter(|_| before.is_empty()) {
-        Some(end) => sql.execute(AssertSqlSafe(end)).await.map(drop).map_err(fault),
+        Some(end) => {
+            let done = sql.execute_many(AssertSqlSafe(end)).try_next().await.map_err(fault)?;
+            done.map(drop).ok_or_else(crashed)
+        }
         None => Ok(()),
     }
 }

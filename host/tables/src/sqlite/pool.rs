@@ -65,6 +65,8 @@ impl SqlitePool {
     pub fn writer(path: &Path) -> Self {
         let settings = settings(path)
             .create_if_missing(true)
+            // Each statement of a step has several texts.
+            .statement_cache_capacity(4 * QUERY_STATEMENTS_KEPT)
             .page_size(PAGE_BYTES as u32)
             .journal_mode(SqliteJournalMode::Wal)
             .pragma("synchronous", "full")
@@ -97,7 +99,9 @@ impl SqlitePool {
                 None => Connection::open(&settings).await?,
             };
             let done = work(&mut connection).await;
-            idle.lock().push(connection);
+            if done.is_ok() || connection.sql.ping().await.is_ok() {
+                idle.lock().push(connection);
+            }
             drop(permit);
             done
         });
