@@ -18,7 +18,7 @@ use crate::backend::{
     claim_statements, own_tables,
 };
 use crate::error::{TableError, damaged};
-use crate::sqlite::pool::{Connection, SqlitePool};
+use crate::sqlite::pool::{SqlitePool, TablesConnection};
 use crate::sqlite::values::Stored;
 use stead_common::clock;
 use stead_common::limits::{
@@ -102,7 +102,7 @@ async fn read(
 }
 
 async fn write(
-    connection: &mut Connection,
+    connection: &mut TablesConnection,
     kind: WriteKind,
     changes: Vec<TableChange>,
 ) -> Result<(), TableError> {

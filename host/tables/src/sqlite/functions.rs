@@ -21,30 +21,32 @@ use stead_query::{Arithmetic, SqlValue, TimeUnit};
 
 pub(super) const OUT_OF_RANGE: &str = "out of range";
 
-type Call = unsafe extern "C" fn(*mut sqlite3_context, c_int, *mut *mut sqlite3_value);
-type End = unsafe extern "C" fn(*mut sqlite3_context);
+type RowCallback = unsafe extern "C" fn(*mut sqlite3_context, c_int, *mut *mut sqlite3_value);
+type EndCallback = unsafe extern "C" fn(*mut sqlite3_context);
 
 pub(super) fn add(handle: &mut LockedSqliteHandle) -> Result<(), TableError> {
-    let mut add = |name: &str, arguments, data: usize, call: Call, end: Option<End>| {
-        let failed = || TableError::Unavailable(format!("SQLite refuses the function {name}"));
-        let name = CString::new(name).map_err(|_| failed())?;
-        let (scalar, step) = if end.is_none() { (Some(call), None) } else { (None, Some(call)) };
-        // SAFETY: the connection is locked, SQLite copies the name, and nobody follows `data` as a pointer.
-        let code = unsafe {
-            sqlite3_create_function_v2(
-                handle.as_raw_handle().as_ptr(),
-                name.as_ptr(),
-                arguments,
-                SQLITE_UTF8 | SQLITE_DETERMINISTIC,
-                std::ptr::without_provenance_mut(data),
-                scalar,
-                step,
-                end,
-                None,
-            )
+    let mut add =
+        |name: &str, arguments, data: usize, call: RowCallback, end: Option<EndCallback>| {
+            let failed = || TableError::Unavailable(format!("SQLite refuses the function {name}"));
+            let name = CString::new(name).map_err(|_| failed())?;
+            let (scalar, step) =
+                if end.is_none() { (Some(call), None) } else { (None, Some(call)) };
+            // SAFETY: the connection is locked, SQLite copies the name, and nobody follows `data` as a pointer.
+            let code = unsafe {
+                sqlite3_create_function_v2(
+                    handle.as_raw_handle().as_ptr(),
+                    name.as_ptr(),
+                    arguments,
+                    SQLITE_UTF8 | SQLITE_DETERMINISTIC,
+                    std::ptr::without_provenance_mut(data),
+                    scalar,
+                    step,
+                    end,
+                    None,
+                )
+            };
+            if code == SQLITE_OK { Ok(()) } else { Err(failed()) }
         };
-        if code == SQLITE_OK { Ok(()) } else { Err(failed()) }
-    };
     for (place, operator) in Arithmetic::ALL.into_iter().enumerate() {
         add(operator.function(), 2, place, arithmetic, None)?;
     }

@@ -27,11 +27,11 @@ const PAGE_BYTES: usize = 4_096;
 pub(super) struct SqlitePool {
     permits: Arc<Semaphore>,
     size: usize,
-    idle: Arc<Mutex<Vec<Connection>>>,
+    idle: Arc<Mutex<Vec<TablesConnection>>>,
     settings: Arc<SqliteConnectOptions>,
 }
 
-pub(super) struct Connection {
+pub(super) struct TablesConnection {
     pub sql: SqliteConnection,
     /// Whether a commit waits for the disk.
     pub is_synchronous: bool,
@@ -39,7 +39,7 @@ pub(super) struct Connection {
     deadline: Arc<Mutex<Option<Instant>>>,
 }
 
-impl Connection {
+impl TablesConnection {
     async fn open(settings: &SqliteConnectOptions) -> Result<Self, TableError> {
         let mut sql = settings.connect().await.map_err(fault)?;
         let deadline: Arc<Mutex<Option<Instant>>> = Arc::default();
@@ -85,7 +85,7 @@ impl SqlitePool {
     /// Works to the end even if the caller has gone, so that no connection is left in a transaction.
     pub async fn run<T: Send + 'static>(
         &self,
-        work: impl for<'c> FnOnce(&'c mut Connection) -> BoxFuture<'c, Result<T, TableError>>
+        work: impl for<'c> FnOnce(&'c mut TablesConnection) -> BoxFuture<'c, Result<T, TableError>>
         + Send
         + 'static,
     ) -> Result<T, TableError> {
@@ -96,7 +96,7 @@ impl SqlitePool {
             let kept = idle.lock().pop();
             let mut connection = match kept {
                 Some(kept) => kept,
-                None => Connection::open(&settings).await?,
+                None => TablesConnection::open(&settings).await?,
             };
             let done = work(&mut connection).await;
             if done.is_ok() || connection.sql.ping().await.is_ok() {
