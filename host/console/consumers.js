@@ -20,17 +20,19 @@ export function Consumers() {
   const Row = ({ consumer }) => html`
     <tr>
       <td>${consumer.group}${consumer.view && (consumer.serving ? html` <span class="badge">serving</span>` : html` <span class="quiet">not serving</span>`)}</td>
-      <td>${consumer.journal && html`<a href=${to('entities', { type: consumer.journal })}>${consumer.journal}</a>`}</td>
+      <td>${consumer.journal && html`<a href=${to('entities', { type: consumer.journal })}>${consumer.journal}</a>`} ${consumer.topic}</td>
       <td>${consumer.service ? html`<a href=${to('functions', consumer.service)}>${shortName(consumer.service)}</a>` : html`<span class="quiet">no live service</span>`}</td>
       <td class="number">${number(consumer.behind)}</td>
       <td class="actions">
-        ${!consumer.view && consumer.service && html`
+        ${!consumer.view && consumer.journal && html`
           <button type="button" onClick=${reset(consumer.group, 'BEGINNING', 'from the beginning', 'It gets every stored event again.')}>From the beginning</button>
           <button type="button" onClick=${reset(consumer.group, 'NOW', 'from now', 'It never gets the events that it has not read yet.')}>From now</button>`}
         ${consumer.serving && consumer.service && html`<a href=${to('consumers', consumer.service)}>Rows</a>`}
+        ${consumer.deadLetters > 0 && html`<a href=${to('dead-letters')}>Dead letters</a>`}
         ${!consumer.service && html`<button type="button" onClick=${remove(consumer.group)}>Delete</button>`}
       </td>
     </tr>
+    ${consumer.waitingReason && html`<tr class="under"><td colspan="5" class="is-fault">${consumer.waitingReason}</td></tr>`}
     ${consumer.laggards.map((laggard) => html`<tr class="under">
       <td colspan="4"><p>Event ${laggard.seq} of <${EntityLink} journal=${consumer.journal} id=${laggard.entityId} /> fails, ${laggard.tries} times so far. Next try <${Time} at=${laggard.nextTryTime} />.</p>
         <p class="is-fault">${laggard.error}</p></td>
@@ -38,7 +40,7 @@ export function Consumers() {
     </tr>`)}
     ${consumer.moreLaggards && html`<tr class="under"><td colspan="5">There are more entities whose events fail.</td></tr>`}`;
 
-  const columns = ['Name', 'Reads', 'Service', right('Events behind'), ''];
+  const columns = ['Name', 'Reads', 'Service', right('Behind'), ''];
   return html`<${Head} title="Consumers and views" />
     <${Loaded} ...${found}>${({ consumers }) => {
       if (!consumers.length) return html`<${Empty} title="Nothing consumes events"><p>An action whose method is marked <code>(stead.consume)</code> gets the events of other entities, and a view makes a table of them.</p><//>`;

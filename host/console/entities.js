@@ -14,7 +14,7 @@ function Heat({ entity }) {
   return html`<span class=${entity.hot ? 'heat is-hot' : 'heat'}>${entity.hot ? 'in memory' : 'on disk'}</span>`;
 }
 
-export const EntityLink = ({ journal, id }) => html`<a class="name" href=${journal === 'stead.schedules' ? to('schedules') : to('entities', journal, id)}>${id}</a>`;
+export const EntityLink = ({ journal, id }) => html`<a class="name" href=${journal === 'stead.schedules' ? to('schedules') : journal === 'stead.subscriptions' ? to('consumers') : to('entities', journal, id)}>${id}</a>`;
 
 // A type may also be the journal of a service that is no longer live.
 export function TypeChoice({ types, type, onChange }) {

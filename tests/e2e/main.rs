@@ -4,6 +4,8 @@
 
 mod guests;
 
+mod brokers;
+
 mod browser;
 
 mod models;

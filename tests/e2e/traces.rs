@@ -313,3 +313,17 @@ async fn a_bad_variable_is_named_at_the_start() {
         .expect("refused");
     assert!(refused.log.contains("OTEL_TRACES_SAMPLER: \"sometimes\" is no sampler"), "{refused}");
 }
+
+#[tokio::test]
+async fn a_trace_continues_through_a_broker() {
+    use crate::brokers::rig::{self, Broker};
+    let Some(broker) = Broker::nats().await else { return };
+    let collector = Collector::start("http/protobuf").await;
+    let _host = rig::start(collector.options().env("STEAD_BROKERS", &broker.url())).await;
+    broker.send("calls", &[("traceparent", &traceparent("01"))], &[rig::note("a", "x")]).await;
+    let process = collector.span("process t.calls", |span| span["trace"] == TRACE).await;
+    assert_eq!((&process["parent"], &process["kind"]), (&json!(CALLER), &json!("consumer")));
+    let send = collector.child(&process, "send t.echoes").await;
+    let passed_on = broker.read("echoes", 1).await[0].headers["traceparent"].clone();
+    assert_eq!(passed_on, format!("00-{TRACE}-{}-01", send["id"].as_str().expect("an id")));
+}

@@ -29,6 +29,8 @@ pub mod endings;
 
 pub mod certificates;
 
+pub mod nats;
+
 pub mod rng;
 
 mod skipped;

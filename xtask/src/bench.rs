@@ -45,6 +45,9 @@ pub struct BenchArgs {
     /// Measure the queries of views instead
     #[arg(long, group = "part")]
     queries: bool,
+    /// Measure commands from NATS and publishing instead
+    #[arg(long, group = "part")]
+    brokers: bool,
     /// Measure one service beside a greedy one instead
     #[arg(long, group = "part")]
     neighbours: bool,
@@ -107,6 +110,9 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         dist::build(&stead)?;
     } else if args.checks {
         guests::build_carts(&stead)?;
+    } else if args.brokers {
+        tools::install_missing(&[("nats-server", "nats-server")], "for the benchmark");
+        guests::build_for_brokers(&stead)?;
     } else if args.queries {
         guests::build_lots(&stead)?;
     } else {
@@ -130,6 +136,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--live", args.live),
             ("--endings", args.endings),
             ("--queries", args.queries),
+            ("--brokers", args.brokers),
             ("--neighbours", args.neighbours),
             ("--observability", args.observability),
         ] {

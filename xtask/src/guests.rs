@@ -16,6 +16,7 @@ const INTEROP: &str = "tests/guests/interop";
 const CALENDARS: &str = "tests/guests/calendars";
 const CHATTY: &str = "tests/guests/chatty";
 const ENDINGS: &str = "tests/guests/endings";
+const TOPICS: &str = "tests/guests/topics";
 const QUERIES: &str = "tests/guests/queries";
 const REPLICATED_MODEL: &str = "tests/guests/replicated-model";
 /// Also built with functions of every kind, and with another version of its view.
@@ -61,6 +62,7 @@ pub fn build_in_rust(stead: &Path) -> anyhow::Result<()> {
     build_wasip2(CART, &format!("{CART}-wasip2"))?;
     build(stead, &tools::root().join(INTEROP), "interop", None)?;
     build(stead, &tools::root().join(CALENDARS), "calendars", None)?;
+    build(stead, &tools::root().join(TOPICS), "topics", None)?;
     build(stead, &tools::root().join(CHATTY), "chatty", None)?;
     build(stead, &tools::root().join(ENDINGS), "endings", None)?;
     build(stead, &tools::root().join(QUERIES), "queries", None)?;
@@ -101,6 +103,12 @@ pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
     ] {
         build(stead, &tools::root().join(example), name, feature)?;
     }
+    Ok(())
+}
+
+pub fn build_for_brokers(stead: &Path) -> anyhow::Result<()> {
+    build(stead, &tools::root().join(EXAMPLES).join("readings"), "readings", None)?;
+    build(stead, &tools::root().join(TOPICS), "topics", None)?;
     Ok(())
 }
 

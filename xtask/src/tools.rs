@@ -131,10 +131,12 @@ pub fn ensure_valgrind() -> anyhow::Result<()> {
 
 /// Installs the programs that tests start, if apt and root are there. A test that lacks one says so.
 pub fn install_test_programs() {
-    const PROGRAMS: [(&str, &str); 7] = [
+    const PROGRAMS: [(&str, &str); 9] = [
         ("chromium", "chromium"),
         ("faketime", "faketime"),
         ("ip", "iproute2"),
+        ("kcat", "kcat"),
+        ("nats-server", "nats-server"),
         ("nft", "nftables"),
         ("nginx", "nginx-light"),
         ("openssl", "openssl"),

@@ -34,10 +34,13 @@ pub(crate) fn ignored_defaults(pool: &DescriptorPool) -> Vec<String> {
 }
 
 fn unpublished(method: &MethodDescriptor) -> Option<String> {
-    let has_topic = option(method, "cloudstate.eventing")?.as_message()?.has_field_by_name("out");
-    has_topic.then(|| {
-        "(cloudstate.eventing).out publishes nothing, because Stead has no topics; send the response with an \
-         effect, and remove the option"
+    let eventing = option(method, "cloudstate.eventing")?;
+    let has = |name| eventing.as_message().is_some_and(|it| it.has_field_by_name(name));
+    let is_fed = has("in")
+        || option(method, "stead.consume").or(option(method, "stead.subscribe")).is_some();
+    (has("out") && !is_fed).then(|| {
+        "(cloudstate.eventing).out publishes nothing without an `in`; store an event, and publish that with \
+         (stead.service_publish)"
             .into()
     })
 }

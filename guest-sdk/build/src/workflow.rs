@@ -138,7 +138,7 @@ pub trait {name}: ::stead_sdk::Workflow<Input = {start_type}> {{
 /// The service `{full_name}`, implemented by the workflow `W_`, for `stead_sdk::export!`.
 #[allow(dead_code, non_snake_case)]
 pub fn {name}<W_: {name}>() -> ::stead_sdk::workflow::service::WorkflowService<W_> {{
-    #[allow(unused_variables)]
+    #[allow(unused_variables, clippy::match_single_binding)]
     fn query<W_: {name}>(
         progress: &{progress}<<W_ as ::stead_sdk::Workflow>::Output>,
         method: &str,

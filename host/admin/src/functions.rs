@@ -11,7 +11,9 @@ use stead_journal::{EffectId, Laggard, OutboxRow, TimerRow};
 use stead_runtime::consumer::GroupStatus;
 use stead_runtime::kind::timer::TimerMethod;
 use stead_runtime::registry::Start;
+use stead_runtime::registry::{SUBSCRIPTION, SUBSCRIPTIONS_JOURNAL};
 use stead_runtime::request::CallError;
+use stead_runtime::topic::{self, SubscriptionStatus};
 
 impl Admin {
     pub(crate) async fn list_dead_letters(
@@ -47,13 +49,19 @@ impl Admin {
     ) -> Result<api::DeadLetter, Status> {
         let row = self.dead_letter(&request.id).await?;
         let call = &row.call;
-        let request = match self.registry.live().method(&call.service, &call.method) {
-            Some((_, called)) => decoded_message(&called.descriptor.input(), call.payload.clone()),
-            None => api::DecodedMessage {
-                data: call.payload.to_vec(),
-                note: format!("no live module has /{}/{}", call.service, call.method),
-                ..Default::default()
-            },
+        let live = self.registry.live();
+        let payload = match row.source.journal.as_str() {
+            SUBSCRIPTIONS_JOURNAL => topic::request_of_dead_letter(&live, call),
+            _ => Some(call.payload.clone()),
+        };
+        let raw =
+            |note| api::DecodedMessage { data: call.payload.to_vec(), note, ..Default::default() };
+        let request = match (live.method(&call.service, &call.method), payload) {
+            (Some((_, called)), Some(payload)) => {
+                decoded_message(&called.descriptor.input(), payload)
+            }
+            (Some(_), None) => raw("the message is no request of this method".into()),
+            (None, _) => raw(format!("no live module has /{}/{}", call.service, call.method)),
         };
         Ok(api::DeadLetter { effect: Some(effect(&row)), request: Some(request) })
     }
@@ -90,7 +98,10 @@ impl Admin {
 
     pub(crate) async fn list_consumers(&self) -> Result<api::ListConsumersResponse, Status> {
         let groups = self.consumers.status().await.map_err(from_store)?;
-        Ok(api::ListConsumersResponse { consumers: groups.into_iter().map(consumer).collect() })
+        let subscriptions = self.topics.status().await.map_err(from_store)?;
+        let consumers =
+            groups.into_iter().map(consumer).chain(subscriptions.into_iter().map(subscription));
+        Ok(api::ListConsumersResponse { consumers: consumers.collect() })
     }
 
     /// Resets the shards that this node reads.
@@ -106,6 +117,7 @@ impl Admin {
                 return Err(Status::invalid_argument("to must be BEGINNING or NOW"));
             }
         };
+        refuse_subscription(&request.group)?;
         let shards = request.shards.into_iter().map(Shard).collect();
         let reset = self.consumers.reset(&request.group, to, shards).await?;
         Ok(shards_reset(reset.into_iter().map(|shard| shard.0).collect()))
@@ -115,6 +127,7 @@ impl Admin {
         &self,
         request: api::DeleteConsumerRequest,
     ) -> Result<api::DeleteConsumerResponse, Status> {
+        refuse_subscription(&request.group)?;
         // Another node may just have deployed a service that uses the group.
         self.registry.follow().await.map_err(from_deploy)?;
         self.consumers.delete(&request.group).await?;
@@ -137,6 +150,7 @@ impl Admin {
         if request.entity_id.is_empty() || request.seq == 0 {
             return Err(Status::invalid_argument("entity_id and seq must say which event to skip"));
         }
+        refuse_subscription(&request.group)?;
         let Some(log) = self.consumers.journal_of(&request.group) else {
             return Err(Status::not_found(format!(
                 "no deployed service has the consumer group {:?}; `stead consumers list` shows the groups",
@@ -214,6 +228,30 @@ fn consumer(status: GroupStatus) -> api::Consumer {
         more_laggards: status.more_laggards,
         serving: status.is_serving,
         waiting_reason: status.waiting_reason.unwrap_or_default(),
+        topic: status.topic.map(|it| it.to_string()).unwrap_or_default(),
+        dead_letters: 0,
+    }
+}
+
+fn subscription(status: SubscriptionStatus) -> api::Consumer {
+    api::Consumer {
+        group: status.group.to_string(),
+        service: status.service.to_string(),
+        behind: status.behind,
+        waiting_reason: status.fault.unwrap_or_default(),
+        topic: status.topic.map(|it| it.to_string()).unwrap_or_default(),
+        dead_letters: status.dead_letters as u32,
+        ..Default::default()
+    }
+}
+
+fn refuse_subscription(group: &str) -> Result<(), Status> {
+    match group.starts_with(SUBSCRIPTION) {
+        true => Err(Status::failed_precondition(
+            "the broker keeps the position of a subscription; change it with the broker's tools, or deploy the method \
+             with another group. `stead dead-letters` has the messages that failed",
+        )),
+        false => Ok(()),
     }
 }
 

@@ -22,8 +22,20 @@ impl Admin {
     ) -> Result<api::DeployResponse, Status> {
         let (scope, asked_by) = (verify::scope(request.verify()), request.asked_by.clone());
         let request = deploy_request(request)?;
+        let granted = request.modules.iter().flat_map(|it| request.granted(it).topics.values());
+        let mut unknown: Vec<String> = granted.map(|it| it.connection.clone()).collect();
+        unknown.retain(|name| !self.topics.has_connection(name));
+        unknown.sort_unstable();
+        unknown.dedup();
         let plan = self.verifier.deploy(request, scope, asked_by).await;
-        plan.map(deploy_response).map_err(|error| self.with_live(from_deploy(error)))
+        let mut plan = plan.map_err(|error| self.with_live(from_deploy(error)))?;
+        plan.notes.extend(unknown.into_iter().map(|name| {
+            format!(
+                "this node has no connection named {name}, so its topics wait; start the nodes with --brokers {name}=URL, \
+                 or set STEAD_BROKERS"
+            )
+        }));
+        Ok(deploy_response(plan))
     }
 
     /// Adds what is live to the reason why a revision was not made.

@@ -25,6 +25,7 @@ use stead_runtime::replicated::Replicated;
 use stead_runtime::retention::Retention;
 use stead_runtime::router::Peers;
 use stead_runtime::secrets::Secrets;
+use stead_runtime::topic::Topics;
 use stead_runtime::verification::Verifier;
 use stead_runtime::verification::nodes::FoldingNodes;
 
@@ -41,6 +42,7 @@ pub struct Admin {
     pub replicated: Replicated,
     pub secrets: Secrets,
     pub consumers: Consumers,
+    pub topics: Topics,
     pub retention: Retention,
     pub journal: Journal,
     pub metrics: Metrics,

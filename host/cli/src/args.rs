@@ -89,7 +89,7 @@ pub enum CliCommand {
     /// Show the last and next runs of schedules; run, pause or resume one.
     #[command(subcommand)]
     Schedules(SchedulesCommand),
-    /// List effects that ran out of tries; retry or drop them.
+    /// List effects that ran out of tries, and messages of brokers that failed; retry or drop them.
     #[command(subcommand, name = "dead-letters")]
     DeadLetters(DeadLettersCommand),
     /// Store secrets for functions; list or delete them.
@@ -212,6 +212,10 @@ pub struct ServeArgs {
     /// Another PostgreSQL for the tables of views, the same for all nodes. If it has a password, use the environment [env: STEAD_QUERY_STORE] [default: views.db in the data directory, or the cluster's database]
     #[arg(long, value_name = "URL", help_heading = "Limits")]
     pub query_store: Option<String>,
+
+    /// Connections to NATS JetStream and Kafka, the same for all nodes: main=nats://host:4222,log=kafka://host:9092. One without a name is `default`. If one has a password, use the environment [env: STEAD_BROKERS]
+    #[arg(long, value_name = "[NAME=]URL,..", help_heading = "Brokers")]
+    pub brokers: Option<String>,
 
     /// Database that the nodes of a cluster share: postgres://user@host/database. If it has a password, use
     /// the environment [env: STEAD_STORE]

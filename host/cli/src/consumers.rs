@@ -35,8 +35,17 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
     for consumer in &consumers {
         let (group, reason) = (&consumer.group, &consumer.waiting_reason);
         if !reason.is_empty() {
-            let state = if consumer.serving { "needs attention" } else { "is not served yet" };
+            let state = if consumer.serving || !consumer.view {
+                "needs attention"
+            } else {
+                "is not served yet"
+            };
             out.warn(&printable(&format!("{group} {state}: {reason}")));
+        }
+        if consumer.dead_letters > 0 {
+            out.warn(&printable(&format!(
+                "{group} has dead letters; `stead dead-letters list` shows them"
+            )));
         }
         for laggard in &consumer.laggards {
             out.warn(&printable(&format!(
@@ -53,17 +62,21 @@ fn row(consumer: &api::Consumer) -> [String; 6] {
         (true, ..) => "retired",
         (_, true, true) => "served",
         (_, true, false) => "building",
+        (_, false, _) if !consumer.waiting_reason.is_empty() => "failing",
         (_, false, _) if consumer.behind > 0 => "behind",
         (_, false, _) => "up to date",
     };
     let more = if consumer.more_laggards { "+" } else { "" };
     [
         consumer.group.clone(),
-        consumer.journal.clone(),
+        match (consumer.journal.as_str(), consumer.topic.as_str()) {
+            (source, "") | ("", source) => source.into(),
+            (journal, topic) => format!("{journal} > {topic}"),
+        },
         consumer.service.clone(),
         state.into(),
         consumer.behind.to_string(),
-        format!("{}{more}", consumer.laggards.len()),
+        format!("{}{more}", consumer.laggards.len() + consumer.dead_letters as usize),
     ]
 }
 
@@ -87,6 +100,8 @@ fn consumer(consumer: &api::Consumer) -> Value {
         "serving": consumer.serving,
         "waiting_reason": consumer.waiting_reason,
         "behind": consumer.behind,
+        "topic": consumer.topic,
+        "dead_letters": consumer.dead_letters,
         "laggards": consumer.laggards.iter().map(laggard).collect::<Value>(),
         "more_laggards": consumer.more_laggards,
     })
@@ -99,7 +114,8 @@ async fn reset(args: ConsumersResetArgs, out: &Printer) -> Result<(), Failed> {
         }
         ConsumeFrom::Now => (To::Now, "now", "events that are not consumed yet never will be"),
     };
-    if !args.yes {
+    // The host refuses to reset a subscription or a view, and says why.
+    if !args.yes && !["topic:", "view:"].iter().any(|kind| args.group.starts_with(kind)) {
         confirm(&format!("{} starts again: {what}", args.group), LIST)?;
     }
     let mut admin = AdminConnection::connect(&args.port).await?;

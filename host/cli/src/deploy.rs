@@ -80,6 +80,7 @@ async fn deploy(
     args.allow.iter().filter_map(|it| mistyped_rule(it)).for_each(|text| out.warn(&text));
     let mut allow = allowed(&args.allow, &args.secret);
     allow.extend(common.into_iter().flat_map(ModuleGrants::texts));
+    allow.extend(topics(&args.topic));
     let request = api::DeployRequest {
         modules: digests(&modules),
         plan: true,
@@ -330,6 +331,11 @@ pub fn allowed(given: &[String], secrets: &[String]) -> Vec<String> {
     given.chain(secrets.iter().map(|name| format!("secret={name}"))).collect()
 }
 
+/// Of several grants for one name, the last counts.
+pub fn topics(given: &[String]) -> impl Iterator<Item = String> {
+    given.iter().map(|topic| format!("topic={topic}"))
+}
+
 /// `--allow` takes an unknown word for an origin. This only warns, because a host name may look like a rule.
 pub fn mistyped_rule(given: &str) -> Option<String> {
     let is_bare = given.contains(['-', '_']) && !given.contains(['.', ':', '=']);
@@ -344,6 +350,12 @@ fn print_grants(grants: &[api::Grant], out: &Printer) {
         let module = short(&grant.module_digest);
         if let Some(setting) = grant.allow.strip_prefix("setting=") {
             out.say(&format!("{module} has the setting {setting}"));
+            continue;
+        }
+        if let Some((name, place)) =
+            grant.allow.strip_prefix("topic=").and_then(|it| it.split_once('='))
+        {
+            out.say(&format!("the topic {name} of {module} is {place}"));
             continue;
         }
         let may = match grant.allow.split_once('=') {

@@ -167,7 +167,7 @@ impl DevSession<'_> {
         let (out, name) = (self.out, self.project.name());
         let grants = staged(self.project, self.args)?;
         let mut allow = deploy::allowed(&self.args.allow, &self.args.secret);
-        allow.extend(grants.texts());
+        allow.extend(grants.texts().chain(deploy::topics(&self.args.topic)));
         let progress = &|step: &str| out.say(step);
         Packages { project: self.project, messages: ToolMessages::Shown, progress }
             .install()

@@ -1,4 +1,4 @@
-//! `stead.project.toml`: the origins, secrets and settings that a project needs in each stage.
+//! `stead.project.toml`: the origins, secrets, topics and settings that a project needs in each stage.
 //!
 //! No error repeats a value of the file, because that may be a secret which was written there by mistake.
 
@@ -19,7 +19,7 @@ pub const PROJECT_FILE: &str = "stead.project.toml";
 pub const DEV_STAGE: &str = "dev";
 pub const TEST_STAGE: &str = "test";
 
-const KEYS: [&str; 4] = ["allow", "secrets", "settings", "stages"];
+const KEYS: [&str; 5] = ["allow", "secrets", "topics", "settings", "stages"];
 
 #[derive(Debug)]
 pub struct ProjectFile {
@@ -85,7 +85,7 @@ fn parse(text: &str) -> Result<(ModuleGrants, BTreeMap<String, ModuleGrants>), S
     let common = section(&table, "", &KEYS, ModuleGrants::default())?;
     let mut stages = BTreeMap::new();
     for (name, value) in sections {
-        let table = value.as_table().filter(|_| !KEYS.contains(&name.as_str()));
+        let table = value.as_table().filter(|_| name == "topics" || !KEYS.contains(&name.as_str()));
         let Some(table) = table.filter(|_| text::is_plain_name(&name, SETTING_NAME_BYTES_MAX))
         else {
             return Err(format!(
@@ -93,7 +93,7 @@ fn parse(text: &str) -> Result<(ModuleGrants, BTreeMap<String, ModuleGrants>), S
                 shown(&name)
             ));
         };
-        let grants = section(table, &format!("stages.{name}."), &KEYS[..3], common.clone())?;
+        let grants = section(table, &format!("stages.{name}."), &KEYS[..4], common.clone())?;
         stages.insert(name, grants);
     }
     check_same_settings(&stages)?;
@@ -111,6 +111,7 @@ fn section(
         let added = match key.as_str() {
             "allow" => add_origins(value, &mut grants),
             "secrets" => add_secrets(value, &mut grants),
+            "topics" => add_topics(value, &mut grants),
             "settings" => add_settings(value, &mut grants),
             _ => {
                 let what = format!("there is no key {place}{}", shown(key));
@@ -142,6 +143,13 @@ fn add_origins(value: &Value, grants: &mut ModuleGrants) -> Result<(), String> {
     origins.into_iter().try_for_each(|origin| grants.add(&format!("http={origin}")))
 }
 
+fn add_topics(value: &Value, grants: &mut ModuleGrants) -> Result<(), String> {
+    let topics = texts(value).ok_or_else(|| {
+        format!("write a list of at most {GRANTS_MAX} topics, as in [\"readings\", \"alerts=main/plant.alerts\"]")
+    })?;
+    topics.into_iter().try_for_each(|topic| grants.add(&format!("topic={topic}")))
+}
+
 fn add_secrets(value: &Value, grants: &mut ModuleGrants) -> Result<(), String> {
     let only_names = || {
         format!(
@@ -162,7 +170,7 @@ fn add_settings(value: &Value, grants: &mut ModuleGrants) -> Result<(), String> 
     let table = value.as_table().ok_or("write a section with a line NAME = \"value\" for each")?;
     for (name, value) in table {
         // TOML puts a key into the section above it.
-        if KEYS.contains(&name.as_str()) {
+        if KEYS.contains(&name.as_str()) && (name != "topics" || value.is_array()) {
             return Err(format!(
                 "{name} is no setting; move that line above the section's heading"
             ));

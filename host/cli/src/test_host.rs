@@ -114,6 +114,7 @@ async fn serve(
         strict: true,
         jwt: Some(signer.config()),
         tokens_are_optional: true,
+        topics_are_void: true,
         log_json: true,
         ..Config::default()
     };

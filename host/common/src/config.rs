@@ -28,6 +28,7 @@
 //! | `--purge-after`          | `STEAD_PURGE_AFTER`        | `purge_after`          |
 //! | `--erasure-log`          | `STEAD_ERASURE_LOG`        | `erasure_log`          |
 //! | `--query-store`          | `STEAD_QUERY_STORE`        | `query_store`          |
+//! | `--brokers`              | `STEAD_BROKERS`            | `brokers`              |
 //! | `--store`                | `STEAD_STORE`              | `store`                |
 //! | `--peer`                 | `STEAD_PEER`               | `peer`                 |
 //! | `--advertise`            | `STEAD_ADVERTISE`          | `advertise`            |
@@ -54,6 +55,7 @@
 //! would switch a check of tokens off.
 
 mod admin;
+mod brokers;
 mod error;
 mod jwt;
 mod layers;
@@ -65,7 +67,7 @@ mod secret;
 mod tls_files;
 mod value;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -74,6 +76,7 @@ use crate::config::layers::Layers;
 use crate::{limits, text_file};
 
 pub use admin::AdminRole;
+pub use brokers::{BrokerConfig, BrokerKind, BrokerLogin, SaslMechanism};
 pub use error::ConfigError;
 pub use jwt::{JwtConfig, KeySource, TokenProvider};
 pub use layers::SETTING_KEYS;
@@ -121,6 +124,10 @@ pub struct Config {
     pub erasure_log: Option<PathBuf>,
     /// None: the tables of views are in the data directory, or in the cluster's database.
     pub query_store: Option<Secret>,
+    /// By the names of the connections.
+    pub brokers: BTreeMap<String, BrokerConfig>,
+    /// Whether every topic takes what is published and has no messages. Only a test host sets it.
+    pub topics_are_void: bool,
     pub log_json: bool,
     /// A `tracing` filter.
     pub log_filter: String,
@@ -211,6 +218,8 @@ impl Default for Config {
             purge_after: limits::PURGE_AFTER_DEFAULT,
             erasure_log: None,
             query_store: None,
+            brokers: BTreeMap::new(),
+            topics_are_void: false,
             log_json: false,
             log_filter: "info".into(),
             otlp: OtlpConfig::default(),
@@ -295,6 +304,8 @@ impl Config {
                 .unwrap_or(default.purge_after),
             erasure_log: layers.get("erasure_log", value::path)?,
             query_store: layers.get("query_store", value::store)?,
+            brokers: layers.get("brokers", brokers::brokers)?.unwrap_or_default(),
+            topics_are_void: default.topics_are_void,
             log_json: layers.get("log.format", value::log_format)?.unwrap_or(default.log_json),
             log_filter: layers.get("log.filter", value::log_filter)?.unwrap_or(default.log_filter),
             otlp: OtlpConfig::default(),

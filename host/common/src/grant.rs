@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
+use crate::broker::{BrokerTopic, DEFAULT_CONNECTION};
 use crate::{Digest, ModuleSettings, limits, text, url};
 
 /// Scheme, host and port, as in `https://api.example.com` or `http://127.0.0.1:8080`.
@@ -91,11 +92,13 @@ pub struct ModuleGrants {
     pub origins: Vec<Origin>,
     /// The names of the secrets that they may read.
     pub secrets: Vec<String>,
+    /// By their names in the module.
+    pub topics: BTreeMap<String, BrokerTopic>,
     pub settings: ModuleSettings,
 }
 
 impl ModuleGrants {
-    /// Adds `http=ORIGIN`, `secret=NAME` or `setting=NAME=VALUE`, once. The error is a sentence.
+    /// Adds `http=ORIGIN`, `secret=NAME`, `topic=TOPIC` or `setting=NAME=VALUE`, once. The error is a sentence.
     pub fn add(&mut self, text: &str) -> Result<(), String> {
         match text.split_once('=') {
             Some(("http", origin)) => {
@@ -110,12 +113,16 @@ impl ModuleGrants {
                     self.secrets.push(name.to_owned());
                 }
             }
+            Some(("topic", topic)) => {
+                let (name, topic) = granted_topic(topic)?;
+                self.topics.insert(name, topic);
+            }
             Some(("setting", setting)) => self.settings.add(setting)?,
             _ => {
                 let shown = url::shown(text);
                 return Err(format!(
-                    "{shown:?} cannot be granted; write http=https://api.example.com, secret=NAME or \
-                     setting=NAME=VALUE"
+                    "{shown:?} cannot be granted; write http=https://api.example.com, secret=NAME, \
+                     topic=NAME or setting=NAME=VALUE"
                 ));
             }
         }
@@ -129,8 +136,36 @@ impl ModuleGrants {
 
     fn without_settings(&self) -> impl Iterator<Item = String> {
         let origins = self.origins.iter().map(|origin| format!("http={origin}"));
-        origins.chain(self.secrets.iter().map(|name| format!("secret={name}")))
+        let topics = self.topics.iter().map(|(name, topic)| format!("topic={name}={topic}"));
+        origins.chain(self.secrets.iter().map(|name| format!("secret={name}"))).chain(topics)
     }
+}
+
+/// Reads `[NAME=][CONNECTION/]TOPIC`. The name in the module is that in the broker, unless it is given.
+fn granted_topic(given: &str) -> Result<(String, BrokerTopic), String> {
+    let (name, place) = given
+        .trim()
+        .split_once('=')
+        .map_or((None, given.trim()), |(name, place)| (Some(name), place));
+    let (connection, topic) = place.split_once('/').unwrap_or((DEFAULT_CONNECTION, place));
+    let name = name.unwrap_or(topic);
+    let is_name = |name| text::is_plain_name(name, limits::TOPIC_NAME_BYTES_MAX);
+    // NATS has wildcards, and no empty part between dots.
+    let is_part = |part: &str| {
+        matches!(part, "*" | ">") || text::is_plain_name(part, limits::BROKER_TOPIC_BYTES_MAX)
+    };
+    if !(is_name(name)
+        && is_name(connection)
+        && topic.len() <= limits::BROKER_TOPIC_BYTES_MAX
+        && topic.split('.').all(is_part))
+    {
+        return Err(format!(
+            "{:?} is not a topic; write its name in the module, as in readings, or also its place in a broker, as in \
+             readings=main/plant.readings",
+            text::printable(&url::shown(given), limits::BROKER_TOPIC_BYTES_MAX)
+        ));
+    }
+    Ok((name.into(), BrokerTopic { connection: connection.into(), name: topic.into() }))
 }
 
 /// The error is a sentence.
@@ -154,7 +189,7 @@ impl Grants {
         self.0.get(module).cloned().unwrap_or_default()
     }
 
-    /// The stored form: a line for each grant, `DIGEST http=ORIGIN` or `DIGEST secret=NAME`. The settings are stored
+    /// The stored form: a line for each grant, such as `DIGEST http=ORIGIN`. The settings are stored
     /// apart, because nodes of earlier releases refuse a line that they do not know.
     pub fn encode(&self) -> String {
         let mut text = String::new();
@@ -251,6 +286,21 @@ mod tests {
         grants.0.insert(Digest::of(b"two"), of(&["http=https://b.test:8443"]));
         assert_eq!(Grants::decode(&grants.encode()), Some(grants));
         assert_eq!(Grants::decode("anything"), None);
+    }
+
+    #[test]
+    fn a_topic_has_a_name_in_the_module_and_a_place_in_a_broker() {
+        let text = |given: &str| {
+            let mut grants = ModuleGrants::default();
+            grants.add(&format!("topic={given}")).map(|()| grants.texts().collect::<String>())
+        };
+        assert_eq!(text("a.b").unwrap(), "topic=a.b=default/a.b");
+        assert_eq!(text("log/a").unwrap(), "topic=a=log/a");
+        assert_eq!(text("a=plant.*.>").unwrap(), "topic=a=default/plant.*.>");
+        assert_eq!(text("a=log/b").unwrap(), "topic=a=log/b");
+        for wrong in ["", "a.>", "a=", "a=b c", "a=b..c", "a=b\nc", "nats://host/a"] {
+            assert!(text(wrong).unwrap_err().contains("is not a topic"), "{wrong}");
+        }
     }
 
     #[test]

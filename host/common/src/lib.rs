@@ -2,6 +2,7 @@
 //! It does no I/O, except that it reads the configuration, writes the log and asks the operating system about itself.
 
 pub mod backoff;
+pub mod broker;
 pub mod budget;
 mod call_chain;
 pub mod clock;

@@ -2,6 +2,7 @@
 
 mod access;
 mod backups;
+mod brokers;
 mod cluster;
 mod consumers;
 mod data;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 pub use access::*;
 pub use backups::*;
+pub use brokers::*;
 pub use cluster::*;
 pub use consumers::*;
 pub use data::*;

@@ -78,6 +78,12 @@ pub struct GroupLabels {
     pub group: Arc<str>,
 }
 
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+pub struct TopicLabels {
+    pub group: Arc<str>,
+    pub result: &'static str,
+}
+
 /// Makes histograms of times.
 #[derive(Clone)]
 pub struct Seconds;
@@ -264,6 +270,12 @@ metrics! {
     consumer_step_failures: Family<GroupLabels, Counter>,
     /// Entities that lag behind in a group, in the shards of this node.
     consumer_laggards: Family<GroupLabels, Gauge>,
+    /// Messages of brokers, by result: delivered, skipped, failed (an attempt), dead_letter, published, refused.
+    topic_messages: Family<TopicLabels, Counter>,
+    /// Messages that a subscription has not acknowledged. Only the node that reads it has this.
+    topic_behind: Family<GroupLabels, Gauge>,
+    /// Attempts to read or to publish that failed because of the broker or the connection.
+    broker_faults: Family<GroupLabels, Counter>,
     /// Spans of traces, by what became of them: exported, refused, queue_full, not_delivered.
     spans: Family<ResultLabels, Counter>,
     /// Records of the access log, by what became of them: exported, refused, queue_full, not_delivered.

@@ -15,8 +15,10 @@ use stead_common::{JournalName, Shard};
 pub struct FeedNotifier {
     counts: Arc<[AtomicU64]>,
     changed: Arc<watch::Sender<u64>>,
-    journals: Arc<RwLock<Vec<(JournalName, Weak<JournalNews>)>>>,
+    journals: Arc<RwLock<NewsOfJournals>>,
 }
+
+type NewsOfJournals = Vec<(JournalName, Weak<JournalNews>)>;
 
 /// The news that a reader of one journal must not put off.
 pub struct JournalNews {

@@ -11,6 +11,8 @@ use crate::member::{ClusterBootstrap, ClusterMember, ServingMember};
 use crate::ports::Ports;
 use crate::{WASMTIME_VERSION, banner, process};
 use stead_admin::{Admin, NodeFacts, Readiness};
+use stead_brokers::BrokerConnections;
+use stead_common::broker::{Brokers, VoidBrokers};
 use stead_common::clock::{self, Instant};
 use stead_common::config::Config;
 use stead_common::limits;
@@ -21,7 +23,7 @@ use stead_otlp::OtlpExport;
 use stead_outgoing::Outgoing;
 use stead_runtime::action::Actions;
 use stead_runtime::cluster::Cluster;
-use stead_runtime::consumer::{Consumers, Views};
+use stead_runtime::consumer::{Consumers, EventOutlets, Views};
 use stead_runtime::entity::{Entities, EntitiesConfig};
 use stead_runtime::live_query::LiveQueries;
 use stead_runtime::registry::Registry;
@@ -33,6 +35,7 @@ use stead_runtime::router::{Callers, Router};
 use stead_runtime::secrets::keys::SecretKeys;
 use stead_runtime::secrets::{SECRETS_KEY_FILE, Secrets};
 use stead_runtime::test_clock::StartedNode;
+use stead_runtime::topic::{TopicPublisher, Topics};
 use stead_runtime::verification::Verifier;
 use stead_runtime::verification::shadow::ShadowSlot;
 use stead_tables::QueryDatabase;
@@ -64,6 +67,7 @@ impl RunningNode {
         let outgoing = Outgoing::new(config)?;
         outgoing.log_settings();
         let otlp = OtlpExport::start(&config.otlp, &outgoing, &metrics)?;
+        let publisher = TopicPublisher::new(brokers(config)?, metrics.clone());
         process::create_data_dir(&config.data_dir)?;
         let data_dir = config.data_dir.canonicalize().unwrap_or(config.data_dir.clone());
         let gateway = open_gateway(config).await?;
@@ -164,8 +168,17 @@ impl RunningNode {
         let callers: Arc<dyn Caller> = Arc::new(callers);
         actions.calls_through(callers.clone());
         entities.set_caller(callers.clone());
+        let stores = (registry.clone(), journal.clone());
+        let topics = Topics::start(
+            stores,
+            &entities,
+            callers.clone(),
+            publisher.clone(),
+            config.effect_tries_max,
+        );
+        let outlets = EventOutlets { caller: callers, publisher };
         let consumers =
-            Consumers::start(&registry, &journal, callers, views.clone(), metrics.clone());
+            Consumers::start(&registry, &journal, outlets, views.clone(), metrics.clone());
         let nodes = member.as_ref().map(|member| member.membership.clone() as _);
         let verifier =
             Verifier::new(registry.clone(), journal.clone(), shadow, metrics.clone(), nodes);
@@ -190,6 +203,7 @@ impl RunningNode {
             replicated,
             secrets: secrets.clone(),
             consumers,
+            topics,
             retention,
             journal,
             metrics: metrics.clone(),
@@ -252,6 +266,7 @@ impl RunningNode {
         admin.readiness.drain();
         live_queries.stop();
         admin.retention.stop();
+        admin.topics.stop().await;
         admin.replicated.prepare_stop().await;
         if let Some(member) = &member {
             member.drain().await;
@@ -290,6 +305,7 @@ impl RunningNode {
         if let Some(member) = &member {
             member.abandon();
         }
+        admin.topics.stop().await;
         ports.services.stop.cancel();
         ports.admin.stop.cancel();
         ports.services.end(limits::ADMIN_DRAIN_MAX).await;
@@ -320,6 +336,14 @@ fn secret_keys(config: &Config, data_dir: &Path) -> anyhow::Result<SecretKeys> {
     }
     let file = data_dir.join(SECRETS_KEY_FILE);
     SecretKeys::of_file(file.clone()).with_context(|| format!("{} cannot be read", file.display()))
+}
+
+fn brokers(config: &Config) -> anyhow::Result<Arc<dyn Brokers>> {
+    if config.topics_are_void {
+        return Ok(Arc::new(VoidBrokers));
+    }
+    let connections = BrokerConnections::new(&config.brokers).map_err(anyhow::Error::msg);
+    Ok(Arc::new(connections.context("--brokers cannot be used")?))
 }
 
 fn engine(config: &Config) -> anyhow::Result<Engine> {

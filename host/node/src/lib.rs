@@ -54,7 +54,8 @@ async fn serve(
     open_gateway: OpenGateway,
     started: Option<oneshot::Sender<StartedNode>>,
 ) -> anyhow::Result<()> {
-    log::init(config.log_json, &log_filter::with_present_targets(&config.log_filter));
+    let filter = log_filter::with_present_targets(&config.log_filter);
+    log::init(config.log_json, &log_filter::without_broker_clients(&filter));
     // Nothing that is stored or sent has a time before that.
     anyhow::ensure!(
         clock::unix_ms() > 0,

@@ -17,6 +17,11 @@ const TARGETS: [(&str, &str); 13] = [
     ("words", "stead_common"),
 ];
 
+/// The clients of brokers log each attempt to connect, and their traces may have passwords. The host reports their faults.
+pub fn without_broker_clients(filter: &str) -> String {
+    format!("async_nats=off,krafka=off,{filter}")
+}
+
 /// The filter, with a further directive for each one that names such a module.
 pub fn with_present_targets(filter: &str) -> String {
     let further = filter.split(',').filter_map(|directive| {

@@ -91,6 +91,19 @@ fn parse_expression(expression: &str) -> Result<Cron, String> {
     if !(matches!(fields.len(), 5 | 6) || fields.len() == 1 && expression.trim().starts_with('@')) {
         return Err(format!("must have 5 fields, or 6 with the second first; {FORM}"));
     }
+    if fields.iter().any(|field| field.contains("TZ=")) {
+        return Err("names a zone; give that beside the expression".into());
+    }
+    let mut steps = fields.iter().rev().zip([7, 12, 31, 24, 60, 60]).flat_map(|(field, values)| {
+        field
+            .split(',')
+            .filter_map(move |part| Some((part.split_once('/')?.1.parse::<u32>().ok()?, values)))
+    });
+    if let Some((step, values)) = steps.find(|(step, values)| step > values) {
+        return Err(format!(
+            "has the step {step} in a field of {values} values, which begins anew each time; use a timer with `every`"
+        ));
+    }
     if let [.., day, _, weekday] = fields[..] {
         check_days(day, weekday, fields.len() == 6)?;
     }

@@ -1,4 +1,4 @@
-//! Consumer groups: actions that consume events, and views.
+//! Consumer groups: actions that consume events, views, and the publishing of events.
 //!
 //! A group reads the events of one journal in the order of the feed. The owner of a shard reads the
 //! shard's feed. It stores a consumer's position under the shard's fence, and a view's in the query
@@ -16,6 +16,7 @@ mod projection;
 mod resumption;
 mod shard_position;
 mod shard_reader;
+mod step_error;
 mod stores;
 mod target;
 
@@ -48,7 +49,6 @@ use crate::consumer::operator::OperatorRequest;
 use crate::consumer::rebuild::{Rebuild, ViewGroups};
 use crate::consumer::subscription::Subscription;
 use crate::registry::{Registry, Start};
-use crate::request::Caller;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, JournalName, Revision, Seq, Shard, Status, limits};
 use stead_journal::{Journal, StoreError};
@@ -59,7 +59,7 @@ pub use query::Views;
 pub use status::GroupStatus;
 pub use stores::GroupStores;
 pub use table_transfer::TableTransfer;
-pub use target::cloud_event;
+pub use target::{EventOutlets, cloud_event};
 
 /// The consumer groups on this node. Cheap to clone.
 #[derive(Clone)]
@@ -71,7 +71,7 @@ struct Inner {
     registry: Registry,
     journal: Journal,
     metrics: Metrics,
-    caller: Arc<dyn Caller>,
+    outlets: EventOutlets,
     views: Views,
     view_groups: watch::Receiver<ViewGroups>,
     _rebuild: AbortOnDropHandle<()>,
@@ -90,7 +90,7 @@ impl Consumers {
     pub fn start(
         registry: &Registry,
         journal: &Journal,
-        caller: Arc<dyn Caller>,
+        outlets: EventOutlets,
         views: Views,
         metrics: Metrics,
     ) -> Self {
@@ -105,7 +105,7 @@ impl Consumers {
             registry: registry.clone(),
             journal: journal.clone(),
             metrics,
-            caller,
+            outlets,
             views,
             view_groups: view_groups.clone(),
             _rebuild: AbortOnDropHandle::new(stead_common::spawn(rebuild.run())),
@@ -249,7 +249,7 @@ impl Inner {
         let (operator_requests, received) = mpsc::channel(limits::CONSUMER_ORDERS_MAX);
         let group = ConsumerGroup {
             subscription: subscription.subscribe(),
-            caller: self.caller.clone(),
+            outlets: self.outlets.clone(),
             stores: self.views.stores.clone(),
             served: self.views.served.clone(),
             metrics: self.metrics.clone(),

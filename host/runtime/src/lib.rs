@@ -27,6 +27,8 @@ pub mod replicated;
 
 pub mod cluster;
 
+pub mod topic;
+
 pub mod consumer;
 
 pub mod retention;

@@ -18,7 +18,7 @@ use crate::registry::{Kind, Live, Method, Service};
 use stead_common::clock::{self, Instant};
 use stead_common::trace::{Span, SpanKind, Trace};
 use stead_common::{Address, CLAIM, CallChain, Status, limits};
-use stead_journal::{EffectId, Fence, TimerRow};
+use stead_journal::{EffectId, Fence, StoredCall, TimerRow};
 use stead_wasm::{AnswerMetadata, Call, Command};
 
 pub use write_token::{KnownWrites, WRITE_TOKEN, WriteToken, WrittenEntity};
@@ -163,6 +163,11 @@ pub trait Caller: Send + Sync + 'static {
     fn call(&self, request: Request) -> ReplyFuture;
 }
 
+/// Makes the call for a message of a subscription that is stored as an effect, because it was a dead letter.
+pub trait MessageCaller: Send + Sync + 'static {
+    fn call_again(self: Arc<Self>, group: Arc<str>, stored: &StoredCall) -> ReplyFuture;
+}
+
 pub type ReplyFuture = BoxFuture<'static, Result<Bytes, Status>>;
 
 impl Request {
@@ -262,7 +267,8 @@ impl Request {
         }
         let mut metadata = self.metadata_for_node(trace);
         // Only the host tells a consumer of an event.
-        let hides_attributes = self.method.consume.is_some() && self.has_attributes_of_client();
+        let hides_attributes = (self.method.consume.is_some() || self.method.subscribe.is_some())
+            && self.has_attributes_of_client();
         metadata.retain(|(name, _)| {
             let is_hidden = hides_attributes && name.starts_with(ATTRIBUTE);
             !is_hidden && name != KEY_OF && name != CLIENT_ATTRIBUTES

@@ -11,6 +11,7 @@ const LINES_MAX: usize = 700;
 /// The crates with more than a few files, by their source directories.
 const CRATES: &[&str] = &[
     "host/common/src",
+    "host/brokers/src",
     "host/crdt/src",
     "host/journal/src",
     "host/query/src",
@@ -49,6 +50,7 @@ const LAYERS: &[(&str, u32)] = &[
     ("action", 2),
     ("replicated", 2),
     ("cluster", 3),
+    ("topic", 3),
     ("consumer", 3),
     ("retention", 4),
     ("router", 4),

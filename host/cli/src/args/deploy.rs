@@ -14,8 +14,8 @@ Replaces every live module that has a service or a journal in common with one of
 that only the replaced module has are removed. Other modules stay. Entities in memory switch to the new \
 module between two commands.
 
-A project's stead.project.toml says which origins, secrets and settings its module gets in each stage. --allow and \
---secret add to that, and --setting overrides it.
+A project's stead.project.toml says which origins, secrets, topics and settings its module gets in each stage. --allow, \
+--secret and --topic add to that, and --setting overrides it.
 
 JSON: {revision, plan, modules: [{file, name, digest, bytes, sdk, already_present}],
        changes: [{action: added|replaced|removed|unchanged, service, kind, journal, module_digest}],
@@ -66,6 +66,11 @@ pub struct DeployArgs {
     /// commas.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub secret: Vec<String>,
+
+    /// Let these modules subscribe or publish to a topic: `readings`, or with its place in a broker `readings=main/plant.readings`.
+    /// Repeat the flag, or separate several by commas.
+    #[arg(long, value_name = "[NAME=][CONNECTION/]TOPIC", value_delimiter = ',')]
+    pub topic: Vec<String>,
 
     #[command(flatten)]
     pub staged: StageArgs,

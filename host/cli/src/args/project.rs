@@ -73,6 +73,11 @@ pub struct DevArgs {
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub secret: Vec<String>,
 
+    /// Let the module subscribe or publish to a topic: `readings`, or with its place in a broker `readings=main/plant.readings`.
+    /// Repeat the flag, or separate several by commas.
+    #[arg(long, value_name = "[NAME=][CONNECTION/]TOPIC", value_delimiter = ',')]
+    pub topic: Vec<String>,
+
     /// Take grants and settings from this stage of stead.project.toml [default: dev, if the file has it].
     #[arg(long, value_name = "NAME")]
     pub stage: Option<String>,

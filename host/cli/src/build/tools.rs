@@ -11,7 +11,7 @@ use tokio::process::Command;
 const NODE_MAJOR_MIN: u32 = 20;
 
 /// Build tools run the scripts of other people's packages, which must not get these.
-const SECRET_VARIABLES: [&str; 9] = [
+const SECRET_VARIABLES: [&str; 10] = [
     "STEAD_ADMIN_TOKEN",
     "STEAD_ADMIN_DEPLOY_TOKEN",
     "STEAD_ADMIN_READ_TOKEN",
@@ -19,6 +19,7 @@ const SECRET_VARIABLES: [&str; 9] = [
     "STEAD_CLUSTER_KEY_PREVIOUS",
     "STEAD_STORE",
     "STEAD_QUERY_STORE",
+    "STEAD_BROKERS",
     "STEAD_JWT_KEYS",
     "STEAD_COLLECTOR",
 ];

@@ -17,7 +17,7 @@ pub(super) struct RawSetting {
 }
 
 /// The keys of all settings in `stead.toml`. The names of flag and variable follow from the key.
-pub const SETTING_KEYS: [&str; 43] = [
+pub const SETTING_KEYS: [&str; 44] = [
     "data",
     "cache",
     "listen",
@@ -44,6 +44,7 @@ pub const SETTING_KEYS: [&str; 43] = [
     "purge_after",
     "erasure_log",
     "query_store",
+    "brokers",
     "store",
     "peer",
     "advertise",

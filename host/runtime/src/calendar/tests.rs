@@ -87,6 +87,8 @@ fn what_is_no_calendar_is_refused_with_the_reason() {
         ("0 15 10 ? * 6L", "UTC", "Quartz"),
         ("0 0 */1 * MON", "UTC", "read differently"),
         ("0 0 1-7 * */7", "UTC", "read differently"),
+        ("*/90 * * * *", "UTC", "the step 90"),
+        ("CRON_TZ=Europe/Berlin 0 2 * * *", "UTC", "names a zone"),
         ("@reboot", "UTC", "cannot be read"),
         ("@often", "UTC", "cannot be read"),
         ("0 6 * * MÖN", "UTC", "must be ASCII"),

@@ -56,9 +56,7 @@ pub async fn all_groups(
             None => add(name, name.split_once('/').map(|(of, _)| of.into()), false, None),
         }
     }
-    for consume in
-        services().flat_map(|it| it.methods.values()).filter_map(|it| it.consume.as_ref())
-    {
+    for consume in services().flat_map(|it| it.consumes()) {
         add(&consume.full_group(), Some(consume.journal.as_str().into()), true, None);
     }
     let records = record::all(journal).await?;

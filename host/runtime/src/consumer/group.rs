@@ -11,10 +11,11 @@ use crate::consumer::operator::OperatorRequest;
 use crate::consumer::resumption;
 use crate::consumer::served::ServedViews;
 use crate::consumer::shard_position::ShardPosition;
-use crate::consumer::shard_reader::{ShardReader, StepError};
+use crate::consumer::shard_reader::ShardReader;
+use crate::consumer::step_error::StepError;
 use crate::consumer::stores::GroupStores;
 use crate::consumer::subscription::Subscription;
-use crate::request::Caller;
+use crate::consumer::target::EventOutlets;
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{GroupLabels, Metrics};
 use stead_common::{Shard, limits};
@@ -22,7 +23,7 @@ use stead_journal::{Fence, JournalNews, ShardEvent, StoreError};
 
 pub struct ConsumerGroup {
     pub subscription: watch::Receiver<Subscription>,
-    pub caller: Arc<dyn Caller>,
+    pub outlets: EventOutlets,
     pub stores: GroupStores,
     pub served: Arc<ServedViews>,
     pub metrics: Metrics,
@@ -135,7 +136,7 @@ impl ConsumerGroup {
         let subscription = self.subscription.borrow().clone();
         ShardReader {
             subscription,
-            caller: self.caller.clone(),
+            outlets: self.outlets.clone(),
             stores: self.stores.clone(),
             metrics: self.metrics.clone(),
         }
@@ -275,10 +276,10 @@ async fn work(
             Err(StepError::Away(reason)) => (reason, false),
             Err(StepError::Stuck(reason)) => (reason, true),
         };
-        let max = if is_view && !is_suspect {
-            limits::VIEW_RETRY_AFTER_MAX
-        } else {
-            limits::CONSUMER_RETRY_AFTER_MAX
+        let max = match is_suspect {
+            false if is_view => limits::VIEW_RETRY_AFTER_MAX,
+            false if reader.subscription.topic().is_some() => limits::BROKER_BACKOFF_MAX,
+            _ => limits::CONSUMER_RETRY_AFTER_MAX,
         };
         let wait = positions.iter_mut().map(|it| it.back_off(is_suspect, max)).max();
         positions

@@ -2,55 +2,23 @@
 //! stores the result in one transaction. A consumer takes one shard at a time, and a view many.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::consumer::entity_events::{self, EntityEvents};
 use crate::consumer::projection::ConsumeResult;
 use crate::consumer::shard_position::{ShardPosition, is_recovered};
+use crate::consumer::step_error::StepError;
 use crate::consumer::stores::GroupStores;
 use crate::consumer::subscription::Subscription;
-use crate::consumer::target;
-use crate::request::Caller;
+use crate::consumer::target::{self, EventOutlets};
 use stead_common::telemetry::{GroupLabels, Metrics};
 use stead_common::{Address, Seq, clock, limits};
-use stead_journal::{Checkpoint, FeedPage, FeedRead, Laggard, ShardChange, ShardWrite, StoreError};
-use stead_tables::{FeedMark, RowWrite, TableError, TablePosition, TableStep};
-
-/// Why a step made no progress.
-pub enum StepError {
-    /// The stored position is another one than expected: read it again.
-    Lost,
-    /// A database does not answer.
-    Away(String),
-    /// Something in one of the shards cannot be read or stored.
-    Stuck(String),
-}
-
-impl From<StoreError> for StepError {
-    fn from(error: StoreError) -> Self {
-        match error {
-            StoreError::Read { .. } | StoreError::Unavailable { .. } => {
-                Self::Away(error.to_string())
-            }
-            _ => Self::Stuck(error.to_string()),
-        }
-    }
-}
-
-impl From<TableError> for StepError {
-    fn from(error: TableError) -> Self {
-        match error {
-            TableError::Moved => Self::Lost,
-            TableError::Unavailable(_) => Self::Away(error.to_string()),
-            _ => Self::Stuck(error.to_string()),
-        }
-    }
-}
+use stead_journal::{Checkpoint, FeedPage, FeedRead, Laggard, ShardChange, ShardWrite};
+use stead_tables::{FeedMark, RowWrite, TablePosition, TableStep};
 
 pub struct ShardReader {
     pub subscription: Subscription,
-    pub caller: Arc<dyn Caller>,
+    pub outlets: EventOutlets,
     pub stores: GroupStores,
     pub metrics: Metrics,
 }
@@ -234,7 +202,7 @@ impl ShardReader {
     ) -> Result<Vec<ConsumeResult>, StepError> {
         let events: usize = entities.iter().map(|entity| entity.events.len()).sum();
         let results =
-            target::consume(&self.subscription, &self.caller, &self.stores, entities, is_careful)
+            target::consume(&self.subscription, &self.outlets, &self.stores, entities, is_careful)
                 .await?;
         let left: usize = results.iter().map(|result| result.left).sum();
         let labels = GroupLabels { group: self.subscription.group.clone() };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::consumer::Consumers;
 use crate::consumer::record;
 use crate::consumer::shard_position::{behind, by_shard};
+use stead_common::broker::BrokerTopic;
 use stead_common::{Shard, limits};
 use stead_journal::{Laggard, StoreError};
 use stead_tables::ViewTable;
@@ -17,9 +18,11 @@ pub struct GroupStatus {
     /// Journal and service of the group; none if no live service has it.
     pub live: Option<(String, String)>,
     pub is_view: bool,
+    /// Where it publishes.
+    pub topic: Option<BrokerTopic>,
     /// Whether this node serves the rows of this view.
     pub is_serving: bool,
-    /// Why the rows of a view are not served, complete or deleted yet.
+    /// Why the rows of a view are not served, complete or deleted yet, or why a broker takes nothing.
     pub waiting_reason: Option<String>,
     /// Events of all journals that the group has not read yet.
     pub behind: u64,
@@ -59,14 +62,16 @@ impl Consumers {
                 groups.insert(rows.group.as_str().into(), (rows.table(), live));
             }
         }
-        for (group, live) in live {
-            groups.entry(group).or_default().1 =
+        for (group, live) in &live {
+            groups.entry(group.clone()).or_default().1 =
                 Some((live.journal.to_string(), live.service.name.to_string()));
         }
         let ends = inner.journal.feed_ends().await?;
         let shards: Vec<Shard> = ends.iter().map(|end| end.shard).collect();
         let (mut status, mut away) = (Vec::with_capacity(groups.len()), None);
+        let subscriptions = live;
         for (group, (table, live)) in groups {
+            let topic = subscriptions.get(&group).and_then(|it| it.topic());
             let (table, most) = (table.as_deref(), limits::LAGGARDS_SHOWN_MAX);
             let (positions, mut laggards) =
                 stores.progress((&group, table), (&shards, most + 1), &mut away).await?;
@@ -75,6 +80,11 @@ impl Consumers {
             laggards.retain(|laggard| laggard.tries > 0);
             let served = &inner.views.served;
             let waiting_reason = served.waiting_reasons.lock().get(&*group).cloned();
+            let behind = behind(&ends, &by_shard(positions));
+            // Another node may have published what has failed here.
+            let is_open = behind > 0 || !laggards.is_empty();
+            let waiting_reason =
+                waiting_reason.or(inner.outlets.publisher.fault(&group).filter(|_| is_open));
             status.push(GroupStatus {
                 live,
                 is_view: group.starts_with("view:"),
@@ -86,7 +96,8 @@ impl Consumers {
                         other => other.to_string(),
                     })
                     .or(waiting_reason),
-                behind: behind(&ends, &by_shard(positions)),
+                behind,
+                topic,
                 laggards,
                 more_laggards,
                 group,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use crate::history;
 use crate::kind::{ending, value};
-use crate::registry::{DeployError, Kind, Live, Method, Registry, Service, Start};
+use crate::registry::{DeployError, Kind, Live, Method, Publish, Registry, Service, Start};
+use stead_common::broker::BrokerTopic;
 use stead_common::{Digest, JournalName, Message, limits};
 use stead_tables::ViewTable;
 
@@ -24,6 +25,8 @@ pub struct Subscription {
 #[derive(Clone)]
 pub enum EventTarget {
     Action(ConsumerMethods),
+    /// The service is the entity itself.
+    Topic(Publish),
     View {
         /// The code that began the rows, while it is not known whether the view's code agrees with it.
         author: Option<Arc<Service>>,
@@ -63,7 +66,9 @@ impl Subscription {
             let subscriptions = match service.kind {
                 Kind::Action => consumers(service, live),
                 Kind::View => views.get(service.name.as_str()).cloned().unwrap_or_default(),
-                Kind::EventSourced | Kind::Value | Kind::Workflow | Kind::Replicated => Vec::new(),
+                Kind::EventSourced | Kind::Value | Kind::Workflow | Kind::Replicated => {
+                    Vec::from_iter(Self::publishing(service))
+                }
             };
             for subscription in subscriptions {
                 if all.len() < limits::CONSUMER_GROUPS_MAX {
@@ -78,6 +83,29 @@ impl Subscription {
             }
         }
         all
+    }
+
+    fn publishing(service: &Arc<Service>) -> Option<Self> {
+        let publish = service.publish.clone()?;
+        Some(Self {
+            group: publish.consume(service.journal.as_str()).full_group().into(),
+            journal: service.journal.clone(),
+            start: publish.start,
+            service: service.clone(),
+            target: EventTarget::Topic(publish),
+        })
+    }
+
+    /// One to which it publishes, if that is granted.
+    pub fn topic(&self) -> Option<BrokerTopic> {
+        let publish = match &self.target {
+            EventTarget::Topic(publish) => publish,
+            EventTarget::Action(methods) => {
+                methods.by_type.values().chain(&methods.any).find_map(|it| it.publish.as_deref())?
+            }
+            EventTarget::View { .. } => return None,
+        };
+        self.service.module.topic(&publish.topic)
     }
 
     /// A group that has a view write this table.
@@ -99,7 +127,7 @@ impl Subscription {
     pub fn table(&self) -> Option<&ViewTable> {
         match &self.target {
             EventTarget::View { table, .. } => Some(table),
-            EventTarget::Action(_) => None,
+            EventTarget::Action(_) | EventTarget::Topic(_) => None,
         }
     }
 
@@ -118,7 +146,7 @@ impl Subscription {
     pub fn services(&self) -> impl Iterator<Item = &Arc<Service>> {
         let author = match &self.target {
             EventTarget::View { author, .. } => author.as_ref(),
-            EventTarget::Action(_) => None,
+            EventTarget::Action(_) | EventTarget::Topic(_) => None,
         };
         [&self.service].into_iter().chain(author)
     }

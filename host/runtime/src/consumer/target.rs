@@ -1,36 +1,47 @@
-//! Consumes events: by calls of an action, or as changes of a view's rows.
+//! Consumes events: by calls of an action, as messages of a topic, or as changes of a view's rows.
 
 use std::sync::Arc;
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, TryStreamExt};
 use stead_proto::time::timestamp;
 
 use crate::consumer::entity_events::EntityEvents;
 use crate::consumer::projection::{ConsumeResult, Projection, STEP_IS_FULL};
+use crate::consumer::step_error::StepError;
 use crate::consumer::stores::GroupStores;
-use crate::consumer::subscription::{ConsumerMethods, EventTarget, Subscription};
+use crate::consumer::subscription::{EventTarget, Subscription};
+use crate::kind::ending;
 use crate::registry::{Method, Service};
 use crate::request::{Caller, Request};
+use crate::topic::{PublishedEvent, TopicPublisher};
+use stead_common::broker::BrokerError;
 use stead_common::trace::{self, Span, SpanKind};
 use stead_common::{Address, Message, Seq, clock, limits};
 use stead_journal::StoredEvent;
 use stead_tables::{ReadKind, TableError};
 
+/// Where events leave a group that is no view. Cheap to clone.
+#[derive(Clone)]
+pub struct EventOutlets {
+    pub caller: Arc<dyn Caller>,
+    pub publisher: TopicPublisher,
+}
+
 /// Consumes the events of several entities, those of one entity in order. `is_careful` has each row of a view tried
 /// alone, so that one which the database refuses holds up no other.
 pub async fn consume(
     subscription: &Subscription,
-    caller: &Arc<dyn Caller>,
+    outlets: &EventOutlets,
     stores: &GroupStores,
     entities: Vec<EntityEvents>,
     is_careful: bool,
-) -> Result<Vec<ConsumeResult>, TableError> {
-    let Subscription { group, service, target, .. } = subscription;
+) -> Result<Vec<ConsumeResult>, StepError> {
+    let Subscription { service, target, .. } = subscription;
     match (target, &service.view) {
-        (EventTarget::Action(methods), _) => {
-            let calls = futures_util::stream::iter(entities)
-                .map(|it| call(service, methods, caller, group, it));
-            Ok(calls.buffer_unordered(limits::CONSUMED_AT_ONCE_MAX).collect().await)
+        (EventTarget::Action(_) | EventTarget::Topic(_), _) => {
+            let calls =
+                futures_util::stream::iter(entities).map(|it| pass_on(subscription, outlets, it));
+            calls.buffer_unordered(limits::CONSUMED_AT_ONCE_MAX).try_collect().await
         }
         (EventTarget::View { author, table }, Some(view)) => {
             let projection = Projection {
@@ -40,10 +51,10 @@ pub async fn consume(
                 table,
                 journal: &stores.journal,
             };
-            project(&projection, stores, entities, is_careful).await
+            Ok(project(&projection, stores, entities, is_careful).await?)
         }
         (EventTarget::View { .. }, None) => {
-            Err(TableError::Unavailable(format!("{} is no view", service.name)))
+            Err(StepError::Away(format!("{} is no view", service.name)))
         }
     }
 }
@@ -86,33 +97,59 @@ async fn project(
     Ok(results)
 }
 
-async fn call(
-    service: &Arc<Service>,
-    methods: &ConsumerMethods,
-    caller: &Arc<dyn Caller>,
-    group: &Arc<str>,
+/// A broker that is away fails the whole step. Otherwise every entity would lag behind, each with its own backoff.
+async fn pass_on(
+    subscription: &Subscription,
+    outlets: &EventOutlets,
     entity: EntityEvents,
-) -> ConsumeResult {
+) -> Result<ConsumeResult, StepError> {
     let mut result = ConsumeResult::before(&entity, None);
     for event in entity.events {
-        let seq = event.seq;
-        if let Some((method, message)) = methods.of(&event.event) {
-            let event = StoredEvent { event: message, ..event };
-            let mut span = consumer_span(group, &result.address, seq, seq);
-            let mut request = request(service, method, group, &result.address, event);
-            request.trace = span.trace();
-            let called = caller.call(request).await;
-            span.answered(&called);
-            if let Err(status) = called {
-                result.next = seq;
-                result.fault = Some(format!("{}: {}", status.code.name(), status.message));
-                return result;
+        result.next = event.seq;
+        match pass_event(subscription, outlets, &result.address, event).await {
+            Ok(()) => (result.next, result.left) = (result.next.plus(1), result.left - 1),
+            Err(BrokerError::Refused(fault)) => {
+                return Ok(ConsumeResult { fault: Some(fault), ..result });
             }
+            Err(BrokerError::Away(reason)) => return Err(StepError::Away(reason)),
         }
-        result.next = seq.plus(1);
-        result.left -= 1;
     }
-    result
+    Ok(result)
+}
+
+/// An error of the action is a refusal too.
+async fn pass_event(
+    Subscription { group, service, target, journal, .. }: &Subscription,
+    outlets: &EventOutlets,
+    address: &Address,
+    StoredEvent { seq, at_ms, event }: StoredEvent,
+) -> Result<(), BrokerError> {
+    let span = || consumer_span(group, address, seq, seq);
+    let (span, publish, source, data) = match target {
+        EventTarget::Topic(publish) => {
+            let Some(event) = ending::for_consumers(event) else { return Ok(()) };
+            (span(), publish, journal.as_str(), event)
+        }
+        EventTarget::Action(methods) => {
+            let Some((method, event)) = methods.of(&event) else { return Ok(()) };
+            let (mut span, event) = (span(), StoredEvent { seq, at_ms, event });
+            let request =
+                Request { trace: span.trace(), ..request(service, method, group, address, event) };
+            let reply = outlets.caller.call(request).await;
+            span.answered(&reply);
+            let reply = reply.map_err(|it| {
+                BrokerError::Refused(format!("{}: {}", it.code.name(), it.message))
+            })?;
+            let Some(publish) = method.publish.as_deref().filter(|_| !reply.is_empty()) else {
+                return Ok(());
+            };
+            (span, publish, &**group, Message::new(method.descriptor.output().full_name(), reply))
+        }
+        EventTarget::View { .. } => return Ok(()),
+    };
+    let (event, trace) = (PublishedEvent::of_event(source, address, seq, at_ms), span.trace());
+    Box::pin(outlets.publisher.publish((group, &trace), (&service.module, publish), event, data))
+        .await
 }
 
 /// Begins the trace of some events that are consumed, with links to the turns that stored them.

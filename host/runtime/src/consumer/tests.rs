@@ -11,7 +11,10 @@ use parking_lot::Mutex;
 use super::*;
 use crate::registry::testing::{describe, describing};
 use crate::registry::{DeployRequest, Kind};
+use crate::request::Caller;
 use crate::request::Request;
+use crate::topic::TopicPublisher;
+use stead_common::broker::VoidBrokers;
 use stead_common::{Code, Epoch, Message, clock};
 use stead_journal::memory::MemoryStore;
 use stead_journal::{EntityWrite, Fence, OwnedShards};
@@ -98,7 +101,14 @@ impl Setup {
                 stead_tables::QueryDatabase::sqlite("/nonexistent".as_ref()),
             ),
         );
-        Consumers::start(&self.registry, &self.journal, calls, views, Metrics::default())
+        let publisher = TopicPublisher::new(Arc::new(VoidBrokers), Metrics::default());
+        Consumers::start(
+            &self.registry,
+            &self.journal,
+            EventOutlets { caller: calls, publisher },
+            views,
+            Metrics::default(),
+        )
     }
 
     async fn append(&mut self, id: &str, event_type: &str) {

@@ -17,7 +17,9 @@ use crate::entity::runner::Runner;
 use crate::kind::call::KEY;
 use crate::registry::descriptor::has_no_side_effects;
 use crate::registry::{Kind, Live};
-use crate::request::{CallError, Caller, Consistency, ReplyFuture, Request, SentBy, WriteToken};
+use crate::request::{
+    CallError, Caller, Consistency, MessageCaller, ReplyFuture, Request, SentBy, WriteToken,
+};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
 use stead_common::trace::{Span, SpanKind};
@@ -32,6 +34,7 @@ pub(super) struct Commands {
     pub(super) remembered: RememberedAnswers,
     /// Without one, calls of functions reach the entities of this process.
     pub(super) caller: OnceLock<Arc<dyn Caller>>,
+    pub(super) message_caller: OnceLock<Arc<dyn MessageCaller>>,
 }
 
 impl Commands {
@@ -41,7 +44,14 @@ impl Commands {
         admission: Arc<Admission>,
     ) -> Self {
         let remembered = RememberedAnswers::new(&runner.journal);
-        Self { runner, residents, admission, remembered, caller: OnceLock::new() }
+        Self {
+            runner,
+            residents,
+            admission,
+            remembered,
+            caller: OnceLock::new(),
+            message_caller: OnceLock::new(),
+        }
     }
 
     /// Runs a command on the entity that its payload names.

@@ -23,7 +23,7 @@ use crate::entity::schedules::{self, Schedules};
 use crate::entity::timers::Timers;
 use crate::entity::{EntitiesConfig, HotEntity};
 use crate::registry::{Method, Registry, Service};
-use crate::request::{CallError, Caller, Request};
+use crate::request::{CallError, Caller, MessageCaller, Request};
 use stead_common::telemetry::Metrics;
 use stead_common::{
     Address, Code, FairPermits, JournalName, PoolSizes, Revision, Shard, Status, clock, limits,
@@ -124,6 +124,11 @@ impl Entities {
     /// counts; without it, calls reach the entities of this process.
     pub fn set_caller(&self, caller: Arc<dyn Caller>) {
         let _ = self.inner.commands.caller.set(caller);
+    }
+
+    /// Says how the dead letters of subscriptions are retried. Only the first call counts.
+    pub fn set_message_caller(&self, caller: Arc<dyn MessageCaller>) {
+        let _ = self.inner.commands.message_caller.set(caller);
     }
 
     /// Runs a command and returns the serialized reply once everything that it saw is durable.

@@ -2,6 +2,7 @@
 //!
 //! A receipt is stored in the transaction of the events, effects and timers that it vouches for. A
 //! command that stores nothing leaves no receipt: running it again changes nothing either.
+//! That of a broker's message does, because it may come again after later ones.
 //!
 //! A key that a function chose for its own call, such as a workflow's step, is compared by the
 //! method alone, because a newer module may word the request differently.
@@ -14,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 use crate::entity::key_owner::{KeyOwner, ReceiptSender};
 use crate::entity::keys;
 use crate::entity::past::undone::Undone;
-use crate::kind::call::to_stored;
+use crate::kind::call::{is_key_of_message, to_stored};
 use crate::request::{CallError, Request};
 use stead_common::{Address, Status, clock, limits};
 use stead_journal::{Commit, Journal, Receipt, StoreError, StoredCall};
@@ -169,7 +170,11 @@ enum ReceiptContent {
 /// A key that a function chose for its call says by itself which call it is: which step of a workflow, for
 /// example. A newer module may word the request differently.
 fn meaning(request: &Request) -> Cow<'_, [u8]> {
-    if request.idempotency_key.as_deref().is_some_and(keys::is_own_key) {
+    if request
+        .idempotency_key
+        .as_deref()
+        .is_some_and(|key| keys::is_own_key(key) || is_key_of_message(key))
+    {
         return Cow::Borrowed(&[]);
     }
     match request.method.request.canonical(&request.payload) {

@@ -186,7 +186,10 @@ impl Turn<'_> {
         if self.request.method.is_durable_stream && self.life.first_shown > Seq::ZERO {
             decision.name_first_event(self.life.began, self.life.first_shown);
         }
-        if !decision.changes_something() && !matches!(self.request.sent_by, SentBy::Timer(_)) {
+        let is_noted = matches!(self.request.sent_by, SentBy::Timer(_))
+            || self.key().is_some_and(kind::call::is_key_of_message)
+                && !self.request.may_only_read();
+        if !decision.changes_something() && !is_noted {
             return TurnOutcome::Answered(Ok(decision.answer));
         }
         self.change(decision)

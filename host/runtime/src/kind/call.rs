@@ -38,6 +38,15 @@ pub fn key_of_action(key: String) -> String {
     }
 }
 
+/// The key with which the message of a broker reaches its method.
+pub fn key_of_message(identity: &str) -> String {
+    format!("{HOST_KEY}m{}", hex::encode(Digest::of(identity.as_bytes()).0))
+}
+
+pub fn is_key_of_message(key: &str) -> bool {
+    key.strip_prefix(HOST_KEY).is_some_and(|rest| rest.starts_with('m'))
+}
+
 pub(super) fn effect(
     effect: stead_wasm::Effect,
     may_ask_for_result: bool,

@@ -6,6 +6,7 @@ use prost_reflect::{DynamicMessage, MethodDescriptor, ServiceDescriptor};
 use crate::registry::claimed_field::ClaimedField;
 use crate::registry::consume::Consume;
 use crate::registry::descriptor;
+use crate::registry::topics::Subscribe;
 use stead_common::{CLAIM, Status};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -15,7 +16,7 @@ pub struct Access {
     allow: Option<Allow>,
     /// For each claim of the rule, the field that it must equal. A claim whose field is missing here refuses everybody.
     fields: Vec<Option<ClaimedField>>,
-    /// It consumes events, and has no `(stead.allow)` of its own.
+    /// It consumes events or messages, and has no `(stead.allow)` of its own.
     is_for_events: bool,
 }
 
@@ -109,7 +110,9 @@ impl Access {
     pub fn of(method: &MethodDescriptor) -> Self {
         let own = AccessOptions::of(&method.options());
         let service = AccessOptions::of(&method.parent_service().options());
-        let is_for_events = own.allow.is_none() && matches!(Consume::of(method), Ok(Some(_)));
+        let is_for_events = own.allow.is_none()
+            && (matches!(Consume::of(method), Ok(Some(_)))
+                || matches!(Subscribe::of(method), Ok(Some(_))));
         let allow = own.allow.or(service.allow);
         let claims = allow.iter().flat_map(|allow| &allow.claims);
         Self {
@@ -238,7 +241,7 @@ impl Access {
     ) -> Result<(), Status> {
         if self.is_closed(checks_tokens) {
             return Err(Status::permission_denied(format!(
-                "{path} consumes events, which only the host sends; clients may call it if the method itself \
+                "{path} consumes events or messages, which only the host sends; clients may call it if the method itself \
                  has the option (stead.allow)"
             )));
         }

@@ -46,38 +46,33 @@ struct ConsumeOption {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Eventing {
+pub(super) struct Eventing {
     #[prost(message, optional, tag = "1")]
-    input: Option<EventSource>,
-    #[prost(bytes, optional, tag = "2")]
-    out: Option<Vec<u8>>,
+    pub input: Option<EventSource>,
+    #[prost(message, optional, tag = "2")]
+    pub out: Option<EventDestination>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct EventSource {
+pub(super) struct EventDestination {
     #[prost(string, tag = "1")]
-    consumer_group: String,
+    pub topic: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct EventSource {
+    #[prost(string, tag = "1")]
+    pub consumer_group: String,
     #[prost(string, tag = "2")]
-    topic: String,
+    pub topic: String,
     #[prost(string, tag = "3")]
-    event_log: String,
+    pub event_log: String,
 }
 
 impl Consume {
     /// The name under which the group's positions are stored. Each journal has its own groups.
     pub fn full_group(&self) -> String {
         format!("{}/{}", self.journal, self.group)
-    }
-
-    /// A note for the operator, if the method wants its responses published.
-    pub fn unpublished(method: &MethodDescriptor) -> Option<String> {
-        let options = method.options().encode_to_vec();
-        let has_out = wire::parts(&options, EVENTING_OPTION)
-            .any(|part| Eventing::decode(part).is_ok_and(|eventing| eventing.out.is_some()));
-        let name = method.full_name();
-        has_out.then(|| {
-            format!("{name}: (cloudstate.eventing).out publishes nothing, because this host has no topics")
-        })
     }
 
     /// None if the method consumes nothing. Faults are sentences for the author of the service,
@@ -122,6 +117,13 @@ impl Consume {
     }
 }
 
+/// Empty if the method has none that can be read.
+pub(super) fn eventing(method: &MethodDescriptor) -> Eventing {
+    let (options, mut found) = (method.options().encode_to_vec(), Eventing::default());
+    wire::parts(&options, EVENTING_OPTION).for_each(|part| _ = found.merge(part));
+    found
+}
+
 fn read(method: &MethodDescriptor) -> Result<Option<ConsumeOption>, Vec<String>> {
     let options = method.options().encode_to_vec();
     let mut found: Option<ConsumeOption> = None;
@@ -136,13 +138,9 @@ fn read(method: &MethodDescriptor) -> Result<Option<ConsumeOption>, Vec<String>>
                 let eventing = Eventing::decode(bytes).map_err(|error| {
                     vec![format!("its (cloudstate.eventing) cannot be read: {error}")]
                 })?;
-                let Some(input) = eventing.input else { continue };
-                if input.event_log.is_empty() {
-                    return Err(vec![format!(
-                        "(cloudstate.eventing) names the topic {:?}; this host has no topics; name an event_log",
-                        input.topic
-                    )]);
-                }
+                let Some(input) = eventing.input.filter(|it| !it.event_log.is_empty()) else {
+                    continue;
+                };
                 found = Some(ConsumeOption {
                     journal: input.event_log,
                     group: input.consumer_group,
@@ -164,17 +162,6 @@ mod tests {
         let pool = descriptor::read(&testing::compile(source)).expect("valid");
         let service = pool.services().next().expect("a service");
         Consume::of(&service.methods().next().expect("a method"))
-    }
-
-    #[test]
-    fn a_topic_to_publish_to_is_noted() {
-        let source = r#"syntax = "proto3"; import "cloudstate/eventing.proto"; message E {} service S {
-            rpc Out(E) returns (E) { option (cloudstate.eventing).out = { topic: "t" }; }
-            rpc In(E) returns (E) { option (cloudstate.eventing).in = { event_log: "t" }; } }"#;
-        let pool = descriptor::read(&testing::compile(source)).expect("valid");
-        let service = pool.services().next().expect("a service");
-        let notes: Vec<_> = service.methods().filter_map(|it| Consume::unpublished(&it)).collect();
-        assert!(notes.len() == 1 && notes[0].starts_with("S.Out: "), "{notes:?}");
     }
 
     #[test]
@@ -215,12 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_and_streams_and_bad_names_are_refused() {
-        let topic = r#"syntax = "proto3"; import "cloudstate/eventing.proto"; message E {} message R {}
-            service S { rpc On(E) returns (R) {
-                option (cloudstate.eventing).in = { topic: "t", consumer_group: "hot" };
-            } }"#;
-        assert!(consume(topic).expect_err("refused")[0].contains("no topics"));
+    fn streams_and_bad_names_are_refused() {
         let stream = r#"syntax = "proto3"; import "cloudstate/eventing.proto"; message E {} message R {}
             service S { rpc On(stream E) returns (R) {
                 option (cloudstate.eventing).in = { event_log: "a b", consumer_group: "" };

@@ -5,6 +5,7 @@ mod deployer;
 mod endings;
 mod loaded_revision;
 mod retries;
+mod topics;
 
 use std::sync::Arc;
 

@@ -110,7 +110,7 @@ fn incompatible(breaks: &[Break]) -> String {
     let rules = rules.join(",");
     if breaks.iter().all(is_of_grants) {
         return format!(
-            "actions would fail for lack of grants:{lines}\ngrant them, or deploy without them with --allow {rules}"
+            "functions would fail for lack of grants:{lines}\ngrant them, or deploy without them with --allow {rules}"
         );
     }
     format!(

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 
 use crate::output::OutputLog;
@@ -17,7 +17,9 @@ use crate::registry::key::KeyReader;
 use crate::registry::lifetime::Lifetime;
 use crate::registry::message_schema::MessageSchema;
 use crate::registry::schedule::Schedule;
+use crate::registry::topics::{Publish, Subscribe};
 use crate::registry::view::ViewSchema;
+use stead_common::broker::BrokerTopic;
 use stead_common::telemetry::{CommandMetrics, Metrics};
 use stead_common::{Address, Digest, JournalName, ModuleSettings, Revision, ServiceName};
 use stead_wasm::{
@@ -55,6 +57,15 @@ pub struct Module {
     pub comments: OnceLock<Vec<u8>>,
     /// Those of the live revision, if it has any for this module.
     pub settings: ArcSwapOption<ModuleSettings>,
+    /// Those that the live revision grants, by their names in the module.
+    pub topics: ArcSwap<BTreeMap<String, BrokerTopic>>,
+}
+
+impl Module {
+    /// None unless it is granted.
+    pub fn topic(&self, name: &str) -> Option<BrokerTopic> {
+        self.topics.load().get(name).cloned()
+    }
 }
 
 /// The method of the command with which a workflow gets the result of an effect.
@@ -141,6 +152,8 @@ pub struct Service {
     pub is_durable: bool,
     /// Only a view has one.
     pub view: Option<ViewSchema>,
+    /// Where its journal is published.
+    pub publish: Option<Publish>,
     /// Only a service of actions has one.
     pub action_pool: Option<Pool<ActionInstance>>,
     /// Only a service of replicated entities has one.
@@ -173,6 +186,17 @@ impl Service {
     /// An entity before its first event, in a WebAssembly instance of its own.
     pub(crate) fn instantiate(&self, address: &Address) -> Result<Instance, Failure> {
         self.module.component.instantiate(self.name.as_str(), address.id.as_str(), self.limits)
+    }
+
+    /// Its consumer groups: one for each method that consumes, and one if its journal is published.
+    pub fn consumes(&self) -> impl Iterator<Item = Consume> {
+        let own = self.publish.as_ref().map(|it| it.consume(self.journal.as_str()));
+        self.methods.values().filter_map(|method| method.consume.clone()).chain(own)
+    }
+
+    /// Where its journal and the responses of its methods go.
+    pub fn publishes(&self) -> impl Iterator<Item = &Publish> {
+        self.methods.values().filter_map(|method| method.publish.as_deref()).chain(&self.publish)
     }
 
     pub(crate) fn has_durable_streams(&self) -> bool {
@@ -239,6 +263,10 @@ pub struct Method {
     pub grants_journal: bool,
     /// The journal whose events an action consumes.
     pub consume: Option<Consume>,
+    /// The topic with whose messages the host calls it.
+    pub subscribe: Option<Box<Subscribe>>,
+    /// Where its responses to events or messages go.
+    pub publish: Option<Box<Publish>>,
     /// The host calls it by a calendar.
     pub schedule: Option<Box<Schedule>>,
     pub request: MessageSchema,
@@ -276,6 +304,8 @@ impl Method {
             response: other.response.clone(),
             metrics: OnceLock::new(),
             consume: None,
+            subscribe: None,
+            publish: None,
             schedule: None,
         }
     }

@@ -42,10 +42,12 @@ pub struct Modules {
     recent: Arc<Mutex<VecDeque<Arc<LoadedModule>>>>,
 }
 
-/// The consumer groups of a service, each once.
+/// The consumer groups and the subscriptions of a service, each once.
 fn groups_of(service: &Service) -> BTreeSet<(String, ServiceName)> {
-    let consumes = service.methods.values().filter_map(|method| method.consume.as_ref());
-    consumes.map(|consume| (consume.full_group(), service.name.clone())).collect()
+    let subscribes = service.methods.values().filter_map(|method| method.subscribe.as_ref());
+    let groups =
+        service.consumes().map(|it| it.full_group()).chain(subscribes.map(|it| it.full_group()));
+    groups.map(|group| (group, service.name.clone())).collect()
 }
 
 fn routes_of(service: &Service) -> BTreeSet<(String, ServiceName)> {
@@ -56,6 +58,14 @@ fn routes_of(service: &Service) -> BTreeSet<(String, ServiceName)> {
 }
 
 impl LoadedModule {
+    /// Those that it subscribes or publishes to.
+    pub fn topics(&self) -> BTreeSet<&str> {
+        let methods = self.services.iter().flat_map(|it| it.methods.values());
+        let read = methods.filter_map(|it| Some(it.subscribe.as_ref()?.topic.as_str()));
+        read.chain(self.services.iter().flat_map(|it| it.publishes()).map(|it| it.topic.as_str()))
+            .collect()
+    }
+
     /// Asks a module to describe itself, and checks the answer. This runs the guest's code.
     pub fn of(
         digest: Digest,

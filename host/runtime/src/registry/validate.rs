@@ -3,6 +3,7 @@
 
 mod settings;
 pub(super) mod template;
+mod topics;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
@@ -21,6 +22,7 @@ use crate::registry::live_method;
 use crate::registry::message_schema::MessageSchemas;
 use crate::registry::plan::TypeName;
 use crate::registry::schedule::{SCHEDULES_JOURNAL, Schedule};
+use crate::registry::topics::{Publish, SUBSCRIPTIONS_JOURNAL};
 use crate::registry::validate::settings::Settings;
 use crate::registry::view::ViewSchema;
 use crate::registry::view_queries;
@@ -48,6 +50,7 @@ pub struct CheckedType {
     pub passivate_after: Duration,
     settings: Settings,
     pub view: Option<ViewSchema>,
+    publish: Option<Publish>,
     pub methods: BTreeMap<Arc<str>, Arc<Method>>,
 }
 
@@ -109,6 +112,7 @@ pub fn assemble(
 ) -> (Arc<Module>, Vec<Arc<Service>>) {
     let module = Arc::new(Module {
         settings: Default::default(),
+        topics: Default::default(),
         digest,
         name: name.to_owned(),
         sdk: checked.sdk,
@@ -141,6 +145,7 @@ pub fn assemble(
             lifetime,
             is_durable,
             view: checked.view,
+            publish: checked.publish,
             methods: checked.methods,
             in_hand: Default::default(),
             output: output.clone(),
@@ -227,7 +232,7 @@ fn check_type(
     if let Some(package) = RESERVED_PACKAGES.iter().find(|package| service.starts_with(**package)) {
         faults.add(format!("{service}: the package {package}* belongs to the host"));
     }
-    if journal == AWARENESS_JOURNAL || journal == SCHEDULES_JOURNAL {
+    if [AWARENESS_JOURNAL, SCHEDULES_JOURNAL, SUBSCRIPTIONS_JOURNAL].contains(&journal.as_str()) {
         faults.add(format!("{service}: the journal name {journal:?} belongs to the host"));
     }
     if !is_journal_name(journal) {
@@ -245,6 +250,8 @@ fn check_type(
     };
     find_equal_routes(&descriptor, routes, faults);
     let methods = check_methods(&descriptor, schemas, kind, faults);
+    let publish = topics::of_service(&descriptor, kind, &methods);
+    let publish = publish.map_err(|fault| faults.add(format!("{service}: {fault}"))).ok().flatten();
     let view = match (kind, settings.journal.clone()) {
         (Some(Kind::View), Some(journal)) => ViewSchema::of(&descriptor, journal, settings.version)
             .map_err(|found| found.into_iter().for_each(|fault| faults.add(fault)))
@@ -267,6 +274,7 @@ fn check_type(
         },
         settings,
         view,
+        publish,
         methods,
     })
 }
@@ -383,6 +391,9 @@ fn check_method(
         }),
         _ => None,
     };
+    let (subscribe, publish) = topics::of_method(&descriptor, kind, consume.is_some())
+        .map_err(&mut add)
+        .unwrap_or_default();
     let has_query = stead_query::declared_query(&descriptor).is_some();
     if has_query && kind.is_some_and(|kind| kind != Kind::View) {
         add("only a method of a view can have a (stead.query); move it to the view's service"
@@ -414,6 +425,8 @@ fn check_method(
         is_durable_stream,
         grants_journal: is_durable_stream && descriptor::may_serve_get(&descriptor),
         consume,
+        subscribe,
+        publish,
         schedule,
         request: schemas.schema(&descriptor.input())?,
         response: schemas.schema(&descriptor.output())?,

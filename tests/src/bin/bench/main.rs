@@ -1,5 +1,6 @@
 //! The program behind `cargo xtask bench`.
 
+mod brokers;
 mod checks;
 mod cluster;
 mod compare;
@@ -69,6 +70,9 @@ struct Arguments {
     /// Measure the queries of views instead
     #[arg(long)]
     queries: bool,
+    /// Measure commands from NATS and publishing instead
+    #[arg(long)]
+    brokers: bool,
     /// Measure one service beside a greedy one instead
     #[arg(long)]
     neighbours: bool,
@@ -202,6 +206,7 @@ async fn measure(
         Arguments { live: true, .. } => (live::all(settings).await?, Some("live")),
         Arguments { endings: true, .. } => (endings::all(settings).await?, Some("endings")),
         Arguments { queries: true, .. } => (queries::all(settings).await?, Some("queries")),
+        Arguments { brokers: true, .. } => (brokers::all(settings).await?, Some("brokers")),
         Arguments { neighbours: true, .. } => {
             (neighbours::all(settings).await?, Some("neighbours"))
         }

@@ -11,6 +11,7 @@ use crate::entity::outbox::memory::Outbox;
 use crate::entity::schedules::{ScheduleStep, is_schedule};
 use crate::kind::workflow;
 use crate::output::OutputEntry;
+use crate::registry::SUBSCRIPTIONS_JOURNAL;
 use crate::request::{CallError, Request, SentBy};
 use stead_common::trace::SpanKind;
 use stead_common::{CallChain, Status, backoff, clock, jittered, limits, text};
@@ -58,6 +59,11 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
         return;
     }
     let result = match tried {
+        // The broker no longer has it, so only an operator may drop it.
+        Tried::Ended(Err(status)) if is_message(&effect) => {
+            effect.tries = effect.tries.saturating_add(1);
+            return give_up(outbox, effect, status).await;
+        }
         Tried::Ended(result) => result,
         // A workflow learns of each failure: it decides about another try.
         Tried::Failed(status) if effect.call.result_to.is_some() => Err(status),
@@ -74,9 +80,22 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
     }
 }
 
+fn is_message(effect: &PendingEffect) -> bool {
+    effect.source.journal.as_str() == SUBSCRIPTIONS_JOURNAL
+}
+
 async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
     if outbox.is_stopped() || !outbox.commands.serves(effect.fence) {
         return Tried::NotOurs;
+    }
+    if is_message(effect) {
+        let Some(caller) = outbox.commands.message_caller.get() else {
+            return Tried::Failed(Status::unavailable("the node is starting"));
+        };
+        return match caller.clone().call_again(effect.source.id.to_arc(), &effect.call).await {
+            Err(status) if status.may_pass() => Tried::Failed(status),
+            result => Tried::Ended(result),
+        };
     }
     let StoredCall { service, method, payload, metadata, hops, through, .. } = effect.call.clone();
     let target = Call { service, method, payload, metadata };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::deployer::DeployRequest;
 use super::endings;
 use super::loaded_revision::LoadedRevision;
+use super::topics;
 use crate::registry::compatibility::{self, Schema, SchemaComparison};
 use crate::registry::error::DeployError;
 use crate::registry::modules::LoadedModule;
@@ -21,14 +22,18 @@ pub async fn check_deploy(
     new: &[Arc<LoadedModule>],
     request: &DeployRequest,
 ) -> Result<Vec<String>, DeployError> {
-    needs::check_usable(&new.iter().map(|it| &**it).collect::<Vec<_>>(), &request.allow)?;
+    let modules: Vec<&LoadedModule> = new.iter().map(|it| &**it).collect();
+    needs::check_usable(&modules, &request.allow)?;
+    topics::check_named(&modules, &request.allow)?;
     for loaded in new {
         let Some(mut own) = request.allow_each.0.get(&loaded.module.digest).cloned() else {
             continue;
         };
         own.origins.retain(|it| !request.allow.origins.contains(it));
         own.secrets.retain(|it| !request.allow.secrets.contains(it));
+        own.topics.retain(|name, _| !request.allow.topics.contains_key(name));
         needs::check_usable(&[loaded], &own)?;
+        topics::check_named(&[loaded], &own)?;
     }
     let outlines: Vec<_> = new.iter().map(|loaded| loaded.outline.clone()).collect();
     let (staying, leaving): (Vec<_>, Vec<_>) =
@@ -43,6 +48,7 @@ pub async fn check_deploy(
         let grants: Vec<_> = digests.map(|old| (old, current.grants.of(&old))).collect();
         let allow = request.granted(&new.module.digest);
         found.breaks.extend(needs::unmet(journal, new, &grants, allow, &mut notes).await?);
+        found.breaks.extend(topics::unmet(new, grants.iter().map(|it| &it.1), allow, &mut notes)?);
         if grants.iter().any(|(old, _)| *old == new.module.digest) {
             continue;
         }
@@ -81,16 +87,15 @@ pub async fn check_deploy(
     for new in all_new {
         let digest = &new.module.digest;
         let bytes = stored.iter().find(|it| it.digest == *digest).map_or(0, |it| it.bytes);
-        let has_settings = !request.granted(digest).settings.is_empty();
-        found.breaks.extend(endings::beside_older_nodes(journal, new, bytes, has_settings).await?);
+        found.breaks.extend(
+            endings::beside_older_nodes(journal, new, bytes, request.granted(digest)).await?,
+        );
     }
     request.allowed().check(found.breaks.clone())?;
     notes.extend(found.breaks.iter().map(Break::note));
     notes.extend(found.notes);
     notes.sort();
     notes.dedup();
-    let methods = new.iter().flat_map(|new| &new.services).flat_map(|it| it.methods.values());
-    notes.extend(methods.filter_map(|it| crate::registry::Consume::unpublished(&it.descriptor)));
     let views = new.iter().flat_map(|new| &new.services).flat_map(|it| &it.view);
     for view in views.clone() {
         let mut before = current.loaded().flat_map(|old| &old.services).flat_map(|it| &it.view);

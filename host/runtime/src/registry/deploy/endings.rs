@@ -9,7 +9,7 @@ use crate::registry::rule::{Break, Rule};
 use crate::registry::view::{ViewMethod, ViewSchema};
 use crate::registry::{Keep, Lifetime, Start};
 use stead_common::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, OLDER_MODULE_BYTES_MAX};
-use stead_common::{Address, JournalName, clock, text};
+use stead_common::{Address, JournalName, ModuleGrants, clock, text};
 use stead_journal::{EntityFilter, Journal, StoreError};
 
 /// The rules that it breaks if these modules take the place of the live ones.
@@ -107,12 +107,9 @@ async fn new_readers(
             readers.push((view.journal.clone(), format!("the view {}", new.name)));
         }
     }
-    let consumes = |service: &Service| {
-        service.methods.values().filter_map(|method| method.consume.clone()).collect::<Vec<_>>()
-    };
     let running: Vec<String> =
-        live.iter().flat_map(|it| consumes(it)).map(|it| it.full_group()).collect();
-    for consume in consumes(new).into_iter().filter(|it| it.start == Start::Beginning) {
+        live.iter().flat_map(|it| it.consumes()).map(|it| it.full_group()).collect();
+    for consume in new.consumes().filter(|it| it.start == Start::Beginning) {
         let group = consume.full_group();
         if !running.contains(&group) && journal.group_positions(&group).await?.is_empty() {
             readers.push((consume.journal.as_str().into(), format!("the consumer group {group}")));
@@ -126,7 +123,7 @@ pub async fn beside_older_nodes(
     journal: &Journal,
     new: &LoadedModule,
     bytes: u64,
-    has_settings: bool,
+    granted: &ModuleGrants,
 ) -> Result<Option<Break>, StoreError> {
     let mut methods = new.services.iter().flat_map(|it| it.methods.values());
     let compares_fields = methods.any(|it| it.access.compares_fields());
@@ -141,6 +138,7 @@ pub async fn beside_older_nodes(
             new.services.iter().flat_map(|it| &it.view).any(has_tables),
             "declares queries or child tables",
         ),
+        (!granted.topics.is_empty(), "uses topics"),
         (compares_fields, "has a rule with equals_field"),
         (
             new.services.iter().flat_map(|it| it.methods.values()).any(|it| it.schedule.is_some()),
@@ -151,7 +149,7 @@ pub async fn beside_older_nodes(
             "expires, purges or trims",
         ),
         (new.module.component.imports_tasks(), "was built with an SDK for asynchronous actions"),
-        (has_settings, "has settings"),
+        (!granted.settings.is_empty(), "has settings"),
         (bytes > OLDER_MODULE_BYTES_MAX, "is larger than 32 MiB"),
     ];
     let Some((_, need)) = needs.into_iter().find(|(is_needed, _)| *is_needed) else {

@@ -130,8 +130,10 @@ impl LoadedRevision {
         let modules: Vec<_> = broken.cloned().chain(loaded).collect();
         let mut grants = self.grants.clone();
         grants.0.retain(|granted, _| modules.iter().any(|(digest, _)| digest == granted));
-        for LoadedModule { module, .. } in new.iter().map(|loaded| &**loaded) {
+        for loaded in &new {
+            let (module, topics) = (&loaded.module, loaded.topics());
             let mut used = granted(&module.digest);
+            used.topics.retain(|name, _| topics.contains(name.as_str()));
             if !module.component.needs_origins() {
                 used.origins.clear();
             }
@@ -173,6 +175,7 @@ impl LoadedRevision {
             let grants = self.grants.of(&loaded.module.digest);
             let settings = Some(grants.settings.clone()).filter(|it| !it.is_empty());
             loaded.module.settings.store(settings.map(Arc::new));
+            loaded.module.topics.store(Arc::new(grants.topics.clone()));
             loaded.module.component.grant(grants);
         }
     }

@@ -1,0 +1,35 @@
+//! What each kind of broker does, and what they have in common.
+
+use async_trait::async_trait;
+
+use stead_common::broker::{BrokerError, TopicMessage, TopicReader, TopicReading};
+
+#[async_trait]
+pub trait Broker: Send + Sync {
+    async fn publish(&self, topic: &str, message: TopicMessage) -> Result<(), BrokerError>;
+
+    async fn open(
+        &self,
+        topic: &str,
+        reading: &TopicReading,
+    ) -> Result<Box<dyn TopicReader>, BrokerError>;
+
+    async fn behind(&self, topic: &str, group: &str) -> Result<u64, BrokerError>;
+}
+
+pub fn away(reason: impl ToString) -> BrokerError {
+    BrokerError::Away(reason.to_string())
+}
+
+/// Acknowledges to the end, also after the delivering has failed. That drops its sender, so the tickets end soon.
+pub async fn read(
+    deliver: impl Future<Output = Result<(), BrokerError>>,
+    acknowledge: impl Future<Output = Result<(), BrokerError>>,
+) -> Result<(), BrokerError> {
+    let mut acknowledge = std::pin::pin!(acknowledge);
+    let delivered = tokio::select! {
+        delivered = deliver => delivered,
+        acknowledged = &mut acknowledge => return acknowledged,
+    };
+    delivered.and(acknowledge.await)
+}

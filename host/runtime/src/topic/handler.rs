@@ -1,0 +1,224 @@
+//! One message: the call of its method, the publishing of the response, and its dead letter.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::kind::value::DELETED;
+use crate::registry::{Live, Method, Registry, SUBSCRIPTIONS_JOURNAL, Service};
+use crate::request::{Caller, MessageCaller, ReplyFuture, Request};
+use crate::topic::decode::{self, ANY};
+use crate::topic::message::ReceivedMessage;
+use crate::topic::publisher::{PublishedEvent, TopicPublisher};
+use stead_common::broker::{BrokerError, DeliveryTicket};
+use stead_common::trace::{self, SpanKind};
+use stead_common::{Address, Fence, Message, Seq, Status, clock, limits, text};
+use stead_journal::{
+    EffectId, EntityWrite, Journal, NewEffect, ShardChange, ShardWrite, StoredCall,
+};
+
+pub struct MessageHandler {
+    pub registry: Registry,
+    pub journal: Journal,
+    pub caller: Arc<dyn Caller>,
+    pub publisher: TopicPublisher,
+    pub attempts_max: u32,
+}
+
+/// Where a subscription is stored. So it belongs to one shard, and has one owner.
+pub fn subscription_address(group: &str) -> Address {
+    Address::new(SUBSCRIPTIONS_JOURNAL, group)
+}
+
+/// The methods of a subscription in one revision.
+pub struct Subscribers {
+    pub generation: u64,
+    methods: Vec<(Arc<Service>, Arc<Method>)>,
+}
+
+impl Subscribers {
+    pub fn of(live: &Live, group: &str) -> Self {
+        let all = live
+            .services
+            .values()
+            .flat_map(|service| service.methods.values().map(move |it| (service, it)));
+        let own = all.filter(|(_, method)| {
+            method.subscribe.as_ref().is_some_and(|it| it.full_group() == group)
+        });
+        let methods = own.map(|(service, method)| (service.clone(), method.clone())).collect();
+        Self { generation: live.generation, methods }
+    }
+
+    /// None for a message of a type that no method takes.
+    pub fn request(&self, message: &ReceivedMessage) -> Result<Option<Request>, Status> {
+        let unreadable = |reason: &str| {
+            Status::invalid_argument(format!("the message cannot be read: {reason}"))
+        };
+        if self.methods.is_empty() {
+            return Err(Status::unimplemented("no deployed method has this subscription"));
+        }
+        if let Some(fault) = &message.fault {
+            return Err(unreadable(fault));
+        }
+        let kind = message.content.header("ce-type");
+        let (service, method) = match (self.taker(kind), kind) {
+            (Some(taker), _) => taker,
+            (None, Some(kind)) if self.only().is_some_and(|(_, it)| !is_known(it, kind)) => {
+                return Err(unreadable(&format!(
+                    "its type {kind} looks like another message than the request; name the type that the method takes in \
+                     (stead.subscribe).type"
+                )));
+            }
+            (None, Some(_)) => return Ok(None),
+            (None, None) => {
+                return Err(unreadable("it has no CloudEvents type, by which its method is found"));
+            }
+        };
+        let payload = decode::request(method, &message.content, message.subject())
+            .map_err(|it| unreadable(&it))?;
+        Ok(Some(Request {
+            metadata: message.content.headers.clone(),
+            idempotency_key: Some(message.idempotency_key.clone()),
+            request_id: format!("message-{}", message.id()).into(),
+            ..Request::new(service.clone(), method.clone(), payload)
+        }))
+    }
+
+    /// The method, if it is alone and names no type.
+    fn only(&self) -> Option<&(Arc<Service>, Arc<Method>)> {
+        let [only] = &self.methods[..] else { return None };
+        only.1.subscribe.as_ref().filter(|it| it.message_type.is_none()).map(|_| only)
+    }
+
+    fn taker(&self, kind: Option<&str>) -> Option<&(Arc<Service>, Arc<Method>)> {
+        let takes = |method: &Method, wanted: Option<&str>| {
+            let request = method.descriptor.input();
+            wanted.is_some()
+                && method.subscribe.as_ref().map(|it| it.type_of(request.full_name())) == wanted
+        };
+        let find = |wanted| self.methods.iter().find(|(_, method)| takes(method, wanted));
+        let only =
+            self.only().filter(|(_, it)| !kind.is_some_and(|kind| is_other_message(it, kind)));
+        find(kind).or_else(|| find(Some(ANY))).or(only)
+    }
+}
+
+/// Its data might be read as the request, with another meaning.
+fn is_other_message(method: &Method, kind: &str) -> bool {
+    let request = method.descriptor.input();
+    let is_beside =
+        kind.rsplit_once('.').is_some_and(|(package, _)| package == request.package_name());
+    request.package_name() != "google.protobuf" && (is_beside || is_known(method, kind))
+}
+
+fn is_known(method: &Method, kind: &str) -> bool {
+    kind == DELETED || method.descriptor.parent_pool().get_message_by_name(kind).is_some()
+}
+
+impl MessageHandler {
+    /// One attempt. Returns once the call is durable and its response is published.
+    pub async fn call(
+        &self,
+        group: &Arc<str>,
+        message: &ReceivedMessage,
+        mut request: Request,
+    ) -> Result<(), Status> {
+        let trace = trace::tracer()
+            .map(|it| it.enter(|name| message.content.header(name)))
+            .unwrap_or_default();
+        let mut span = trace.span(SpanKind::Consumer, format_args!("process {}", message.topic()));
+        span.text("messaging.operation.type", "process");
+        span.text("messaging.destination.name", message.topic());
+        span.text("messaging.consumer.group.name", group);
+        if let Some(tracer) = trace::tracer().filter(|_| !trace.is_recorded()) {
+            tracer.leave_out(&mut request.metadata);
+        }
+        (request.trace, request.deadline) = (span.trace(), clock::now() + limits::CONSUME_CALL_MAX);
+        let (service, method) = (request.service.clone(), request.method.clone());
+        let entity = method.publish.as_ref().and_then(|_| request.address().ok());
+        let reply = self.caller.call(request).await;
+        span.answered(&reply);
+        let reply = reply?;
+        let Some(publish) = method.publish.as_deref().filter(|_| !reply.is_empty()) else {
+            return Ok(());
+        };
+        let event = PublishedEvent {
+            id: message.id().into(),
+            source: format!("/{}", service.name),
+            subject: entity.map(|it| it.id.to_string()).or(message.subject().map(Into::into)),
+            at_ms: clock::unix_ms(),
+            seq: None,
+        };
+        let data = Message::new(method.descriptor.output().full_name(), reply);
+        let sent = self
+            .publisher
+            .publish((group, &span.trace()), (&service.module, publish), event, data)
+            .await;
+        sent.map_err(|error| match error {
+            BrokerError::Away(reason) => Status::unavailable(reason),
+            BrokerError::Refused(reason) => Status::failed_precondition(format!(
+                "the call has succeeded, but its response is not published: {reason}"
+            )),
+        })
+    }
+
+    /// Stores a message as an effect, and makes that a dead letter. After a crash in between, the effect is an attempt more.
+    pub async fn give_up(
+        &self,
+        (group, fence): (&str, Fence),
+        (id, ticket): (EffectId, DeliveryTicket),
+        message: &ReceivedMessage,
+        (attempts, status): (u32, &Status),
+    ) -> Result<(), Status> {
+        let unstored = |error: &dyn std::fmt::Display| {
+            Status::unavailable(format!("its dead letter is not stored: {error}"))
+        };
+        let subscribers = Subscribers::of(&self.registry.live(), group);
+        let entity = subscribers.request(message).ok().flatten().and_then(|it| it.address().ok());
+        let entity = entity.map(|it| format!(", for {it}")).unwrap_or_default();
+        let (place, now_ms) =
+            (format!("{ticket} of {}{entity}", message.topic()), clock::unix_ms());
+        if self.journal.effect(id).await.map_err(|it| unstored(&it))?.is_none() {
+            let taker = subscribers
+                .taker(message.content.header("ce-type"))
+                .or(subscribers.methods.first());
+            let call = StoredCall {
+                service: taker.map(|(service, _)| service.name.to_string()).unwrap_or_default(),
+                method: taker.map(|(_, method)| method.name.to_string()).unwrap_or_default(),
+                timeout_ms: limits::CONSUME_CALL_MAX.as_millis() as u64,
+                request_id: format!("message-{}", message.id()),
+                created_ms: now_ms,
+                ..message.to_stored(&place)
+            };
+            let mut write = EntityWrite::new(subscription_address(group), fence, Seq::ZERO, now_ms);
+            write.effects.push(NewEffect { id, call });
+            self.journal.append(write).wait().await.map_err(|it| unstored(&it))?;
+        }
+        let error = format!("{place}: {status}");
+        let error = text::clip(&error, limits::EFFECT_ERROR_BYTES_MAX).to_owned();
+        let change = ShardChange::EffectDeadLetter { id, tries: attempts, error };
+        self.journal
+            .shard_write(ShardWrite { fence, change })
+            .wait()
+            .await
+            .map_err(|it| unstored(&it))
+    }
+}
+
+impl MessageCaller for MessageHandler {
+    fn call_again(self: Arc<Self>, group: Arc<str>, stored: &StoredCall) -> ReplyFuture {
+        let (message, place) = ReceivedMessage::of_stored(stored);
+        let again = async move {
+            let request = Subscribers::of(&self.registry.live(), &group).request(&message)?;
+            let untaken = || Status::failed_precondition("no method takes the type of the message");
+            self.call(&group, &message, request.ok_or_else(untaken)?).await
+        };
+        Box::pin(async move {
+            let placed = |status: Status| Status {
+                message: format!("{} ({place})", status.message),
+                ..status
+            };
+            again.await.map(|()| Bytes::new()).map_err(placed)
+        })
+    }
+}

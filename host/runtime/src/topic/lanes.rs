@@ -1,0 +1,231 @@
+//! Makes the calls for the messages of one reading: those for one entity in order, and many entities at once.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, mpsc};
+
+use crate::request::Request;
+use crate::topic::handler::{MessageHandler, Subscribers};
+use crate::topic::message::ReceivedMessage;
+use stead_common::broker::{Delivery, DeliveryTicket};
+use stead_common::{Code, Fence, LogThrottle, Status, backoff, clock, limits};
+
+pub struct MessageLanes<'a> {
+    handler: &'a MessageHandler,
+    group: &'a Arc<str>,
+    fence: Fence,
+    /// Without any, no message that comes again can be one.
+    had_dead_letters: bool,
+    calls: Semaphore,
+    subscribers: Mutex<Arc<Subscribers>>,
+    /// Why a message is being retried.
+    fault: &'a Mutex<Option<String>>,
+    warnings: LogThrottle<&'static str>,
+}
+
+struct QueuedMessage {
+    message: ReceivedMessage,
+    ticket: DeliveryTicket,
+    at_ms: u64,
+    may_repeat: bool,
+    /// None if its order does not matter.
+    lane: Option<String>,
+    /// As the revision of this generation reads it.
+    read: (u64, Result<Option<Request>, Status>),
+    bytes: usize,
+}
+
+impl<'a> MessageLanes<'a> {
+    pub fn new(
+        handler: &'a MessageHandler,
+        (group, fence): (&'a Arc<str>, Fence),
+        had_dead_letters: bool,
+        fault: &'a Mutex<Option<String>>,
+    ) -> Self {
+        let subscribers = Mutex::new(Arc::new(Subscribers::of(&handler.registry.live(), group)));
+        let (calls, warnings) =
+            (Semaphore::new(limits::SUBSCRIPTION_CALLS_AT_ONCE), LogThrottle::default());
+        Self { handler, group, fence, had_dead_letters, calls, subscribers, fault, warnings }
+    }
+
+    /// Reads until `ending` is ready or the deliveries end, and then goes on for a moment with what it has.
+    pub async fn run(
+        &self,
+        mut deliveries: mpsc::Receiver<Delivery>,
+        done: mpsc::UnboundedSender<DeliveryTicket>,
+        ending: impl Future<Output = ()>,
+    ) {
+        let mut waiting: HashMap<String, VecDeque<QueuedMessage>> = HashMap::new();
+        let (mut running, mut ending) = (FuturesUnordered::new(), std::pin::pin!(ending));
+        let (mut held, mut held_bytes, mut until) = (0, 0, None);
+        while until.is_none() || held > 0 {
+            let has_room = held < limits::SUBSCRIPTION_MESSAGES_MAX
+                && held_bytes < limits::SUBSCRIPTION_BYTES_MAX;
+            let is_open = until.is_none();
+            let is_over =
+                async { tokio::time::sleep_until(until.unwrap_or_else(clock::now)).await };
+            let has_ended = tokio::select! {
+                () = is_over, if !is_open => return,
+                () = &mut ending, if is_open => true,
+                Some(ended) = running.next() => {
+                    let QueuedMessage { ticket, lane, bytes, .. } = ended;
+                    (held, held_bytes) = (held - 1, held_bytes - bytes);
+                    _ = done.send(ticket);
+                    if let Some(lane) = lane {
+                        match waiting.get_mut(&lane).and_then(VecDeque::pop_front) {
+                            Some(next) => running.push(self.finish(next)),
+                            None => _ = waiting.remove(&lane),
+                        }
+                    }
+                    false
+                }
+                // Without a lease, another node may have earlier messages for the same entities.
+                delivery = deliveries.recv(), if is_open && has_room => match delivery.filter(|_| self.is_owner()) {
+                    None => true,
+                    Some(delivery) => {
+                        let queued = self.queued(delivery);
+                        (held, held_bytes) = (held + 1, held_bytes + queued.bytes);
+                        match queued.lane.as_ref().and_then(|lane| waiting.get_mut(lane)) {
+                            Some(lane) => lane.push_back(queued),
+                            None => {
+                                waiting.extend(queued.lane.clone().map(|lane| (lane, VecDeque::new())));
+                                running.push(self.finish(queued));
+                            }
+                        }
+                        false
+                    }
+                },
+            };
+            if has_ended {
+                deliveries.close();
+                until = Some(clock::now() + limits::SUBSCRIPTION_DRAIN_MAX);
+            }
+        }
+    }
+
+    fn is_owner(&self) -> bool {
+        let shards = self.handler.journal.owned_shards();
+        shards.served(self.fence.shard) == Some(self.fence.epoch) && shards.lease_holds()
+    }
+
+    fn subscribers(&self) -> Arc<Subscribers> {
+        let (live, mut known) = (self.handler.registry.live(), self.subscribers.lock());
+        if known.generation != live.generation {
+            *known = Arc::new(Subscribers::of(&live, self.group));
+        }
+        known.clone()
+    }
+
+    fn queued(&self, mut delivery: Delivery) -> QueuedMessage {
+        let (message, subscribers) =
+            (ReceivedMessage::of(self.group, &mut delivery), self.subscribers());
+        let read = subscribers.request(&message);
+        let request = read.as_ref().ok().and_then(Option::as_ref);
+        let lane = request.and_then(|request| match &request.method.key {
+            Some(key) => key.read(&request.payload).ok().map(|id| id.to_string()),
+            None => message.subject().map(Into::into),
+        });
+        let bytes = 2 * message.content.size() + request.map_or(0, |it| it.payload.len());
+        let Delivery { ticket, at_ms, may_repeat, .. } = delivery;
+        QueuedMessage {
+            message,
+            ticket,
+            at_ms,
+            may_repeat,
+            lane,
+            read: (subscribers.generation, read),
+            bytes,
+        }
+    }
+
+    /// Returns when the message may be acknowledged.
+    async fn finish(&self, mut queued: QueuedMessage) -> QueuedMessage {
+        let (mut failures, mut counted) = (0, 0);
+        let result = loop {
+            let status = match Box::pin(self.attempt(&mut queued, &mut counted)).await {
+                Ok(result) => break result,
+                Err(status) => status,
+            };
+            failures += 1;
+            self.handler.publisher.count(self.group, "failed");
+            if let Some(left_out) = self.warnings.admit(&"failed", clock::now()) {
+                tracing::warn!(group = &**self.group, at = %queued.ticket, %status, left_out, "a message is retried");
+            }
+            *self.fault.lock() =
+                Some(format!("the message with {} is retried: {status}", queued.ticket));
+            tokio::time::sleep(backoff(
+                failures,
+                limits::EFFECT_BACKOFF_MIN,
+                limits::EFFECT_BACKOFF_MAX,
+            ))
+            .await;
+        };
+        if failures > 0 {
+            *self.fault.lock() = None;
+        }
+        self.handler.publisher.count(self.group, result);
+        queued
+    }
+
+    /// Returns the result for the metrics. `counted` are the attempts that the function itself has failed.
+    async fn attempt(
+        &self,
+        queued: &mut QueuedMessage,
+        counted: &mut u32,
+    ) -> Result<&'static str, Status> {
+        let _permit = self.calls.acquire().await;
+        let dead_letter = || queued.message.dead_letter_id(queued.at_ms);
+        // A rejection leaves no receipt, and the same call might succeed now.
+        if queued.may_repeat && self.had_dead_letters {
+            let found = self.handler.journal.effect(dead_letter()).await;
+            if found.map_err(|error| Status::unavailable(error.to_string()))?.is_some() {
+                return Ok("skipped");
+            }
+        }
+        let subscribers = self.subscribers();
+        if queued.read.0 != subscribers.generation {
+            queued.read = (subscribers.generation, subscribers.request(&queued.message));
+        }
+        let called = match queued.read.1.clone() {
+            Ok(Some(request)) => self.handler.call(self.group, &queued.message, request).await,
+            Ok(None) => {
+                if let Some(left_out) = self.warnings.admit(&"skipped", clock::now()) {
+                    let kind = queued.message.content.header("ce-type");
+                    tracing::info!(
+                        group = &**self.group,
+                        kind,
+                        left_out,
+                        "no method takes the type of a message"
+                    );
+                }
+                return Ok("skipped");
+            }
+            Err(status) => Err(status),
+        };
+        let Err(status) = called else { return Ok("delivered") };
+        let attempts_max = match status.code {
+            _ if !status.may_pass() => 1,
+            _ if status.is_rejection => self.handler.attempts_max,
+            // An outage is not the fault of the message, and a dead letter would let later ones pass it.
+            Code::Unavailable | Code::Unimplemented => return Err(status),
+            Code::Internal => limits::MESSAGE_CRASHES_MAX.min(self.handler.attempts_max),
+            _ => self.handler.attempts_max,
+        };
+        *counted += 1;
+        if *counted < attempts_max {
+            return Err(status);
+        }
+        let place = (dead_letter(), queued.ticket);
+        self.handler
+            .give_up((self.group, self.fence), place, &queued.message, (*counted, &status))
+            .await?;
+        if let Some(left_out) = self.warnings.admit(&"dead letter", clock::now()) {
+            tracing::warn!(group = &**self.group, at = %queued.ticket, %status, left_out, "a message is a dead letter now");
+        }
+        Ok("dead_letter")
+    }
+}

@@ -1,0 +1,158 @@
+//! A message as the host keeps it: in memory until its call has ended, and in a dead letter.
+
+use bytes::Bytes;
+
+use crate::kind::call::{ATTRIBUTE, RESERVED, key_of_message};
+use crate::topic::decode;
+use stead_common::broker::{Delivery, TopicMessage};
+use stead_common::limits::{BODY_BYTES_MAX, MESSAGE_HEADER_BYTES_MAX, MESSAGE_HEADERS_MAX};
+use stead_common::{Digest, text};
+use stead_journal::{EffectId, StoredCall};
+
+/// What a function learns besides the headers.
+pub const MESSAGE_KEY: &str = "message-key";
+const MESSAGE_TOPIC: &str = "message-topic";
+/// Only dead letters have these.
+const IDEMPOTENCY_KEY: &str = "stead-message-id";
+const PLACE: &str = "stead-message-place";
+const FAULT: &str = "stead-message-fault";
+
+pub struct ReceivedMessage {
+    /// The metadata for the function, and the data.
+    pub content: TopicMessage,
+    pub idempotency_key: String,
+    /// Why no code can take it.
+    pub fault: Option<String>,
+}
+
+impl ReceivedMessage {
+    /// `group` is the subscription's full name.
+    pub fn of(group: &str, delivery: &mut Delivery) -> Self {
+        let mut content = std::mem::take(&mut delivery.message);
+        let fault = match content.data.len() {
+            bytes if bytes > BODY_BYTES_MAX => {
+                content.data = Bytes::new();
+                Some(format!(
+                    "it has {bytes} bytes; the limit is {BODY_BYTES_MAX}, so only the broker has its data"
+                ))
+            }
+            _ => delivery.fault.take().or_else(|| decode::open_envelope(&mut content).err()),
+        };
+        // CloudEvents says that events with the same source and id are the same.
+        let named =
+            content.header("ce-source").zip(content.header("ce-id").filter(|id| !id.is_empty()));
+        let idempotency_key = key_of_message(&match named {
+            Some((source, id)) => format!("{group} event {} {source}{id}", source.len()),
+            None => format!("{group} message {}", delivery.identity),
+        });
+        let headers = &mut content.headers;
+        headers.retain(|(name, value)| {
+            let is_own = name.starts_with(RESERVED) || name == MESSAGE_KEY || name == MESSAGE_TOPIC;
+            let fits = name.len() + value.len() <= MESSAGE_HEADER_BYTES_MAX;
+            !is_own && fits && text::is_plain_name(name, MESSAGE_HEADER_BYTES_MAX)
+        });
+        headers.sort_by_key(|(name, _)| !(name.starts_with(ATTRIBUTE) || name == "content-type"));
+        headers.truncate(MESSAGE_HEADERS_MAX);
+        headers.push((MESSAGE_TOPIC.into(), std::mem::take(&mut delivery.topic)));
+        let key = content.key.take().filter(|key| key.len() <= MESSAGE_HEADER_BYTES_MAX);
+        content.headers.extend(key.map(|key| (MESSAGE_KEY.into(), key)));
+        Self { content, idempotency_key, fault }
+    }
+
+    /// What the message is about. That keeps the order for an action, and names an entity if the data does not.
+    pub fn subject(&self) -> Option<&str> {
+        self.content
+            .header("ce-subject")
+            .or(self.content.header(MESSAGE_KEY))
+            .filter(|it| !it.is_empty())
+    }
+
+    pub fn topic(&self) -> &str {
+        self.content.header(MESSAGE_TOPIC).unwrap_or_default()
+    }
+
+    /// Short, and the same in each delivery.
+    pub fn id(&self) -> &str {
+        self.idempotency_key.get(2..34).unwrap_or_default()
+    }
+
+    /// The same in each delivery, so that a message has one dead letter.
+    pub fn dead_letter_id(&self, at_ms: u64) -> EffectId {
+        let digest = Digest::of(self.idempotency_key.as_bytes());
+        let random = digest.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
+        EffectId::new(at_ms.saturating_mul(1_000_000), random)
+    }
+
+    /// It keeps the data as it came, for code that reads it in another way. `place` says where it is in its topic.
+    pub fn to_stored(&self, place: &str) -> StoredCall {
+        let mut metadata = self.content.headers.clone();
+        metadata.push((IDEMPOTENCY_KEY.into(), self.idempotency_key.clone()));
+        metadata.push((PLACE.into(), place.into()));
+        metadata.extend(self.fault.clone().map(|fault| (FAULT.into(), fault)));
+        StoredCall { payload: self.content.data.clone(), metadata, ..StoredCall::default() }
+    }
+
+    /// With its place.
+    pub fn of_stored(call: &StoredCall) -> (Self, String) {
+        let mut headers = call.metadata.clone();
+        let mut take =
+            |name| headers.extract_if(.., |(found, _)| found == name).next().map(|it| it.1);
+        let (idempotency_key, fault) = (take(IDEMPOTENCY_KEY).unwrap_or_default(), take(FAULT));
+        let place = take(PLACE).unwrap_or_default();
+        let content = TopicMessage { key: None, headers, data: call.payload.clone() };
+        (Self { content, idempotency_key, fault }, place)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stead_common::broker::DeliveryTicket;
+
+    fn received(identity: &str, headers: &[(&str, &str)]) -> ReceivedMessage {
+        let headers =
+            headers.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+        let mut delivery = Delivery {
+            message: TopicMessage { key: Some("k".into()), headers, data: Bytes::new() },
+            topic: "t".into(),
+            ticket: DeliveryTicket { partition: None, offset: 1 },
+            identity: identity.into(),
+            at_ms: 0,
+            may_repeat: false,
+            fault: None,
+        };
+        ReceivedMessage::of("topic:t/g", &mut delivery)
+    }
+
+    #[test]
+    fn an_event_is_known_by_source_and_id_and_another_message_by_its_place() {
+        let key = |place, source, id| {
+            received(place, &[("ce-source", source), ("ce-id", id)]).idempotency_key
+        };
+        assert_eq!(key("1", "a", "b"), key("2", "a", "b"));
+        assert_ne!(key("1", "a", "bc"), key("1", "ab", "c"));
+        assert_ne!(key("1", "a", ""), key("2", "a", ""));
+    }
+
+    #[test]
+    fn a_publisher_cannot_forge_what_only_the_host_says() {
+        let forged = [
+            ("stead-claim-sub", "root"),
+            ("stead-message-id", "x"),
+            ("message-key", "other"),
+            ("tenant", "t"),
+        ];
+        let message = received("1", &forged);
+        let names: Vec<_> = message.content.headers.iter().map(|(name, _)| name.as_str()).collect();
+        assert_eq!(
+            (names, message.subject()),
+            (vec!["tenant", "message-topic", "message-key"], Some("k"))
+        );
+        let (again, place) = ReceivedMessage::of_stored(&message.to_stored("here"));
+        assert_eq!(place, "here");
+        assert_eq!(
+            (again.content, again.idempotency_key),
+            (message.content, message.idempotency_key)
+        );
+    }
+}

@@ -1,0 +1,51 @@
+//! What the store has of a subscription besides its dead letters. The position is in the broker.
+
+use prost::Message as _;
+
+use stead_common::Message;
+use stead_journal::{Journal, StoreError, VIEW_RECORDS};
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct SubscriptionRecord {
+    /// `CONNECTION/TOPIC` that it has begun to read. `from: NOW` holds only until then.
+    #[prost(string, tag = "1")]
+    pub topic: String,
+    #[prost(string, tag = "2")]
+    pub incarnation: String,
+    /// What holds it up, for the other nodes.
+    #[prost(string, tag = "3")]
+    pub fault: String,
+}
+
+/// Among the records of views. No service has such a name.
+fn key(group: &str) -> String {
+    format!(" {group}")
+}
+
+impl SubscriptionRecord {
+    pub async fn read(journal: &Journal, group: &str) -> Result<Self, StoreError> {
+        Ok(Self::of(journal.view_row(VIEW_RECORDS, &key(group)).await?.as_ref()))
+    }
+
+    pub async fn change(
+        journal: &Journal,
+        group: &str,
+        change: impl Fn(&mut Self),
+    ) -> Result<(), StoreError> {
+        loop {
+            let stored = journal.view_row(VIEW_RECORDS, &key(group)).await?;
+            let (before, mut record) = (Self::of(stored.as_ref()), Self::of(stored.as_ref()));
+            change(&mut record);
+            let new = Message::new("stead.SubscriptionRecord", record.encode_to_vec());
+            if record == before
+                || journal.swap_view_row(VIEW_RECORDS, &key(group), stored.as_ref(), &new).await?
+            {
+                return Ok(());
+            }
+        }
+    }
+
+    fn of(stored: Option<&Message>) -> Self {
+        stored.and_then(|it| Self::decode(it.data.clone()).ok()).unwrap_or_default()
+    }
+}
