@@ -10,8 +10,8 @@ const VARIANT: &str = "variant=-------";
 const CHANGES: [(&str, &[u8], &[u8]); 3] = [
     ("later", b"30 2 * * *", b"45 4 * * *"),
     ("never", b"30 2 * * *", b"0 2 31 4 *"),
-    // The tag of `(stead.cron)` becomes that of an option which no host knows.
-    ("without", b"\xc2\xe9\x18", b"\xca\xe9\x18"),
+    // The tag of `(stead.cron)` becomes that of the option 261784, far from the numbers that Stead uses.
+    ("without", b"\xc2\xe9\x18", b"\xc2\xe9\x7f"),
 ];
 
 pub fn of<E>(service: Service<E>) -> Service<E> {
