@@ -14,7 +14,7 @@ pub struct TimerSetting<'a> {
     name: String,
     due: Option<Due>,
     every_ms: Option<u64>,
-    /// What follows the name of the method.
+    /// `|EXPRESSION|ZONE`, which the timer appends to the name of its method.
     calendar: Option<String>,
 }
 

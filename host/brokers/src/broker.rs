@@ -1,4 +1,4 @@
-//! What each kind of broker does, and what they have in common.
+//! The trait that NATS and Kafka implement, and the reading loop that they share.
 
 use async_trait::async_trait;
 

@@ -51,7 +51,7 @@ pub struct TopicReading {
     pub group: String,
     /// Counts only if the broker does not know the group.
     pub skips_stored: bool,
-    /// What the topic was when the group read it last.
+    /// The topic's [`TopicReader::incarnation`] when the group read it last.
     pub incarnation: Option<String>,
 }
 

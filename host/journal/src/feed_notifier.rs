@@ -70,7 +70,7 @@ impl FeedNotifier {
         }
     }
 
-    /// Those from now on.
+    /// The news of one journal, counted from this call on.
     pub fn of_journal(&self, journal: &JournalName) -> Arc<JournalNews> {
         let mut journals = self.journals.write();
         let found = journals.iter().find(|(name, _)| name == journal);

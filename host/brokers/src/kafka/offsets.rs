@@ -1,4 +1,4 @@
-//! What Kafka says of a topic's partitions, and of a group's offsets in them.
+//! Asks Kafka for a topic's partitions, and reads and commits a group's offsets in them.
 
 use std::collections::{BTreeMap, HashMap};
 

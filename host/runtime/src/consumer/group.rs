@@ -42,7 +42,7 @@ struct Positions {
     work: JoinSet<(Vec<ShardPosition>, AfterWork)>,
     /// When the newest step began.
     stepped_at: Option<Instant>,
-    /// What the gauge of laggards says.
+    /// The number of laggards that the gauge was last set to.
     lagging: Option<usize>,
 }
 

@@ -29,7 +29,7 @@ use stead_journal::{
 pub(super) use revisions::{follow_revisions, match_revision};
 pub use state::{ScheduleState, StoredRun, schedule_address};
 
-/// What an operator does to a schedule.
+/// An operator's order to run, pause or resume a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScheduleOrder {
     Run,

@@ -1,4 +1,4 @@
-//! What is stored of a schedule: the payload of its timer.
+//! The stored state of a schedule, which is the payload of its timer.
 
 use prost::Message;
 
