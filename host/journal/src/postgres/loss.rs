@@ -12,10 +12,10 @@ use crate::postgres::inner::Inner;
 use stead_common::Shard;
 use stead_common::limits::{STORE_COMMIT_MAX, STORE_LOSSES_LOOKED_FOR_EVERY, STORE_TRY_MAX};
 
-/// The shards whose next offset is lower than the known one.
+/// The shards whose next offset is lower than the known one. A join might compare every shard with every other.
 const BEHIND: &str = "\
-SELECT s.shard_id FROM shard s JOIN unnest($1::int[], $2::bigint[]) AS k (shard_id, known)
-    ON k.shard_id = s.shard_id WHERE s.next_off < k.known ORDER BY s.shard_id";
+SELECT k.shard_id FROM unnest($1::int[], $2::bigint[]) AS k (shard_id, known)
+    WHERE k.known > (SELECT s.next_off FROM shard s WHERE s.shard_id = k.shard_id)";
 
 /// Checks from time to time until the store is closed.
 pub async fn watch(store: Weak<Inner>) {
@@ -36,7 +36,7 @@ pub async fn watch(store: Weak<Inner>) {
 }
 
 impl Inner {
-    async fn look_for_losses(&self) -> Result<(), sqlx::Error> {
+    pub(super) async fn look_for_losses(&self) -> Result<(), sqlx::Error> {
         let (mut shards, mut offsets) = (Vec::new(), Vec::new());
         for lane in &self.lanes {
             // A lane that is busy for so long checks its shards itself before it writes again.

@@ -30,7 +30,8 @@ use crate::stored_row::number;
 /// condition again. A check without a lock would let two writers pass.
 ///
 /// `wrong` has the entities that are not at the number that the batch expects. If there is one,
-/// nothing is stored.
+/// nothing is stored. Without its lower bound, the look-up would go through all of the entity's
+/// events on the last page of the index.
 const COMMIT: &str = "\
 WITH want AS (
     SELECT * FROM unnest($1::int[], $2::bigint[], $3::bigint[], $4::bigint[])
@@ -44,7 +45,7 @@ WITH want AS (
         AND s.shard_id = ANY($1)
     WHERE h.seq <> coalesce((
         SELECT j.seq FROM journal j
-        WHERE j.shard_id = h.shard_id AND j.journal = h.journal AND j.id = h.id
+        WHERE j.shard_id = h.shard_id AND j.journal = h.journal AND j.id = h.id AND j.seq >= h.seq
         ORDER BY j.seq DESC LIMIT 1), 0)
 ){MOVED}, fence AS (
     UPDATE shard s SET next_off = s.next_off + w.events FROM want w

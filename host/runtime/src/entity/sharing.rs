@@ -97,7 +97,8 @@ impl InstanceGroups {
         let member = GroupMember { turns: (clock::now(), 0), address: address.clone(), group };
         let mut instance = member.group.instance.add(address.id.as_str()).await?;
         instance.release();
-        member.group.count_memory();
+        // The activation counts again when it has replayed.
+        member.count_memory(false);
         Ok((instance, member))
     }
 

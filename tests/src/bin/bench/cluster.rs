@@ -18,7 +18,7 @@ use crate::load::Until;
 use crate::measures::{add, call, get};
 use crate::report::{Result, Unit};
 
-const SHARDS: i64 = 1_024;
+pub const SHARDS: i64 = 1_024;
 const CUSTOMERS: usize = 64;
 const BETWEEN_ITEMS: Duration = Duration::from_millis(5);
 /// A cart that waited for less was not on the killed node.

@@ -2,15 +2,19 @@
 
 use std::path::Path;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use bytes::Bytes;
-use stead_common::{Address, Epoch, Message, Seq, clock, limits};
+use futures_util::future::try_join_all;
+use stead_common::config::Secret;
+use stead_common::telemetry::Metrics;
+use stead_common::{Address, Message, Seq, clock, limits};
+use stead_journal::postgres::{self, Claim, PgStore};
 use stead_journal::sqlite::SqliteStore;
 use stead_journal::{EntityWrite, Fence, OwnedShards, Receipt, Store};
 use stead_tests::host::Options;
 use stead_tests::postgres::Server;
 use stead_tests::rng::Rng;
-use stead_tests::{Host, cart, cli};
+use stead_tests::{Host, cart};
 use tempfile::TempDir;
 
 use crate::carts::{CartId, CartIds, CartLoad};
@@ -18,7 +22,7 @@ use crate::report::{Result, Unit, thousands};
 use crate::{Settings, cluster};
 
 const EVENTS_PER_CART: u64 = 10;
-const CARTS_AT_ONCE: usize = 4_000;
+const CARTS_AT_ONCE: usize = 400;
 const EVENT_TYPE: &str = "com.example.shoppingcart.persistence.ItemAdded";
 /// One kettle.
 const EVENT: &[u8] = b"\x0a\x12\x0a\x06kettle\x12\x06Kettle\x18\x01";
@@ -31,16 +35,14 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     for carts in sizes {
         eprintln!("  storing {carts} carts");
         let dir = tempfile::tempdir()?;
-        fill(dir.path(), carts).await?;
         let url = server.database();
-        let from = format!("sqlite:{}", dir.path().display());
-        cli::stead(&["store", "copy", "--from", &from, "--to", &url]).await.ok();
+        tokio::try_join!(fill_sqlite(dir.path(), carts), fill_postgres(&url, carts))?;
         stores.push((dir, url));
     }
     let database = stores[1].1.rsplit('/').next().unwrap_or_default();
     let bytes: f64 = server.sql(database, "SELECT pg_total_relation_size('journal')").parse()?;
     let beyond = bytes / (EVENTS_PER_CART * sizes[1]) as f64 - EVENT.len() as f64;
-    // Else the measurement would pay for the copy.
+    // Else the measurement would pay for the filling.
     for (_, url) in &stores {
         server.sql(url.rsplit('/').next().unwrap_or_default(), "VACUUM ANALYZE");
     }
@@ -58,28 +60,51 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     Ok(rows)
 }
 
-/// Writes what commands would have, only faster: each cart gets its events one at a time, and one receipt.
-async fn fill(dir: &Path, carts: u64) -> anyhow::Result<()> {
-    let (store, shards) = (SqliteStore::open(dir).await?, OwnedShards::alone());
+async fn fill_sqlite(dir: &Path, carts: u64) -> anyhow::Result<()> {
+    let store = SqliteStore::open(dir).await?;
+    fill(&store, &OwnedShards::alone(), carts).await
+}
+
+async fn fill_postgres(url: &str, carts: u64) -> anyhow::Result<()> {
+    let url = Secret::new(url);
+    let shards =
+        OwnedShards::of_member(postgres::prepare(&url, cluster::SHARDS as u32).await?.shards);
+    let claim = Claim::take(&url).await?;
+    for (shard, epoch) in claim.shards() {
+        shards.grant(*shard, *epoch);
+    }
+    let store = PgStore::open(&url, shards.clone(), Metrics::default()).await?;
+    fill(&store, &shards, carts).await?;
+    ensure!(claim.release().await?, "a node has taken shards");
+    Ok(())
+}
+
+/// Writes what commands would have, only faster: each cart gets its events between those of others, and one receipt.
+async fn fill(store: &dyn Store, shards: &OwnedShards, carts: u64) -> anyhow::Result<()> {
     let (now_ms, mut random) = (clock::unix_ms(), Rng::new(carts));
-    let mut write = |cart: u64, after: u64| {
-        let address = Address::new("shopping-cart", CartId(cart).to_string());
-        let fence = Fence { shard: shards.shard_of(&address), epoch: Epoch(1) };
-        let receipt = (after == 0).then(|| Receipt {
-            key: format!("{:036x}", random.number()),
-            request_hash: [1; 32],
-            reply: Bytes::from_static(&[0; 30]),
-            expires_at_ms: now_ms + limits::IDEMPOTENCY_KEPT.as_millis() as u64,
-        });
-        let events = vec![Message::new(EVENT_TYPE, EVENT)];
-        EntityWrite { events, receipt, ..EntityWrite::new(address, fence, Seq(after), now_ms) }
-    };
     for first in (0..carts).step_by(CARTS_AT_ONCE) {
+        let mut lanes = vec![Vec::new(); store.lanes()];
         for after in 0..EVENTS_PER_CART {
-            let batch: Vec<_> =
-                (first..carts).take(CARTS_AT_ONCE).map(|cart| write(cart, after)).collect();
-            store.commit(&batch, &[]).await?;
+            for cart in (first..carts).take(CARTS_AT_ONCE) {
+                let address = Address::new("shopping-cart", CartId(cart).to_string());
+                let shard = shards.shard_of(&address);
+                let fence = Fence { shard, epoch: shards.epoch(shard).context("no epoch")? };
+                let receipt = (after == 0).then(|| Receipt {
+                    key: format!("{:036x}", random.number()),
+                    request_hash: [1; 32],
+                    reply: Bytes::from_static(&[0; 30]),
+                    expires_at_ms: now_ms + limits::IDEMPOTENCY_KEPT.as_millis() as u64,
+                });
+                let (events, empty) = (
+                    vec![Message::new(EVENT_TYPE, EVENT)],
+                    EntityWrite::new(address, fence, Seq(after), now_ms),
+                );
+                let write = EntityWrite { events, receipt, ..empty };
+                lanes[shard.0 as usize % store.lanes()].push(write);
+            }
         }
+        let fenced = try_join_all(lanes.iter().map(|batch| store.commit(batch, &[]))).await?;
+        ensure!(fenced.iter().all(Vec::is_empty), "writes were fenced");
     }
     store.close().await;
     Ok(())

@@ -7,6 +7,7 @@ mod cluster;
 mod commands;
 mod compare;
 mod deploys;
+mod distance;
 mod endings;
 mod functions;
 mod growth;

@@ -1,25 +1,23 @@
 //! Measures the mixed load of a shop on three nodes: first as fast as it goes, then at half that rate for a long time.
 
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use sqlx::{Connection, PgConnection};
-use stead_tests::cluster::relay::{Conditions, Relay};
 use stead_tests::{Host, files};
 
 use crate::carts::{self, CartIds, CartLoad};
 use crate::load::Until;
 use crate::report::{Result, Unit, thousands};
 use crate::tokens::SignedTokens;
-use crate::{Settings, cluster, process, queries};
+use crate::{Settings, cluster, distance, process, queries};
 
 const CARTS: CartIds = CartIds::Skewed(1_000_000);
 const USERS: usize = 5_000;
 /// The long run has so many parts. The first fills the memory and the tables, so the last is compared with the second.
 const PARTS: usize = 6;
-/// In each direction. The relay's timer rounds it up to the next millisecond.
-const DELAY: Duration = Duration::from_micros(1);
+/// In each direction. Threads that wake up add the rest of a round trip of 1 ms.
+const DELAY: Duration = Duration::from_micros(400);
 const PINGS: u32 = 200;
 const TABLES: [(&str, &str); 3] =
     [("outbox", "effects"), ("timer", "timers"), ("receipt", "receipts")];
@@ -27,11 +25,8 @@ const TABLES: [(&str, &str); 3] =
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let server = cluster::server_with(&[]);
     let (direct, signed) = (server.database(), SignedTokens::new(USERS)?);
-    let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
-    let relay = Relay::start(local(0), local(server.port())).await;
-    relay.set(Conditions { delay: DELAY, ..Conditions::default() });
-    let url =
-        direct.replace(&format!(":{}/", server.port()), &format!(":{}/", relay.address().port()));
+    let port = distance::delayed(server.port(), DELAY)?;
+    let url = direct.replace(&format!(":{}/", server.port()), &format!(":{port}/"));
     let mut nodes = Vec::new();
     for _ in 0..3 {
         nodes.push(signed.trusted_by(cluster::options(&url)).start().await);

@@ -9,6 +9,15 @@ use crate::store::{EntityFilter, Receipt, RowChange, ShardChange, ViewStore};
 /// More than any statement of the test needs, and less than any index of the grown tables has.
 const PAGES_MAX: u32 = 150;
 const GROWN_ROWS: u32 = 4_000;
+const LOGGED_PLANS: [&str; 7] = [
+    "fsync=off",
+    "autovacuum=off",
+    "shared_preload_libraries=auto_explain",
+    "auto_explain.log_min_duration=0",
+    "auto_explain.log_analyze=on",
+    "auto_explain.log_buffers=on",
+    "auto_explain.log_timing=off",
+];
 
 /// Adds rows of other entities to each table. They share all that they can with the rows of the
 /// test: shard, journal, view, field and group. Long ids make the indexes large.
@@ -140,15 +149,7 @@ fn pages(plan: &str) -> u32 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_statement_reads_a_table_that_was_small_when_it_was_planned() {
-    let server = Server::start(&[
-        "fsync=off",
-        "autovacuum=off",
-        "shared_preload_libraries=auto_explain",
-        "auto_explain.log_min_duration=0",
-        "auto_explain.log_analyze=on",
-        "auto_explain.log_buffers=on",
-        "auto_explain.log_timing=off",
-    ]);
+    let server = Server::start(&LOGGED_PLANS);
     let mut wasteful = Vec::new();
     for analysed_rows in [None, Some(0), Some(1), Some(3), Some(40)] {
         let opened = open_at(server.database(), 1).await;
@@ -168,4 +169,21 @@ async fn no_statement_reads_a_table_that_was_small_when_it_was_planned() {
         wasteful.extend(large.map(|plan| format!("analysed with {analysed_rows:?} rows{plan}")));
     }
     assert!(wasteful.is_empty(), "{}", wasteful.join("\n"));
+}
+
+#[tokio::test]
+async fn the_look_for_losses_does_not_compare_every_shard_with_every_other() {
+    const SHARDS: u32 = 1_024;
+    let server = Server::start(&LOGGED_PLANS);
+    let opened = open_at(server.database(), SHARDS).await;
+    for shard in (0..SHARDS).map(Shard) {
+        opened.store.0.lane(shard).lock().await.learn(shard, 1);
+    }
+    let before = server.log().len();
+    opened.store.0.look_for_losses().await.unwrap();
+    let log = server.log();
+    let plans = &log[before..];
+    let removed =
+        plans.lines().filter_map(|line| line.split_once("Filter: ")?.1.parse::<u32>().ok());
+    assert_eq!(removed.max(), Some(SHARDS), "{plans}");
 }
