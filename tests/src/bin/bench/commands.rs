@@ -30,6 +30,8 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         for round in 0..settings.rounds {
             eprintln!("  {store}, round {} of {}", round + 1, settings.rounds);
             for CommandKind { host, load, row, activates } in &mut kinds {
+                // The row before may have left work for the disk.
+                load.run(host.services.address(), settings.time / 4).await?;
                 let before = host.metric("stead_activations_total").await;
                 let measured = load.run(host.services.address(), settings.time).await?;
                 let loaded = host.metric("stead_activations_total").await - before;

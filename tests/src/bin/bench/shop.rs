@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use sqlx::{Connection, PgConnection};
+use stead_common::limits;
 use stead_tests::{Host, files};
 
 use crate::carts::{self, CartIds, CartLoad};
@@ -32,6 +33,8 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         nodes.push(signed.trusted_by(cluster::options(&url)).start().await);
     }
     cluster::settle(&nodes.iter().collect::<Vec<_>>()).await?;
+    let mut database = PgConnection::connect(&direct).await?;
+    keep_receipts_for(settings.shop_for / (2 * PARTS as u32), &mut database).await?;
     let source = |file| std::fs::read_to_string(files::source("tests/guests/shop").join(file));
     let project = files::script_project(&source("app.proto")?, &source("index.js")?);
     nodes[0].stead(&["deploy", &project.path().to_string_lossy()]).await.ok();
@@ -60,7 +63,7 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         &format!("requests, {} s at half that rate", settings.shop_for.as_secs()),
         Unit::PerSecond,
     );
-    let (mut database, mut figures) = (PgConnection::connect(&direct).await?, Vec::new());
+    let mut figures = Vec::new();
     for _ in 0..PARTS {
         let measured = carts::mixed(&addresses, &kinds, part).await?;
         let p99 = f64::from(measured.percentile_us(99)) / 1_000.0;
@@ -75,6 +78,18 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
         rows.push(row);
     }
     Ok(rows)
+}
+
+/// Receipts are kept for a day, so a shorter run would never see them deleted and their space used again.
+async fn keep_receipts_for(time: Duration, database: &mut PgConnection) -> anyhow::Result<()> {
+    let less_ms = limits::IDEMPOTENCY_KEPT.saturating_sub(time).as_millis();
+    let sql = format!(
+        "CREATE FUNCTION age() RETURNS trigger LANGUAGE plpgsql AS \
+            'BEGIN NEW.expires_at_ms := NEW.expires_at_ms - {less_ms}; RETURN NEW; END'; \
+         CREATE TRIGGER age BEFORE INSERT ON receipt FOR EACH ROW EXECUTE FUNCTION age()"
+    );
+    sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).execute(database).await?;
+    Ok(())
 }
 
 async fn round_trip(url: &str) -> anyhow::Result<Result> {
