@@ -1,6 +1,7 @@
 //! Measures commands on a large store against those on a store of a tenth of its size.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
@@ -19,10 +20,11 @@ use tempfile::TempDir;
 
 use crate::carts::{CartId, CartIds, CartLoad};
 use crate::report::{Result, Unit, thousands};
-use crate::{Settings, cluster};
+use crate::{Settings, cluster, process};
 
 const EVENTS_PER_CART: u64 = 10;
 const CARTS_AT_ONCE: usize = 400;
+const QUIET_FOR: Duration = Duration::from_secs(2);
 const EVENT_TYPE: &str = "com.example.shoppingcart.persistence.ItemAdded";
 /// One kettle.
 const EVENT: &[u8] = b"\x0a\x12\x0a\x06kettle\x12\x06Kettle\x18\x01";
@@ -127,7 +129,19 @@ async fn start(
         stored.get("kettle") == Some(&(EVENTS_PER_CART as i64)),
         "the first cart has {stored:?}"
     );
+    packed(&host).await?;
     Ok(host)
+}
+
+/// The filling outruns SQLite's packer. A host that catches up would slow down the one that it is compared with.
+async fn packed(host: &Host) -> anyhow::Result<()> {
+    loop {
+        let before = process::written_bytes(host.pid())?;
+        tokio::time::sleep(QUIET_FOR).await;
+        if process::written_bytes(host.pid())? == before {
+            return Ok(());
+        }
+    }
 }
 
 async fn commands(
