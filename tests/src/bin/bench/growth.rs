@@ -11,7 +11,7 @@ use stead_common::telemetry::Metrics;
 use stead_common::{Address, Message, Seq, clock, limits};
 use stead_journal::postgres::{self, Claim, PgStore};
 use stead_journal::sqlite::SqliteStore;
-use stead_journal::{EntityWrite, Fence, OwnedShards, Receipt, Store};
+use stead_journal::{EntityWrite, Fence, OwnedShards, Receipt, Store, VIEW_RECORDS};
 use stead_tests::host::Options;
 use stead_tests::postgres::Server;
 use stead_tests::rng::Rng;
@@ -28,6 +28,9 @@ const QUIET_FOR: Duration = Duration::from_secs(2);
 const EVENT_TYPE: &str = "com.example.shoppingcart.persistence.ItemAdded";
 /// One kettle.
 const EVENT: &[u8] = b"\x0a\x12\x0a\x06kettle\x12\x06Kettle\x18\x01";
+/// The record of `retention/survey.rs` in a store that nodes have written. Without it, a node takes the store for one
+/// of an earlier release, and reads every entity once during the measurement.
+const SURVEYED: &[u8] = b"\x08\x01";
 
 pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     let sizes = [settings.grown_carts / 10, settings.grown_carts];
@@ -108,6 +111,8 @@ async fn fill(store: &dyn Store, shards: &OwnedShards, carts: u64) -> anyhow::Re
         let fenced = try_join_all(lanes.iter().map(|batch| store.commit(batch, &[]))).await?;
         ensure!(fenced.iter().all(Vec::is_empty), "writes were fenced");
     }
+    let surveyed = Message::new("stead.RetentionRecord", SURVEYED);
+    ensure!(store.swap_view_row(VIEW_RECORDS, " retention", None, &surveyed).await?, "not empty");
     store.close().await;
     Ok(())
 }
@@ -133,7 +138,7 @@ async fn start(
     Ok(host)
 }
 
-/// The filling outruns SQLite's packer. A host that catches up would slow down the one that it is compared with.
+/// Commits do not wait for SQLite's packer. A host that catches up would slow down the one that it is compared with.
 async fn packed(host: &Host) -> anyhow::Result<()> {
     loop {
         let before = process::written_bytes(host.pid())?;
