@@ -17,7 +17,7 @@ const CARTS: CartIds = CartIds::Skewed(1_000_000);
 const USERS: usize = 5_000;
 /// The long run has so many parts. The first fills the memory and the tables, so the last is compared with the second.
 const PARTS: usize = 6;
-/// In each direction. Threads that wake up add the rest of a round trip of 1 ms.
+/// In each direction. Threads that wake up add to it, so the table has the round trip as measured.
 const DELAY: Duration = Duration::from_micros(400);
 const PINGS: u32 = 200;
 const TABLES: [(&str, &str); 3] =
