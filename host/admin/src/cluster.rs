@@ -38,6 +38,7 @@ impl Admin {
         request: api::DrainNodeRequest,
     ) -> Result<api::DrainNodeResponse, Status> {
         let membership = self.membership()?;
+        membership.cluster.refresh().await;
         let status = membership.cluster.status();
         let member = find(&status.members, &request.node)?;
         let is_set = membership.cluster.set_draining(member.row.id, !request.cancel).await;

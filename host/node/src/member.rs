@@ -235,7 +235,7 @@ impl ClusterMember {
         let members = move || {
             let nodes = view.borrow().nodes.clone();
             let members = nodes.iter().filter(|row| row.state.is_member()).map(|row| row.id);
-            // This node is one of them, once the store was read.
+            // This node is one of them, unless it was declared dead.
             Some(members.collect::<Vec<_>>()).filter(|members| !members.is_empty())
         };
         Arc::new(PeerReplicas {

@@ -77,11 +77,7 @@ async fn a_node_must_be_named_well() {
         cluster.try_add(|options| options.data(&data)).await.expect("the node starts");
     }
     let host = cluster.host(0);
-    let both = async || {
-        let status = host.stead(&["cluster", "status", "--format", "json"]).await.ok().json();
-        status["members"].as_array().map(Vec::len)
-    };
-    until("both are seen", TOLD_WITHIN, both, |members| *members == Some(2)).await;
+    // The first name is asked for before the first node has seen the second by itself.
     for (name, code, sentence) in [
         ("abab", 3, "several nodes have an id that starts with \"abab\""),
         ("cdcd", 3, "the cluster has no node \"cdcd\""),
@@ -94,4 +90,25 @@ async fn a_node_must_be_named_well() {
     }
     let full = "abababab-0000-4000-8000-000000000001";
     host.stead(&["cluster", "drain", full, "--cancel"]).await.ok();
+}
+
+#[tokio::test]
+async fn a_node_that_is_ready_knows_the_others_and_retries_a_drain() {
+    let mut cluster = Setup::nodes(0).prepare();
+    cluster.add().await;
+    let other = cluster.node_id(0);
+    // The first attempt to store a drain fails. A sequence is never rolled back.
+    cluster.sql(
+        "CREATE SEQUENCE drains;
+         CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$
+         BEGIN IF nextval('drains') = 1 THEN RAISE 'not now'; END IF; RETURN NEW; END $$;
+         CREATE TRIGGER refuse BEFORE UPDATE OF state ON node FOR EACH ROW
+         WHEN (NEW.state = 'draining') EXECUTE FUNCTION refuse()",
+    );
+    cluster.add().await;
+    let host = cluster.host(1);
+    let status = host.admin.get("/v1/cluster").await.ok();
+    assert_eq!(status["members"].as_array().map(Vec::len), Some(2), "{status}");
+    host.stead(&["cluster", "drain", &other, "--no-wait"]).await.ok();
+    assert_eq!(cluster.number("SELECT last_value FROM drains"), 2);
 }

@@ -10,7 +10,7 @@ pub const HOME_CHECKED_EVERY: Duration = Duration::from_secs(30);
 pub const RENEWALS_CHECKED_EVERY: Duration = Duration::from_millis(50);
 /// Nodes that have left, and addresses of each `--join`, that a starting node tries to contact.
 pub const ORIGIN_CONTACTS_MAX: usize = 16;
-/// How long the request of an unknown node waits until the store shows that node.
+/// How long a request from or about an unknown node waits until the store shows that node.
 pub const STRANGER_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How often a member compares its live revision with the store's, although their numbers are equal.
 pub const REVISION_COMPARED_EVERY: Duration = Duration::from_secs(10);

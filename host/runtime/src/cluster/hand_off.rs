@@ -138,19 +138,30 @@ fn has_takers(this: &ThisNode) -> bool {
     eligible.nodes.iter().any(|candidate| candidate.node != this.me())
 }
 
+/// Returns whether the store has the node as a member. Retries, because the database may be slow, or in
+/// the middle of a restart or a switch-over. The store backs off.
+pub(super) async fn set_draining(
+    this: &ThisNode,
+    node: NodeId,
+    is: bool,
+) -> Result<bool, StoreError> {
+    let mut until = None;
+    loop {
+        match this.store.lock().await.set_draining(node, is).await {
+            // The first attempt may have waited long for the connection, behind hand-overs.
+            Err(error) if clock::now() < *until.get_or_insert(clock::now() + this.timing.lease) => {
+                tracing::debug!(%node, %error, "a drain cannot be stored yet");
+            }
+            set => return set,
+        }
+    }
+}
+
 /// Returns once all shards are handed over, or no other node can take the rest.
 pub(super) async fn drain(this: &ThisNode) -> Result<(), StoreError> {
     let mut views = this.view.subscribe();
     this.leaving.send_replace(true);
-    // The database may be in the middle of a restart or a switch-over. The store backs off.
-    let until = clock::now() + this.timing.lease;
-    loop {
-        match this.store.lock().await.set_draining(this.me(), true).await {
-            Ok(_) => break,
-            Err(error) if clock::now() >= until => return Err(error),
-            Err(error) => tracing::debug!(%error, "cannot begin to hand shards over yet"),
-        }
-    }
+    set_draining(this, this.me(), true).await?;
     this.poll_now.notify_one();
     // Only the next poll shows which nodes can take shards.
     views.mark_unchanged();

@@ -61,8 +61,8 @@ async fn register_once(
 }
 
 impl Cluster {
-    /// Registers with the store, whose schema must exist. From then on a thread renews the lease,
-    /// and shards are claimed. Must be called on the runtime that serves commands.
+    /// Registers with the store, whose schema must exist, and reads who else is a member. From then on
+    /// a thread renews the lease, and shards are claimed. Must be called on the runtime that serves commands.
     pub async fn start(setup: ClusterSetup) -> Result<Self, StartError> {
         let timing = match setup.config.fast_failover {
             true => LeaseTiming::fast(),
@@ -114,13 +114,29 @@ impl Cluster {
         });
         this.registered(&registration, sent);
         let cluster = Self(this.clone());
-        if let Err(error) = heartbeat::start(this.clone(), setup.suspicions) {
+        stead_common::spawn(reconciler::run(this.clone()));
+        let started = match heartbeat::start(this, setup.suspicions) {
+            Ok(()) => cluster.first_poll().await,
+            Err(error) => Err(StartError::Thread { reason: error.to_string() }),
+        };
+        if let Err(error) = started {
             // If that fails too, other nodes wait until the lease has run out.
             let _told = cluster.leave().await;
-            return Err(StartError::Thread { reason: error.to_string() });
+            return Err(error);
         }
-        stead_common::spawn(reconciler::run(this));
         Ok(cluster)
+    }
+
+    /// Until then the node seems to be alone, and would pass off its own answers as the cluster's.
+    async fn first_poll(&self) -> Result<(), StartError> {
+        let mut view = self.view();
+        let polled = view.wait_for(|view| view.shards_read > 0);
+        match tokio::time::timeout(limits::STORE_OPEN_MAX, polled).await {
+            Ok(_) => Ok(()),
+            Err(_) => Err(StartError::Store(StoreError::Unavailable {
+                reason: "it does not tell the other members in time".into(),
+            })),
+        }
     }
 
     pub fn node(&self) -> NodeId {
@@ -152,6 +168,19 @@ impl Cluster {
         matches!(seen, Ok(Ok(_)))
     }
 
+    /// Reads the store now, so that the status has the nodes that have just joined. Gives up after a moment.
+    pub async fn refresh(&self) {
+        let mut view = self.view();
+        let polls = async {
+            // The first one may have begun before this call.
+            for _ in 0..2 {
+                self.0.poll_now.notify_one();
+                _ = view.changed().await;
+            }
+        };
+        _ = tokio::time::timeout(limits::STRANGER_WAIT_MAX, polls).await;
+    }
+
     /// Renews the lease now, which shows a starting node that both use the same store.
     pub fn renew(&self) {
         self.0.renew_now.notify_one();
@@ -176,7 +205,7 @@ impl Cluster {
 
     /// Makes any node drain, or stop draining. Returns false if the store knows no such member.
     pub async fn set_draining(&self, node: NodeId, is: bool) -> Result<bool, StoreError> {
-        let set = self.0.store.lock().await.set_draining(node, is).await?;
+        let set = hand_off::set_draining(&self.0, node, is).await?;
         if node == self.node() && !is {
             self.0.leaving.send_replace(false);
         }
