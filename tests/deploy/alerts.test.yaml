@@ -67,3 +67,18 @@ tests:
             exp_annotations:
               summary: The database lacks acknowledged events; a halted their shards
               description: The entities of these shards are not served. See docs/operate/runbook.md, "A shard is halted".
+
+  - name: dead rows that stay raise one alert for all nodes
+    interval: 30s
+    input_series:
+      - {series: 'stead_store_dead_shard_rows{job="stead", instance="a"}', values: "0+30000x20"}
+      - {series: 'stead_store_dead_shard_rows{job="stead", instance="b"}', values: "0+30000x20"}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: SteadStoreKeepsDeadRows, exp_alerts: []}
+      - eval_time: 6m
+        alertname: SteadStoreKeepsDeadRows
+        exp_alerts:
+          - exp_labels: {job: stead, severity: warning}
+            exp_annotations:
+              summary: Commits of stead get slower, because PostgreSQL keeps old rows
+              description: See docs/operate/runbook.md, "Commits are slow".

@@ -63,6 +63,23 @@ async fn nodes_work_behind_pgbouncer_with_its_defaults() {
 }
 
 #[tokio::test]
+async fn dead_rows_that_slow_commits_down_are_reported() {
+    let server = Server::shared();
+    let url = server.database();
+    let host = node(&url).start().await;
+    // As many as a long transaction would keep, without the commits.
+    server.sql(
+        name_of(&url),
+        "ALTER TABLE shard SET (autovacuum_enabled = off);
+         INSERT INTO shard (shard_id, epoch, next_off) SELECT -n, 0, 1 FROM generate_series(1, 110000) n;
+         DELETE FROM shard WHERE shard_id < 0",
+    );
+    let is_counted = async || host.metric("stead_store_dead_shard_rows").await > 100_000.0;
+    becomes("the rows are counted", true, is_counted).await;
+    host.logs("end the long transaction").await;
+}
+
+#[tokio::test]
 async fn a_pooler_that_shares_connections_is_named_and_keeps_no_setting() {
     if let Some(reason) = Pooler::missing() {
         return stead_tests::skipped(reason);

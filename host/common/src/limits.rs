@@ -201,6 +201,9 @@ pub const STORE_STATEMENT_MAX: Duration = Duration::from_secs(120);
 pub const STORE_TRY_MAX: Duration = Duration::from_secs(1);
 /// How often a node checks whether the store still has the events that it acknowledged.
 pub const STORE_LOSSES_LOOKED_FOR_EVERY: Duration = Duration::from_secs(5);
+/// How often it asks for the dead rows of the table `shard`, and above how many it warns.
+pub const STORE_DEAD_ROWS_COUNTED_EVERY: Duration = Duration::from_secs(10);
+pub const STORE_DEAD_ROWS_HARMLESS_MAX: i64 = 100_000;
 pub const STORE_BACKOFF_MIN: Duration = Duration::from_millis(20);
 pub const STORE_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// How often a statement is repeated that the database ended because of a conflict with another.

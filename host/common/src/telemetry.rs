@@ -226,6 +226,8 @@ metrics! {
     peer_connections: Family<PeerLabels, Gauge>,
     /// Connections to the peer port that failed before a TLS session.
     peer_handshakes_refused: Counter,
+    /// Old rows of the table shard that PostgreSQL has not removed, by its statistics.
+    store_dead_shard_rows: Gauge,
     /// Shards that this node owns.
     shards_held: Gauge,
     /// Free shards that this node claimed.

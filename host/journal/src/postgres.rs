@@ -8,6 +8,7 @@
 mod activations;
 mod append;
 mod batch;
+mod bloat;
 mod catalogue;
 mod claim;
 mod database;
@@ -115,6 +116,7 @@ impl PgStore {
             closed: AtomicBool::new(false),
         });
         stead_common::spawn(loss::watch(Arc::downgrade(&inner)));
+        stead_common::spawn(bloat::watch(Arc::downgrade(&inner)));
         Ok(Self(inner))
     }
 

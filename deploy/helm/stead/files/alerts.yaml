@@ -139,6 +139,13 @@ groups:
         annotations:
           summary: A node of {{ $labels.job }} was declared dead
           description: See docs/operate/runbook.md, "A node was fenced".
+      - alert: SteadStoreKeepsDeadRows
+        expr: max by (job) (stead_store_dead_shard_rows) > 100000
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Commits of {{ $labels.job }} get slower, because PostgreSQL keeps old rows
+          description: See docs/operate/runbook.md, "Commits are slow".
       - alert: SteadHandOffSlow
         expr: histogram_quantile(0.99, sum by (job, le) (rate(stead_shard_pause_seconds_bucket[15m]))) > 1
         labels: {severity: warning}

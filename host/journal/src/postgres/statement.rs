@@ -32,6 +32,10 @@ use crate::stored_row::number;
 /// `wrong` has the entities that are not at the number that the batch expects. If there is one,
 /// nothing is stored. Without its lower bound, the look-up would go through all of the entity's
 /// events on the last page of the index.
+///
+/// The server may have analysed `shard` while no node ran, and then expects no row with an owner.
+/// In a join it would go through all entities for each shard. So `wrong` has none, and `fence` hides
+/// the owner from the statistics in a function.
 const COMMIT: &str = "\
 WITH want AS (
     SELECT * FROM unnest($1::int[], $2::bigint[], $3::bigint[], $4::bigint[])
@@ -41,16 +45,16 @@ WITH want AS (
         WITH ORDINALITY AS t (shard_id, epoch, journal, id, seq, place)
 ), wrong AS (
     SELECT h.place FROM head h
-    JOIN shard s ON s.shard_id = h.shard_id AND s.epoch = h.epoch AND s.owner IS NOT NULL
-        AND s.shard_id = ANY($1)
-    WHERE h.seq <> coalesce((
+    WHERE CASE WHEN h.seq <> coalesce((
         SELECT j.seq FROM journal j
         WHERE j.shard_id = h.shard_id AND j.journal = h.journal AND j.id = h.id AND j.seq >= h.seq
         ORDER BY j.seq DESC LIMIT 1), 0)
+    THEN (SELECT s.epoch = h.epoch AND s.owner IS NOT NULL FROM shard s WHERE s.shard_id = h.shard_id) END
 ){MOVED}, fence AS (
     UPDATE shard s SET next_off = s.next_off + w.events FROM want w
     WHERE s.shard_id = ANY($1) AND s.shard_id = w.shard_id AND s.epoch = w.epoch
-        AND s.owner IS NOT NULL AND s.next_off >= w.known AND NOT EXISTS (SELECT 1 FROM wrong){UNLESS_MOVED}
+        AND length(s.owner) IS NOT NULL AND s.next_off >= w.known
+        AND NOT EXISTS (SELECT 1 FROM wrong){UNLESS_MOVED}
     RETURNING s.shard_id, s.epoch, s.next_off, s.next_off - w.events AS base
 ){PARTS}
 SELECT TRUE, f.shard_id::bigint, f.epoch, f.next_off FROM fence f
@@ -64,10 +68,9 @@ const COMMIT_PARAMETERS: usize = 9;
 const MOVED: &str = "\
 , moved AS (
     SELECT e.place FROM {STEPS}
-    JOIN shard s ON s.shard_id = e.shard_id AND s.epoch = e.epoch AND s.owner IS NOT NULL
-        AND s.shard_id = ANY($1)
-    WHERE e.expected <> coalesce((
+    WHERE CASE WHEN e.expected <> coalesce((
         SELECT c.off FROM consumed c WHERE c.grp = e.grp AND c.shard_id = e.part::int), 0)
+    THEN (SELECT s.epoch = e.epoch AND s.owner IS NOT NULL FROM shard s WHERE s.shard_id = e.shard_id) END
 )";
 
 /// The row of the timer `e`.

@@ -25,6 +25,7 @@ use crate::{Settings, cluster, process};
 const EVENTS_PER_CART: u64 = 10;
 const CARTS_AT_ONCE: usize = 400;
 const QUIET_FOR: Duration = Duration::from_secs(2);
+const PACKED_WITHIN: Duration = Duration::from_secs(20 * 60);
 const EVENT_TYPE: &str = "com.example.shoppingcart.persistence.ItemAdded";
 /// One kettle.
 const EVENT: &[u8] = b"\x0a\x12\x0a\x06kettle\x12\x06Kettle\x18\x01";
@@ -140,7 +141,9 @@ async fn start(
 
 /// Commits do not wait for SQLite's packer. A host that catches up would slow down the one that it is compared with.
 async fn packed(host: &Host) -> anyhow::Result<()> {
+    let until = clock::now() + PACKED_WITHIN;
     loop {
+        ensure!(clock::now() < until, "the host still writes after {PACKED_WITHIN:?} without load");
         let before = process::written_bytes(host.pid())?;
         tokio::time::sleep(QUIET_FOR).await;
         if process::written_bytes(host.pid())? == before {

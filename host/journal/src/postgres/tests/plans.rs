@@ -1,4 +1,4 @@
-//! Plans that the server has made for small tables, when these have grown.
+//! Plans that the server has made for other tables than it finds later.
 
 use super::functions::{cancel, effect, step, timer};
 use super::*;
@@ -186,4 +186,28 @@ async fn the_look_for_losses_does_not_compare_every_shard_with_every_other() {
     let removed =
         plans.lines().filter_map(|line| line.split_once("Filter: ")?.1.parse::<u32>().ok());
     assert_eq!(removed.max(), Some(SHARDS), "{plans}");
+}
+
+#[tokio::test]
+async fn a_commit_does_not_go_through_its_batch_for_each_shard_that_was_analysed_without_owner() {
+    const WRITES: u32 = 100;
+    let server = Server::start(&LOGGED_PLANS);
+    let opened = open_at(server.database(), 1_024).await;
+    opened.sql("UPDATE shard SET owner = NULL, owner_inc = NULL").await;
+    opened.sql("VACUUM FULL ANALYZE shard").await;
+    opened.sql("UPDATE shard SET owner = 'me', owner_inc = 1").await;
+    let shards = (0..WRITES).map(|number| number * opened.store.lanes() as u32);
+    let writes: Vec<_> =
+        shards.map(|shard| write_to(&opened.owned_shards, shard, EPOCH, 0, 1)).collect();
+    let steps: Vec<_> = writes.iter().map(|write| step(write.fence, 0, 1)).collect();
+    let before = server.log().len();
+    assert_eq!(opened.store.commit(&writes, &steps).await.unwrap(), []);
+    let log = server.log();
+    let plans = &log[before..];
+    let work = |line: &str| -> Option<u32> {
+        let (_, count) =
+            line.split_once(" loops=").or(line.split_once("Removed by Join Filter: "))?;
+        count.trim_end_matches(')').parse().ok()
+    };
+    assert_eq!(plans.lines().filter_map(work).max(), Some(WRITES), "{plans}");
 }
