@@ -47,11 +47,12 @@ export function Entities({ query }) {
       <${Choice} label="State" options=${STATES} value=${state} onChange=${(state) => go({ state })} />
       ${type && !state && !isReplicated && html`<${DeleteMany} type=${type} prefix=${prefix} isTyping=${typed !== prefix} after=${page.reload} />`}
     </div>
+    ${page.data?.silentNodes?.length > 0 && html`<p class="is-fault">Not all nodes answer. The entities in their memory count as cold.</p>`}
     <${Loaded} ...${page}>${({ entities, nextPageToken }) => {
       if (!entities.length && !isFiltered && !after) {
         return types.length ? html`<${Empty} title="No entities yet"><p>The first command for an id begins its entity. <a href=${to('functions')}>Call a function</a></p><//>` : html`<${NothingDeployed} />`;
       }
-      if (!entities.length) return html`<${Empty} title="No entity matches"><p><a href=${to('entities')}>Show all</a></p><//>`;
+      if (!entities.length && !nextPageToken) return html`<${Empty} title="No entity matches"><p><a href=${to('entities')}>Show all</a></p><//>`;
       return html`<${Table} label="Entities" columns=${['Id', 'Type', right('Events'), 'State', ...(state === 'DELETED' ? [''] : [right('Memory'), right('Last command')])]}>
           ${entities.map((entity) => html`<tr key=${`${entity.journal}/${entity.id}`}>
             <td><${EntityLink} ...${entity} /></td>

@@ -73,6 +73,8 @@ tests:
     input_series:
       - {series: 'stead_store_dead_shard_rows{job="stead", instance="a"}', values: "0+30000x20"}
       - {series: 'stead_store_dead_shard_rows{job="stead", instance="b"}', values: "0+30000x20"}
+      - {series: 'stead_shards_held{job="stead", instance="a"}', values: "512x20"}
+      - {series: 'stead_shards_held{job="stead", instance="b"}', values: "512x20"}
     alert_rule_test:
       - {eval_time: 3m, alertname: SteadStoreKeepsDeadRows, exp_alerts: []}
       - eval_time: 6m

@@ -1,16 +1,15 @@
 //! The state of the cluster, and requests that other nodes answer.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use prost::Message;
-use prost_types::Timestamp;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
-use crate::{Admin, Membership, page};
+use crate::{Admin, Membership};
 use stead_common::{Address, Code, NodeId, Status, clock, limits};
 use stead_runtime::cluster::ownership::NodeState;
 use stead_runtime::cluster::{ClusterStatus, Liveness, MemberStatus};
@@ -42,13 +41,16 @@ impl Admin {
         let status = membership.cluster.status();
         let member = find(&status.members, &request.node)?;
         let is_set = membership.cluster.set_draining(member.row.id, !request.cancel).await;
+        if matches!(is_set, Ok(true)) {
+            membership.cluster.refresh().await;
+        }
         match is_set {
             Ok(true) => Ok(api::DrainNodeResponse {
                 node_id: member.row.id.to_string(),
                 shards: member.shards as u32,
             }),
             Ok(false) => Err(Status::failed_precondition(format!(
-                "node {} is {}, so it has no shards to move",
+                "node {} is {}, so it has no shards to move and takes none until it starts again",
                 member.row.id,
                 member.row.state.name()
             ))),
@@ -58,11 +60,13 @@ impl Admin {
         }
     }
 
-    /// Why `/ready` fails while the node is being drained: load balancers then use other nodes.
+    /// Why `/ready` fails while the node is being drained: load balancers then use other nodes. One whose
+    /// shards no node can take stays ready, or they would have none left.
     pub fn giving_away(&self) -> Option<String> {
         let status = self.membership.as_deref()?.cluster.status();
         let me = status.members.iter().find(|member| member.row.id == status.me)?;
-        (me.row.state == NodeState::Draining)
+        let has_taker = status.members.iter().any(|member| member.row.state == NodeState::Active);
+        (me.row.state == NodeState::Draining && (has_taker || me.shards == 0))
             .then(|| format!("draining: the node owns {} shards", me.shards))
     }
 
@@ -119,21 +123,6 @@ impl Admin {
     ) -> Vec<(NodeId, Result<A, Status>)> {
         let ask = |node| async move { (node, self.answer_of(node, method, request).await) };
         join_all(self.other_nodes().into_iter().map(ask)).await
-    }
-
-    /// This page from all other nodes that answer.
-    async fn pages_of_others(
-        &self,
-        request: &api::ListEntitiesRequest,
-    ) -> Vec<api::ListEntitiesResponse> {
-        let answers = self.answers_of_others("ListEntities", request).await;
-        let page = |(node, page): (NodeId, Result<_, Status>)| {
-            page.inspect_err(|status| {
-                tracing::warn!(?node, %status, "a node did not list its entities in memory");
-            })
-            .ok()
-        };
-        answers.into_iter().filter_map(page).collect()
     }
 
     /// Each node resets the shards that it reads. A shard may be moving between nodes, so the missing
@@ -204,27 +193,6 @@ impl Admin {
         }
         Ok(all)
     }
-
-    /// Entities of all nodes. An entity is hot if it is in the memory of any node.
-    pub(crate) async fn list_entities_of_all(
-        &self,
-        request: api::ListEntitiesRequest,
-    ) -> Result<api::ListEntitiesResponse, Status> {
-        use api::list_entities_request::Temperature;
-        self.check_entity_type(&request.entity_type).await?;
-        // Only the owner knows that an entity is cold, so a list of cold ones cannot be merged.
-        let is_of_store =
-            [Temperature::Cold, Temperature::Deleted].contains(&request.temperature());
-        if self.membership.is_none() || is_of_store {
-            return self.list_entities(request).await;
-        }
-        let limit = page::size(request.page_size)?;
-        let (own, others) =
-            tokio::join!(self.list_entities(request.clone()), self.pages_of_others(&request));
-        let mut pages = others;
-        pages.push(own?);
-        Ok(merged(pages, limit))
-    }
 }
 
 fn newest_crashes(services: &mut [api::Service], others: Vec<api::Service>) {
@@ -240,42 +208,6 @@ fn newest_crashes(services: &mut [api::Service], others: Vec<api::Service>) {
     }
 }
 
-/// Merges the pages of several nodes. If one of them has more pages, later addresses of that node are unknown,
-/// so the merged page ends where the shortest such page does.
-fn merged(pages: Vec<api::ListEntitiesResponse>, limit: usize) -> api::ListEntitiesResponse {
-    let key = |row: &api::EntitySummary| (row.journal.clone(), row.id.clone());
-    let unfinished = pages.iter().filter(|page| !page.next_page_token.is_empty());
-    let known_to = unfinished.filter_map(|page| page.entities.last().map(key)).min();
-    let mut rows: BTreeMap<(String, String), api::EntitySummary> = BTreeMap::new();
-    for row in pages.into_iter().flat_map(|page| page.entities) {
-        let at = key(&row);
-        if known_to.as_ref().is_some_and(|known_to| at > *known_to) {
-            continue;
-        }
-        match rows.entry(at) {
-            Entry::Vacant(new) => _ = new.insert(row),
-            Entry::Occupied(mut known) => {
-                let known = known.get_mut();
-                let crash_time = newest(known.crash_time, row.crash_time);
-                if row.hot && !known.hot {
-                    *known = row;
-                }
-                known.crash_time = crash_time;
-            }
-        }
-    }
-    let more = known_to.is_some() || rows.len() > limit;
-    let entities: Vec<_> = rows.into_values().take(limit).collect();
-    let last = entities.last().filter(|_| more);
-    let next_page_token =
-        last.map(|row| page::token(&Address::new(row.journal.as_str(), row.id.as_str())));
-    api::ListEntitiesResponse { next_page_token: next_page_token.unwrap_or_default(), entities }
-}
-
-fn newest(a: Option<Timestamp>, b: Option<Timestamp>) -> Option<Timestamp> {
-    a.into_iter().chain(b).max_by_key(|time| (time.seconds, time.nanos))
-}
-
 /// Finds a node by its id, the first digits of it, or its address.
 fn find<'a>(members: &'a [MemberStatus], name: &str) -> Result<&'a MemberStatus, Status> {
     if name.is_empty() {
@@ -287,13 +219,25 @@ fn find<'a>(members: &'a [MemberStatus], name: &str) -> Result<&'a MemberStatus,
         member.row.peer_addr.is_some_and(|address| address.to_string() == name)
             || (!plain.is_empty() && digits.starts_with(&plain))
     };
-    let mut found = members.iter().filter(is_named);
-    match (found.next(), found.next()) {
-        (Some(member), None) => Ok(member),
-        (Some(_), Some(_)) => Err(Status::invalid_argument(format!(
-            "several nodes have an id that starts with {name:?}; give more digits"
+    let mut found: Vec<_> = members.iter().filter(is_named).collect();
+    let is_address = name.parse::<SocketAddr>().is_ok();
+    // A dead node stays listed with the address that its replacement has now.
+    if is_address && found.iter().any(|member| member.row.state.is_member()) {
+        found.retain(|member| member.row.state.is_member());
+    }
+    let ids =
+        || found.iter().map(|member| member.row.id.to_string()).collect::<Vec<_>>().join(", ");
+    match found[..] {
+        [member] => Ok(member),
+        [_, _, ..] if is_address => Err(Status::invalid_argument(format!(
+            "several nodes have the address {name}; give one of their ids: {}",
+            ids()
         ))),
-        (None, _) => Err(Status::not_found(format!(
+        [_, _, ..] => Err(Status::invalid_argument(format!(
+            "several nodes have an id that starts with {name:?}; give more digits: {}",
+            ids()
+        ))),
+        [] => Err(Status::not_found(format!(
             "the cluster has no node {name:?}; `stead cluster status` lists them"
         ))),
     }
@@ -388,35 +332,13 @@ mod tests {
         assert_eq!(code("99"), Code::NotFound);
     }
 
-    fn page(ids: &[(&str, bool)], more: bool) -> api::ListEntitiesResponse {
-        let row = |(id, hot): &(&str, bool)| api::EntitySummary {
-            journal: "carts".into(),
-            id: (*id).into(),
-            hot: *hot,
-            ..Default::default()
-        };
-        api::ListEntitiesResponse {
-            entities: ids.iter().map(row).collect(),
-            next_page_token: if more { "more".into() } else { String::new() },
-        }
-    }
-
     #[test]
-    fn pages_of_nodes_are_merged_as_far_as_all_of_them_reach() {
-        let pages = || {
-            vec![
-                page(&[("a", false), ("b", true), ("c", false)], true),
-                page(&[("a", true), ("b", false), ("c", false), ("d", true)], false),
-            ]
-        };
-        let all = merged(pages(), 10);
-        let rows: Vec<_> = all.entities.iter().map(|row| (&*row.id, row.hot)).collect();
-        assert_eq!(rows, [("a", true), ("b", true), ("c", false)]);
-        assert!(!all.next_page_token.is_empty());
-        let first = merged(pages(), 2);
-        assert_eq!(first.entities.len(), 2);
-        let next = page::parse_token(&first.next_page_token).unwrap();
-        assert_eq!(next, Some(Address::new("carts", "b")));
-        assert!(merged(vec![page(&[("a", true)], false)], 2).next_page_token.is_empty());
+    fn an_address_means_the_running_node_that_has_it() {
+        let mut members = [node(0x12), node(0x13)];
+        members[0].row.peer_addr = members[1].row.peer_addr;
+        let refusal = find(&members, "10.0.0.19:7834").unwrap_err().message;
+        assert!(refusal.contains("have the address") && refusal.contains("12070707"), "{refusal}");
+        members[0].row.state = NodeState::Fenced;
+        assert_eq!(find(&members, "10.0.0.19:7834").unwrap().row.id, members[1].row.id);
     }
 }

@@ -59,6 +59,7 @@ impl Admin {
         Ok(api::ListEntitiesResponse {
             entities: page.rows.into_iter().map(described).collect(),
             next_page_token: page.next.as_ref().map(page::token).unwrap_or_default(),
+            ..Default::default()
         })
     }
 
@@ -160,7 +161,11 @@ impl Admin {
         );
         let next_page_token =
             addresses.last().filter(|_| found.more).map(page::token).unwrap_or_default();
-        Ok(api::ListEntitiesResponse { entities: rows.collect(), next_page_token })
+        Ok(api::ListEntitiesResponse {
+            entities: rows.collect(),
+            next_page_token,
+            ..Default::default()
+        })
     }
 
     async fn crashed(&self, filter: EntityFilter) -> Result<MergedPage, Status> {

@@ -3,6 +3,7 @@
 
 mod canary;
 mod cluster;
+mod cluster_entities;
 mod descriptors;
 mod endings;
 mod entities;

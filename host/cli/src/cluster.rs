@@ -95,6 +95,16 @@ async fn drain(args: ClusterDrainArgs, out: &Printer) -> Result<(), Failed> {
     let request = api::DrainNodeRequest { node: args.node, cancel: args.cancel };
     let answer = admin.call(AdminApi::drain_node, request).await?;
     let node = short(&answer.node_id).to_owned();
+    if !args.cancel && answer.shards > 0 {
+        let cluster = admin.call(AdminApi::get_cluster, api::GetClusterRequest {}).await?;
+        let takes = |it: &api::Member| it.node_id != answer.node_id && it.state == "active";
+        if !cluster.members.iter().any(takes) {
+            out.warn(&format!(
+                "no other node takes shards, so node {node} keeps its own; start one, or run \
+                 `stead cluster drain {node} --cancel`"
+            ));
+        }
+    }
     let left = if args.cancel {
         out.say(&format!("node {node} takes shards again"));
         answer.shards
@@ -117,15 +127,15 @@ async fn drained(
     let node = short(&answer.node_id);
     let mut left = answer.shards;
     let mut progressed = clock::now();
-    // The answering node reads the store twice a second, so it may not know of the drain yet.
-    let mut was_draining = false;
+    // A node of an earlier release learns of the drain only with its next read of the store.
+    let (mut was_draining, known_at) = (false, clock::now() + limits::STORE_POLL_GAP_MAX);
     out.say(&format!("node {node} owns {left} shards"));
     while left > 0 {
         tokio::time::sleep(limits::CLIENT_DRAIN_LOOKS_EVERY).await;
         let cluster = admin.call(AdminApi::get_cluster, api::GetClusterRequest {}).await?;
         let member = cluster.members.iter().find(|member| member.node_id == answer.node_id);
         let is_active = member.is_some_and(|member| member.state == "active");
-        was_draining |= !is_active;
+        was_draining |= !is_active || (clock::now() >= known_at && !cluster.store_silent);
         if was_draining && is_active && member.is_some_and(|member| member.shards > 0) {
             return Err(Failed::refused(format!(
                 "node {node} is no longer draining: the drain was cancelled"

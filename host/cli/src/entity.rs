@@ -7,6 +7,8 @@ mod name;
 mod past;
 mod states;
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
@@ -53,6 +55,7 @@ async fn list(args: EntityListArgs, out: &Printer) -> Result<(), Failed> {
         (_, _, true) => Temperature::Crashed,
         (false, false, false) => Temperature::Any,
     };
+    let mut silent_nodes = BTreeSet::new();
     let page = async |page_size, page_token| {
         let request = api::ListEntitiesRequest {
             entity_type: entity_type.clone(),
@@ -62,11 +65,17 @@ async fn list(args: EntityListArgs, out: &Printer) -> Result<(), Failed> {
             page_token,
         };
         let page = admin.call(AdminApi::list_entities, request).await?;
+        silent_nodes.extend(page.silent_nodes);
         Ok((page.entities, page.next_page_token))
     };
     let (entities, page_token) = pages(args.limit, args.page_token, page).await?;
     let rendered: Value = entities.iter().map(render::entity_summary).collect();
-    out.json(&json!({ "entities": rendered, "next_page_token": page_token }));
+    out.json(&json!({ "entities": rendered, "next_page_token": page_token, "silent_nodes": silent_nodes }));
+    for node in &silent_nodes {
+        out.warn(&format!(
+            "node {node} did not answer, so the entities in its memory count as cold"
+        ));
+    }
     let is_filtered =
         args.entity_type.is_some() || !args.prefix.is_empty() || temperature != Temperature::Any;
     let none = if is_filtered { "no entity matches" } else { "no entities yet" };

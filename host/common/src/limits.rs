@@ -182,6 +182,9 @@ pub const SNAPSHOT_PAUSE_MAX: Duration = Duration::from_millis(50);
 pub const STORE_LANES_MIN: usize = 2;
 pub const STORE_LANES_MAX: usize = 4;
 pub const STORE_READERS: u32 = 8;
+/// `stead store usage` doubles the shards of a statement while it takes less than this, up to so many.
+pub const USAGE_STATEMENT_QUICK: Duration = Duration::from_millis(500);
+pub const USAGE_SHARDS_AT_ONCE_MAX: i32 = 64;
 /// Readers only for lists and modules: they must not delay the activation of an entity.
 pub const STORE_LIST_READERS: u32 = 2;
 /// Readers only for consumers and views.
@@ -201,9 +204,11 @@ pub const STORE_STATEMENT_MAX: Duration = Duration::from_secs(120);
 pub const STORE_TRY_MAX: Duration = Duration::from_secs(1);
 /// How often a node checks whether the store still has the events that it acknowledged.
 pub const STORE_LOSSES_LOOKED_FOR_EVERY: Duration = Duration::from_secs(5);
-/// How often it asks for the dead rows of the table `shard`, and above how many it warns.
+/// How often it asks for the dead rows of the table `shard`.
 pub const STORE_DEAD_ROWS_COUNTED_EVERY: Duration = Duration::from_secs(10);
-pub const STORE_DEAD_ROWS_HARMLESS_MAX: i64 = 100_000;
+/// It warns of more than both of these. The alert `SteadStoreKeepsDeadRows` has the same numbers.
+pub const STORE_DEAD_ROWS_HARMLESS: i64 = 10_000;
+pub const STORE_DEAD_ROWS_HARMLESS_PER_SHARD: i64 = 100;
 pub const STORE_BACKOFF_MIN: Duration = Duration::from_millis(20);
 pub const STORE_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// How often a statement is repeated that the database ended because of a conflict with another.

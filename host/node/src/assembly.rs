@@ -149,6 +149,9 @@ impl RunningNode {
             _ => None,
         };
         *joined = member.as_ref().map(|member| member.cluster.clone());
+        if let Some(cluster) = joined {
+            cluster.first_poll().await.context("the node cannot join its cluster")?;
+        }
         phases.done("cluster");
 
         let router = match &member {

@@ -56,7 +56,9 @@ async fn a_drained_node_holds_nothing_and_still_routes_calls_and_live_streams() 
 
     // No node is left that could take the shards of the other.
     let other = cluster.node_id(1);
-    first.stead(&["cluster", "drain", &other, "--no-wait"]).await.ok();
+    let in_vain = second.stead(&["cluster", "drain", &other, "--no-wait"]).await.ok();
+    assert!(in_vain.stderr.contains("no other node takes shards"), "{}", in_vain.stderr);
+    assert_eq!(ready(second).await.0, 200);
     first.stead(&["cluster", "drain", &other, "--cancel"]).await.ok();
 
     let cancelled = first.stead(&["cluster", "drain", &id, "--cancel"]).await.ok();

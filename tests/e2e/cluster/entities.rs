@@ -26,6 +26,16 @@ async fn any_node_tells_about_entities_of_any_other() {
         for ((id, is_hot), user) in hot.into_iter().zip(users) {
             assert_eq!((id, is_hot), (&user.into(), &true.into()), "node {node}: {list}");
         }
+        let cold = async || {
+            let list = json(&["entity", "list", "--cold", "--limit", "2"]).await;
+            list["entities"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|it| it["id"].clone())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(cold().await, [""; 0], "node {node}");
         let entity = json(&["entity", "get", SERVICE, "ada"]).await;
         assert_eq!((&entity["hot"], &entity["seq"]), (&true.into(), &2.into()), "{entity}");
         let events = json(&["entity", "events", SERVICE, "ada"]).await;
@@ -36,6 +46,7 @@ async fn any_node_tells_about_entities_of_any_other() {
         assert_eq!(passivated["was_hot"], true, "node {node}: {passivated}");
         let entity = json(&["entity", "get", SERVICE, "ada"]).await;
         assert_eq!(entity["hot"], false, "node {node}: {entity}");
+        assert_eq!(cold().await, ["ada"], "node {node}");
         assert_eq!(cluster.host(node).cart("ada").await["kettle"], 4);
         let unknown = cluster.host(node).stead(&["entity", "events", SERVICE, "unknown"]).await;
         assert_eq!(unknown.code, 3, "{}{}", unknown.stdout, unknown.stderr);
@@ -50,4 +61,13 @@ async fn any_node_tells_about_entities_of_any_other() {
             assert!(cluster.host(1).cart(&copy).await.is_empty());
         }
     }
+
+    let silent = cluster.node_id(1);
+    cluster.freeze(1);
+    let list = async |format| {
+        cluster.host(0).stead(&["entity", "list", "--hot", "--format", format]).await.ok()
+    };
+    let (json, text) = tokio::join!(list("json"), list("text"));
+    assert_eq!(json.json()["silent_nodes"][0].as_str().unwrap().replace('-', ""), silent);
+    assert!(text.stderr.contains("did not answer"), "{}", text.stderr);
 }

@@ -140,7 +140,9 @@ groups:
           summary: A node of {{ $labels.job }} was declared dead
           description: See docs/operate/runbook.md, "A node was fenced".
       - alert: SteadStoreKeepsDeadRows
-        expr: max by (job) (stead_store_dead_shard_rows) > 100000
+        expr: >-
+          max by (job) (stead_store_dead_shard_rows) > 10000
+          > 100 * sum by (job) (stead_shards_held)
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -80,6 +80,7 @@ impl<'a> Evidence<'a> {
 
 #[derive(Default)]
 pub struct PgBatch<'a> {
+    /// By shard. Some plans lock the rows in this order, and another one could deadlock with the fencing of a node.
     pub parts: Vec<ShardPart<'a>>,
     /// The first write of each entity, and the number at which the entity must be.
     pub heads: Vec<(&'a EntityWrite, Seq)>,
@@ -131,7 +132,7 @@ impl<'a> PgBatch<'a> {
                 batch.part(&mut parts, write.fence, Evidence::of_timer(write, update));
             }
         }
-        Ok(batch)
+        Ok(batch.sorted())
     }
 
     /// The shards must belong to one lane.
@@ -146,7 +147,12 @@ impl<'a> PgBatch<'a> {
                 [journal, id, removal.seq.0.into()],
             );
         }
-        batch
+        batch.sorted()
+    }
+
+    fn sorted(mut self) -> Self {
+        self.parts.sort_by_key(|part| part.fence.shard.0);
+        self
     }
 
     /// The index of a shard's part, which now has this evidence too.

@@ -10,7 +10,8 @@ use sqlx::Row;
 use crate::postgres::fault;
 use crate::postgres::inner::Inner;
 use stead_common::limits::{
-    STORE_COMMIT_MAX, STORE_DEAD_ROWS_COUNTED_EVERY, STORE_DEAD_ROWS_HARMLESS_MAX,
+    STORE_COMMIT_MAX, STORE_DEAD_ROWS_COUNTED_EVERY, STORE_DEAD_ROWS_HARMLESS,
+    STORE_DEAD_ROWS_HARMLESS_PER_SHARD,
 };
 
 /// The server's statistics, which any role may read. They show the harm, whatever keeps the rows.
@@ -18,7 +19,7 @@ const DEAD_ROWS: &str = "SELECT pg_stat_get_dead_tuples('shard'::regclass)";
 
 /// Counts from time to time until the store is closed. Warns again whenever the rows have doubled.
 pub async fn watch(store: Weak<Inner>) {
-    let mut warns_above = STORE_DEAD_ROWS_HARMLESS_MAX;
+    let mut warned_of: i64 = 0;
     loop {
         tokio::time::sleep(STORE_DEAD_ROWS_COUNTED_EVERY).await;
         let Some(store) = store.upgrade().filter(|it| it.refuse_if_closed().is_ok()) else {
@@ -32,15 +33,17 @@ pub async fn watch(store: Weak<Inner>) {
             }
         };
         store.metrics.store_dead_shard_rows.set(dead_rows);
-        if dead_rows > warns_above {
-            warns_above = dead_rows.saturating_mul(2);
+        let shards = i64::from(store.owned_shards.shards());
+        let harmless = STORE_DEAD_ROWS_HARMLESS.max(shards * STORE_DEAD_ROWS_HARMLESS_PER_SHARD);
+        if dead_rows > harmless.max(warned_of.saturating_mul(2)) {
+            warned_of = dead_rows;
             tracing::warn!(
                 dead_rows,
                 "commits get slower, because PostgreSQL keeps old rows of the table shard: end the long \
-                 transaction or dump that needs them, which has the oldest backend_xmin in pg_stat_activity"
+                 transaction or dump that needs them; the runbook says how to find it, under \"Commits are slow\""
             );
-        } else if dead_rows <= STORE_DEAD_ROWS_HARMLESS_MAX / 2 {
-            warns_above = STORE_DEAD_ROWS_HARMLESS_MAX;
+        } else if dead_rows <= harmless / 2 {
+            warned_of = 0;
         }
     }
 }

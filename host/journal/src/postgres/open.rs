@@ -127,14 +127,15 @@ async fn warn_of_settings(
     database: &Database,
 ) -> Result<(), sqlx::Error> {
     let off: Vec<String> = sqlx::query_scalar(
-        "SELECT name FROM pg_settings WHERE name IN ('fsync', 'autovacuum') AND setting = 'off'",
+        "SELECT name FROM pg_settings WHERE name IN ('fsync', 'autovacuum', 'track_counts') AND setting = 'off'",
     )
     .fetch_all(connection)
     .await?;
-    if off.iter().any(|name| name == "autovacuum") {
+    // Autovacuum goes by the counts.
+    if let Some(name) = off.iter().find(|name| *name != "fsync") {
         tracing::warn!(
             store = database.name,
-            "the database runs with autovacuum=off: the table shard grows with every commit, and commits get slower"
+            "the database runs with {name}=off: the table shard grows with every commit, and commits get slower"
         );
     }
     if off.iter().any(|name| name == "fsync") {

@@ -116,6 +116,15 @@ async fn one_batch_may_hold_two_epochs_of_a_shard() {
     assert_eq!(opened.store.load(&batch[1].address, None).await.unwrap().seq, Seq(1));
 }
 
+#[test]
+fn a_batch_names_its_shards_in_the_order_in_which_other_statements_lock_them() {
+    let owned_shards = OwnedShards::of_member(8);
+    let writes = [6, 0, 4].map(|shard| write_to(&owned_shards, shard, EPOCH, 0, shard as usize));
+    let batch = batch::PgBatch::of(&writes, &[], false).unwrap();
+    let parts: Vec<_> = batch.parts.iter().map(|it| (it.fence.shard.0, it.events)).collect();
+    assert_eq!(parts, [(0, 0), (4, 4), (6, 6)]);
+}
+
 #[tokio::test]
 async fn a_conflict_in_a_fenced_shard_is_a_fence() {
     let opened = open(1).await;

@@ -1,31 +1,48 @@
-//! Adds up the bytes of the store, shard by shard, so that no statement runs for long.
+//! Adds up the bytes of the store, a few shards at a time, so that no statement runs for long.
 
 use async_trait::async_trait;
 
-use crate::error::StoreError;
+use crate::error::{StoreError, damaged};
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::{get, is_deleted, slow_rows, text};
 use crate::store::{StoreUsage, UsageField, UsageStore, VIEW_RECORDS};
+use stead_common::clock;
+use stead_common::limits::{USAGE_SHARDS_AT_ONCE_MAX, USAGE_STATEMENT_QUICK};
 
-/// Adds up an expression over the rows that a table has in the shard `$1`, by journal.
+/// Adds up an expression over the rows that a table has in the shards `$1` to `$2`, by journal.
 macro_rules! sums {
-    ($bytes:literal, $table:literal) => {
+    ($field:literal, $bytes:literal, $table:literal) => {
         concat!(
             "SELECT journal, sum(",
             $bytes,
-            ")::bigint FROM ",
+            ")::bigint, ",
+            $field,
+            " FROM ",
             $table,
-            " WHERE shard_id = $1 GROUP BY journal"
+            " WHERE shard_id BETWEEN $1 AND $2 GROUP BY journal"
         )
     };
 }
 
-const OF_SHARD: [(&str, UsageField); 5] = [
-    (sums!("octet_length(type) + octet_length(data)", "journal"), |it| &mut it.event_bytes),
-    (sums!("octet_length(data)", "snapshot"), |it| &mut it.snapshot_bytes),
-    (sums!("octet_length(key) + 32 + octet_length(reply)", "receipt"), |it| &mut it.receipt_bytes),
-    (sums!("octet_length(call) + octet_length(error)", "outbox"), |it| &mut it.effect_bytes),
-    (sums!("octet_length(name) + octet_length(payload)", "timer"), |it| &mut it.timer_bytes),
+/// The last column is an index into [`SHARD_FIELDS`].
+const OF_SHARDS: &str = concat!(
+    sums!(0, "octet_length(type) + octet_length(data)", "journal"),
+    " UNION ALL ",
+    sums!(1, "octet_length(data)", "snapshot"),
+    " UNION ALL ",
+    sums!(2, "octet_length(key) + 32 + octet_length(reply)", "receipt"),
+    " UNION ALL ",
+    sums!(3, "octet_length(call) + octet_length(error)", "outbox"),
+    " UNION ALL ",
+    sums!(4, "octet_length(name) + octet_length(payload)", "timer"),
+);
+
+const SHARD_FIELDS: [UsageField; 5] = [
+    |it| &mut it.event_bytes,
+    |it| &mut it.snapshot_bytes,
+    |it| &mut it.receipt_bytes,
+    |it| &mut it.effect_bytes,
+    |it| &mut it.timer_bytes,
 ];
 
 const OF_ALL: [(&str, UsageField); 3] = [
@@ -58,16 +75,26 @@ impl UsageStore for PgStore {
         let pool = &self.0.listers;
         let count = |row: &_, column| get::<i64>(row, column).map(|count| count as u64);
         let mut usage = StoreUsage::default();
-        let mut queries =
-            Vec::from(OF_ALL.map(|(statement, field)| (sqlx::query(statement), field)));
-        for shard in 0..self.0.owned_shards.shards() as i32 {
-            queries.extend(
-                OF_SHARD.map(|(statement, field)| (sqlx::query(statement).bind(shard), field)),
-            );
+        let mut add = |row: &_, field: UsageField| -> Result<(), StoreError> {
+            *field(usage.journals.entry(text(row, 0)?.into()).or_default()) += count(row, 1)?;
+            Ok(())
+        };
+        for (statement, field) in OF_ALL {
+            for row in slow_rows(pool, sqlx::query(statement)).await? {
+                add(&row, field)?;
+            }
         }
-        for (query, field) in queries {
-            for row in slow_rows(pool, query).await? {
-                *field(usage.journals.entry(text(&row, 0)?.into()).or_default()) += count(&row, 1)?;
+        // On a busy node each statement waits for its turn, so small shards share one.
+        let (mut first, mut shards) = (0, 1);
+        while first < self.0.owned_shards.shards() as i32 {
+            let (query, began) = (sqlx::query(OF_SHARDS), clock::now());
+            for row in slow_rows(pool, query.bind(first).bind(first + shards - 1)).await? {
+                let field = SHARD_FIELDS.get(get::<i32>(&row, 2)? as usize);
+                add(&row, *field.ok_or_else(|| damaged("a sum is of no table"))?)?;
+            }
+            first += shards;
+            if began.elapsed() < USAGE_STATEMENT_QUICK {
+                shards = (2 * shards).min(USAGE_SHARDS_AT_ONCE_MAX);
             }
         }
         for row in slow_rows(pool, sqlx::query(VIEWS)).await? {

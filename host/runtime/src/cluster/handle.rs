@@ -61,8 +61,8 @@ async fn register_once(
 }
 
 impl Cluster {
-    /// Registers with the store, whose schema must exist, and reads who else is a member. From then on
-    /// a thread renews the lease, and shards are claimed. Must be called on the runtime that serves commands.
+    /// Registers with the store, whose schema must exist. From then on a thread renews the lease,
+    /// and shards are claimed. Must be called on the runtime that serves commands.
     pub async fn start(setup: ClusterSetup) -> Result<Self, StartError> {
         let timing = match setup.config.fast_failover {
             true => LeaseTiming::fast(),
@@ -114,28 +114,23 @@ impl Cluster {
         });
         this.registered(&registration, sent);
         let cluster = Self(this.clone());
-        stead_common::spawn(reconciler::run(this.clone()));
-        let started = match heartbeat::start(this, setup.suspicions) {
-            Ok(()) => cluster.first_poll().await,
-            Err(error) => Err(StartError::Thread { reason: error.to_string() }),
-        };
-        if let Err(error) = started {
+        if let Err(error) = heartbeat::start(this.clone(), setup.suspicions) {
             // If that fails too, other nodes wait until the lease has run out.
             let _told = cluster.leave().await;
-            return Err(error);
+            return Err(StartError::Thread { reason: error.to_string() });
         }
+        stead_common::spawn(reconciler::run(this));
         Ok(cluster)
     }
 
-    /// Until then the node seems to be alone, and would pass off its own answers as the cluster's.
-    async fn first_poll(&self) -> Result<(), StartError> {
+    /// Returns once the store was read. Until then the node seems to be alone, and would pass off its own
+    /// answers as the cluster's.
+    pub async fn first_poll(&self) -> Result<(), StartError> {
         let mut view = self.view();
-        let polled = view.wait_for(|view| view.shards_read > 0);
-        match tokio::time::timeout(limits::STORE_OPEN_MAX, polled).await {
-            Ok(_) => Ok(()),
-            Err(_) => Err(StartError::Store(StoreError::Unavailable {
-                reason: "it does not tell the other members in time".into(),
-            })),
+        tokio::select! {
+            _ = view.wait_for(|view| view.shards_read > 0) => Ok(()),
+            reason = self.failed() => Err(StartError::Expelled { reason }),
+            () = tokio::time::sleep(limits::STORE_OPEN_MAX) => Err(StartError::Members),
         }
     }
 

@@ -82,6 +82,10 @@ pub enum StartError {
     Lease { ours: Duration, theirs: Duration, node: NodeId },
     #[error("no member of the cluster lets this node in: {reason}")]
     Rejected { reason: String },
+    #[error("the store has not listed the members in time; check the database, and start again")]
+    Members,
+    #[error("{reason}")]
+    Expelled { reason: Arc<str> },
 }
 
 /// The outcome of an attempt to connect to a member.

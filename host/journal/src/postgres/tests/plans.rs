@@ -4,7 +4,7 @@ use super::functions::{cancel, effect, step, timer};
 use super::*;
 use crate::postgres::batch::PgBatch;
 use crate::postgres::reconcile::find;
-use crate::store::{EntityFilter, Receipt, RowChange, ShardChange, ViewStore};
+use crate::store::{EntityFilter, Receipt, RowChange, ShardChange, UsageStore, ViewStore};
 
 /// More than any statement of the test needs, and less than any index of the grown tables has.
 const PAGES_MAX: u32 = 150;
@@ -210,4 +210,23 @@ async fn a_commit_does_not_go_through_its_batch_for_each_shard_that_was_analysed
         count.trim_end_matches(')').parse().ok()
     };
     assert_eq!(plans.lines().filter_map(work).max(), Some(WRITES), "{plans}");
+}
+
+#[tokio::test]
+async fn the_usage_of_small_shards_takes_few_statements_and_counts_each_once() {
+    const SHARDS: u32 = 200;
+    let server = Server::start(&LOGGED_PLANS);
+    let opened = open_at(server.database(), SHARDS).await;
+    opened
+        .sql(
+            "INSERT INTO journal SELECT shard_id, 'carts', 'a', 1, 1, 1, 0, 't', 'data' FROM shard",
+        )
+        .await;
+    let usage = opened.store.usage().await.unwrap();
+    assert_eq!(
+        usage.journals.values().map(|it| it.event_bytes).sum::<u64>(),
+        5 * u64::from(SHARDS)
+    );
+    let statements = server.log().matches("octet_length(reply)").count();
+    assert!((1..SHARDS as usize / 4).contains(&statements), "{statements}");
 }

@@ -89,7 +89,8 @@ async fn any_node_can_make_another_drain() {
     until_all_held(&[&a]).await;
     let b = Member::start(&url, dirs[1].path(), &net).await;
     let both = [&a, &b];
-    assert_eq!(b.cluster.status().members.len(), 2, "a node that has started knows the others");
+    b.cluster.first_poll().await.unwrap();
+    assert_eq!(b.cluster.status().members.len(), 2);
     assert!(b.cluster.set_draining(a.node(), true).await.unwrap());
     until("the drain", &both, || b.serves().len() == ALL).await;
     let status = b.cluster.status();
