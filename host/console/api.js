@@ -56,7 +56,8 @@ async function send(path, options, signal) {
 
 const post = (method, request, signal, isOfFunction) => send(`stead.admin.v1.Admin/${method}`, {
   method: 'POST',
-  headers: { 'content-type': 'application/json' },
+  // Adding up a large store takes longer than the default deadline.
+  headers: { 'content-type': 'application/json', ...(method === 'GetStoreUsage' && { 'connect-timeout-ms': '600000' }) },
   body: JSON.stringify(request),
   isOfFunction,
 }, signal);

@@ -10,12 +10,16 @@ use crate::output::Printer;
 use crate::store::backup::refuse_cluster;
 use crate::store::location::{default_directory, not_opened, require_database};
 use crate::units::size;
+use stead_common::limits;
 use stead_journal::Store;
 use stead_journal::sqlite::{self, SqliteStore};
 
 pub async fn usage(port: AdminPort, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&port).await?;
-    let usage = admin.call(AdminApi::get_store_usage, api::GetStoreUsageRequest {}).await?;
+    // It reads the whole store, which may take longer than the default deadline.
+    let mut request = tonic::Request::new(api::GetStoreUsageRequest {});
+    request.set_timeout(limits::CALL_DEADLINE_MAX);
+    let usage = admin.call(AdminApi::get_store_usage, request).await?;
     out.json(&rendered(&usage));
     let row = |it: &api::JournalUsage| {
         let name = if it.service.is_empty() {
