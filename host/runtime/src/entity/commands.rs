@@ -141,7 +141,7 @@ impl Commands {
         };
         let TurnResult { answer, after_commit, leased_fence, sync_effects, .. } = result;
         if let Some(commit) = after_commit {
-            let mut span = self.commit_span(&commit, request);
+            let mut span = self.commit_span(&commit, leased_fence.is_some(), request);
             let stored = durable(&commit, request.deadline).await;
             if stored.is_err() {
                 span.fail("not_stored", "");
@@ -190,9 +190,9 @@ impl Commands {
         Ok(result)
     }
 
-    /// Empty if the write is durable already.
-    fn commit_span(&self, commit: &Commit, request: &Request) -> Span {
-        if !request.trace.is_recorded() || commit.outcome().is_some() {
+    /// Empty for a response from memory that need not wait. A command's own commit has one, however soon it has ended.
+    fn commit_span(&self, commit: &Commit, is_from_memory: bool, request: &Request) -> Span {
+        if !request.trace.is_recorded() || is_from_memory && commit.outcome().is_some() {
             return Span::default();
         }
         let mut span = request.trace.span(SpanKind::Client, format_args!("commit"));
