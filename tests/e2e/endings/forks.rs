@@ -134,3 +134,17 @@ async fn no_fork_outlives_an_erasure_that_it_races_with() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_trim_that_waits_for_a_fork_lets_further_forks_be_made() {
+    on_both_stores(async |kind| {
+        let (site, source) = (Site::start(kind, &[]).await, Of("Traces", "source"));
+        site.count(source, 1..=2).await;
+        site.act(source, "fork", json!({"newId": "first"})).await.ok();
+        site.count(source, 3..=20).await;
+        site.waits_because("forks need their events").await;
+        site.act(source, "fork", json!({"newId": "second"})).await.ok();
+        assert_eq!(site.reloaded(Of("Traces", "second")).await, site.reloaded(source).await);
+    })
+    .await;
+}

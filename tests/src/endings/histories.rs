@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::{Of, Site, number};
 use crate::client::Answer;
+use crate::eventually::eventually;
 use crate::releases::stores::StoreKind;
 use crate::rng::Rng;
 
@@ -244,8 +245,17 @@ impl Histories {
 
     async fn fork(&mut self, index: usize, point: Point) {
         let (entity, id) = (self.entities[index].clone(), format!("e{}", self.entities.len()));
-        let answer =
-            self.site.act(entity.of(), "fork", json!({"newId": id, "at": point.seq})).await;
+        // A trim that has begun refuses every fork, but must end soon.
+        let answer = eventually("the trim ends", async || {
+            let body = json!({"newId": id, "at": point.seq});
+            let answer = self.site.act(entity.of(), "fork", body).await;
+            if answer.text().contains("are being trimmed") {
+                Err(answer.text())
+            } else {
+                Ok(answer)
+            }
+        })
+        .await;
         if answer.status != 200 {
             self.note(index, "fork refused", (point.seq, answer.text()));
             // Its history may include that of a source which is deleted.

@@ -1,7 +1,8 @@
 //! Replaces the old events of an entity by the state after them.
 //!
 //! The entity's own task only finds out up to which event, and sets a second one with that number.
-//! The second one waits for the consumers. While it exists, no fork of those events is made.
+//! The second one waits for the consumers. While it exists, no fork of those events is made. So the first one
+//! waits for forks, which may live for ever.
 
 use futures_util::{StreamExt, stream};
 
@@ -84,6 +85,9 @@ async fn step(
             if journal.tasks_of(address).await?.iter().any(is_begun) {
                 return Ok(TrimEnd::Waits(String::new()));
             }
+            if is_needed_by_forks(journal, address, before).await? {
+                return Ok(TrimEnd::Waits(FORKED.into()));
+            }
             let trim =
                 ending::task(TaskKey { kind: TaskKind::Trim, seq: before }, Some(clock::unix_ms()));
             journal.add_tasks(&[(address.clone(), trim)]).await?;
@@ -154,8 +158,11 @@ async fn trim(
     {
         return Ok(TrimEnd::Done);
     }
+    // A fork has come just before this task.
     if is_needed_by_forks(journal, address, before).await? {
-        return Ok(TrimEnd::Waits(FORKED.into()));
+        let own = ending::task(TaskKey::TRIM, Some(clock::unix_ms()));
+        journal.add_tasks(&[(address.clone(), own)]).await?;
+        return Ok(TrimEnd::Done);
     }
     let state = match node.entities.trimmed_state(service, address, Seq(at), newest).await {
         Ok(state) => Some(state),
