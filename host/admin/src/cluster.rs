@@ -40,15 +40,12 @@ impl Admin {
         membership.cluster.refresh().await;
         let status = membership.cluster.status();
         let member = find(&status.members, &request.node)?;
-        let is_set = membership.cluster.set_draining(member.row.id, !request.cancel).await;
-        if matches!(is_set, Ok(true)) {
-            membership.cluster.refresh().await;
-        }
-        match is_set {
-            Ok(true) => Ok(api::DrainNodeResponse {
-                node_id: member.row.id.to_string(),
-                shards: member.shards as u32,
-            }),
+        match membership.cluster.set_draining(member.row.id, !request.cancel).await {
+            Ok(true) => {
+                membership.cluster.refresh().await;
+                let (node_id, shards) = (member.row.id.to_string(), member.shards as u32);
+                Ok(api::DrainNodeResponse { node_id, shards })
+            }
             Ok(false) => Err(Status::failed_precondition(format!(
                 "node {} is {}, so it has no shards to move and takes none until it starts again",
                 member.row.id,
