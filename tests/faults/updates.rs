@@ -18,7 +18,7 @@ use stead_tests::model::{EVENT_SOURCED, emit, forward};
 use stead_tests::rng::Rng;
 use stead_tests::{Client, cart, files, skipped};
 
-use crate::support::{PROGRESS_WITHIN, SHUTDOWN, alone};
+use crate::support::{PROGRESS_WITHIN, SHUTDOWN};
 
 const NODES: usize = 3;
 /// Enough that each node owns some of their entities at each step.
@@ -120,7 +120,6 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
     let Some(release) = std::env::var_os("STEAD_TEST_RELEASE").map(PathBuf::from) else {
         return skipped("STEAD_TEST_RELEASE names no binary; `cargo xtask faults` builds one");
     };
-    let _alone = alone().await;
     let mut rng = Rng::from_env();
     let dir = tempfile::tempdir().expect("a directory");
     let secret = dir.path().join("secret");
@@ -199,7 +198,6 @@ async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
     let Some(release) = std::env::var_os("STEAD_TEST_RELEASE").map(PathBuf::from) else {
         return skipped("STEAD_TEST_RELEASE names no binary; `cargo xtask faults` builds one");
     };
-    let _alone = alone().await;
     let dir = tempfile::tempdir().expect("a directory");
     let installed = dir.path().join("stead");
     install(&release, &installed);
