@@ -1,4 +1,4 @@
-image: {repository: registry.example/stead, tag: "0.1.0"}
+image: {repository: registry.example/stead, tag: "0.2.0"}
 imagePullSecrets: [{name: registry}]
 tls: {services: shop-tls, admin: stead-admin-tls, peers: stead-peers-tls}
 zone: rack-1
