@@ -6,7 +6,6 @@ mod grpc;
 mod grpc_web;
 mod host_services;
 mod http_json;
-mod measure;
 mod refusals;
 mod routing;
 mod server;

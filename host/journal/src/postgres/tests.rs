@@ -1,6 +1,7 @@
 //! Tests against real servers. They share one, except the tests that kill their server.
 
 mod functions;
+mod levels;
 mod lost;
 mod plans;
 
@@ -504,38 +505,4 @@ async fn nothing_is_lost_or_doubled_when_the_server_is_killed_under_load() {
     load.pass(200).await;
     load.end(&opened).await;
     assert!(opened.metrics.commits_reconciled.get() > 0);
-}
-
-/// Measures commits and events per second: `cargo test --release -p stead-journal
-/// commits_per_second -- --ignored --nocapture`.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a measurement"]
-async fn commits_per_second() {
-    let server = Server::start(&[]);
-    for (lanes, writes) in [(1, 1), (1, 100), (4, 1), (4, 100), (4, 1_000)] {
-        let opened = open_at(server.database(), 64).await;
-        let start = stead_common::clock::now();
-        let lane = async |lane: u32| {
-            let mut batches = 0u64;
-            while start.elapsed() < Duration::from_secs(3) {
-                let shard = |n: usize| Shard(lane + 4 * (n as u32 % 16));
-                let batch: Vec<EntityWrite> = (0..writes)
-                    .map(|n| EntityWrite {
-                        fence: Fence { shard: shard(n), epoch: EPOCH },
-                        ..conformance::write(&format!("{lane} {n}"), batches, 1)
-                    })
-                    .collect();
-                assert_eq!(opened.store.commit(&batch, &[]).await.unwrap(), []);
-                batches += 1;
-            }
-            batches
-        };
-        let batches: u64 = futures_util::future::join_all((0..lanes).map(lane)).await.iter().sum();
-        let seconds = start.elapsed().as_secs_f64();
-        let commits = batches as f64 / seconds;
-        println!(
-            "{lanes} lanes, {writes} events a commit: {commits:.0} commits/s, {:.0} events/s",
-            commits * writes as f64
-        );
-    }
 }

@@ -207,18 +207,4 @@ mod tests {
         assert!(heavy.list(heavy.since + USAGE_SLOT * (slots * 2 - 1)).is_empty());
         assert!(heavy.list(heavy.since + USAGE_SLOT * 1_000).is_empty());
     }
-
-    /// `cargo test --release -- --ignored --nocapture`
-    #[test]
-    #[ignore = "a measurement"]
-    fn measure_a_note() {
-        let heavy = HeavyEntities::new();
-        for entities in [1, 1_000, 1_000_000] {
-            let all: Vec<_> =
-                (0..entities).map(|id| Address::new("j", format!("entity-{id}"))).collect();
-            let start = clock::now();
-            (0..5_000_000).for_each(|at| heavy.note(&all[at * 7 % entities], start, costs(9)));
-            println!("{entities} entities: {:?} a note", start.elapsed() / 5_000_000);
-        }
-    }
 }
