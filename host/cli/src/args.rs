@@ -76,9 +76,9 @@ pub enum CliCommand {
     Fixtures(FixturesArgs),
     /// Show what functions print, and why they crash.
     Logs(LogsArgs),
-    /// Show which services, methods and entities take most of the nodes.
+    /// Show the busiest services, methods and entities.
     Top(TopArgs),
-    /// Show entities: their journals, and their state now or after any event.
+    /// Inspect, repair, delete or erase entities; cancel workflows.
     #[command(subcommand)]
     Entity(EntityCommand),
     /// Query the tables of views with SQL, and export the rows.
@@ -89,7 +89,7 @@ pub enum CliCommand {
     /// Show the last and next runs of schedules; run, pause or resume one.
     #[command(subcommand)]
     Schedules(SchedulesCommand),
-    /// List effects that ran out of tries, and messages of brokers that failed; retry or drop them.
+    /// List effects that used up their attempts, and messages of brokers that failed; retry or drop them.
     #[command(subcommand, name = "dead-letters")]
     DeadLetters(DeadLettersCommand),
     /// Store secrets for functions; list or delete them.
@@ -176,7 +176,7 @@ pub struct ServeArgs {
     #[arg(long, value_name = "FILE", help_heading = "Browsers and TLS")]
     pub tls_key: Option<String>,
 
-    /// Certificates of a private authority, PEM. The host trusts them too when it calls other servers: for actions,
+    /// CA bundle, PEM. The host also trusts these CAs when it calls other servers: for actions,
     /// key sets and collectors [env: STEAD_OUTGOING_CA]
     #[arg(long, value_name = "FILE", help_heading = "Browsers and TLS")]
     pub outgoing_ca: Option<String>,
@@ -260,7 +260,7 @@ pub struct ServeArgs {
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     pub peer_tls_key: Option<String>,
 
-    /// Certificates of the authority that signs the nodes' certificates, PEM [env: STEAD_PEER_TLS_CA]
+    /// Certificates of the CA that signs the nodes' certificates, PEM [env: STEAD_PEER_TLS_CA]
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     pub peer_tls_ca: Option<String>,
 

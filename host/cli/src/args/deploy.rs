@@ -47,8 +47,8 @@ pub struct DeployArgs {
     #[arg(long)]
     pub plan: bool,
 
-    /// Deploy even if an entity type that has entities is removed or changes its kind, if a service takes the journal
-    /// of another, or if a rule is broken (see --allow).
+    /// Let this deployment break every rule. That includes expiring entities, trimming events, loosening access and
+    /// leaving entities without a service. Prefer --allow RULE; docs/reference/deploy-rules.md lists the rules.
     #[arg(long)]
     pub force: bool,
 

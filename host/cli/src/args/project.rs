@@ -98,7 +98,7 @@ pub struct StageArgs {
     #[arg(long, value_name = "NAME=VALUE")]
     pub setting: Vec<String>,
 
-    /// The folder whose stead.project.toml counts for components [default: the project in which `stead build` has
+    /// The folder whose stead.project.toml applies to components [default: the project in which `stead build` has
     /// left them; else, with --stage, this folder].
     #[arg(long, value_name = "DIR")]
     pub project: Option<PathBuf>,

@@ -46,7 +46,7 @@ pub struct SqlArgs {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub limit: Option<u32>,
 
-    /// Continue behind the rows that the same query has shown; not for an export.
+    /// Continue after the rows that the same query has shown; not for an export.
     #[arg(long, value_name = "TOKEN", allow_hyphen_values = true)]
     pub page_token: Option<String>,
 
