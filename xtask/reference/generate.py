@@ -14,6 +14,7 @@ from pathlib import Path
 import commands
 import limits
 import protos
+import rules
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -39,6 +40,7 @@ def parts(binary: Path) -> dict[str, str]:
         "feed_event": protos.members(admin["FeedEvent"]),
         "event": protos.members(admin["Event"]),
         "options": protos.options(options),
+        "rules": rules.table(source("host/runtime/src/registry/rule.rs")),
     }
 
 

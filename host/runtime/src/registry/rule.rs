@@ -6,11 +6,11 @@ use crate::registry::descriptor::shorten;
 use crate::registry::error::DeployError;
 
 macro_rules! rules {
-    ($($rule:ident = $name:literal,)*) => {
+    ($($(#[$doc:meta])* $rule:ident = $name:literal,)*) => {
         /// What must not change by accident. An operator can allow a rule's changes in one deployment.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Rule {
-            $($rule,)*
+            $($(#[$doc])* $rule,)*
         }
 
         impl Rule {
@@ -26,41 +26,73 @@ macro_rules! rules {
     };
 }
 
+// The table in docs/reference/deploy-rules.md is generated from these comments.
 rules! {
     // Services.
+    /// A method is removed.
     MethodRemoved = "method-removed",
+    /// A request or a response starts or stops streaming.
     MethodStreams = "method-streams",
+    /// Another field becomes the entity key.
     KeyMoved = "key-moved",
+    /// A method no longer demands that a claim equals a field, or its query no longer uses a claim.
     AccessLoosened = "access-loosened",
+    /// Another service takes over a journal.
     ServiceRenamed = "service-renamed",
+    /// Stored entities are left without a service, or their kind changes.
     EntitiesOrphaned = "entities-orphaned",
     // Messages.
+    /// A field gets another number.
     FieldRenumbered = "field-renumbered",
+    /// A field gets a type that does not keep every value: a narrower one, another sign, or another message or enum.
+    /// This includes maps and replicated fields.
     FieldType = "field-type",
+    /// Two fields that could both be set move into one `oneof`, or a field leaves a `oneof` and is not `optional`.
     FieldOneof = "field-oneof",
+    /// In proto2, a field gets another default or becomes `required`.
     FieldDefault = "field-default",
+    /// A new field or enum value has a number that an earlier revision reserved or used for another one.
     NumberReused = "number-reused",
+    /// An enum value gets another number.
     EnumRenumbered = "enum-renumbered",
+    /// An enum value is removed, and its number is not `reserved`.
     EnumValueRemoved = "enum-value-removed",
     // Verification, views and consumers.
+    /// The new code lacks an event type of the live code, and the deploy has no `--verify all`.
     EventRemoved = "event-removed",
+    /// A stored event or state is no longer a valid message, after an allowed change of its type.
     EventUndecodable = "event-undecodable",
+    /// The state after restoring a snapshot differs from the state after a full replay.
     SnapshotDiffers = "snapshot-differs",
+    /// A view fails on a stored event that the live view accepts, or lacks an event type that its entity begins to
+    /// emit.
     ViewFails = "view-fails",
+    /// An entity stops emitting an event that a live consumer handles, and the consumer does not handle its
+    /// replacement. Or a live consumer or view is left with a journal that no entity type writes.
     ConsumerStarved = "consumer-starved",
+    /// A subscription to a broker gets another group, and so loses its position.
     GroupChanged = "group-changed",
     // Grants.
+    /// A module sends HTTP requests and is granted no origin, or lacks a grant that it declares.
     GrantMissing = "grant-missing",
+    /// The deploy leaves out a grant or a setting of the live module that the new one may still need.
     GrantDropped = "grant-dropped",
     // Workflows.
+    /// The new code adds a step, sleep or `within` at the point where a running workflow waits.
     WorkflowAsksMore = "workflow-asks-more",
+    /// A marker is deleted while a running workflow still needs its old branch.
     MarkerNeeded = "marker-needed",
+    /// Both the request and the compensation change, of a step that a running workflow has called.
     CompensationChanged = "compensation-changed",
     // Expiry and trimming.
+    /// An entity type that has entities gets a new or shorter expiry.
     EntitiesExpire = "entities-expire",
+    /// An entity type that has entities gets new or stricter trimming.
     EventsTrimmed = "events-trimmed",
+    /// A view or consumer would have to begin at the first event of a journal that is trimmed.
     JournalTrimmed = "journal-trimmed",
     // Clusters.
+    /// A module needs a feature that a running node of an earlier release lacks.
     NodesOutdated = "nodes-outdated",
 }
 
