@@ -84,3 +84,125 @@ tests:
             exp_annotations:
               summary: Commits of stead get slower, because PostgreSQL keeps old rows
               description: See docs/operate/runbook.md, "Commits are slow".
+
+  - name: each dead letter raises an alert for an hour, also the first
+    interval: 1m
+    input_series:
+      - {series: 'stead_effects_total{job="stead", result="failed"}', values: "0+1x120"}
+      - {series: 'stead_effects_total{job="stead", result="dead_letter"}', values: "_x10 1x90 2x20"}
+      - {series: 'stead_topic_messages_total{job="stead", group="readings", result="dead_letter"}', values: "_x10 1x110"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: SteadDeadLetters, exp_alerts: []}
+      - eval_time: 11m
+        alertname: SteadDeadLetters
+        exp_alerts:
+          - exp_labels: {job: stead, severity: warning}
+            exp_annotations:
+              summary: Effects of stead became dead letters
+              description: See docs/operate/runbook.md, "Dead letters".
+      - {eval_time: 80m, alertname: SteadDeadLetters, exp_alerts: []}
+      - eval_time: 105m
+        alertname: SteadDeadLetters
+        exp_alerts:
+          - exp_labels: {job: stead, severity: warning}
+            exp_annotations:
+              summary: Effects of stead became dead letters
+              description: See docs/operate/runbook.md, "Dead letters".
+      - eval_time: 11m
+        alertname: SteadBrokerDeadLetters
+        exp_alerts:
+          - exp_labels: {job: stead, group: readings, severity: warning}
+            exp_annotations:
+              summary: Messages of readings became dead letters
+              description: See docs/operate/runbook.md, "Dead letters".
+      - {eval_time: 80m, alertname: SteadBrokerDeadLetters, exp_alerts: []}
+
+  - name: a group is blocked only while its events keep failing
+    interval: 1m
+    input_series:
+      - {series: 'stead_consumer_laggards{job="stead", group="rewards"}', values: "1x14 0 1x15"}
+      - {series: 'stead_consumer_faults_total{job="stead", group="rewards"}', values: "1x4 2x4 3x4 4x4 5x4 6x4"}
+      - {series: 'stead_consumer_laggards{job="stead", group="undeployed"}', values: "1x30"}
+      - {series: 'stead_consumer_faults_total{job="stead", group="undeployed"}', values: "1 2x29"}
+      - {series: 'stead_consumer_laggards{job="stead", group="recovers"}', values: "0x30"}
+      - {series: 'stead_consumer_faults_total{job="stead", group="recovers"}', values: "0+1x30"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: SteadConsumerBlocked, exp_alerts: []}
+      - eval_time: 20m
+        alertname: SteadConsumerBlocked
+        exp_alerts:
+          - exp_labels: {job: stead, group: rewards, severity: warning}
+            exp_annotations:
+              summary: Failing events block entities in rewards
+              description: See docs/operate/runbook.md, "A view or consumer is blocked".
+
+  - name: a lasting outage of the query database or a broker raises an alert, and a short one does not
+    interval: 1m
+    input_series:
+      - {series: 'stead_consumer_step_failures_total{job="stead", group="lasting"}', values: "0+2x20"}
+      - {series: 'stead_consumer_step_failures_total{job="stead", group="short"}', values: "0 2 4x18"}
+      - {series: 'stead_broker_faults_total{job="stead", group="lasting"}', values: "0+2x20"}
+      - {series: 'stead_broker_faults_total{job="stead", group="short"}', values: "0 2 4x18"}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: SteadConsumerStalled
+        exp_alerts:
+          - exp_labels: {job: stead, group: lasting, severity: warning}
+            exp_annotations:
+              summary: The group lasting cannot read events or store its progress
+              description: See docs/operate/runbook.md, "A view or consumer is blocked".
+      - eval_time: 12m
+        alertname: SteadBrokerFails
+        exp_alerts:
+          - exp_labels: {job: stead, group: lasting, severity: warning}
+            exp_annotations:
+              summary: The group lasting cannot use its broker
+              description: See docs/operate/runbook.md, "A broker fails".
+
+  - name: timers that stay late or keep failing raise alerts
+    interval: 1m
+    input_series:
+      - {series: 'stead_timer_late_seconds_bucket{job="stead", le="3.2768"}', values: "0+100x20 2050+50x20"}
+      - {series: 'stead_timer_late_seconds_bucket{job="stead", le="6.5536"}', values: "0+100x20 2050+50x20"}
+      - {series: 'stead_timer_late_seconds_bucket{job="stead", le="+Inf"}', values: "0+100x41"}
+      - {series: 'stead_timers_total{job="stead", result="failed"}', values: "1 2x19 3+1x20"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: SteadTimersLate, exp_alerts: []}
+      - {eval_time: 20m, alertname: SteadTimersFail, exp_alerts: []}
+      - eval_time: 40m
+        alertname: SteadTimersLate
+        exp_alerts:
+          - exp_labels: {job: stead, severity: warning}
+            exp_annotations:
+              summary: A tenth of the timers of stead fire more than 5 s late
+              description: See docs/operate/runbook.md, "Timers are late".
+      - eval_time: 40m
+        alertname: SteadTimersFail
+        exp_alerts:
+          - exp_labels: {job: stead, severity: warning}
+            exp_annotations:
+              summary: Timers of stead keep failing
+              description: See docs/operate/runbook.md, "Timers are late".
+
+  - name: failed purges raise an alert in minutes, and postponed ones in hours
+    interval: 1m
+    input_series:
+      - {series: 'stead_purges_total{job="stead", result="failed"}', values: "0+60x20"}
+      - {series: 'stead_purges_total{job="stead", result="postponed"}', values: "0+1x400"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: SteadPurgesFail, exp_alerts: []}
+      - eval_time: 15m
+        alertname: SteadPurgesFail
+        exp_alerts:
+          - exp_labels: {job: stead, severity: warning}
+            exp_annotations:
+              summary: Expiries, purges, trims or erasures of stead keep failing
+              description: See docs/operate/runbook.md, "Purges fail or wait".
+      - {eval_time: 5h, alertname: SteadPurgesWait, exp_alerts: []}
+      - eval_time: 6h30m
+        alertname: SteadPurgesWait
+        exp_alerts:
+          - exp_labels: {job: stead, severity: warning}
+            exp_annotations:
+              summary: Purges or trims of stead have been postponed for hours
+              description: See docs/operate/runbook.md, "Purges fail or wait".

@@ -86,6 +86,7 @@ impl Retention {
             let is_cleared = *clearance.borrow_and_update() == Clearance::Given;
             let done = if is_cleared { self.step().await } else { Ok(0) };
             let done = done.unwrap_or_else(|error| {
+                self.node.count("failed", 1);
                 if !self.stop.is_cancelled() && warnings.admit(&(), clock::now()).is_some() {
                     tracing::warn!(%error, "expiries and purges cannot go on yet");
                 }

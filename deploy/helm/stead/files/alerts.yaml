@@ -77,6 +77,82 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has too many connections"
           description: See docs/operate/runbook.md, "Work is refused".
+  - name: stead-background
+    rules:
+      # A series appears with its first dead letter, which increase() alone would miss.
+      - alert: SteadDeadLetters
+        expr: >-
+          sum by (job) (
+            (stead_effects_total{result="dead_letter"} unless last_over_time(stead_effects_total{result="dead_letter"}[1h] offset 1h))
+            or increase(stead_effects_total{result="dead_letter"}[1h])
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Effects of {{ $labels.job }} became dead letters
+          description: See docs/operate/runbook.md, "Dead letters".
+      - alert: SteadBrokerDeadLetters
+        expr: >-
+          sum by (job, group) (
+            (stead_topic_messages_total{result="dead_letter"} unless last_over_time(stead_topic_messages_total{result="dead_letter"}[1h] offset 1h))
+            or increase(stead_topic_messages_total{result="dead_letter"}[1h])
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Messages of {{ $labels.group }} became dead letters
+          description: See docs/operate/runbook.md, "Dead letters".
+      # The gauge dips during a retry, and keeps its value when the group is undeployed.
+      - alert: SteadConsumerBlocked
+        expr: >-
+          sum by (job, group) (max_over_time(stead_consumer_laggards[2m])) > 0
+          and sum by (job, group) (increase(stead_consumer_faults_total[10m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Failing events block entities in {{ $labels.group }}
+          description: See docs/operate/runbook.md, "A view or consumer is blocked".
+      - alert: SteadConsumerStalled
+        expr: sum by (job, group) (increase(stead_consumer_step_failures_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The group {{ $labels.group }} cannot read events or store its progress
+          description: See docs/operate/runbook.md, "A view or consumer is blocked".
+      # The largest bucket ends at 6.5 s, so a threshold above that would never be reached.
+      - alert: SteadTimersLate
+        expr: histogram_quantile(0.9, sum by (job, le) (rate(stead_timer_late_seconds_bucket[5m]))) > 5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A tenth of the timers of {{ $labels.job }} fire more than 5 s late
+          description: See docs/operate/runbook.md, "Timers are late".
+      - alert: SteadTimersFail
+        expr: sum by (job) (increase(stead_timers_total{result="failed"}[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Timers of {{ $labels.job }} keep failing
+          description: See docs/operate/runbook.md, "Timers are late".
+      - alert: SteadPurgesFail
+        expr: sum by (job) (increase(stead_purges_total{result="failed"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Expiries, purges, trims or erasures of {{ $labels.job }} keep failing
+          description: See docs/operate/runbook.md, "Purges fail or wait".
+      - alert: SteadPurgesWait
+        expr: sum by (job) (increase(stead_purges_total{result="postponed"}[30m])) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: Purges or trims of {{ $labels.job }} have been postponed for hours
+          description: See docs/operate/runbook.md, "Purges fail or wait".
+      - alert: SteadBrokerFails
+        expr: sum by (job, group) (increase(stead_broker_faults_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The group {{ $labels.group }} cannot use its broker
+          description: See docs/operate/runbook.md, "A broker fails".
   - name: stead-cluster
     rules:
       - alert: SteadShardHalted
@@ -85,19 +161,6 @@ groups:
         annotations:
           summary: The database lacks acknowledged events; {{ $labels.instance }} halted their shards
           description: The entities of these shards are not served. See docs/operate/runbook.md, "A shard is halted".
-      - alert: SteadRevisionLost
-        expr: sum by (instance) (increase(stead_revisions_lost_total[1h])) > 0
-        labels: {severity: critical}
-        annotations:
-          summary: The database lost a deployment; {{ $labels.instance }} serves other code now
-          description: Deploy it again. See docs/operate/runbook.md, "A deployment was lost".
-      - alert: SteadPaused
-        expr: max by (job) (stead_paused) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: Effects, timers and consumers of {{ $labels.job }} are paused
-          description: They wait for an operator. See docs/operate/runbook.md, "Work is paused".
       - alert: SteadRevisionLost
         expr: sum by (instance) (increase(stead_revisions_lost_total[1h])) > 0
         labels: {severity: critical}
