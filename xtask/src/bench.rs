@@ -79,15 +79,27 @@ pub struct BenchArgs {
     /// Measure the host as `dist` builds it, with profile-guided optimisation; that adds about an hour
     #[arg(long, conflicts_with = "simulate")]
     pgo: bool,
-    /// Page whose table is replaced [default: docs/reference/benchmarks.md; for --instructions and
-    /// --simulate, docs/internals/measurements.md]
+    /// Page whose table is replaced [default: docs/reference/benchmarks.md for commands, --peers,
+    /// --nodes and --languages; else docs/internals/measurements.md]
     #[arg(long)]
     out: Option<PathBuf>,
 }
 
 impl BenchArgs {
     fn page(&self) -> &Path {
-        let default = match self.instructions || self.simulate {
+        let is_internal = self.shop
+            || self.growth
+            || self.deploys
+            || self.replicated
+            || self.live
+            || self.endings
+            || self.queries
+            || self.brokers
+            || self.neighbours
+            || self.observability
+            || self.simulate
+            || self.instructions;
+        let default = match is_internal {
             true => "docs/internals/measurements.md",
             false => "docs/reference/benchmarks.md",
         };
