@@ -193,8 +193,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_refused_connection_says_how_to_start_a_host() {
-        // Bound and dropped: nothing listens there any more.
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        // Nothing listens there, and no other test can get the port.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let free = socket.local_addr().unwrap();
         let port = AdminPort { admin_url: format!("http://{free}"), ..AdminPort::default() };
         let failed = Remote::admin(&port).await.unwrap_err();
         assert_eq!(failed.exit, Exit::Unreachable);

@@ -24,6 +24,8 @@ pub mod signals;
 pub mod status;
 mod task;
 pub mod telemetry;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 pub mod text;
 pub mod text_file;
 mod throttle;

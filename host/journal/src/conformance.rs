@@ -32,6 +32,7 @@ use crate::store::{
     EntityFilter, EntityWrite, Fence, Receipt, ShardChange, ShardWrite, Snapshot, Store,
     StoredEvent,
 };
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Epoch, Message, Seq, Shard, clock};
 
 /// Later than the clock of any store, so that nothing expires.
@@ -167,7 +168,7 @@ impl Sqlite {
 /// Opens a store that was closed. If another test is starting a process, that process may hold a
 /// copy of the lock for a moment.
 pub(super) async fn open(dir: &Path) -> SqliteStore {
-    let deadline = clock::now() + Duration::from_secs(10);
+    let deadline = clock::now() + PATIENCE;
     loop {
         match SqliteStore::open_with(dir, tiny()).await {
             Err(OpenError::InUse { .. }) if clock::now() < deadline => {

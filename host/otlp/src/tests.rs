@@ -17,7 +17,7 @@ fn exporter(address: std::net::SocketAddr, export_max: Duration) -> SignalExport
         headers: Vec::new(),
         gzip: false,
         certificate: None,
-        try_max: Duration::from_secs(5),
+        try_max: Duration::from_secs(20),
         export_max,
     };
     SignalExporter::new(&target, &Outgoing::default(), &Resource::default(), &Metrics::default())

@@ -197,14 +197,16 @@ fn nanos() -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use tokio::sync::Semaphore;
+
     use super::*;
     use crate::fixtures::{Guest, command, engine, instance_limits};
     use crate::{Component, Failure, InstanceLimits};
 
     const FOREVER: &str = "(loop $forever (br $forever)) unreachable";
     const DEADLINE: Duration = Duration::from_millis(200);
-    /// For a busy machine, whose other work does not count towards the deadline.
-    const LATE: Duration = Duration::from_secs(5);
+    /// The processor time for the instance, and until the thread of the epoch clock gets to tick.
+    const LATE: Duration = Duration::from_secs(2);
 
     fn looper() -> Guest {
         Guest::new().with("handle", FOREVER)
@@ -216,9 +218,9 @@ mod tests {
     }
 
     fn assert_ends_in_time(component: &Component) {
-        let start = clock::now();
+        let start = clock::thread_cpu_time();
         let failure = run(component, DEADLINE).expect_err("fails");
-        let took = start.elapsed();
+        let took = clock::thread_cpu_time() - start;
         assert_eq!(failure, Failure::Deadline { deadline: DEADLINE });
         assert!(took >= DEADLINE && took < DEADLINE + LATE, "{took:?}");
     }
@@ -265,8 +267,9 @@ mod tests {
         instance.handle(&command(b"")).expect("has time").expect("accepts");
     }
 
-    /// The longest time in which a task that only waits for a millisecond did not run.
-    fn longest_gap_beside(loops: usize, deadline: Duration) -> Duration {
+    /// If loops kept their workers, another task would run only when all but one of them have ended.
+    fn assert_others_go_on_beside(loops: u32) {
+        let deadline = Duration::from_secs(4) / loops;
         let component = looper().load(&engine());
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
@@ -274,40 +277,30 @@ mod tests {
             .build()
             .expect("a runtime");
         runtime.block_on(async {
-            let stop = Arc::new(AtomicBool::new(false));
-            let stopped = stop.clone();
-            let ticker = tokio::spawn(async move {
-                let mut longest = Duration::ZERO;
-                let mut last = clock::now();
-                while !stopped.load(Ordering::Relaxed) {
-                    tokio::time::sleep(Duration::from_millis(1)).await;
-                    longest = longest.max(last.elapsed());
-                    last = clock::now();
-                }
-                longest
-            });
+            let begun = Arc::new(Semaphore::new(0));
             let calls: Vec<_> = (0..loops)
                 .map(|_| {
-                    let component = component.clone();
-                    tokio::spawn(async move { run(&component, deadline) })
+                    let (component, begun) = (component.clone(), begun.clone());
+                    tokio::spawn(async move {
+                        begun.add_permits(1);
+                        run(&component, deadline)
+                    })
                 })
                 .collect();
+            let other = tokio::spawn(async move {
+                begun.acquire_many(loops).await.expect("open").forget();
+                for _ in 0..10 {
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                }
+                (calls.iter().filter(|call| call.is_finished()).count(), calls)
+            });
+            let (ended, calls) = other.await.expect("no panic");
+            assert!(ended <= calls.len() / 2, "it waited for {ended} of {loops} loops");
             for call in calls {
                 let failure = call.await.expect("no panic").expect_err("fails");
                 assert_eq!(failure, Failure::Deadline { deadline });
             }
-            stop.store(true, Ordering::Relaxed);
-            ticker.await.expect("no panic")
-        })
-    }
-
-    /// Loops that kept their workers would stall everybody for a deadline after the other. Half of
-    /// that leaves room for a busy machine.
-    fn assert_others_go_on_beside(loops: usize) {
-        let deadline = Duration::from_secs(4) / loops as u32;
-        let stalled = deadline * (loops / 2) as u32;
-        let gap = longest_gap_beside(loops, deadline);
-        assert!(gap < stalled / 2, "{gap:?} beside {loops} loops");
+        });
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::error::StoreError;
+use stead_common::testing::PATIENCE;
 
 fn forgetting(after: u64, count: usize, before: u64) -> EntityWrite {
     EntityWrite { forget_before: Some(Seq(before)), ..write("a", after, count) }
@@ -99,7 +100,7 @@ pub async fn begins_a_copy_at_the_first_event_that_is_kept(mut fixture: impl Fix
 
 /// Stores may sweep some time after the commit.
 async fn assert_places(fixture: &impl Fixture, expected: i64) {
-    let deadline = clock::now() + Duration::from_secs(60);
+    let deadline = clock::now() + PATIENCE;
     loop {
         let places = fixture.places().await;
         if places == expected {

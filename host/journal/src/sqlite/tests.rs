@@ -6,7 +6,6 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 use std::pin::pin;
 use std::sync::mpsc;
-use std::time::Duration;
 
 use futures_util::poll;
 use tempfile::TempDir;
@@ -19,6 +18,7 @@ use crate::store::{EntityStore, EntityWrite, FeedStore, Receipt, Store, StoredEv
 use crate::{Journal, OwnedShards};
 use stead_common::limits::JOURNAL_READERS;
 use stead_common::telemetry::Metrics;
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Message, Seq, Shard, clock};
 
 async fn refused(dir: &Path) -> OpenError {
@@ -348,7 +348,7 @@ async fn a_commit_does_not_wait_for_readers() {
         busy.push(store.0.readers.get().await.unwrap());
     }
     let batch = [write("a", 0, 1)];
-    let commit = tokio::time::timeout(Duration::from_secs(5), store.commit(&batch, &[]));
+    let commit = tokio::time::timeout(PATIENCE, store.commit(&batch, &[]));
     commit.await.unwrap().unwrap();
 }
 

@@ -23,6 +23,7 @@ use crate::entity::{Entities, EntitiesConfig};
 use crate::registry::Registry;
 use stead_common::config::{ClusterConfig, Secret};
 use stead_common::telemetry::Metrics;
+use stead_common::testing::PATIENCE;
 use stead_common::{Epoch, NodeId, Revision, Shard, clock};
 use stead_journal::memory::MemoryStore;
 use stead_journal::postgres;
@@ -31,7 +32,6 @@ use stead_test_postgres::Server;
 use stead_wasm::{Engine, EngineConfig};
 
 const SHARDS: u32 = 64;
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A new cluster's database, and its name.
 async fn database(server: &Server) -> (String, String) {
@@ -174,7 +174,6 @@ fn assert_one_server(members: &[&Member]) {
     }
 }
 
-/// Waits patiently, because the machine may be busy. Other tests measure the time.
 async fn until(what: &str, members: &[&Member], is_so: impl Fn() -> bool) {
     let deadline = clock::now() + PATIENCE;
     while !is_so() {

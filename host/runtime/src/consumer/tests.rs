@@ -15,6 +15,7 @@ use crate::request::Caller;
 use crate::request::Request;
 use crate::topic::TopicPublisher;
 use stead_common::broker::VoidBrokers;
+use stead_common::testing::PATIENCE;
 use stead_common::{Code, Epoch, Message, clock};
 use stead_journal::memory::MemoryStore;
 use stead_journal::{EntityWrite, Fence, OwnedShards};
@@ -31,7 +32,6 @@ const CONSUMER: &str = r#"
     }
 "#;
 const GROUP: &str = "log/g";
-const SOON: Duration = Duration::from_secs(20);
 
 /// Notes the events that it is called with, but for those that are to fail.
 #[derive(Default)]
@@ -133,7 +133,7 @@ impl Setup {
 
     async fn becomes(&self, expected: &[(&str, u64)]) {
         let expected: Vec<_> = expected.iter().map(|(id, seq)| ((*id).to_owned(), *seq)).collect();
-        let until = clock::now() + SOON;
+        let until = clock::now() + PATIENCE;
         loop {
             let mut found = self.consumed();
             if found.len() >= expected.len() || clock::now() > until {
@@ -147,7 +147,7 @@ impl Setup {
     }
 
     async fn lags(&self, consumers: &Consumers, id: &str, seq: u64) {
-        let until = clock::now() + SOON;
+        let until = clock::now() + PATIENCE;
         loop {
             let status = consumers.status().await.expect("readable");
             let group = status.iter().find(|status| *status.group == *GROUP).expect("the group");

@@ -9,6 +9,7 @@ use crate::consumer::Views;
 use crate::live_query::{LiveCaller, LiveQueries};
 use crate::request::Request;
 use crate::router::tests::node::{Cluster, Node, shard};
+use stead_common::testing::PATIENCE;
 use stead_common::{Code, Epoch, Status, limits};
 
 async fn owner() -> (Node, LiveQueries) {
@@ -47,7 +48,7 @@ async fn end_within(caller: &mut LiveCaller, seconds: u64) -> Option<Status> {
 async fn a_stream_ends_when_a_deployment_changes_who_may_call() {
     let (node, mut caller) = watching().await;
     node.deploy_live(r#"option (stead.allow) = {claims: {name: "admin"}};"#).await;
-    let status = end_within(&mut caller, 20).await.expect("an end");
+    let status = end_within(&mut caller, PATIENCE.as_secs()).await.expect("an end");
     assert_eq!(status.code, Code::Unauthenticated, "{status}");
 }
 

@@ -12,6 +12,7 @@ use crate::request::Request;
 use crate::verification::VerifyScope;
 use crate::verification::shadow::ShadowSlot;
 use stead_common::telemetry::Metrics;
+use stead_common::testing::PATIENCE;
 use stead_common::{Digest, RolloutSteps};
 use stead_journal::memory::MemoryStore;
 use stead_journal::{Journal, OwnedShards};
@@ -100,7 +101,7 @@ async fn a_canary_that_crashes_on_one_method_is_undone_with_the_reason() {
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), undone).await.expect("it is undone");
+    tokio::time::timeout(PATIENCE, undone).await.expect("it is undone");
     assert!(failed > 0);
     let live = host.registry.live();
     assert!(live.modules.iter().all(|module| module.digest == old));
@@ -122,7 +123,7 @@ async fn a_canary_takes_its_steps_when_they_are_due() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), done).await.expect("it ends");
+    tokio::time::timeout(PATIENCE, done).await.expect("it ends");
     let live = host.registry.live();
     assert_eq!(live.revision, Revision(4));
     assert!(live.modules.iter().all(|module| module.digest == new));

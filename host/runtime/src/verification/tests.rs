@@ -249,8 +249,16 @@ async fn code_that_needs_more_memory_than_it_may_have_is_refused() {
 async fn nothing_is_deployed_if_the_caller_leaves_during_the_verification() {
     let host = Host::start(20).await;
     let module = host.upload(Guest::new().with("apply", SLOW)).await;
-    let short = std::time::Duration::from_millis(50);
-    assert!(tokio::time::timeout(short, host.deploy(module)).await.is_err(), "it takes longer");
+    let has_begun = async {
+        while host.verifier.verifications().iter().all(|it| it.end.is_some()) {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = has_begun => {}
+        _ = host.deploy(module) => panic!("the deployment has ended"),
+    }
     let left = host.verifier.verifications().pop().unwrap();
     assert_eq!((left.order.asked_by.as_str(), left.end.unwrap().0), ("ada", VerifyEnd::Left));
     // The same work twice: by then, the deployment would have taken place.

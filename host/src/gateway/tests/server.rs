@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 use crate::gateway::server::ServerOptions;
 use crate::gateway::testing::{LARGE_ANSWER_BYTES, Port, open, open_with};
 use stead_common::limits::{self, KIB};
+use stead_common::testing::HeldClock;
 
 const SHORT: Duration = Duration::from_millis(60);
 const GET: &[u8] = b"GET /v1/echo/ada HTTP/1.1\r\nhost: edge\r\n\r\n";
@@ -39,9 +40,11 @@ async fn a_client_that_says_nothing_is_cut_off() {
 
 #[tokio::test]
 async fn a_slow_header_is_cut_off_however_often_a_byte_comes() {
+    let time = HeldClock::hold();
     let port = short(|options| options.header_read_timeout = SHORT).await;
     let mut stream = TcpStream::connect(port.address).await.unwrap();
     stream.write_all(&GET[..10]).await.unwrap();
+    drop(time);
     let (mut reader, mut writer) = stream.into_split();
     let drip = tokio::spawn(async move {
         let mut every = tokio::time::interval(SHORT / 6);
@@ -58,16 +61,19 @@ async fn a_slow_header_is_cut_off_however_often_a_byte_comes() {
 
 #[tokio::test]
 async fn a_second_header_that_never_ends_is_cut_off_too() {
+    let time = HeldClock::hold();
     let port = short(|options| options.header_read_timeout = SHORT).await;
     let mut stream = TcpStream::connect(port.address).await.unwrap();
     stream.write_all(GET).await.unwrap();
     answer(&mut stream).await;
     stream.write_all(&GET[..10]).await.unwrap();
+    drop(time);
     let _ = stream.read_to_end(&mut Vec::new()).await;
 }
 
 #[tokio::test]
 async fn an_idle_connection_outlives_the_header_time_out_but_not_its_own() {
+    let time = HeldClock::hold();
     let port = short(|options| {
         options.header_read_timeout = SHORT;
         options.idle_timeout = SHORT * 5;
@@ -77,14 +83,16 @@ async fn an_idle_connection_outlives_the_header_time_out_but_not_its_own() {
     for _ in 0..2 {
         stream.write_all(GET).await.unwrap();
         assert!(answer(&mut stream).await.starts_with("HTTP/1.1 200"));
-        let quiet = tokio::time::timeout(SHORT * 2, stream.readable()).await;
-        assert!(quiet.is_err(), "closed too early");
+        time.advance(SHORT * 2).await;
+        assert!(stream.try_read(&mut [0; 1]).is_err(), "closed too early");
     }
+    drop(time);
     assert_eq!(stream.read(&mut [0; 1]).await.unwrap(), 0);
 }
 
 #[tokio::test]
 async fn an_idle_http2_connection_is_kept_and_then_closed() {
+    let time = HeldClock::hold();
     let port = short(|options| {
         options.header_read_timeout = SHORT;
         options.idle_timeout = SHORT * 4;
@@ -98,17 +106,19 @@ async fn an_idle_http2_connection_is_kept_and_then_closed() {
         )
         .await
         .unwrap();
-    let mut connection = tokio::spawn(connection);
-    let early = tokio::time::timeout(SHORT * 2, &mut connection).await;
-    assert!(early.is_err(), "closed too early");
+    let connection = tokio::spawn(connection);
+    time.advance(SHORT * 2).await;
+    assert!(!connection.is_finished(), "closed too early");
     let uri = format!("http://{}/v1/echo/ada", port.address);
     let request = Request::get(uri).body(Empty::new()).unwrap();
     assert_eq!(client.send_request(request).await.unwrap().status(), 200);
+    drop(time);
     connection.await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn a_stream_that_lasts_is_not_idle() {
+    let time = HeldClock::hold();
     let port = short(|options| options.idle_timeout = SHORT).await;
     let stream = TcpStream::connect(port.address).await.unwrap();
     let (mut client, connection) =
@@ -117,6 +127,7 @@ async fn a_stream_that_lasts_is_not_idle() {
     let request = Request::get("/probe/endless").header("host", "edge");
     let request = request.body(Empty::<bytes::Bytes>::new()).unwrap();
     let mut response = client.send_request(request).await.unwrap();
+    drop(time);
     let frame = tokio::time::timeout(SHORT * 4, response.body_mut().frame()).await;
     assert!(frame.is_err(), "ended: {frame:?}");
 }
@@ -156,7 +167,7 @@ async fn over_the_limit_an_idle_connection_makes_room_and_a_busy_one_does_not() 
     let mut idle = TcpStream::connect(port.address).await.unwrap();
     idle.write_all(GET).await.unwrap();
     answer(&mut idle).await;
-    tokio::time::sleep(limits::IDLE_REPLACED_AFTER).await;
+    HeldClock::hold().advance(limits::IDLE_REPLACED_AFTER).await;
     let mut next = TcpStream::connect(port.address).await.unwrap();
     next.write_all(GET).await.unwrap();
     answer(&mut next).await;
@@ -165,15 +176,18 @@ async fn over_the_limit_an_idle_connection_makes_room_and_a_busy_one_does_not() 
 
 #[tokio::test]
 async fn the_start_of_a_request_behind_another_is_cut_off() {
+    let time = HeldClock::hold();
     let port = short(|options| options.header_read_timeout = SHORT).await;
     let mut stream = TcpStream::connect(port.address).await.unwrap();
     stream.write_all(&[GET, &GET[..10]].concat()).await.unwrap();
     answer(&mut stream).await;
+    drop(time);
     let _ = stream.read_to_end(&mut Vec::new()).await;
 }
 
 #[tokio::test]
 async fn a_large_answer_arrives_whole_and_one_that_nobody_takes_ends_its_connection() {
+    let time = HeldClock::hold();
     let metrics = stead_common::telemetry::Metrics::default();
     let counted = metrics.clone();
     let port = short(|options| {
@@ -189,6 +203,7 @@ async fn a_large_answer_arrives_whole_and_one_that_nobody_takes_ends_its_connect
     stream.write_all(b"GET /probe/large HTTP/1.1\r\nhost: edge\r\n\r\n").await.unwrap();
     let mut head = [0; 12];
     stream.read_exact(&mut head).await.unwrap();
+    drop(time);
     while counted.connections.get() > 0 {
         tokio::time::sleep(SHORT).await;
     }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use super::*;
 use crate::fixtures::{Guest, command, engine, instance_limits};
 use crate::{Answer, Call, CallerGone, Effect, Pool, PoolBudget, PoolError, Rejection};
+use stead_common::testing::PATIENCE;
 use stead_common::{Code, clock};
 
 /// Replies with how many calls the instance has had; traps when the payload is empty.
@@ -132,7 +133,7 @@ fn run<R>(future: impl Future<Output = R>) -> R {
 }
 
 fn soon() -> clock::Instant {
-    clock::now() + Duration::from_secs(20)
+    clock::now() + PATIENCE
 }
 
 async fn call(
@@ -306,8 +307,7 @@ fn a_long_call_that_waits_leaves_its_turn_to_another() {
             assert!((&mut waiting).now_or_never().is_none());
             tokio::time::sleep(limits::EPOCH_TICK).await;
         }
-        let other =
-            tokio::time::timeout(Duration::from_secs(20), call(&pool, b"", Script::default()));
+        let other = tokio::time::timeout(PATIENCE, call(&pool, b"", Script::default()));
         other.await.expect("has its turn").expect("concludes");
     });
 }

@@ -8,6 +8,7 @@ use crate::store::{
     TimerUpdate,
 };
 use stead_common::Shard;
+use stead_common::testing::PATIENCE;
 
 pub(super) fn effect(n: u64) -> NewEffect {
     NewEffect { id: EffectId::new(n, n), call: StoredCall::default() }
@@ -185,7 +186,7 @@ async fn forgotten_events_are_deleted() {
         let write = EntityWrite { forget_before, ..conformance::write("a", after, 1) };
         opened.store.commit(&[write, conformance::write("b", after, 1)], &[]).await.unwrap();
     }
-    let deadline = clock::now() + Duration::from_secs(60);
+    let deadline = clock::now() + PATIENCE;
     while opened.number("SELECT count(*) FROM journal").await != 33 {
         assert!(clock::now() < deadline, "nobody deleted them");
         tokio::time::sleep(Duration::from_millis(5)).await;

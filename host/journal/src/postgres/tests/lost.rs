@@ -3,6 +3,7 @@
 use super::functions::{cancel, effect, step, timer};
 use super::*;
 use crate::postgres::batch::PgBatch;
+use stead_common::testing::PATIENCE;
 
 /// Looks up a batch, whether it was committed or not.
 async fn look_up(
@@ -106,7 +107,7 @@ async fn an_event_that_is_missing_was_not_stored_unless_it_may_have_been_forgott
         ..conformance::write("a", 1, 1)
     };
     assert_eq!(opened.store.commit(&[next], &[]).await.unwrap(), []);
-    let deadline = clock::now() + Duration::from_secs(60);
+    let deadline = clock::now() + PATIENCE;
     while opened.number("SELECT min(seq) FROM journal").await == 1 {
         assert!(clock::now() < deadline, "nobody deleted it");
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -5,6 +5,7 @@ use super::*;
 use crate::postgres::batch::PgBatch;
 use crate::postgres::reconcile::find;
 use crate::store::{EntityFilter, Receipt, RowChange, ShardChange, UsageStore, ViewStore};
+use stead_common::testing::PATIENCE;
 
 /// More than any statement of the test needs, and less than any index of the grown tables has.
 const PAGES_MAX: u32 = 150;
@@ -130,7 +131,7 @@ async fn use_store(opened: &Opened, round: u64) {
         AND id = '{id}' AND seq BETWEEN 1 AND 1 GROUP BY seq ORDER BY seq"
     );
     let mut connection = store.connection().await.unwrap();
-    let deadline = clock::now() + Duration::from_secs(60);
+    let deadline = clock::now() + PATIENCE;
     while connection.fetch_optional(sqlx::AssertSqlSafe(&*forgotten)).await.unwrap().is_some() {
         assert!(clock::now() < deadline, "nobody deleted the event");
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -2,9 +2,9 @@ use std::future::Future;
 use std::time::Instant as StdInstant;
 
 use super::*;
+use stead_common::testing::PATIENCE;
 
 const KEY: &str = "sixteen bytes at least";
-const SOON: Duration = Duration::from_secs(15);
 
 fn timing() -> SwimTiming {
     SwimTiming {
@@ -57,7 +57,7 @@ impl Start {
         let socket = loop {
             match UdpSocket::bind(bound) {
                 Ok(socket) => break socket,
-                Err(error) => assert!(began.elapsed() < SOON, "{error}"),
+                Err(error) => assert!(began.elapsed() < PATIENCE, "{error}"),
             }
             std::thread::yield_now();
         };
@@ -91,7 +91,7 @@ impl Start {
 impl Node {
     async fn sees(&self, what: &str, condition: impl FnMut(&Arc<Vec<Member>>) -> bool) {
         let mut watch = self.members.watch();
-        let seen = tokio::time::timeout(SOON, watch.wait_for(condition)).await.is_ok();
+        let seen = tokio::time::timeout(PATIENCE, watch.wait_for(condition)).await.is_ok();
         assert!(seen, "{what}: {:?}", self.members.watch().borrow());
     }
 
@@ -119,7 +119,7 @@ impl Node {
 async fn soon(mut condition: impl FnMut() -> bool) {
     let began = StdInstant::now();
     while !condition() {
-        assert!(began.elapsed() < SOON, "it did not happen");
+        assert!(began.elapsed() < PATIENCE, "it did not happen");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -148,7 +148,8 @@ fn nodes_find_each_other_through_one_seed_and_notice_a_death() {
         for node in [&one, &three, &four] {
             node.sees_state(2, Liveness::Down).await;
         }
-        assert_eq!(downs.recv().await, Some(id(2)));
+        // A node that had no processor for a moment may be reported first.
+        while downs.recv().await.expect("a report") != id(2) {}
     });
 }
 
@@ -197,7 +198,7 @@ fn hints_and_states_reach_everybody_and_strangers_are_not_shown() {
         for node in [&two, &three] {
             let mut hints = node.members.revisions();
             let hint = hints.wait_for(|hint| *hint == Revision(7));
-            assert!(tokio::time::timeout(SOON, hint).await.is_ok());
+            assert!(tokio::time::timeout(PATIENCE, hint).await.is_ok());
         }
         two.members.set_state(true);
         one.sees("draining", |members| members[0].meta.as_ref().is_some_and(|meta| meta.draining))

@@ -1,9 +1,10 @@
 use std::collections::{BTreeSet, HashMap};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proptest::prelude::*;
 
 use super::*;
+use stead_common::clock::thread_cpu_time;
 
 fn node(number: u64) -> NodeId {
     let mut id = [0; 16];
@@ -229,13 +230,13 @@ fn the_pace_bounds_moves_at_once_and_over_time() {
 }
 
 #[test]
-fn planning_is_fast() {
+fn planning_takes_little_processor_time() {
     let all = candidates(&vec![100; 200]);
-    let started = Instant::now();
+    let started = thread_cpu_time();
     let owners = fresh(1_024, &all);
-    let took = started.elapsed();
+    let took = thread_cpu_time() - started;
     assert_within_bounds(&owners, &all);
     println!("1,024 shards, 200 nodes: {took:?}");
-    // Unoptimised, and beside other tests; optimised it is some milliseconds.
+    // Unoptimised; optimised it is some milliseconds.
     assert!(took < Duration::from_secs(2), "{took:?}");
 }

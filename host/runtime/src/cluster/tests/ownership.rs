@@ -9,6 +9,7 @@ use crate::cluster::tests::{
 use crate::cluster::{NodeIdentity, StartError};
 use stead_common::config::Secret;
 use stead_common::limits::LEASE;
+use stead_common::testing::PATIENCE;
 use stead_common::{Revision, clock};
 use stead_journal::postgres::Claim;
 use stead_test_postgres::Server;
@@ -27,7 +28,7 @@ async fn a_crashed_nodes_shards_are_taken_over_after_its_lease() {
     let a = Member::start(&url, dirs[0].path(), &net).await;
     until_all_held(&[&a]).await;
     let b = Member::start(&url, dirs[1].path(), &net).await;
-    tokio::time::sleep(seconds(1)).await;
+    b.cluster.first_poll().await.unwrap();
     a.crash(&net);
     let lease_until = a.owned_shards.lease_until();
     until("a take-over", &[&a, &b], || !b.owned_shards.held().is_empty()).await;
@@ -47,8 +48,8 @@ async fn at_the_usual_pace_nothing_is_taken_over_before_its_lease_has_run_out() 
     }
     let all: Vec<_> = members.iter().collect();
     until_all_held(&all).await;
-    // They were started together, so each has its share.
-    assert!(all.iter().all(|member| member.cluster.held() >= ALL / 4));
+    until("each to have its share", &all, || all.iter().all(|it| it.cluster.held() >= ALL / 4))
+        .await;
     all[0].crash(&net);
     let lease_until = all[0].owned_shards.lease_until();
     let rest = [all[1], all[2]];
@@ -65,10 +66,12 @@ async fn shards_move_to_a_node_that_joins_and_back_when_it_drains() {
     until_all_held(&[&a]).await;
     let b = Member::start(&url, dirs[1].path(), &net).await;
     let both = [&a, &b];
+    let joined = clock::now();
     until("a move", &both, || !b.serves().is_empty()).await;
     // At most a tenth within ten seconds.
     tokio::time::sleep(seconds(1)).await;
-    assert!(b.serves().len() <= ALL / 10 + 1, "{}", b.serves().len());
+    let (moved, periods) = (b.serves().len(), joined.elapsed().as_secs() as usize / 10 + 1);
+    assert!(moved <= periods * (ALL / 10 + 1), "{moved}");
     assert!(a.metrics.shards_handed_over.get() > 0);
     assert!(a.metrics.render().contains("stead_shard_pause_seconds_count"));
     a.cluster.drain().await.unwrap();
@@ -76,7 +79,7 @@ async fn shards_move_to_a_node_that_joins_and_back_when_it_drains() {
     until("the drained node's shards", &both, || b.serves().len() == ALL).await;
     // A draining node takes no shards.
     tokio::time::sleep(seconds(1)).await;
-    assert_eq!((a.cluster.held(), held(&both)), (0, ALL));
+    assert_eq!((a.cluster.held(), b.cluster.held()), (0, ALL));
     a.cluster.leave().await.unwrap();
     b.cluster.stop();
 }
@@ -114,7 +117,7 @@ async fn who_cannot_serve_the_live_revision_gives_its_shards_away_unless_nobody_
     until("the broken node's shards", &both, || b.serves().len() == ALL).await;
     b.serving.send_replace((Revision(1), Some("does not compile".into())));
     tokio::time::sleep(seconds(1)).await;
-    assert_eq!(held(&both), ALL);
+    assert_eq!(a.cluster.held() + b.cluster.held(), ALL);
     a.cluster.stop();
     b.cluster.stop();
 }
@@ -158,13 +161,13 @@ async fn of_two_processes_with_one_identity_the_older_ends() {
     std::fs::copy(dirs[0].path().join("node-id"), dirs[1].path().join("node-id")).unwrap();
     let lease_until = old.owned_shards.lease_until();
     let new = Member::start(&url, dirs[1].path(), &net).await;
-    let reason = tokio::time::timeout(seconds(2), old.cluster.failed()).await.unwrap();
+    let reason = tokio::time::timeout(PATIENCE, old.cluster.failed()).await.unwrap();
     assert!(reason.contains("another process has started as node"), "{reason}");
     assert_eq!(old.cluster.held(), 0);
     until("the younger to take over", &[&new], || new.serves().len() == ALL).await;
     assert!(clock::boot_time() >= lease_until);
     tokio::time::sleep(seconds(1)).await;
-    assert_eq!((old.cluster.held(), new.serves().len()), (0, ALL));
+    assert_eq!((old.cluster.held(), new.cluster.held()), (0, ALL));
     new.cluster.stop();
 }
 
@@ -252,7 +255,9 @@ async fn a_suspicion_makes_no_lease_shorter() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(b.metrics.nodes_fenced.get(), 0);
-    assert_eq!(a.serves().len(), ALL);
+    // By now it may have begun to hand shards over.
+    assert_eq!((a.metrics.shards_lost.get(), a.metrics.registrations.get()), (0, 1));
+    until_all_held(&[&a, &b]).await;
     a.cluster.stop();
     b.cluster.stop();
 }

@@ -8,17 +8,13 @@ use crate::cluster::ownership::{NodeState, Process};
 use crate::cluster::ownership_store::{NodeInfo, OwnershipStore};
 use crate::cluster::tests::{SHARDS, database, dir};
 use stead_common::config::Secret;
+use stead_common::testing::PATIENCE;
 use stead_common::{Epoch, Incarnation, Revision, Shard};
 use stead_journal::postgres::Database;
 use stead_test_postgres::Server;
 
 fn store(url: &str) -> OwnershipStore {
-    // A generous time limit, because the machine may be busy.
-    OwnershipStore::new(
-        Database::parse(&Secret::new(url)).unwrap(),
-        "test",
-        Duration::from_secs(30),
-    )
+    OwnershipStore::new(Database::parse(&Secret::new(url)).unwrap(), "test", PATIENCE)
 }
 
 fn about() -> NodeInfo {
@@ -205,16 +201,25 @@ async fn a_statement_does_not_wait_for_ever_and_the_next_has_a_new_connection() 
     let (url, _) = database(server).await;
     let (dirs, serving) = ([dir()], (Revision(0), None));
     let a = NodeIdentity::open(dirs[0].path()).unwrap();
+    let one =
+        store(&url).register(&a, &about(), NodeState::Active, &serving).await.unwrap().incarnation;
     let mut store = OwnershipStore::new(
         Database::parse(&Secret::new(&*url)).unwrap(),
         "test",
         Duration::from_millis(300),
     );
-    let one = store.register(&a, &about(), NodeState::Active, &serving).await.unwrap().incarnation;
     let mut blocker = <sqlx::PgConnection as sqlx::Connection>::connect(&url).await.unwrap();
     sqlx::raw_sql("BEGIN; SELECT * FROM node FOR UPDATE").execute(&mut blocker).await.unwrap();
     store.renew(&a, one, &serving).await.unwrap_err();
     drop(blocker);
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    assert!(store.renew(&a, one, &serving).await.unwrap().is_some());
+    // So short a limit may also end a statement that nothing blocks.
+    let renewed = async {
+        loop {
+            if let Ok(renewed) = store.renew(&a, one, &serving).await {
+                break renewed;
+            }
+            tokio::task::yield_now().await;
+        }
+    };
+    assert!(tokio::time::timeout(PATIENCE, renewed).await.unwrap().is_some());
 }

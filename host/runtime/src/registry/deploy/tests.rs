@@ -1,5 +1,4 @@
 use std::path::Path;
-use std::time::Duration;
 
 use futures_util::future::join_all;
 
@@ -8,6 +7,7 @@ use crate::registry::compatibility::Rule;
 use crate::registry::plan::{ChangeKind, ServiceChange};
 use crate::registry::testing::{component, describe, describe_as, describing};
 use stead_common::telemetry::Metrics;
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Grants, Message as Event, RolloutSteps, Seq};
 use stead_journal::memory::MemoryStore;
 use stead_journal::sqlite::SqliteStore;
@@ -442,7 +442,7 @@ async fn compile(engine: &Engine, journal: &Journal, module: Digest) {
 }
 
 async fn changed(live: &mut watch::Receiver<Revision>) {
-    let changed = tokio::time::timeout(Duration::from_secs(30), live.changed()).await;
+    let changed = tokio::time::timeout(PATIENCE, live.changed()).await;
     changed.expect("within 30 s").unwrap();
 }
 

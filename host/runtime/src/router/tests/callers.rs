@@ -1,7 +1,6 @@
 //! Actions that have other functions answer.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -13,6 +12,7 @@ use crate::registry::{DeployRequest, Registry};
 use crate::request::{Consistency, Request, SentBy};
 use crate::router::{Callers, Router};
 use stead_common::telemetry::Metrics;
+use stead_common::testing::PATIENCE;
 use stead_common::{Code, Status, clock};
 use stead_journal::memory::MemoryStore;
 use stead_journal::{Journal, OwnedShards};
@@ -71,7 +71,7 @@ async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
         payload: Bytes::from_static(b"\x0a\x01a"),
         metadata: Vec::new(),
         idempotency_key: None,
-        deadline: clock::now() + Duration::from_secs(20),
+        deadline: clock::now() + PATIENCE,
         request_id: "id".into(),
         consistency: Consistency::default(),
         chain: Default::default(),

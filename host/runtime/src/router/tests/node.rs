@@ -21,6 +21,7 @@ use crate::router::tls::PeerIdentity;
 use crate::router::{PeerService, Peers, Router, serve};
 use stead_common::config::{PeerTls, Secret, TlsFiles};
 use stead_common::telemetry::Metrics;
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Digest, Epoch, NodeId, Revision, Shard, Status, clock};
 use stead_journal::memory::MemoryStore;
 use stead_journal::{Journal, OwnedShards};
@@ -307,7 +308,7 @@ impl Node {
             payload: Bytes::from_static(b"\n\x03ada"),
             metadata: Vec::new(),
             idempotency_key: None,
-            deadline: clock::now() + Duration::from_secs(20),
+            deadline: clock::now() + PATIENCE * 2,
             request_id: "test".into(),
             consistency: Consistency::default(),
             chain: Default::default(),
@@ -339,13 +340,13 @@ impl Node {
     }
 }
 
-/// Returns once `condition` holds; fails the test if that takes 10 s.
+/// Returns once `condition` holds.
 pub async fn eventually(what: &str, condition: impl Fn() -> bool) {
     let patience = async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    let waited = tokio::time::timeout(Duration::from_secs(10), patience).await;
-    assert!(waited.is_ok(), "{what}: not within 10 s");
+    let waited = tokio::time::timeout(PATIENCE, patience).await;
+    assert!(waited.is_ok(), "{what}: not within {PATIENCE:?}");
 }

@@ -1,8 +1,8 @@
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
+use stead_common::testing::{HeldClock, PATIENCE};
 use stead_proto::peer::v1::peer_message::Kind;
 use stead_proto::peer::v1::peer_server::{Peer, PeerServer};
 use stead_proto::peer::v1::{HandedShard, HandedShards, PeerMessage};
@@ -10,6 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
+use crate::request::Request;
 use crate::router::arriving::Arriving;
 use crate::router::messages;
 use crate::router::outgoing::{OutgoingMessages, OutgoingQueue};
@@ -17,12 +18,12 @@ use crate::router::tests::node::{
     Cluster, KEY, Node, STRANGER, acquaint, eventually, with_certificates, with_key, with_keys,
 };
 use stead_common::budget::Budget;
-use stead_common::{Code, NodeId, clock, limits};
+use stead_common::{Code, NodeId, Status, clock, limits};
 
 const OTHER_KEY: &str = "fedcba9876543210fedcba9876543210";
 
 fn soon() -> clock::Instant {
-    clock::now() + Duration::from_secs(5)
+    clock::now() + PATIENCE
 }
 
 async fn ping(from: &Node, to: &Node) -> Result<(), String> {
@@ -197,7 +198,7 @@ async fn with_rude() -> Node {
 }
 
 /// Two requests: one that is sent in one message, and one in parts.
-fn requests(from: &Node, method: &str) -> [crate::request::Request; 2] {
+fn requests(from: &Node, method: &str) -> [Request; 2] {
     let small = from.request(method);
     let mut large = small.clone();
     // An unknown field.
@@ -229,15 +230,22 @@ async fn what_broke_off_is_sent_again_only_with_an_idempotency_key() {
     }
 }
 
+/// The error of a call whose deadline passes after a forward has ended with `result`.
+async fn late_after(result: &str, node: &Node, request: Request) -> Status {
+    let (router, deadline) = (node.router.clone(), request.deadline);
+    let call = tokio::spawn(async move { router.call(request).await });
+    eventually(result, || node.forwards(result) > 0).await;
+    HeldClock::hold().advance(deadline - clock::now()).await;
+    call.await.unwrap().unwrap_err()
+}
+
 #[tokio::test]
 async fn of_what_broke_off_nobody_says_that_it_was_not_run() {
     for large in [0, 1] {
         let a = with_rude().await;
         let mut request = requests(&a, "Add")[large].clone();
         request.idempotency_key = Some("once".into());
-        request.deadline = clock::now() + Duration::from_millis(500);
-        let status = a.router.call(request).await.unwrap_err();
-        assert!(a.forwards("broken") >= 1);
+        let status = late_after("broken", &a, request).await;
         assert_eq!(status.code, Code::DeadlineExceeded);
         assert!(status.message.contains("may take effect"), "{status}");
     }
@@ -273,11 +281,8 @@ async fn a_node_that_ends_answers_what_it_has_and_is_sent_nothing_more() {
     b.own(2);
     assert_eq!(waits.await.unwrap().unwrap(), &b"\n\x03ada"[..]);
     // Its listener is closed.
-    let mut request = a.request("Read");
-    request.deadline = clock::now() + Duration::from_millis(500);
-    let status = a.router.call(request).await.unwrap_err();
+    let status = late_after("not_sent", &a, a.request("Read")).await;
     assert!(status.message.contains("was not run"), "{status}");
-    assert!(a.forwards("not_sent") > 0);
     assert_eq!((a.forwards("broken"), b.stored().await), (0, 1));
 }
 
@@ -286,7 +291,9 @@ async fn what_was_not_sent_is_tried_again() {
     let cluster = Cluster::new();
     let (a, b) = (cluster.node(1).await, cluster.node(2).await);
     // No node listens there.
-    let nowhere = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let nowhere = socket.local_addr().unwrap();
     a.routes.set_addresses([(b.id, nowhere)].into());
     b.own(1);
     a.learn(&b, 1);

@@ -1,10 +1,10 @@
 //! Replicated entities over real connections.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
+use stead_common::testing::PATIENCE;
 use stead_proto::peer::v1::{EntityData, Exchange, Exchanged};
 
 use crate::action::{Actions, WeakActions};
@@ -41,7 +41,7 @@ fn replicate(node: &Node, members: &[&Node]) -> Replicated {
 }
 
 async fn add(to: &Replicated, n: i64) -> i64 {
-    let deadline = clock::now() + Duration::from_secs(20);
+    let deadline = clock::now() + PATIENCE;
     let address = Address::new("counters", "a");
     let turn = to.edit(&address, true, deadline, |mut edit, _| {
         if n != 0 {
@@ -61,7 +61,7 @@ async fn a_change_reaches_the_other_node() {
     assert_eq!(add(&first, 3).await, 3);
     let mut changed = second.changed(&Address::new("counters", "a"));
     let arrived = async { while add(&second, 0).await != 3 && changed.changed().await.is_ok() {} };
-    tokio::time::timeout(Duration::from_secs(5), arrived).await.unwrap();
+    tokio::time::timeout(PATIENCE, arrived).await.unwrap();
     assert_eq!(add(&second, 4).await, 7);
 }
 
@@ -70,7 +70,7 @@ async fn a_node_that_does_not_know_the_message_stays_connected() {
     let cluster = Cluster::new();
     let (a, b) = (cluster.node(1).await, cluster.node(2).await);
     acquaint(&[&a, &b]);
-    let soon = || clock::now() + Duration::from_secs(5);
+    let soon = || clock::now() + PATIENCE;
     let refused = a.peers.exchange(b.id, b.address, Default::default(), soon()).await;
     assert_eq!(refused.unwrap_err().code, Code::Unavailable);
     b.own(1);
@@ -90,7 +90,7 @@ async fn a_node_that_sends_malformed_and_oversized_changes_is_kept() {
         let (journal, id, data) = ("counters".into(), "a".into(), vec![0xff; bytes].into());
         let changes = vec![EntityData { journal, id, data, ..EntityData::default() }];
         let request = Exchange { changes, ..Exchange::default() }.encode_to_vec();
-        let deadline = clock::now() + Duration::from_secs(60);
+        let deadline = clock::now() + PATIENCE;
         let answer = a.peers.exchange(b.id, b.address, request.into(), deadline).await.unwrap();
         assert_eq!(Exchanged::decode(answer).unwrap().refused, 1);
         let counted = format!("stead_replicated_refused_total{{reason=\"{reason}\"}} 1");
@@ -158,8 +158,7 @@ async fn call(then: &str) -> (Vec<Result<Bytes, Status>>, i64) {
         request.consistency = Consistency::Stored;
         answers.push(router.call(request).await);
     }
-    let (address, deadline) =
-        (Address::new("counters", "a"), clock::now() + Duration::from_secs(5));
+    let (address, deadline) = (Address::new("counters", "a"), clock::now() + PATIENCE);
     let read = replicated
         .edit(&address, true, deadline, |edit, _| (edit.counter(&[b"counter"]), EditEnd::Undo));
     (answers, read.await.unwrap().result)

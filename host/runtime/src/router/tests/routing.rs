@@ -2,6 +2,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use stead_common::testing::HeldClock;
 use stead_proto::peer::v1::Call;
 
 use crate::cluster::routes::Route;
@@ -167,11 +168,16 @@ async fn a_deadline_travels_with_the_command() {
     a.learn(&b, 7);
     // Node b has no information about the shard: it waits, but not beyond the deadline.
     let mut request = a.request("Add");
-    request.deadline = clock::now() + Duration::from_millis(200);
-    let started = clock::now();
-    assert_eq!(a.router.call(request).await.unwrap_err().code, Code::DeadlineExceeded);
-    assert!(clock::now() - started < Duration::from_millis(900));
-    eventually("the receiver gives up too", || b.metrics.waiting_calls.get() == 0).await;
+    let time = HeldClock::hold();
+    request.deadline = clock::now() + limits::FORWARDED_WAIT_MAX / 4;
+    let router = a.router.clone();
+    let call = tokio::spawn(async move { router.call(request).await });
+    while b.metrics.waiting_calls.get() == 0 {
+        tokio::task::yield_now().await;
+    }
+    time.advance(limits::FORWARDED_WAIT_MAX / 2).await;
+    assert_eq!(call.await.unwrap().unwrap_err().code, Code::DeadlineExceeded);
+    assert_eq!(b.metrics.waiting_calls.get(), 0, "the receiver gives up too");
 }
 
 #[tokio::test]
