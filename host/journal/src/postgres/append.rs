@@ -49,7 +49,11 @@ impl Inner {
                 (clock::now() + STORE_COMMIT_MAX, append(&mut connection, &lane, batch));
             let Some(result) = lane.slot().answered(deadline, statement).await else {
                 drop(connection);
-                return self.reconcile(&mut lane, batch, "the database did not answer").await;
+                let reason = match lane.slot().is_superseded() {
+                    true => "another server has become the primary",
+                    false => "the database did not answer",
+                };
+                return self.reconcile(&mut lane, batch, reason).await;
             };
             let error = match result {
                 Ok(reply) => return self.settle(&mut lane, connection, batch, reply).await,

@@ -108,7 +108,11 @@ impl Database {
 
     /// False if the connection is closed, or if a newer one has led to a promoted standby.
     pub(super) fn may_use(&self, session: &PgSession) -> bool {
-        session.wire.is_open() && *self.servers.timeline.borrow() == session.timeline
+        session.wire.is_open() && !self.is_superseded(session)
+    }
+
+    pub(super) fn is_superseded(&self, session: &PgSession) -> bool {
+        *self.servers.timeline.borrow() != session.timeline
     }
 
     /// Ends when a newer connection has led to a promoted standby.

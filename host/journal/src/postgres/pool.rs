@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use sqlx::postgres::{PgArguments, PgRow};
-use sqlx::{Connection, PgConnection, Postgres};
+use sqlx::{Connection, Execute, PgConnection, Postgres};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout_at};
 
@@ -85,19 +85,31 @@ impl ConnectionPool {
     }
 
     /// The rows of a query. Fails if it takes longer than `most`, with the wait for a connection.
+    ///
+    /// The query must be safe to repeat: if another server becomes the primary meanwhile, it is sent there.
     pub async fn fetch(
         &self,
-        query: PgQuery<'_>,
+        mut query: PgQuery<'_>,
         most: Duration,
     ) -> Result<Vec<PgRow>, sqlx::Error> {
         let deadline = clock::now() + most;
-        let (loan, mut connection) = self.lend(deadline).await?;
-        let rows = loan.answered(deadline, query.fetch_all(&mut connection)).await?;
-        loan.put_back(connection);
-        Ok(rows)
+        let arguments = query.take_arguments().map_err(sqlx::Error::Encode)?.unwrap_or_default();
+        let text = query.sql();
+        loop {
+            let (loan, mut connection) = self.lend(deadline).await?;
+            let query: PgQuery<'_> = sqlx::query_with(text.clone(), arguments.clone());
+            match loan.answered(deadline, query.fetch_all(&mut connection)).await {
+                Ok(rows) => {
+                    loan.put_back(connection);
+                    return Ok(rows);
+                }
+                Err(_) if loan.slot.as_ref().is_some_and(ConnectionSlot::is_superseded) => {}
+                Err(error) => return Err(error),
+            }
+        }
     }
 
-    /// The same for a query that sends or gets a module. The connection would keep buffers of that size.
+    /// The rows of a query that sends or gets a module. The connection would keep buffers of that size.
     pub async fn fetch_large(
         &self,
         query: PgQuery<'_>,

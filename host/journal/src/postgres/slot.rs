@@ -71,6 +71,11 @@ impl ConnectionSlot {
         }
     }
 
+    /// Whether another server has become the primary since this slot connected.
+    pub fn is_superseded(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| self.database.is_superseded(session))
+    }
+
     pub fn put_back(&mut self, connection: PgConnection) {
         self.connection = Some(connection);
     }

@@ -15,7 +15,7 @@ use crate::{
     AppendError, EffectId, EntityStore, FeedStore, Journal, NewEffect, OutboxStore, StoredCall,
     TimerStore, conformance,
 };
-use stead_common::limits::STORE_LOSSES_LOOKED_FOR_EVERY;
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Epoch, Seq, clock};
 use stead_test_postgres::Server;
 
@@ -222,7 +222,7 @@ async fn a_loss_is_noticed_though_nobody_writes() {
     assert!(opened.store.commit(&batch, &[]).await.unwrap().is_empty());
     opened.sql("DELETE FROM journal WHERE shard_id = 6").await;
     opened.sql("UPDATE shard SET next_off = 1 WHERE shard_id = 6").await;
-    let deadline = clock::now() + 5 * STORE_LOSSES_LOOKED_FOR_EVERY;
+    let deadline = clock::now() + PATIENCE;
     while opened.owned_shards.epoch(Shard(6)).is_some() {
         assert!(clock::now() < deadline, "nobody noticed");
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -292,7 +292,7 @@ async fn a_pool_goes_on_with_the_connections_that_it_is_granted() {
     server.sql(database, &format!("CREATE ROLE {role} LOGIN CONNECTION LIMIT 2"));
     let url = Secret::new(opened.url.expose().replace("//postgres@", &format!("//{role}@")));
     let pool = ConnectionPool::new(&Database::parse(&url).unwrap(), 8);
-    let read = |_| pool.fetch(sqlx::query("SELECT pg_sleep(0.005)"), Duration::from_secs(60));
+    let read = |_| pool.fetch(sqlx::query("SELECT pg_sleep(0.005)"), PATIENCE);
     for rows in futures_util::future::join_all((0..100).map(read)).await {
         assert_eq!(rows.unwrap().len(), 1);
     }
@@ -306,7 +306,7 @@ async fn writes_that_are_given_up_while_commits_stall_take_no_further_connection
     let database = Database::parse(&Secret::new(server.url("postgres"))).unwrap();
     let pool = ConnectionPool::new(&database, 2);
     let insert = || sqlx::query("INSERT INTO note VALUES (1)");
-    let deadline = clock::now() + Duration::from_secs(60);
+    let deadline = clock::now() + PATIENCE;
     loop {
         // The server's checkpointer takes a moment to make commits wait.
         let Err(error) = pool.execute(insert(), Duration::from_millis(300)).await else { continue };
@@ -321,7 +321,26 @@ async fn writes_that_are_given_up_while_commits_stall_take_no_further_connection
     let stalled = "SELECT count(*) <= 2 FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
     assert_eq!(server.sql("postgres", stalled), "t");
     server.set("synchronous_standby_names", "");
-    assert_eq!(pool.execute(insert(), Duration::from_secs(60)).await.unwrap(), 1);
+    assert_eq!(pool.execute(insert(), PATIENCE).await.unwrap(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_that_the_old_primary_never_answers_is_sent_to_the_new_one() {
+    let old = Server::start(&["fsync=off"]);
+    let new = old.standby(false);
+    let hosts = format!("127.0.0.1:{},127.0.0.1:{}", new.port(), old.port());
+    let url = Secret::new(format!("postgres://postgres@{hosts}/postgres"));
+    let pool = ConnectionPool::new(&Database::parse(&url).unwrap(), 2);
+    let stalls = "SELECT pg_sleep(CASE inet_server_port() WHEN $1 THEN 3600 ELSE 0 END)";
+    let (reader, query) = (pool.clone(), sqlx::query(stalls).bind(i32::from(old.port())));
+    let read = tokio::spawn(async move { reader.fetch(query, PATIENCE).await });
+    let stalled = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    stead_test_postgres::wait_for("the read to stall", || old.sql("postgres", stalled) == "1");
+    new.promote();
+    old.sql("template1", "ALTER DATABASE postgres ALLOW_CONNECTIONS false");
+    // The second connection finds the new primary.
+    pool.fetch(sqlx::query("SELECT 1"), PATIENCE).await.unwrap();
+    assert_eq!(read.await.unwrap().unwrap().len(), 1);
 }
 
 /// A write's entity, its content, and whether it was stored: none if the outcome is unknown.
