@@ -20,6 +20,7 @@ pub const ARGUMENTS: &[&str] = &["--effect-tries=1"];
 
 /// Each person has a large snapshot, and the host drops one if more than so many wait.
 const PLANTED_AT_ONCE: usize = 4;
+const EXCERPT_BYTES: usize = 100;
 
 pub const STORED: [&str; 16] = [
     "event",
@@ -160,18 +161,21 @@ impl Person {
             left.is_empty().then_some(()).ok_or(format!("{} is left in {left:?}", self.name))
         })
         .await;
-        self.is_gone(site).await;
+        self.is_in_no_response(site).await;
         interrupted
     }
 
     /// The places whose marks are among the bytes: plain, in hexadecimal or in base64.
     pub fn places(&self, bytes: &[u8]) -> BTreeSet<&'static str> {
-        let has = |text: &str| {
-            spellings(text).iter().any(|it| memchr::memmem::find(bytes, it.as_bytes()).is_some())
-        };
-        if !has(&format!("{}-in", self.name)) {
+        // A store has many megabytes, so the marks are looked for only behind the name.
+        let name = spellings(&format!("{}-in", self.name));
+        let excerpts: BTreeSet<_> = name.iter().flat_map(|it| excerpts(bytes, it)).collect();
+        if excerpts.is_empty() {
             return BTreeSet::new();
         }
+        let has = |mark: &str| {
+            spellings(mark).iter().any(|it| excerpts.iter().any(|at| at.starts_with(it.as_bytes())))
+        };
         let found = STORED.into_iter().chain(IN_MEMORY).filter(|place| has(&self.mark(place)));
         found.chain(["a place"]).collect()
     }
@@ -187,6 +191,11 @@ impl Person {
         let kind = site.store.kind();
         let left = self.places(&site.store_bytes());
         assert!(left.is_empty(), "{kind:?} has {} in {left:?}", self.name);
+        self.is_in_no_response(site).await;
+    }
+
+    async fn is_in_no_response(&self, site: &Site) {
+        let kind = site.store.kind();
         for (request, response) in self.responses(site).await {
             let left = self.places(response.as_bytes());
             assert!(left.is_empty(), "{kind:?}: {request} shows {left:?}: {response:.2000}");
@@ -351,6 +360,24 @@ pub fn bytes_below(dir: &Path) -> Vec<u8> {
         });
     }
     bytes
+}
+
+/// The bytes from each occurrence of the text on, enough for any mark in any spelling. The C library searches, because
+/// the tests are not optimised.
+fn excerpts<'a>(mut bytes: &'a [u8], text: &str) -> Vec<&'a [u8]> {
+    let mut excerpts = Vec::new();
+    loop {
+        // SAFETY: both pointers are valid for their lengths, and memmem only reads.
+        let found = unsafe {
+            libc::memmem(bytes.as_ptr().cast(), bytes.len(), text.as_ptr().cast(), text.len())
+        };
+        if found.is_null() {
+            return excerpts;
+        }
+        let rest = &bytes[found.addr() - bytes.as_ptr().addr()..];
+        excerpts.push(&rest[..rest.len().min(EXCERPT_BYTES)]);
+        bytes = &rest[1..];
+    }
 }
 
 /// In base64, a text has three spellings, by its offset. Each leaves out the bytes that share a digit with a neighbour.
