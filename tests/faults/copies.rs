@@ -9,8 +9,6 @@ use stead_tests::eventually::becomes;
 use stead_tests::postgres::Server;
 use stead_tests::{Host, files};
 
-use crate::support::alone;
-
 /// Deploys a version of the cart, and returns its digest.
 async fn deploy(host: &Host, version: u8) -> String {
     let uploaded = host.upload_bytes(files::another_version(GUEST, version)).await.ok();
@@ -40,7 +38,6 @@ fn lead(cluster: &Cluster, node: usize, to: &Server) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_nodes_report_a_lost_deployment_and_serve_what_the_store_has() {
-    let _alone = alone().await;
     let cluster = Setup::nodes(3).server(Server::start(&["fsync=off"])).start(GUEST).await;
     let kept = deploy(cluster.host(0), 2).await;
     let standby = standby_of_now(&cluster);
@@ -70,7 +67,6 @@ async fn all_nodes_report_a_lost_deployment_and_serve_what_the_store_has() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_starts_after_a_fail_over_is_not_paused_and_the_first_deployment_can_be_lost() {
-    let _alone = alone().await;
     let mut cluster = Setup::nodes(2).server(Server::start(&["fsync=off"])).prepare();
     cluster.add().await;
     cluster.add().await;

@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::relay::Relay;
@@ -13,7 +14,7 @@ use stead_tests::host::Options;
 use stead_tests::load::{Outcome, try_once};
 use stead_tests::postgres::{Pooler, Server, wait_for};
 
-use crate::support::{SHUTDOWN, TAKE_OVER_MAX, alone, seconds, until_added};
+use crate::support::{seconds, until_added};
 
 const DATABASE: &str = "postgres";
 const KETTLE: &str = r#"{"productId":"kettle","name":"kettle","quantity":1}"#;
@@ -66,7 +67,6 @@ async fn reads_its_writes(host: &Host, primary: &Server) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_switch_over_nothing_is_read_from_the_old_primary() {
-    let _alone = alone().await;
     let old = server();
     let address = |server: &Server| SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()));
     let name = Relay::start((Ipv4Addr::LOCALHOST, 0).into(), address(&old)).await;
@@ -86,7 +86,6 @@ async fn open_connections_through_a_pooler_leave_a_primary_that_was_made_read_on
     if let Some(reason) = Pooler::missing() {
         return stead_tests::skipped(reason);
     }
-    let _alone = alone().await;
     let old = server();
     let new = old.standby(false);
     let poolers = [&new, &old].map(|server| Pooler::start(server, server.port(), &[]));
@@ -99,7 +98,6 @@ async fn open_connections_through_a_pooler_leave_a_primary_that_was_made_read_on
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_connections_follow_the_first_to_a_promoted_standby() {
-    let _alone = alone().await;
     let old = server();
     let new = old.standby(false);
     let host = node(&[old.port(), new.port()]).await;
@@ -117,7 +115,6 @@ async fn all_connections_follow_the_first_to_a_promoted_standby() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_is_sent_into_a_connection_to_a_primary_that_has_fallen_silent() {
-    let _alone = alone().await;
     let old = server();
     let new = old.standby(false);
     let network = (Ipv4Addr::LOCALHOST, old.port()).into();
@@ -130,15 +127,11 @@ async fn no_call_is_sent_into_a_connection_to_a_primary_that_has_fallen_silent()
     wait_for("the node to move", || connections(&new, "stead lease") > 0);
     reads_its_writes(&host, &new).await;
     assert_eq!(host.metric("stead_commits_reconciled_total").await, 0.0);
-    // The look for due expiries is no call, and goes on while the primary is silent.
-    let log = host.log();
-    let mut of_calls = log.lines().filter(|line| !line.contains("stead_runtime::retention"));
-    assert!(!of_calls.any(|line| line.contains("the database did not answer in time")), "{log}");
+    assert!(!host.log().contains("the database did not answer in time"), "{}", host.log());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn settings_that_are_reloaded_do_not_lose_acknowledged_commands() {
-    let _alone = alone().await;
     // The server writes what is committed asynchronously only this often.
     let server = Server::start(&["wal_writer_delay=10s"]);
     let host = node(&[server.port()]).await;
@@ -155,7 +148,6 @@ async fn settings_that_are_reloaded_do_not_lose_acknowledged_commands() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_whose_wait_for_the_standby_is_cancelled_is_not_acknowledged() {
-    let _alone = alone().await;
     // The warning of the server must not depend on this.
     let primary = Server::start(&["fsync=off", "client_min_messages=error"]);
     let host = node(&[primary.port()]).await;
@@ -197,7 +189,6 @@ async fn a_commit_whose_wait_for_the_standby_is_cancelled_is_not_acknowledged() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_commit_keeps_its_place_among_the_connections_of_a_node() {
-    let _alone = alone().await;
     let server = server();
     let host = node(&[server.port()]).await;
     let attempts = || server.log().matches("application_name=stead lease").count();
@@ -214,7 +205,6 @@ async fn a_stalled_commit_keeps_its_place_among_the_connections_of_a_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_hands_its_shards_over_after_a_restart_of_the_database() {
-    let _alone = alone().await;
     let mut cluster = Setup::nodes(2).server(server()).start(GUEST).await;
     let is_balanced = async || match cluster.owned(1) {
         0 => Err("it has none".to_owned()),
@@ -223,15 +213,14 @@ async fn a_node_hands_its_shards_over_after_a_restart_of_the_database() {
     eventually("the second node gets shards", is_balanced).await;
     cluster.server().restart();
     let log = cluster.host(0).dir().join("stead.log");
-    cluster.terminate(0, SHUTDOWN).await;
+    cluster.terminate(0, PATIENCE).await;
     let log = std::fs::read_to_string(log).expect("the log");
     assert!(log.contains("every shard has another owner"), "{log}");
-    cluster.all_owned(TAKE_OVER_MAX).await;
+    cluster.all_owned(PATIENCE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_that_was_sent_to_a_silent_primary_ends_when_the_node_finds_the_new_one() {
-    let _alone = alone().await;
     let old = server();
     let new = old.standby(true);
     let network = (Ipv4Addr::LOCALHOST, old.port()).into();
@@ -246,8 +235,9 @@ async fn a_commit_that_was_sent_to_a_silent_primary_ends_when_the_node_finds_the
         new.promote();
         new
     });
-    let began = std::time::Instant::now();
     host.add("eve", "kettle", 1).await;
-    assert!(began.elapsed() < stead_common::limits::STORE_COMMIT_MAX, "it waited for its timeout");
     reads_its_writes(&host, &promoted.await.unwrap()).await;
+    let log = host.log();
+    let mut lost = log.lines().filter(|line| line.contains("lost the answer to a commit"));
+    assert!(!lost.any(|line| line.contains("did not answer")), "it waited for its timeout: {log}");
 }

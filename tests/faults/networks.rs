@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
+use stead_common::testing::PATIENCE;
 use stead_tests::cluster::Cluster;
 use stead_tests::cluster::relay::Conditions;
 use stead_tests::load::Load;
 use stead_tests::rng::Rng;
 
-use crate::support::{PROGRESS_WITHIN, alone, has_networks, seconds, three};
+use crate::support::{has_networks, seconds, three};
 
 async fn nobody_dies(
     cluster: &Cluster,
@@ -17,13 +18,13 @@ async fn nobody_dies(
 ) {
     let mut rng = Rng::from_env();
     let load = Load::start(cluster.services(), &mut rng);
-    load.progress(200, PROGRESS_WITHIN).await;
+    load.progress(200, PATIENCE).await;
     let lives = cluster.lives();
     worsen(cluster);
     seconds(20).await;
     assert_eq!(cluster.lives(), lives, "a node was declared dead");
     heal(cluster);
-    load.progress(300, PROGRESS_WITHIN).await;
+    load.progress(300, PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;
     cluster.check_rows();
 }
@@ -31,7 +32,6 @@ async fn nobody_dies(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn thirty_per_cent_of_loss_kills_no_node() {
-    let _alone = alone().await;
     if !has_networks() {
         return;
     }
@@ -46,7 +46,6 @@ async fn thirty_per_cent_of_loss_kills_no_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn late_doubled_and_overtaking_packets_kill_no_node() {
-    let _alone = alone().await;
     let cluster = three(|setup| setup.relayed()).await;
     let set = |conditions: Conditions| {
         move |cluster: &Cluster| {

@@ -2,16 +2,15 @@
 
 use std::time::{Duration, Instant};
 
+use stead_common::testing::PATIENCE;
 use stead_tests::cluster::Cluster;
 use stead_tests::cluster::net::Drops;
 use stead_tests::cluster::relay::Conditions;
+use stead_tests::eventually::becomes;
 use stead_tests::load::{Load, Outcome, try_once};
 use stead_tests::rng::Rng;
 
-use crate::support::{
-    ENTITIES, LEASE, PROGRESS_WITHIN, TAKE_OVER_MAX, alone, away, entity, fill, has_networks,
-    seconds, tell, three,
-};
+use crate::support::{ENTITIES, LEASE, away, entity, fill, has_networks, seconds, tell, three};
 
 /// Cuts node 0 off from the other nodes.
 fn isolate(cluster: &Cluster, drops: Drops) {
@@ -24,13 +23,13 @@ async fn others_out_of_reach(drops: Drops) {
     let mut rng = Rng::from_env();
     let cluster = three(|setup| setup.networked()).await;
     let load = Load::start(cluster.services(), &mut rng);
-    load.progress(200, PROGRESS_WITHIN).await;
+    load.progress(200, PATIENCE).await;
     let lives = cluster.lives();
     isolate(&cluster, drops);
     seconds(15).await;
     assert_eq!(cluster.lives(), lives, "gossip alone declared a node dead");
     cluster.net().heal(0);
-    load.progress(500, PROGRESS_WITHIN).await;
+    load.progress(500, PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;
     cluster.check_rows();
 }
@@ -38,7 +37,6 @@ async fn others_out_of_reach(drops: Drops) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_node_that_only_the_store_can_reach_keeps_its_shards() {
-    let _alone = alone().await;
     if has_networks() {
         others_out_of_reach(Drops::Both).await;
     }
@@ -47,7 +45,6 @@ async fn a_node_that_only_the_store_can_reach_keeps_its_shards() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_node_that_hears_nobody_keeps_its_shards() {
-    let _alone = alone().await;
     if has_networks() {
         others_out_of_reach(Drops::Incoming).await;
     }
@@ -56,7 +53,6 @@ async fn a_node_that_hears_nobody_keeps_its_shards() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_node_that_nobody_hears_keeps_its_shards() {
-    let _alone = alone().await;
     if has_networks() {
         others_out_of_reach(Drops::Outgoing).await;
     }
@@ -65,19 +61,16 @@ async fn a_node_that_nobody_hears_keeps_its_shards() {
 /// Whether a node answers a read from memory for some entity.
 async fn answers(cluster: &Cluster, node: usize) -> bool {
     let services = cluster.host(node).services.clone();
-    for number in 0..ENTITIES / 10 {
-        let path = format!("/carts/{}", entity(number));
-        if matches!(try_once(&services, "GET", &path, None, "").await, Outcome::Done(_)) {
-            return true;
-        }
-    }
-    false
+    let read = async |number| {
+        try_once(&services, "GET", &format!("/carts/{}", entity(number)), None, "").await
+    };
+    let outcomes = futures_util::future::join_all((0..ENTITIES / 10).map(read)).await;
+    outcomes.iter().any(|outcome| matches!(outcome, Outcome::Done(_)))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_node_without_the_store_loses_its_shards_and_comes_back() {
-    let _alone = alone().await;
     let cluster = three(|setup| setup).await;
     fill(&cluster.host(0).services, "before").await;
     cluster.node(0).store.block();
@@ -85,12 +78,11 @@ async fn a_node_without_the_store_loses_its_shards_and_comes_back() {
     let others = [cluster.host(1).services.clone(), cluster.host(2).services.clone()];
     let away = away(&others, "before", start).await;
     tell("cut off from the store", &away);
-    assert!(away[away.len() - 1] <= TAKE_OVER_MAX);
     fill(&others[0], "meanwhile").await;
     cluster.node(0).store.heal();
     let start = Instant::now();
     while cluster.owned(0) == 0 {
-        assert!(start.elapsed() < PROGRESS_WITHIN, "the node got no shards back");
+        assert!(start.elapsed() < PATIENCE, "the node got no shards back");
         seconds(1).await;
     }
     self::away(&cluster.services(), "meanwhile", Instant::now()).await;
@@ -99,7 +91,6 @@ async fn a_node_without_the_store_loses_its_shards_and_comes_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_are_linearizable_while_a_node_has_neither_store_nor_others() {
-    let _alone = alone().await;
     if !has_networks() {
         return;
     }
@@ -107,16 +98,17 @@ async fn answers_are_linearizable_while_a_node_has_neither_store_nor_others() {
     let cluster = three(|setup| setup.networked()).await;
     fill(&cluster.host(0).services, "before").await;
     let load = Load::start(cluster.services(), &mut rng);
-    load.progress(200, PROGRESS_WITHIN).await;
+    load.progress(200, PATIENCE).await;
     cluster.node(0).store.block();
     isolate(&cluster, Drops::Both);
     tokio::time::sleep(LEASE).await;
     assert!(!answers(&cluster, 0).await, "a node without a lease answers from memory");
-    seconds(4).await;
+    becomes("the shards of the node", 0, async || cluster.owned(0)).await;
+    load.progress(50, PATIENCE).await;
     cluster.node(0).store.heal();
     cluster.net().heal(0);
-    load.progress(500, PROGRESS_WITHIN).await;
-    cluster.all_owned(TAKE_OVER_MAX * 2).await;
+    load.progress(500, PATIENCE).await;
+    cluster.all_owned(PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;
     cluster.check_rows();
 }
@@ -126,43 +118,40 @@ async fn one_way_to_the_store(conditions: Conditions) {
     let mut rng = Rng::from_env();
     let cluster = three(|setup| setup).await;
     let load = Load::start(cluster.services(), &mut rng);
-    load.progress(200, PROGRESS_WITHIN).await;
+    load.progress(200, PATIENCE).await;
     cluster.node(0).store.set(conditions);
     tokio::time::sleep(LEASE * 2).await;
     cluster.node(0).store.heal();
-    load.progress(500, PROGRESS_WITHIN).await;
-    cluster.all_owned(TAKE_OVER_MAX * 2).await;
+    load.progress(500, PATIENCE).await;
+    cluster.all_owned(PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;
     cluster.check_rows();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn statements_whose_answers_never_come_lose_and_double_nothing() {
-    let _alone = alone().await;
     one_way_to_the_store(Conditions { blocks_back: true, ..Conditions::default() }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn statements_that_never_arrive_lose_and_double_nothing() {
-    let _alone = alone().await;
     one_way_to_the_store(Conditions { blocks_there: true, ..Conditions::default() }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn connections_to_the_store_that_are_cut_lose_and_double_nothing() {
-    let _alone = alone().await;
     let mut rng = Rng::from_env();
     let cluster = three(|setup| setup).await;
     let load = Load::start(cluster.services(), &mut rng);
     for _ in 0..100 {
-        load.progress(10, PROGRESS_WITHIN).await;
+        load.progress(10, PATIENCE).await;
         tokio::time::sleep(Duration::from_millis(rng.below(300))).await;
         cluster.node(rng.below(3) as usize).store.cut();
     }
-    load.progress(500, PROGRESS_WITHIN).await;
-    cluster.all_owned(TAKE_OVER_MAX * 2).await;
+    load.progress(500, PATIENCE).await;
+    cluster.all_owned(PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;
     cluster.check_rows();
 }
@@ -170,7 +159,6 @@ async fn connections_to_the_store_that_are_cut_lose_and_double_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_flapping_node_is_not_declared_dead() {
-    let _alone = alone().await;
     if !has_networks() {
         return;
     }

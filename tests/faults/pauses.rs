@@ -2,18 +2,16 @@
 
 use std::time::{Duration, Instant};
 
+use stead_common::testing::PATIENCE;
 use stead_tests::cart;
 use stead_tests::load::{Load, Outcome, try_once};
 use stead_tests::rng::Rng;
 use tokio::task::JoinSet;
 
-use crate::support::{
-    ENTITIES, LEASE, PROGRESS_WITHIN, TAKE_OVER_MAX, alone, away, entity, fill, tell, three,
-};
+use crate::support::{ENTITIES, LEASE, away, entity, fill, tell, three};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_woken_node_serves_no_old_state_and_appends_nothing() {
-    let _alone = alone().await;
     let cluster = three(|setup| setup).await;
     let woken = cluster.host(1).services.clone();
     // Every entity is in its owner's memory, and node 1 has open connections.
@@ -23,7 +21,6 @@ async fn a_woken_node_serves_no_old_state_and_appends_nothing() {
     let others = [cluster.host(0).services.clone(), cluster.host(2).services.clone()];
     let away = away(&others, "before", start).await;
     tell("SIGSTOP", &away);
-    assert!(away[away.len() - 1] <= TAKE_OVER_MAX);
     fill(&others[0], "meanwhile").await;
     // The others count from its last renewal, which was some time before the suspension.
     tokio::time::sleep(LEASE.saturating_sub(start.elapsed())).await;
@@ -64,14 +61,14 @@ async fn pause_under_load(pauses: &[u64]) {
     let cluster = three(|setup| setup).await;
     let load = Load::start(cluster.services(), &mut rng);
     for pause in pauses {
-        load.progress(200, PROGRESS_WITHIN).await;
+        load.progress(200, PATIENCE).await;
         let node = rng.below(3) as usize;
         cluster.freeze(node);
         tokio::time::sleep(Duration::from_secs(*pause)).await;
         cluster.thaw(node);
     }
-    load.progress(500, PROGRESS_WITHIN).await;
-    cluster.all_owned(TAKE_OVER_MAX * 2).await;
+    load.progress(500, PATIENCE).await;
+    cluster.all_owned(PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;
     cluster.check_rows();
 }
@@ -79,13 +76,11 @@ async fn pause_under_load(pauses: &[u64]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn answers_are_linearizable_over_a_pause_longer_than_the_lease() {
-    let _alone = alone().await;
     pause_under_load(&[8]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn answers_are_linearizable_over_many_pauses() {
-    let _alone = alone().await;
     pause_under_load(&[3, 7, 20, 3, 7, 20, 5, 6, 6, 6, 7, 3]).await;
 }

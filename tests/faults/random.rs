@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use stead_common::testing::PATIENCE;
 use stead_tests::cluster::Cluster;
 use stead_tests::cluster::net::Drops;
 use stead_tests::cluster::relay::Conditions;
 use stead_tests::load::Load;
 use stead_tests::rng::Rng;
 
-use crate::support::{PROGRESS_WITHIN, SHUTDOWN, TAKE_OVER_MAX, alone, has_networks, three};
+use crate::support::{has_networks, three};
 
 /// Injects a random fault for a while, and removes it.
 async fn fault(cluster: &mut Cluster, rng: &mut Rng) {
@@ -24,7 +25,7 @@ async fn fault(cluster: &mut Cluster, rng: &mut Rng) {
             cluster.restart(node).await;
         }
         1 => {
-            cluster.terminate(node, SHUTDOWN).await;
+            cluster.terminate(node, PATIENCE).await;
             tokio::time::sleep(time).await;
             cluster.restart(node).await;
         }
@@ -68,11 +69,11 @@ async fn faults(count: usize) {
     let mut cluster = three(|setup| setup.networked().server(server)).await;
     let load = Load::start(cluster.services(), &mut rng);
     for _ in 0..count {
-        load.progress(100, PROGRESS_WITHIN).await;
+        load.progress(100, PATIENCE).await;
         fault(&mut cluster, &mut rng).await;
     }
-    cluster.all_owned(TAKE_OVER_MAX * 2).await;
-    load.progress(500, PROGRESS_WITHIN).await;
+    cluster.all_owned(PATIENCE).await;
+    load.progress(500, PATIENCE).await;
     let histories = load.stop().await;
     println!("{} calls over {count} faults", histories.calls());
     histories.check(cluster.host(0)).await;
@@ -81,7 +82,6 @@ async fn faults(count: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_are_linearizable_over_four_random_faults() {
-    let _alone = alone().await;
     if has_networks() {
         faults(4).await;
     }
@@ -90,7 +90,6 @@ async fn answers_are_linearizable_over_four_random_faults() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn answers_are_linearizable_over_twenty_random_faults() {
-    let _alone = alone().await;
     if has_networks() {
         faults(20).await;
     }

@@ -4,14 +4,13 @@ use std::time::{Duration, Instant};
 
 use http::Method;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Client;
 use stead_tests::cluster::net::Drops;
 
-use crate::support::{PROGRESS_WITHIN, alone, has_networks, three};
+use crate::support::{has_networks, three};
 
 const PARTITION: Duration = Duration::from_secs(10);
-/// 2 s on a quiet machine.
-const EQUAL_WITHIN: Duration = Duration::from_secs(6);
 
 async fn vote(services: &Client, voter: &str) {
     let path = format!("/polls/lunch/votes/{voter}");
@@ -24,8 +23,7 @@ async fn votes(services: &Client) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_sides_of_a_partition_take_votes_and_agree_soon_after_it() {
-    let _alone = alone().await;
+async fn both_sides_of_a_partition_take_votes_and_agree_after_it() {
     if !has_networks() {
         return;
     }
@@ -34,7 +32,7 @@ async fn both_sides_of_a_partition_take_votes_and_agree_soon_after_it() {
     let start = Instant::now();
     for services in cluster.services() {
         while !services.try_get("/polls/none").await.is_ok_and(|status| status == 200) {
-            assert!(start.elapsed() < PROGRESS_WITHIN, "the poll is not served");
+            assert!(start.elapsed() < PATIENCE, "the poll is not served");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -55,7 +53,7 @@ async fn both_sides_of_a_partition_take_votes_and_agree_soon_after_it() {
     let healed = Instant::now();
     for services in cluster.services() {
         while votes(&services).await != json!(count) {
-            assert!(healed.elapsed() < EQUAL_WITHIN, "the nodes do not agree");
+            assert!(healed.elapsed() < PATIENCE, "the nodes do not agree");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }

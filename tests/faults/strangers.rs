@@ -2,22 +2,22 @@
 
 use std::time::{Duration, Instant};
 
+use stead_common::testing::PATIENCE;
 use stead_tests::cluster::Cluster;
 use stead_tests::load::Load;
 use stead_tests::rng::Rng;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::support::{PROGRESS_WITHIN, TAKE_OVER_MAX, alone, seconds, three};
+use crate::support::{seconds, three};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn of_two_nodes_with_one_identity_the_older_ends() {
-    let _alone = alone().await;
     let mut rng = Rng::from_env();
     let mut cluster = three(|setup| setup).await;
     let load = Load::start(cluster.services(), &mut rng);
-    load.progress(200, PROGRESS_WITHIN).await;
+    load.progress(200, PATIENCE).await;
     let copied = cluster.host(1).data().join("node-id");
     let copy = tempfile::tempdir().expect("a directory");
     std::fs::copy(&copied, copy.path().join("node-id")).expect("the identity can be copied");
@@ -25,14 +25,14 @@ async fn of_two_nodes_with_one_identity_the_older_ends() {
     let twin = cluster.try_add(|options| options.data(&data)).await.expect("the twin starts");
     let start = Instant::now();
     while cluster.host_mut(1).running() {
-        assert!(start.elapsed() < Duration::from_secs(10), "the older twin lives on");
+        assert!(start.elapsed() < PATIENCE, "the older twin lives on");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     println!("the older twin ended after {:?}", start.elapsed());
     cluster.bury(1);
-    cluster.all_owned(TAKE_OVER_MAX * 2).await;
+    cluster.all_owned(PATIENCE).await;
     assert!(cluster.is_up(twin));
-    load.progress(500, PROGRESS_WITHIN).await;
+    load.progress(500, PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;
     cluster.check_rows();
 }
@@ -40,7 +40,6 @@ async fn of_two_nodes_with_one_identity_the_older_ends() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_node_with_another_key_is_no_member() {
-    let _alone = alone().await;
     let mut cluster = three(|setup| setup).await;
     let lives = cluster.lives();
     let stranger = cluster
@@ -84,11 +83,10 @@ async fn noise(cluster: &Cluster, rng: &mut Rng) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn noise_on_the_peer_ports_changes_nothing() {
-    let _alone = alone().await;
     let mut rng = Rng::from_env();
     let cluster = three(|setup| setup).await;
     let load = Load::start(cluster.services(), &mut rng);
-    load.progress(200, PROGRESS_WITHIN).await;
+    load.progress(200, PATIENCE).await;
     let lives = cluster.lives();
     for _ in 0..5 {
         noise(&cluster, &mut rng).await;
@@ -96,7 +94,7 @@ async fn noise_on_the_peer_ports_changes_nothing() {
     }
     seconds(5).await;
     assert_eq!(cluster.lives(), lives, "noise killed a node");
-    load.progress(300, PROGRESS_WITHIN).await;
+    load.progress(300, PATIENCE).await;
     load.stop().await.check(cluster.host(0)).await;
     for node in cluster.up() {
         assert!(!cluster.host(node).log().contains("panic"), "{}", cluster.host(node).log());

@@ -2,28 +2,19 @@
 
 use std::time::{Duration, Instant};
 
+use stead_common::testing::PATIENCE;
 use stead_tests::Client;
 use stead_tests::cart::{self, GUEST};
 use stead_tests::cluster::net::Net;
 use stead_tests::cluster::{Cluster, Setup};
 use stead_tests::load::{Outcome, try_once};
-use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 
 pub const LEASE: Duration = Duration::from_secs(5);
-/// The time from the death of a node until each of its entities answers again, with room for a busy
-/// machine. `cargo xtask bench` measures it on a quiet one.
-pub const TAKE_OVER_MAX: Duration = Duration::from_secs(20);
 pub const ENTITIES: usize = 200;
-pub const PROGRESS_WITHIN: Duration = Duration::from_secs(60);
-pub const SHUTDOWN: Duration = Duration::from_secs(30);
+pub const PROGRESS_WITHIN: Duration = PATIENCE;
+pub const SHUTDOWN: Duration = PATIENCE;
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
-
-/// Makes the tests run one at a time.
-pub async fn alone() -> MutexGuard<'static, ()> {
-    static ONE: Mutex<()> = Mutex::const_new(());
-    ONE.lock().await
-}
 
 /// Whether network namespaces can be created. If not, skips the test; `cargo xtask faults` fails
 /// instead.
@@ -62,7 +53,7 @@ pub async fn until_added(services: &Client, entity: &str, product: &str) {
         match try_once(services, "POST", &path, Some(product), &item).await {
             Outcome::Done(_) => return,
             Outcome::Refused(reason) | Outcome::Unknown(reason) => {
-                assert!(start.elapsed() < PROGRESS_WITHIN, "{entity} takes nothing: {reason}");
+                assert!(start.elapsed() < PATIENCE, "{entity} takes nothing: {reason}");
             }
         }
         tokio::time::sleep(AGAIN_AFTER).await;
@@ -86,7 +77,7 @@ pub async fn away(services: &[Client], product: &str, since: Instant) -> Vec<Dur
                         return since.elapsed();
                     }
                     Outcome::Refused(reason) | Outcome::Unknown(reason) => {
-                        assert!(since.elapsed() < PROGRESS_WITHIN, "{path}: {reason}");
+                        assert!(since.elapsed() < PATIENCE, "{path}: {reason}");
                     }
                 }
                 tokio::time::sleep(AGAIN_AFTER).await;

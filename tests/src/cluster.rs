@@ -1,12 +1,13 @@
 //! A cluster of hosts on one PostgreSQL server, with methods to disturb it.
 
+mod addresses;
+
 pub mod net;
 
 pub mod relay;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -14,8 +15,10 @@ use tempfile::TempDir;
 use crate::client::Client;
 use crate::host::{Host, Options, Refused, Stopped};
 use crate::postgres::Server;
+use addresses::AddressBlock;
 use net::Net;
 use relay::Relay;
+use stead_common::testing::PATIENCE;
 
 pub const KEY: &str = "a cluster key for tests, of no value";
 const ADMIN_TOKEN: &str = "token-of-a-test";
@@ -23,10 +26,6 @@ const SERVICES_PORT: u16 = 7832;
 const ADMIN_PORT: u16 = 7833;
 const PEER_PORT: u16 = 7834;
 pub const SHARDS: u32 = 64;
-/// The time from the start of the nodes until each shard has an owner. No timeout has to pass for
-/// that.
-const OWNED_WITHIN: Duration = Duration::from_secs(30);
-const SERVED_WITHIN: Duration = Duration::from_secs(30);
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// The options of a cluster.
@@ -82,14 +81,13 @@ impl Setup {
             cluster.add().await;
         }
         cluster.host(0).deploy(guest).await;
-        cluster.all_owned(OWNED_WITHIN).await;
+        cluster.all_owned(PATIENCE).await;
         cluster.all_serve().await;
         cluster
     }
 
     /// Prepares a cluster without nodes.
     pub fn prepare(self) -> Cluster {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
         let server = self.server.as_ref().unwrap_or_else(|| Server::shared());
         let url = server.database();
         let database = url.rsplit('/').next().expect("a name").to_owned();
@@ -97,7 +95,7 @@ impl Setup {
         Cluster {
             nodes: Vec::new(),
             net: self.is_networked.then(Net::new),
-            number: COUNT.fetch_add(1, Ordering::Relaxed),
+            addresses: AddressBlock::claim(),
             database,
             dir,
             setup: self,
@@ -109,7 +107,7 @@ impl Setup {
 pub struct Cluster {
     nodes: Vec<Node>,
     net: Option<Net>,
-    number: u32,
+    addresses: AddressBlock,
     database: String,
     dir: TempDir,
     setup: Setup,
@@ -254,17 +252,7 @@ impl Cluster {
     fn address(&self, node: usize) -> Ipv4Addr {
         match &self.net {
             Some(net) => net.address(node),
-            // All of 127/8 is loopback: each node gets an address of its own, so ports can be
-            // fixed.
-            None => {
-                let process = std::process::id();
-                Ipv4Addr::new(
-                    127,
-                    1 + (process % 251) as u8,
-                    (process / 251 + self.number * 16) as u8,
-                    10 + node as u8,
-                )
-            }
+            None => self.addresses.loopback(node),
         }
     }
 
@@ -422,7 +410,7 @@ impl Cluster {
         let start = Instant::now();
         for services in self.services() {
             while !services.try_get("/carts/nobody").await.is_ok_and(|status| status == 200) {
-                assert!(start.elapsed() < SERVED_WITHIN, "{} does not serve", services.base());
+                assert!(start.elapsed() < PATIENCE, "{} does not serve", services.base());
                 tokio::time::sleep(POLL_EVERY).await;
             }
         }

@@ -13,6 +13,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
 
 use crate::client::Client;
+use stead_common::testing::PATIENCE;
 
 /// A first build compiles the SDK and its dependencies.
 const BUILT_WITHIN: Duration = Duration::from_secs(600);
@@ -71,7 +72,7 @@ impl Dev {
         let pid = self.child.id().expect("it runs") as libc::pid_t;
         // SAFETY: the process is our child and has not been waited for, and leads its group.
         assert_eq!(unsafe { libc::kill(-pid, libc::SIGINT) }, 0);
-        let ended = tokio::time::timeout(Duration::from_secs(30), self.child.wait()).await;
+        let ended = tokio::time::timeout(PATIENCE, self.child.wait()).await;
         let status = ended.expect("it ends").expect("it can be waited for");
         assert!(status.success(), "{status}");
     }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// Generous: this takes milliseconds on an idle machine.
-const WITHIN: Duration = Duration::from_secs(60);
+use stead_common::testing::PATIENCE;
+
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// Repeats `look` until it succeeds. An error describes the present state.
@@ -12,7 +12,7 @@ pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T, 
     loop {
         match look().await {
             Ok(found) => return found,
-            Err(instead) => assert!(start.elapsed() < WITHIN, "{what}: {instead}"),
+            Err(instead) => assert!(start.elapsed() < PATIENCE, "{what}: {instead}"),
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

@@ -14,6 +14,7 @@ use crate::Host;
 use crate::client::Client;
 use crate::model::{EVENT_SOURCED, EVERY_KIND};
 use crate::rng::Rng;
+use stead_common::testing::PATIENCE;
 
 /// The guests that have to be deployed.
 pub const GUESTS: [&str; 2] = [EVERY_KIND, "checkout"];
@@ -26,7 +27,6 @@ const SHELVES: u64 = 4;
 const TIMER_MS_MAX: u64 = 1_500;
 /// One in this many orders has a customer who cannot pay.
 const POOR_EVERY: usize = 4;
-const QUIET_WITHIN: Duration = Duration::from_secs(120);
 
 /// The current addresses of the hosts.
 pub type Places = Arc<RwLock<Vec<Client>>>;
@@ -213,7 +213,7 @@ async fn found(host: &Host, service: &str, id: &str) -> BTreeMap<String, usize> 
 async fn quiet(what: &str, mut check: impl AsyncFnMut() -> Result<(), String>) {
     let start = Instant::now();
     while let Err(reason) = check().await {
-        assert!(start.elapsed() < QUIET_WITHIN, "{what}: {reason}");
+        assert!(start.elapsed() < PATIENCE, "{what}: {reason}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -226,7 +226,7 @@ async fn until_done(places: &Places, path: &str, body: &Value, key: &str, first:
         if client.try_post(path, body).await.is_ok() {
             return;
         }
-        assert!(start.elapsed() < QUIET_WITHIN, "{path} is not acknowledged");
+        assert!(start.elapsed() < PATIENCE, "{path} is not acknowledged");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -17,6 +17,7 @@ use crate::host::Host;
 use crate::linear::models::{Cart, CartAnswer, CartCall};
 use crate::linear::{self, History, Operation, Verdict};
 use crate::rng::Rng;
+use stead_common::testing::PATIENCE;
 
 const CLIENTS: usize = 16;
 const ENTITIES: usize = 200;
@@ -42,6 +43,7 @@ pub struct Load {
 
 struct Shared {
     start: Instant,
+    try_max: Duration,
     stop: AtomicBool,
     services: Vec<Client>,
     entities: Vec<AtomicUsize>,
@@ -90,7 +92,17 @@ pub enum Outcome {
 impl Load {
     /// Starts the clients. Each calls all nodes in turn.
     pub fn start(services: Vec<Client>, rng: &mut Rng) -> Self {
+        Self::trying_for(TRY_WITHIN, services, rng)
+    }
+
+    /// The clients do not give up a slow call, so each failure is one that a node has caused.
+    pub fn patient(services: Vec<Client>, rng: &mut Rng) -> Self {
+        Self::trying_for(PATIENCE, services, rng)
+    }
+
+    fn trying_for(try_max: Duration, services: Vec<Client>, rng: &mut Rng) -> Self {
         let shared = Arc::new(Shared {
+            try_max,
             start: Instant::now(),
             stop: AtomicBool::new(false),
             services,
@@ -188,7 +200,7 @@ impl Shared {
     }
 
     async fn get(&self, entity: &str, rng: &mut Rng) -> Outcome {
-        try_once(self.service(rng), "GET", &format!("/carts/{entity}"), None, "").await
+        try_for(self.try_max, self.service(rng), "GET", &format!("/carts/{entity}"), None, "").await
     }
 
     /// Adds a product. With a key, the call is repeated until its outcome is known. Without one, it
@@ -199,7 +211,7 @@ impl Shared {
         let key = is_keyed.then_some(product);
         let mut was_unknown = None;
         for _ in 0..TRIES_MAX {
-            match try_once(self.service(rng), "POST", &path, key, &item).await {
+            match try_for(self.try_max, self.service(rng), "POST", &path, key, &item).await {
                 Outcome::Done(answer) => return Outcome::Done(answer),
                 Outcome::Unknown(reason) if is_keyed => was_unknown = Some(reason),
                 Outcome::Unknown(reason) => return Outcome::Unknown(reason),
@@ -226,6 +238,17 @@ pub async fn try_once(
     key: Option<&str>,
     body: &str,
 ) -> Outcome {
+    try_for(TRY_WITHIN, services, method, path, key, body).await
+}
+
+async fn try_for(
+    most: Duration,
+    services: &Client,
+    method: &str,
+    path: &str,
+    key: Option<&str>,
+    body: &str,
+) -> Outcome {
     let mut request = Request::builder()
         .method(method)
         .uri(format!("{}{path}", services.base()))
@@ -234,11 +257,11 @@ pub async fn try_once(
         request = request.header("idempotency-key", key);
     }
     let request = request.body(Full::new(Bytes::from(body.to_owned()))).expect("a request");
-    match tokio::time::timeout(TRY_WITHIN, services.try_send(request)).await {
+    match tokio::time::timeout(most, services.try_send(request)).await {
         Ok(Ok(answer)) => judge(answer),
         Ok(Err(error)) if error.contains("Connect") => Outcome::Refused(error),
         Ok(Err(error)) => Outcome::Unknown(error),
-        Err(_) => Outcome::Unknown(format!("no answer within {TRY_WITHIN:?}")),
+        Err(_) => Outcome::Unknown(format!("no answer within {most:?}")),
     }
 }
 

@@ -6,7 +6,6 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -14,9 +13,9 @@ use tokio::process::{Child, Command};
 
 use crate::eventually::eventually;
 use crate::skipped;
+use stead_common::testing::PATIENCE;
 
 pub const STREAM: &str = "tests";
-const RESPONDS_WITHIN: Duration = Duration::from_secs(60);
 
 /// Dropping it kills it.
 pub struct NatsServer {
@@ -83,10 +82,7 @@ impl NatsServer {
 
     pub fn client(&self) -> NatsClient {
         let stream = TcpStream::connect(self.address).expect("the NATS server listens");
-        stream
-            .set_read_timeout(Some(RESPONDS_WITHIN))
-            .and(stream.set_nodelay(true))
-            .expect("options");
+        stream.set_read_timeout(Some(PATIENCE)).and(stream.set_nodelay(true)).expect("options");
         let mut client = NatsClient(BufReader::new(stream));
         client.write(b"CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB inbox 1\r\n");
         client

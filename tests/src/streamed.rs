@@ -7,8 +7,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 
 use crate::client::Client;
-
-const SOON: Duration = Duration::from_secs(60);
+use stead_common::testing::PATIENCE;
 
 /// The lines of an answer.
 pub struct StreamedLines {
@@ -26,7 +25,7 @@ impl Client {
             request = request.header(*name, *value);
         }
         let request = request.body(Full::default()).expect("a request");
-        let response = tokio::time::timeout(SOON, self.open(request)).await;
+        let response = tokio::time::timeout(PATIENCE, self.open(request)).await;
         let (head, body) = response.expect("a head in time").expect("an answer").into_parts();
         StreamedLines { status: head.status, headers: head.headers, body, text: String::new() }
     }
@@ -35,7 +34,7 @@ impl Client {
 impl StreamedLines {
     /// The next line; none at the end.
     pub async fn next(&mut self) -> Option<String> {
-        tokio::time::timeout(SOON, self.read()).await.expect("a line in time")
+        tokio::time::timeout(PATIENCE, self.read()).await.expect("a line in time")
     }
 
     /// Whether there is no further line for a while.

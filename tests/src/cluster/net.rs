@@ -3,13 +3,13 @@
 
 use std::net::Ipv4Addr;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+
+use crate::cluster::addresses::AddressBlock;
 
 /// The network of a cluster. Dropping it deletes it.
 pub struct Net {
     bridge: String,
-    /// The first three bytes of every address.
-    prefix: [u8; 3],
+    addresses: AddressBlock,
     nodes: Vec<String>,
 }
 
@@ -36,20 +36,22 @@ impl Net {
             }
         }
         // Root in a container may still lack this right.
-        let name = format!("stead-try-{}", std::process::id());
+        let block = AddressBlock::claim();
+        let name = format!("stead-try-{:04x}", u16::from_be_bytes(block.bytes));
         let tried = run("ip", &["netns", "add", &name]);
         let _ = run("ip", &["netns", "delete", &name]);
         tried.err()
     }
 
     pub fn new() -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let count = COUNT.fetch_add(1, Ordering::Relaxed);
-        let id = std::process::id();
-        // The addresses depend on the process and the network, so that test processes do not
-        // collide.
-        let prefix = [10, 64 + (id % 128) as u8, (id / 128 + 7 * count) as u8];
-        let net = Self { bridge: format!("st{:x}{count}", id % 0xffff), prefix, nodes: Vec::new() };
+        let net = loop {
+            let addresses = AddressBlock::claim();
+            let bridge = format!("stead{:04x}", u16::from_be_bytes(addresses.bytes));
+            // A test that was killed has left its network behind.
+            if run("ip", &["link", "show", &bridge]).is_err() {
+                break Self { bridge, addresses, nodes: Vec::new() };
+            }
+        };
         net.must("ip", &["link", "add", &net.bridge, "type", "bridge"]);
         let address = format!("{}/24", net.outside());
         net.must("ip", &["address", "add", &address, "dev", &net.bridge]);
@@ -59,13 +61,13 @@ impl Net {
 
     /// The address at which the nodes see this process.
     pub fn outside(&self) -> Ipv4Addr {
-        let [a, b, c] = self.prefix;
-        Ipv4Addr::new(a, b, c, 1)
+        let [b, c] = self.addresses.bytes;
+        Ipv4Addr::new(10, b, c, 1)
     }
 
     pub fn address(&self, node: usize) -> Ipv4Addr {
-        let [a, b, c] = self.prefix;
-        Ipv4Addr::new(a, b, c, 10 + node as u8)
+        let [b, c] = self.addresses.bytes;
+        Ipv4Addr::new(10, b, c, 10 + node as u8)
     }
 
     pub fn namespace(&self, node: usize) -> &str {
@@ -161,8 +163,16 @@ mod tests {
     use super::*;
 
     fn reaches(net: &Net, from: usize, to: Ipv4Addr) -> bool {
+        answers_within(stead_common::testing::PATIENCE.as_secs_f64(), net, from, to)
+    }
+
+    fn is_silent(net: &Net, from: usize, to: Ipv4Addr) -> bool {
+        !answers_within(0.5, net, from, to)
+    }
+
+    fn answers_within(seconds: f64, net: &Net, from: usize, to: Ipv4Addr) -> bool {
         // Uses bash to connect, because no other tool is on every machine.
-        let connect = format!("timeout 1 bash -c 'echo > /dev/tcp/{to}/7' 2>&1");
+        let connect = format!("timeout {seconds} bash -c 'echo > /dev/tcp/{to}/7' 2>&1");
         let mut command = Command::new("ip");
         command.args(["netns", "exec", net.namespace(from), "sh", "-c", &connect]);
         let told = command.output().expect("ip");
@@ -183,8 +193,8 @@ mod tests {
         assert!(reaches(&net, 0, other) && reaches(&net, 0, outside));
         for drops in [Drops::Incoming, Drops::Outgoing, Drops::Both] {
             net.cut(0, other, drops);
-            assert!(!reaches(&net, 0, other), "{drops:?}");
-            assert!(!reaches(&net, 1, one), "{drops:?}");
+            assert!(is_silent(&net, 0, other), "{drops:?}");
+            assert!(is_silent(&net, 1, one), "{drops:?}");
             assert!(reaches(&net, 0, outside), "{drops:?}");
             net.heal(0);
             assert!(reaches(&net, 0, other), "{drops:?}");

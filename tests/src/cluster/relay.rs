@@ -116,10 +116,14 @@ fn runtime() -> &'static Runtime {
 }
 
 async fn listen(address: SocketAddr) -> (TcpListener, UdpSocket) {
-    let listener = TcpListener::bind(address).await.expect("the relay can listen");
-    let address = listener.local_addr().expect("an address");
-    let socket = UdpSocket::bind(address).await.expect("the relay's port is free for UDP too");
-    (listener, socket)
+    loop {
+        let listener = TcpListener::bind(address).await.expect("the relay can listen");
+        // The kernel chooses a port that is free for TCP. Another test may have it for UDP.
+        match UdpSocket::bind(listener.local_addr().expect("an address")).await {
+            Err(error) if error.kind() == std::io::ErrorKind::AddrInUse && address.port() == 0 => {}
+            socket => return (listener, socket.expect("the relay's port is free for UDP too")),
+        }
+    }
 }
 
 async fn accept(
@@ -277,20 +281,24 @@ mod tests {
 
     #[tokio::test]
     async fn loses_and_doubles_datagrams() {
-        let target = UdpSocket::bind(ANYWHERE).await.unwrap();
-        let address = target.local_addr().unwrap();
-        let relay = Relay::start(ANYWHERE.parse().unwrap(), address).await;
-        let client = UdpSocket::bind(ANYWHERE).await.unwrap();
         for (loss_percent, duplicates_percent, expected) in
             [(0, 0, 50..=50), (0, 100, 100..=100), (30, 0, 20..=48), (100, 0, 0..=0)]
         {
+            let target = UdpSocket::bind(ANYWHERE).await.unwrap();
+            let address = target.local_addr().unwrap();
+            let relay = Relay::start(ANYWHERE.parse().unwrap(), address).await;
+            let client = UdpSocket::bind(ANYWHERE).await.unwrap();
             relay.set(Conditions { loss_percent, duplicates_percent, ..Conditions::default() });
             for _ in 0..50 {
                 client.send_to(b"!", relay.address()).await.unwrap();
             }
             let mut received = 0;
-            let wait = Duration::from_millis(200);
-            while tokio::time::timeout(wait, target.recv_from(&mut [0])).await.is_ok() {
+            // Only silence shows that no more come.
+            let wait = |received: i32| match received < *expected.start() {
+                true => stead_common::testing::PATIENCE,
+                false => Duration::from_millis(200),
+            };
+            while tokio::time::timeout(wait(received), target.recv_from(&mut [0])).await.is_ok() {
                 received += 1;
             }
             assert!(expected.contains(&received), "{received} of 50, not {expected:?}");

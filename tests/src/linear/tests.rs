@@ -1,7 +1,7 @@
 //! Histories with known verdicts, and random ones that are checked by trying every order.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proptest::prelude::*;
 
@@ -9,6 +9,7 @@ use crate::linear::models::{Cart, CartAnswer, CartCall, Register, Words, WordsCa
 use crate::linear::models::{RegisterAnswer, RegisterCall};
 use crate::linear::{History, Model, Operation, Verdict, check, explain};
 use crate::rng::Rng;
+use stead_common::clock::thread_cpu_time;
 
 fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
@@ -206,12 +207,13 @@ fn plausible(rng: &mut Rng, calls: usize, clients: usize) -> History<Cart> {
 #[test]
 fn two_hundred_entities_with_two_hundred_calls_are_judged_in_seconds() {
     let mut rng = Rng::new(11);
-    let start = Instant::now();
+    let start = thread_cpu_time();
     for _ in 0..200 {
         let history = plausible(&mut rng, 200, 16);
         assert_eq!(check::<Cart>(&history), Verdict::Linearizable, "{}", explain::<Cart>(&history));
     }
-    assert!(start.elapsed() < Duration::from_secs(20), "it took {:?}", start.elapsed());
+    let took = thread_cpu_time() - start;
+    assert!(took < Duration::from_secs(20), "it took {took:?} of processor time");
 }
 
 #[test]
