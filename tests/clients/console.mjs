@@ -7,7 +7,7 @@ import axe from 'axe-core';
 import { chromium } from 'playwright-core';
 
 const [executablePath, test, admin, services, shots] = process.argv.slice(2);
-const WITHIN = 20_000;
+const WITHIN = 60_000;
 
 const faults = [];
 

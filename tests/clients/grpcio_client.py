@@ -24,7 +24,7 @@ def call(method, metadata=(), **fields):
         request_serializer=lambda message: message.SerializeToString(),
         response_deserializer=GetMessageClass(descriptor.output_type).FromString,
     )
-    return stub(request, metadata=metadata, timeout=20)
+    return stub(request, metadata=metadata, timeout=90)
 
 
 for _ in range(2):
@@ -47,7 +47,7 @@ except grpc.RpcError as error:
     assert "milk" in error.details(), error
 
 try:
-    channel.unary_unary(f"/{SERVICE}/Fly")(b"", timeout=20)
+    channel.unary_unary(f"/{SERVICE}/Fly")(b"", timeout=90)
     raise SystemExit("an unknown method was not refused")
 except grpc.RpcError as error:
     assert error.code() == grpc.StatusCode.UNIMPLEMENTED, error

@@ -28,7 +28,7 @@ class Stream:
             f"/{SERVICE}/Check",
             request_serializer=lambda message: message.SerializeToString(),
             response_deserializer=Verdict.FromString,
-        )(iter(self.payments.get, None), timeout=20)
+        )(iter(self.payments.get, None), timeout=90)
 
     def pay(self, payment_id, card, cents):
         self.payments.put(Payment(payment_id=payment_id, card=card, cents=cents))

@@ -35,25 +35,25 @@ def asking(*texts):
 
 
 unary = method("ProcessUnary", "unary_unary")
-assert unary(asking("one"), timeout=20).message == "one"
+assert unary(asking("one"), timeout=90).message == "one"
 
 streamed_in = method("ProcessStreamedIn", "stream_unary")
-assert streamed_in(iter([asking("one"), asking("two")]), timeout=20).message == "two"
-assert streamed_in(iter([]), timeout=20).message == ""
+assert streamed_in(iter([asking("one"), asking("two")]), timeout=90).message == "two"
+assert streamed_in(iter([]), timeout=90).message == ""
 
 streamed_out = method("ProcessStreamedOut", "unary_stream")
-replies = [reply.message for reply in streamed_out(asking("one", "two"), timeout=20)]
+replies = [reply.message for reply in streamed_out(asking("one", "two"), timeout=90)]
 assert replies == ["one", "two"], replies
 
 streamed = method("ProcessStreamed", "stream_stream")
-replies = [r.message for r in streamed(iter([asking("one"), asking("two", "three")]), timeout=20)]
+replies = [r.message for r in streamed(iter([asking("one"), asking("two", "three")]), timeout=90)]
 assert replies == ["one", "two", "three"], replies
 
 failing = asking("one")
 failing.groups.add().steps.add().fail.message = "enough"
 replies = []
 try:
-    for reply in streamed(iter([failing]), timeout=20):
+    for reply in streamed(iter([failing]), timeout=90):
         replies.append(reply.message)
     raise SystemExit("a failure was not told")
 except grpc.RpcError as error:

@@ -15,6 +15,8 @@ from hyperframe.frame import (
 )
 
 HOST, PORT = sys.argv[1].rsplit(":", 1)
+# No case that passes waits this long. After 10 s the host would close a connection by itself.
+SILENCE = 9
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 NO_ERROR, PROTOCOL, FLOW_CONTROL, STREAM_CLOSED, FRAME_SIZE, REFUSED, COMPRESSION = 0, 1, 3, 5, 6, 7, 9
 GET = [(":method", "GET"), (":scheme", "http"), (":authority", "test"), (":path", "/nope")]
@@ -23,7 +25,7 @@ POST = [(":method", "POST"), *GET[1:], ("content-type", "application/json")]
 
 class Connection:
     def __init__(self, settings=b""):
-        self.socket = socket.create_connection((HOST, int(PORT)), timeout=5)
+        self.socket = socket.create_connection((HOST, int(PORT)), timeout=SILENCE)
         self.encoder, self.buffer, self.ended = Encoder(), b"", False
         self.send(PREFACE, raw(4, 0, 0, settings))
 
@@ -40,7 +42,6 @@ class Connection:
 
     def frames(self):
         """All frames until the server closes, or says nothing for a while."""
-        self.socket.settimeout(1)
         while True:
             try:
                 data = self.socket.recv(65536)
@@ -110,7 +111,7 @@ def settings_come_first(c):
 
 @case("3.4")
 def a_wrong_preface(_):
-    connection = socket.create_connection((HOST, int(PORT)), timeout=5)
+    connection = socket.create_connection((HOST, int(PORT)), timeout=SILENCE)
     connection.sendall(b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n" + raw(4, 0, 0))
     while connection.recv(65536):
         pass
@@ -267,8 +268,14 @@ def a_window_beyond_the_maximum(c):
 def the_clients_window_is_kept(_):
     c = Connection(struct.pack(">HI", 4, 1))
     c.send(c.headers())
-    data = [frame for frame in c.frames() if isinstance(frame, DataFrame)]
-    assert [len(frame.data) for frame in data] == [1], data
+    data = []
+    for frame in c.frames():
+        if isinstance(frame, DataFrame):
+            data.append(len(frame.data))
+            c.send(PingFrame(0, b"12345678"))
+        if isinstance(frame, PingFrame) and "ACK" in frame.flags:
+            break
+    assert data == [1], data
     c.send(raw(4, 0, 0, struct.pack(">HI", 4, 1000)))
     assert any(isinstance(frame, DataFrame) and "END_STREAM" in frame.flags for frame in c.frames())
 

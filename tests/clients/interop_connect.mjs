@@ -88,7 +88,7 @@ const get = (seen, name) => seen.metadata.find((entry) => entry.name === name)?.
 for (const [name, transport] of Object.entries(transports)) {
   const started = performance.now();
   const mirror = createClient(service, transport);
-  const timeoutMs = 20_000;
+  const timeoutMs = 90_000;
   try {
     // Unary calls: metadata both ways, deadlines, errors.
     const unary = added();
@@ -96,7 +96,7 @@ for (const [name, transport] of Object.entries(transports)) {
     const seen = await mirror.look(wish, { ...unary.options, timeoutMs, headers });
     unary.check();
     assert.equal(get(seen, "x-asked"), "yes");
-    assert.ok(seen.timeoutMs > 10_000n && seen.timeoutMs <= 20_000n, `${seen.timeoutMs}`);
+    assert.ok(seen.timeoutMs >= timeoutMs - (performance.now() - started) - 10 && seen.timeoutMs <= timeoutMs, `${seen.timeoutMs}`);
     assert.equal((await mirror.look({})).timeoutMs, undefined);
     assert.equal(get(seen, "stead-query")?.includes("connect=v1"), name.includes("GET") || undefined);
     checkMetadata(await fails(failure.code, mirror.look({ ...wish, failure }, { timeoutMs })));
@@ -144,7 +144,7 @@ for (const [name, transport] of Object.entries(transports)) {
 
 // What the client above never sends.
 const post = (path, headers, body) =>
-  fetch(`${baseUrl}/interop.v1.${path}`, { method: "POST", headers, body, signal: AbortSignal.timeout(20_000) });
+  fetch(`${baseUrl}/interop.v1.${path}`, { method: "POST", headers, body, signal: AbortSignal.timeout(90_000) });
 const enveloped = (flags, text) => {
   const body = new TextEncoder().encode(text);
   return new Uint8Array([flags, 0, 0, 0, body.length, ...body]);

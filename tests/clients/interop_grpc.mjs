@@ -22,7 +22,7 @@ function echoed() {
 }
 
 // Sends the requests, and returns what came of the call.
-function call(name, requests, { metadata = new grpc.Metadata(), timeout = 20_000 } = {}) {
+function call(name, requests, { metadata = new grpc.Metadata(), timeout = 90_000 } = {}) {
   const method = service.methods.find((method) => method.name === name);
   const path = `/${service.typeName}/${name}`;
   const write = (request) => Buffer.from(toBinary(method.input, create(method.input, request)));

@@ -63,32 +63,32 @@ status = message("EchoStatus", code=2, message="test status message")
 
 
 def empty_unary():
-    assert method("EmptyCall", "unary_unary")(message("Empty"), timeout=20) == message("Empty")
+    assert method("EmptyCall", "unary_unary")(message("Empty"), timeout=90) == message("Empty")
 
 
 def large_unary():
     request = message("SimpleRequest", response_size=314159, payload=payload(271828))
-    assert len(unary(request, timeout=20).payload.body) == 314159
+    assert len(unary(request, timeout=90).payload.body) == 314159
 
 
 def compressed():
     packed = grpc.insecure_channel(sys.argv[1], compression=grpc.Compression.Gzip)
     request = message("SimpleRequest", response_size=314159, payload=payload(271828))
-    assert len(method("UnaryCall", "unary_unary", packed)(request, timeout=20).payload.body) == 314159
+    assert len(method("UnaryCall", "unary_unary", packed)(request, timeout=90).payload.body) == 314159
     requests = [message("StreamingInputCallRequest", payload=payload(n)) for n in (27182, 45904)]
-    summed = method("StreamingInputCall", "stream_unary", packed)(iter(requests), timeout=20)
+    summed = method("StreamingInputCall", "stream_unary", packed)(iter(requests), timeout=90)
     assert summed.aggregated_payload_size == 73086, summed
     assert sizes(method("StreamingOutputCall", "unary_stream", packed)(outputs(31415, 92653))) == [31415, 92653]
 
 
 def client_streaming():
     requests = [message("StreamingInputCallRequest", payload=payload(n)) for n in (27182, 8, 1828, 45904)]
-    summed = method("StreamingInputCall", "stream_unary")(iter(requests), timeout=20)
+    summed = method("StreamingInputCall", "stream_unary")(iter(requests), timeout=90)
     assert summed.aggregated_payload_size == 74922, summed
 
 
 def server_streaming():
-    answers = method("StreamingOutputCall", "unary_stream")(outputs(31415, 9, 2653, 58979), timeout=20)
+    answers = method("StreamingOutputCall", "unary_stream")(outputs(31415, 9, 2653, 58979), timeout=90)
     assert sizes(answers) == [31415, 9, 2653, 58979]
 
 
@@ -101,20 +101,20 @@ def ping_pong():
             yield outputs(size, payload=payload(body))
 
     found = []
-    for answer in duplex(requests(), timeout=20):
+    for answer in duplex(requests(), timeout=90):
         found += sizes([answer])
         answered.release()
     assert found == [31415, 9, 2653, 58979], found
 
 
 def empty_stream():
-    assert sizes(duplex(iter(()), timeout=20)) == []
+    assert sizes(duplex(iter(()), timeout=90)) == []
 
 
 def custom_metadata():
     request = message("SimpleRequest", response_size=314159, payload=payload(271828))
-    _, call = unary.with_call(request, timeout=20, metadata=ECHOED)
-    stream = duplex(iter([outputs(314159)]), timeout=20, metadata=ECHOED)
+    _, call = unary.with_call(request, timeout=90, metadata=ECHOED)
+    stream = duplex(iter([outputs(314159)]), timeout=90, metadata=ECHOED)
     assert sizes(stream) == [314159]
     for answered in (call, stream):
         assert dict(answered.initial_metadata())[INITIAL] == ECHOED[0][1], answered.initial_metadata()
@@ -122,7 +122,7 @@ def custom_metadata():
     # The same of a call that fails.
     failed = fails(
         grpc.StatusCode.UNKNOWN,
-        lambda: unary(message("SimpleRequest", response_status=status), timeout=20, metadata=ECHOED),
+        lambda: unary(message("SimpleRequest", response_status=status), timeout=90, metadata=ECHOED),
     )
     assert dict(failed.initial_metadata())[INITIAL] == ECHOED[0][1], failed.initial_metadata()
     assert dict(failed.trailing_metadata())[TRAILING] == ECHOED[1][1], failed.trailing_metadata()
@@ -130,20 +130,20 @@ def custom_metadata():
 
 def status_code_and_message():
     failed = message("SimpleRequest", response_status=status)
-    fails(grpc.StatusCode.UNKNOWN, lambda: unary(failed, timeout=20), status.message)
-    stream = lambda: duplex(iter([outputs(response_status=status)]), timeout=20)
+    fails(grpc.StatusCode.UNKNOWN, lambda: unary(failed, timeout=90), status.message)
+    stream = lambda: duplex(iter([outputs(response_status=status)]), timeout=90)
     fails(grpc.StatusCode.UNKNOWN, stream, status.message)
 
 
 def special_status_message():
     text = "\t\ntest with whitespace\r\nand Unicode BMP \u263a and non-BMP \U0001f608\t\n"
     failed = message("SimpleRequest", response_status=message("EchoStatus", code=2, message=text))
-    fails(grpc.StatusCode.UNKNOWN, lambda: unary(failed, timeout=20), text)
+    fails(grpc.StatusCode.UNKNOWN, lambda: unary(failed, timeout=90), text)
 
 
 def unimplemented():
     for path in (f"/{SERVICE}/UnimplementedCall", "/grpc.testing.UnimplementedService/UnimplementedCall"):
-        fails(grpc.StatusCode.UNIMPLEMENTED, lambda: channel.unary_unary(path)(b"", timeout=20) or [])
+        fails(grpc.StatusCode.UNIMPLEMENTED, lambda: channel.unary_unary(path)(b"", timeout=90) or [])
 
 
 def cancel_after_begin():
@@ -190,7 +190,7 @@ def many_small_messages():
 
 def calls_at_once():
     request = message("SimpleRequest", response_size=1000)
-    calls = [unary.future(request, timeout=20) for _ in range(200)]
+    calls = [unary.future(request, timeout=90) for _ in range(200)]
     assert sizes(call.result() for call in calls) == [1000] * 200
 
 

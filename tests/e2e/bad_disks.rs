@@ -3,11 +3,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::json;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::host::Options;
@@ -75,7 +75,7 @@ async fn a_damaged_event_is_found_and_never_served() {
         }
     }
     // After a clean stop, everything is in the database file and not in its log.
-    let stopped = host.terminate(Duration::from_secs(10)).await;
+    let stopped = host.terminate(PATIENCE).await;
     let file = stopped.data().join("stead.db");
     let bytes = std::fs::read(&file).expect("the database");
     for user in DAMAGED {
@@ -105,7 +105,7 @@ async fn damaged_pages_are_found_at_the_start() {
     for user in 0..50 {
         host.add(&format!("user-{user}"), "kettle", 1).await.ok();
     }
-    let stopped = host.terminate(Duration::from_secs(10)).await;
+    let stopped = host.terminate(PATIENCE).await;
     let file = stopped.data().join("stead.db");
     let head = std::fs::read(&file).expect("the database");
     // The header contains the page size; 1 stands for 65,536.
@@ -191,7 +191,7 @@ async fn a_deleted_log_of_the_database_loses_nothing() {
     let host = Host::with_guest(GUEST).await;
     host.add("ada", "kettle", 1).await.ok();
     std::fs::remove_file(host.data().join("stead.db-wal")).expect("the log is there");
-    let host = host.failed(Duration::from_secs(10)).await.start().await;
+    let host = host.failed(PATIENCE).await.start().await;
     assert_eq!(host.cart("ada").await["kettle"], 1);
     host.logs("stead.db-wal was removed while the node ran").await;
 }

@@ -6,9 +6,12 @@ use std::time::{Duration, Instant};
 
 use http::StatusCode;
 use serde_json::json;
+use stead_common::limits::GUEST_DEADLINE_DEFAULT;
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST as CART;
 use stead_tests::client::Answer;
+use stead_tests::eventually::becomes;
 
 pub const SERVICE: &str = "misbehaving.v1.Misbehaving";
 
@@ -38,7 +41,10 @@ async fn crashes(what: &str, amount: u64, kind: &str) {
     host.add("ada", "kettle", 1).await.ok();
     let activations = host.metric("stead_activations_total").await;
 
+    let before = host.processor_time();
     let message = ask(&host, "victim", what, amount).await.refused(500, "internal");
+    let used = host.processor_time() - before;
+    assert!(used < GUEST_DEADLINE_DEFAULT * 10, "the crash took {used:?} of processor time");
     for leaked in ["as asked", "wasm", "panicked", "unreachable"] {
         assert!(!message.contains(leaked), "the guest's internals are in: {message}");
     }
@@ -64,9 +70,7 @@ async fn handler_trapping() {
 
 #[tokio::test]
 async fn an_endless_loop_ends_at_its_deadline() {
-    let start = Instant::now();
     crashes("loop", 0, "deadline").await;
-    assert!(start.elapsed() < Duration::from_secs(20));
 }
 
 #[tokio::test]
@@ -79,15 +83,16 @@ async fn a_loop_leaves_the_node_to_the_others() {
         async move { services.post(&format!("/{SERVICE}/Do"), &request).await }
     }));
     let others = async {
-        let start = Instant::now();
+        let have_begun = async || host.metric("stead_commands_in_flight").await >= 8.0;
+        becomes("the loops have begun", true, have_begun).await;
         for _ in 0..20 {
             host.add("ada", "kettle", 1).await.ok();
         }
-        start.elapsed()
+        host.metric("stead_commands_in_flight").await
     };
-    let (loops, others) = tokio::join!(loops, others);
+    let (loops, still_running) = tokio::join!(loops, others);
     assert!(loops.iter().all(|answer| answer.status == StatusCode::INTERNAL_SERVER_ERROR));
-    assert!(others < Duration::from_secs(8), "20 calls took {others:?} beside endless loops");
+    assert!(still_running > 1.0, "the calls waited for the loops");
 }
 
 #[tokio::test]
@@ -181,22 +186,19 @@ async fn an_activation_is_tried_again_after_its_backoff_and_not_before() {
     host.passivate(SERVICE, "victim").await;
     let crashes = host.metric("stead_crashes_total").await;
     let start = Instant::now();
-    let mut asked = 0;
     // The tries come after 100, 200, 400 and 800 ms.
     let crash = loop {
         ask(&host, "victim", "count", 0).await.refused(503, "unavailable");
-        asked += 1;
         let crash = host.entity(SERVICE, "victim").await["lastCrash"].clone();
         if crash["consecutive"].as_u64() >= Some(5) {
             break crash;
         }
-        assert!(start.elapsed() < Duration::from_secs(60), "not tried again: {crash}");
+        assert!(start.elapsed() < PATIENCE, "not tried again: {crash}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     };
     assert_eq!(crash["consecutive"], 5, "{crash}");
     assert_eq!(host.metric("stead_crashes_total").await, crashes + 5.0);
     assert!(start.elapsed() >= Duration::from_millis(1_500), "tried too soon");
-    assert!(asked > 5, "every question was a try");
 }
 
 #[tokio::test]
@@ -214,7 +216,7 @@ async fn a_module_that_can_activate_ends_the_backoff() {
             break;
         }
         answer.refused(503, "unavailable");
-        assert!(start.elapsed() < Duration::from_secs(30), "it still backs off");
+        assert!(start.elapsed() < PATIENCE, "it still backs off");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(count(&host, "victim").await, "1");

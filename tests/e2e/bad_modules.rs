@@ -1,11 +1,11 @@
 //! Modules that cannot work are refused with the reason, and deployed functions are not affected.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use http::Request;
 use http_body_util::Full;
 use stead_common::limits::{VALIDATE_CPU_SECONDS_MAX, VALIDATE_MEMORY_BYTES_MAX};
+use stead_common::testing::PATIENCE;
 use stead_proto::admin::v1::admin_client::AdminClient;
 use stead_proto::admin::v1::upload_module_request::Part;
 use stead_proto::admin::v1::{UploadModuleHeader, UploadModuleRequest};
@@ -112,7 +112,7 @@ async fn a_module_of_more_than_256_mib_is_refused_before_any_of_it_came() {
     let mut answer = Vec::new();
     let mut piece = [0; 4096];
     while !answer.ends_with(b"}") {
-        let read = tokio::time::timeout(Duration::from_secs(20), stream.read(&mut piece)).await;
+        let read = tokio::time::timeout(PATIENCE, stream.read(&mut piece)).await;
         let read = read.expect("an answer in time").expect("an answer");
         assert!(read > 0, "cut after {}", String::from_utf8_lossy(&answer));
         answer.extend_from_slice(&piece[..read]);
@@ -131,7 +131,7 @@ async fn a_module_of_more_than_256_mib_is_refused_before_any_of_it_came() {
         futures_util::stream::iter([header]),
         futures_util::stream::pending(),
     );
-    let refused = tokio::time::timeout(Duration::from_secs(20), admin.upload_module(stream)).await;
+    let refused = tokio::time::timeout(PATIENCE, admin.upload_module(stream)).await;
     let refused = refused.expect("an answer in time").expect_err("it is too large");
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");
     names(refused.message(), &["the module has 268435457 bytes; the limit is 268435456"]);

@@ -1,11 +1,12 @@
 //! Invalid, hostile or too large requests get a clear error, and the host continues.
 
 use std::io::Write;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::Method;
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -123,7 +124,7 @@ async fn a_client_that_never_ends_its_headers_is_cut_off() {
     slow.write_all(b"GET /carts/ada HTTP/1.1\r\nhost: st").await.unwrap();
     let start = Instant::now();
     let mut rest = Vec::new();
-    let read = tokio::time::timeout(Duration::from_secs(20), slow.read_to_end(&mut rest)).await;
+    let read = tokio::time::timeout(PATIENCE, slow.read_to_end(&mut rest)).await;
     assert!(read.is_ok(), "still open after {:?}", start.elapsed());
 }
 
@@ -140,12 +141,12 @@ async fn ten_thousand_idle_connections_leave_room_for_a_call() {
     drop(idle);
 }
 
-/// Returns what the host sends within two seconds, or until it closes the connection.
+/// Returns what the host sends first, or nothing if it closes the connection.
 async fn raw(host: &Host, request: &[u8]) -> String {
     let mut stream = TcpStream::connect(host.services.address()).await.unwrap();
     stream.write_all(request).await.unwrap();
     let mut answer = vec![0; 4096];
-    let read = tokio::time::timeout(Duration::from_secs(20), stream.read(&mut answer)).await;
+    let read = tokio::time::timeout(PATIENCE, stream.read(&mut answer)).await;
     let read = read.expect("an answer in time").unwrap_or_default();
     String::from_utf8_lossy(&answer[..read]).into_owned()
 }

@@ -5,13 +5,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use stead_common::limits;
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::eventually::becomes;
 
 const GROUP: &str = "shopping-cart/hot-items";
-/// Generous: this takes milliseconds on an idle machine.
-const SOON: Duration = Duration::from_secs(30);
 
 async fn host() -> Host {
     let host = Host::with_guest(GUEST).await;
@@ -36,7 +35,7 @@ async fn table_becomes(host: &Host, expected: &BTreeMap<String, u64>) {
         if found == *expected {
             return;
         }
-        assert!(start.elapsed() < SOON, "expected {expected:?}, found {found:?}");
+        assert!(start.elapsed() < PATIENCE, "expected {expected:?}, found {found:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -200,7 +199,7 @@ async fn the_feed_is_served_as_server_sent_events() {
     let answer = tokio::task::spawn_blocking(move || {
         use std::io::{BufRead, BufReader, Write};
         let mut stream = std::net::TcpStream::connect(address).expect("connects");
-        stream.set_read_timeout(Some(SOON)).expect("a socket");
+        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
         stream
             .write_all(
                 b"GET /v1/feed?journal=shopping-cart&from=beginning HTTP/1.1\r\nhost: localhost\r\n\r\n",

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::client::{Client, Failure};
@@ -18,7 +19,6 @@ const CARTS: usize = 8;
 const ROUND_MS_MAX: u64 = 400;
 /// Each round acknowledges at least this many commands, so that it proves something.
 const ACKNOWLEDGED_MIN: usize = 20;
-const PROGRESS_WITHIN: Duration = Duration::from_secs(60);
 
 /// A client that sends commands in order, each with its own product and idempotency key.
 struct Worker {
@@ -78,7 +78,7 @@ async fn nothing_acknowledged_is_lost_or_doubled_by_twenty_kills() {
             .collect();
         let start = Instant::now();
         while acknowledged.load(Ordering::Relaxed) < ACKNOWLEDGED_MIN {
-            assert!(start.elapsed() < PROGRESS_WITHIN, "round {round}: no progress");
+            assert!(start.elapsed() < PATIENCE, "round {round}: no progress");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         // Kills the host at a random moment.

@@ -1,11 +1,10 @@
 //! Shared documents, by the bytes of y-websocket. `pages.rs` has real editors.
 
-use std::time::Duration;
-
 use futures_util::SinkExt;
 use http::Method;
 use prost::encoding::encode_varint;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::eventually::becomes;
 use stead_tests::files::another_version;
@@ -206,5 +205,5 @@ async fn deployments_and_stops_tell_editors_to_connect_again(mut host: Host) {
     let mut ada = editor(&host, "last").await;
     host.signal(libc::SIGTERM);
     is_closed(&mut ada, 4014, "stopping").await;
-    assert!(host.ended(Duration::from_secs(60)).await.success());
+    assert!(host.ended(PATIENCE).await.success());
 }

@@ -3,7 +3,6 @@
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Method, Request, Version};
@@ -13,6 +12,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::{GUEST, items};
 use stead_tests::host::Options;
 use stead_tests::{Host, files};
@@ -199,7 +199,7 @@ async fn a_log_that_nobody_reads_does_not_hold_the_host_up() {
     let host = Options::default().log(&path).start().await;
     host.deploy(GUEST).await;
     host.add("ada", "kettle", 1).await.ok();
-    host.terminate(Duration::from_secs(20)).await;
+    host.terminate(PATIENCE).await;
 }
 
 #[tokio::test]
@@ -209,7 +209,7 @@ async fn json_logs_are_an_object_a_line_and_name_what_crashed() {
     let request = json!({"id": "victim", "what": "trap"});
     let path = "/misbehaving.v1.Misbehaving/Do";
     host.services.post(path, &request).await.refused(500, "internal");
-    let stopped = host.terminate(std::time::Duration::from_secs(10)).await;
+    let stopped = host.terminate(PATIENCE).await;
     let host = stopped.start().await;
 
     let log = host.log();

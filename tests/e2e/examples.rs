@@ -4,11 +4,12 @@ use std::time::{Duration, Instant};
 
 use http::Method;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 
 /// Repeats a GET until the condition holds.
 async fn until(host: &Host, path: &str, so: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let answer = host.services.get(path).await.ok();
         if so(&answer) {

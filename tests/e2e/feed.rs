@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_proto::admin::v1::admin_client::AdminClient;
 use stead_proto::admin::v1::{FeedEvent, WatchEventsRequest};
 use stead_tests::Host;
@@ -12,7 +13,6 @@ use stead_tests::cart::{GUEST, SERVICE};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-const SOON: Duration = Duration::from_secs(30);
 /// The host admits this many readers at once.
 const READERS_MAX: usize = 64;
 
@@ -31,7 +31,7 @@ impl Reader {
         &mut self,
         request: WatchEventsRequest,
     ) -> Result<Streaming<FeedEvent>, Status> {
-        let response = tokio::time::timeout(SOON, self.client.watch_events(request)).await;
+        let response = tokio::time::timeout(PATIENCE, self.client.watch_events(request)).await;
         response.expect("an answer in time").map(tonic::Response::into_inner)
     }
 
@@ -45,7 +45,7 @@ fn from_(from: &str) -> WatchEventsRequest {
 }
 
 async fn next(events: &mut Streaming<FeedEvent>) -> FeedEvent {
-    let event = tokio::time::timeout(SOON, events.next()).await.expect("an event in time");
+    let event = tokio::time::timeout(PATIENCE, events.next()).await.expect("an event in time");
     event.expect("no end").expect("no error")
 }
 
@@ -224,7 +224,7 @@ async fn room(reader: &mut Reader) -> Streaming<FeedEvent> {
             Ok(events) => return events,
             Err(status) => {
                 assert_eq!(status.code(), Code::ResourceExhausted, "{status}");
-                assert!(start.elapsed() < SOON, "{status}");
+                assert!(start.elapsed() < PATIENCE, "{status}");
             }
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -238,7 +238,7 @@ async fn a_stopping_host_ends_readings_and_does_not_wait_for_them() {
     let mut events = Reader::of(&host).await.watch("beginning").await;
     assert_eq!(which(&next(&mut events).await), ("ada", 1));
     host.signal(libc::SIGTERM);
-    let end = tokio::time::timeout(SOON, events.next()).await.expect("an end in time");
+    let end = tokio::time::timeout(PATIENCE, events.next()).await.expect("an end in time");
     assert!(end.is_none(), "{end:?}");
-    assert!(host.ended(SOON).await.success(), "{}", host.log());
+    assert!(host.ended(PATIENCE).await.success(), "{}", host.log());
 }

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::files;
 use stead_tests::model::{EVENT_SOURCED, EVERY_KIND, effect, emit};
 
 const VIEW: &str = "stead.tck.v1.ModelView";
-const SOON: Duration = Duration::from_secs(30);
 
 fn shown(path: &Path) -> String {
     path.display().to_string()
@@ -92,7 +92,7 @@ async fn row_becomes(host: &Host, id: &str, expected: &str) {
         if text.as_ref().is_some_and(|text| text == expected) {
             return;
         }
-        assert!(start.elapsed() < SOON, "{id}: expected {expected:?}, found {text:?}");
+        assert!(start.elapsed() < PATIENCE, "{id}: expected {expected:?}, found {text:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -70,11 +70,14 @@ async fn an_entitys_headers_reach_the_caller_through_forwards_and_other_nodes() 
         let look = async || services.post("/interop.v1.Mirror/Look", &json!({})).await.status;
         becomes("the status of a call", StatusCode::OK, look).await;
         for id in ["ada", "grace", "linus", "edsger"] {
+            let sent = std::time::Instant::now();
             let kept = services.post("/interop.v1.Keeper/Look", &wish(id)).await;
+            // Each node rounds down.
+            let least = 19_990_u64.saturating_sub(sent.elapsed().as_millis() as u64);
             assert_eq!(kept.header("x-header"), Some("one"), "node {node}, {id}");
             assert_eq!(kept.header("trailer-x-trailer"), Some("last"), "node {node}, {id}");
             let left = kept.ok()["timeoutMs"].as_str().and_then(|text| text.parse().ok());
-            assert!(left.is_some_and(|left: u64| (10_000..=20_000).contains(&left)), "{left:?}");
+            assert!(left.is_some_and(|left: u64| (least..=20_000).contains(&left)), "{left:?}");
 
             let passed = services.post("/interop.v1.Keeper/Pass", &wish(id)).await;
             assert_eq!(passed.header("x-passed-by"), Some(id), "node {node}");

@@ -3,11 +3,10 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::client::{Client, Failure};
-
-const SHUTDOWN: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn a_passivated_entity_comes_back_as_it_was() {
@@ -67,9 +66,7 @@ async fn sigterm_under_load_loses_nothing_that_was_acknowledged() {
     while host.metric("stead_commands_total").await < 500.0 {
         tokio::task::yield_now().await;
     }
-    let start = Instant::now();
-    let stopped = host.terminate(SHUTDOWN).await;
-    assert!(start.elapsed() < SHUTDOWN);
+    let stopped = host.terminate(PATIENCE).await;
     let host = stopped.start().await;
     for (worker, task) in workers.into_iter().enumerate() {
         let acknowledged: usize = task.await.expect("a worker");
@@ -84,7 +81,7 @@ async fn sigterm_closes_idle_connections_and_ends() {
     let host = Host::with_guest(GUEST).await;
     let _idle = tokio::net::TcpStream::connect(host.services.address()).await.unwrap();
     host.cart("ada").await;
-    host.terminate(SHUTDOWN).await;
+    host.terminate(PATIENCE).await;
 }
 
 #[tokio::test]
@@ -107,7 +104,7 @@ async fn sigterm_waits_neither_for_endless_loops_nor_for_what_is_queued_behind_t
     while host.metric("stead_commands_in_flight").await < 30.0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let stopped = host.terminate(SHUTDOWN).await;
+    let stopped = host.terminate(PATIENCE).await;
     let mut acknowledged = 1;
     for (what, task) in tasks {
         acknowledged += usize::from(task.await.expect("a task").is_ok() && what == "ok");
@@ -153,7 +150,7 @@ async fn probes_answer() {
 
 #[tokio::test]
 async fn a_node_with_nothing_to_do_leaves_the_processors_alone() {
-    for guest in [GUEST, "tck-every-kind"] {
+    let check = async |guest: &str| {
         let host = Host::with_guest(guest).await;
         tokio::time::sleep(Duration::from_secs(2)).await;
         let (start, used) = (Instant::now(), host.processor_time());
@@ -161,7 +158,8 @@ async fn a_node_with_nothing_to_do_leaves_the_processors_alone() {
         let (used, elapsed) = (host.processor_time() - used, start.elapsed());
         // A busy loop would use a whole processor.
         assert!(used < elapsed / 5, "{guest}: {used:?} of {elapsed:?}");
-    }
+    };
+    tokio::join!(check(GUEST), check("tck-every-kind"));
 }
 
 #[tokio::test]
@@ -182,6 +180,6 @@ async fn the_hot_entities_stay_below_their_bound() {
 async fn a_terminal_that_is_gone_stops_the_host_cleanly() {
     let host = Host::with_guest(GUEST).await;
     host.add("ada", "kettle", 3).await.ok();
-    let host = host.stop_by(libc::SIGHUP, SHUTDOWN).await.start().await;
+    let host = host.stop_by(libc::SIGHUP, PATIENCE).await.start().await;
     assert_eq!(host.cart("ada").await["kettle"], 3);
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, items};
 use stead_tests::eventually::becomes;
@@ -100,7 +101,7 @@ async fn the_node_that_stops_tells_its_callers_to_come_again() {
     let last: Value = serde_json::from_str(&ada.next().await.expect("an error")).expect("JSON");
     assert_eq!(last["@error"]["code"], "unavailable", "{last}");
     assert_eq!(ada.next().await, None);
-    assert!(host.ended(Duration::from_secs(30)).await.success());
+    assert!(host.ended(PATIENCE).await.success());
 }
 
 #[tokio::test]

@@ -1,9 +1,9 @@
 //! What functions print, and why they crash.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::eventually::eventually;
 use stead_tests::{Host, files};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -81,7 +81,7 @@ async fn output_is_followed_while_an_action_still_waits() {
     let line = tokio::select! {
         line = lines.next_line() => line.expect("readable").expect("a line"),
         answer = call => panic!("the action has ended: {answer:?}"),
-        () = tokio::time::sleep(Duration::from_secs(30)) => panic!("nothing is shown"),
+        () = tokio::time::sleep(PATIENCE) => panic!("nothing is shown"),
     };
     assert!(line.ends_with("Radio Say  hello"), "{line}");
 }

@@ -2,14 +2,13 @@
 
 mod nginx;
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use futures_util::future::join_all;
 use http::{Method, Request};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::certificates::Certificates;
 use stead_tests::cli::{run, stead};
@@ -28,7 +27,6 @@ use tonic::transport::Channel;
 use crate::sockets::next;
 use nginx::Nginx;
 
-const SOON: Duration = Duration::from_secs(60);
 const TOKEN: &str = "correct horse battery";
 const UPGRADE: &str = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;";
 
@@ -68,7 +66,7 @@ async fn open(
 ) -> Incoming {
     let request = Request::builder().method(method).uri(format!("{}{path}", client.base()));
     let request = request.header(header.0, header.1).body(Full::new(Bytes::from(body)));
-    let response = tokio::time::timeout(SOON, client.open(request.expect("a request"))).await;
+    let response = tokio::time::timeout(PATIENCE, client.open(request.expect("a request"))).await;
     let response =
         response.unwrap_or_else(|_| panic!("{header:?} is held back")).expect("a response");
     assert_eq!(response.status(), 200, "{header:?}");
@@ -79,7 +77,7 @@ async fn open(
 async fn until(body: &mut Incoming, wanted: &str) -> String {
     let mut text = String::new();
     while !text.contains(wanted) {
-        let frame = tokio::time::timeout(SOON, body.frame()).await;
+        let frame = tokio::time::timeout(PATIENCE, body.frame()).await;
         let frame = frame.ok().flatten().and_then(Result::ok).and_then(|it| it.into_data().ok());
         let data = frame.unwrap_or_else(|| panic!("{wanted:?} does not come after {text:?}"));
         text.push_str(&String::from_utf8_lossy(&data));
@@ -219,7 +217,7 @@ async fn the_configuration_in_deploy_carries_every_protocol() {
     );
     let mut live = grpc.watch_cart(request("ada")).await.expect("a stream").into_inner();
     for items in [1, 2] {
-        let cart = tokio::time::timeout(SOON, live.message()).await.expect("in time");
+        let cart = tokio::time::timeout(PATIENCE, live.message()).await.expect("in time");
         assert_eq!(cart.expect("no error").expect("no end").items.len(), items);
         host.add("ada", "cup", 1).await.ok();
     }

@@ -6,10 +6,9 @@ mod kinds;
 mod model;
 mod streams;
 
-use std::time::Duration;
-
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::{Answer, Client, Host};
 
 pub const VOTES: &str = "votes";
@@ -45,7 +44,7 @@ async fn what_was_stored_survives_a_kill_and_everything_an_orderly_stop() {
     let host = host.kill_and_restart().await;
     assert_eq!(results(&host.services, "lunch").await, json!({"soup": 2}));
     vote(&host.services, "lunch", "eve", "soup").await.ok();
-    let host = host.terminate(Duration::from_secs(15)).await.start().await;
+    let host = host.terminate(PATIENCE).await.start().await;
     assert_eq!(results(&host.services, "lunch").await, json!({"soup": 3}));
 }
 

@@ -1,9 +1,9 @@
 //! The memory that instances take, and the memory that the host may have.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST;
 use stead_tests::cli::run;
 use stead_tests::eventually::eventually;
@@ -160,7 +160,7 @@ async fn the_portable_way_ends_a_compiler_that_takes_too_much_memory() {
     let mut stdin = child.stdin.take().expect("a pipe");
     // The input stays open, so only the limit can end the child.
     let _ = stdin.write_all(&vec![1; 30 << 20]).await;
-    let status = tokio::time::timeout(Duration::from_secs(60), child.wait()).await;
+    let status = tokio::time::timeout(PATIENCE, child.wait()).await;
     assert_eq!(status.expect("it ends").expect("a status").code(), Some(128 + libc::SIGKILL));
 }
 

@@ -1,8 +1,9 @@
 //! Schedules, and timers with a calendar. The examples `manual` and `jobs` test them with a standing clock.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::cluster::Setup;
 use stead_tests::eventually::becomes;
 use stead_tests::host::Options;
@@ -11,7 +12,6 @@ use stead_tests::{Host, cli, cluster, files};
 use tempfile::NamedTempFile;
 
 const GUEST: &str = "calendars";
-const WITHIN: Duration = Duration::from_secs(60);
 
 fn seconds(time: &str) -> i64 {
     time.parse::<prost_types::Timestamp>().expect("RFC 3339").seconds
@@ -110,7 +110,7 @@ async fn a_night_has_one_run_when_the_clocks_change_or_the_node_is_down_with_pos
     let mut cluster = Setup::nodes(0).with_clocks().prepare();
     cluster.add().await;
     cluster.move_clock(0, offset(FIRST_START));
-    cluster.all_owned(WITHIN).await;
+    cluster.all_owned(PATIENCE).await;
     // The node's own row stands for that of an earlier release, which would ignore the option.
     let version = cluster.number("SELECT max(schema_version) FROM node");
     cluster.sql("UPDATE node SET schema_version = NULL");
@@ -120,10 +120,10 @@ async fn a_night_has_one_run_when_the_clocks_change_or_the_node_is_down_with_pos
     cluster.sql(&format!("UPDATE node SET schema_version = {version}"));
     set_up_nights(cluster.host(0)).await;
     for (number, [start, ..]) in STARTS.iter().enumerate() {
-        cluster.terminate(0, WITHIN).await;
+        cluster.terminate(0, PATIENCE).await;
         cluster.move_clock(0, offset(start));
         cluster.restart(0).await;
-        cluster.all_owned(WITHIN).await;
+        cluster.all_owned(PATIENCE).await;
         has_run_nights(cluster.host(0), &STARTS[..=number]).await;
     }
 }
@@ -133,7 +133,7 @@ async fn each_time_has_one_run_in_a_cluster_whose_shards_move() {
     let mut cluster = Setup::nodes(0).prepare();
     cluster.add().await;
     cluster.add().await;
-    cluster.all_owned(WITHIN).await;
+    cluster.all_owned(PATIENCE).await;
     let hosts = [cluster.host(0), cluster.host(1)];
     for host in hosts {
         host.deploy(GUEST).await;
@@ -202,7 +202,7 @@ async fn copied_there_and_back(host: Host) -> Host {
     let copy = async |from: &str, to: &str| {
         cli::stead(&["store", "copy", "--from", from, "--to", to, "--shards=4"]).await.ok()
     };
-    let stopped = host.terminate(WITHIN).await;
+    let stopped = host.terminate(PATIENCE).await;
     copy(&sqlite, &database).await;
     std::fs::remove_dir_all(stopped.data()).expect("the data directory");
     copy(&database, &sqlite).await;

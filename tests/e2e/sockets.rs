@@ -1,10 +1,9 @@
 //! Methods that stream, over WebSocket.
 
-use std::time::Duration;
-
 use futures_util::{SinkExt, StreamExt};
 use prost::Message as _;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::proto::{Cart, GetShoppingCart};
@@ -14,8 +13,6 @@ use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
-
-const SOON: Duration = Duration::from_secs(60);
 
 pub type Socket = WebSocketStream<TcpStream>;
 
@@ -35,7 +32,8 @@ pub async fn open(
 
 pub async fn next(socket: &mut Socket) -> Message {
     loop {
-        let message = tokio::time::timeout(SOON, socket.next()).await.expect("a message in time");
+        let message =
+            tokio::time::timeout(PATIENCE, socket.next()).await.expect("a message in time");
         match message.expect("no end").expect("no error") {
             Message::Ping(_) => {}
             message => return message,

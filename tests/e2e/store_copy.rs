@@ -1,8 +1,7 @@
 //! Copying a single node's journal into a cluster's database, and back.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::cli::{Ended, stead};
@@ -12,8 +11,6 @@ use stead_tests::postgres::Server;
 use stead_tests::releases::stores::{Store, StoreKind};
 
 use crate::query_database::{LOG, LOG_ROW, trimmed_row};
-
-const SHUTDOWN: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn a_journal_moves_into_a_database_and_back() {
@@ -33,7 +30,7 @@ async fn a_journal_moves_into_a_database_and_back() {
     assert_eq!(refused.code, 3, "{}", refused.stderr);
     assert!(refused.stderr.contains("is in use by another stead"), "{}", refused.stderr);
 
-    let stopped = host.terminate(SHUTDOWN).await;
+    let stopped = host.terminate(PATIENCE).await;
     let counts = copy(&source, &database).await.ok().json();
     assert_eq!((&counts["entities"], &counts["events"]), (&3.into(), &303.into()), "{counts}");
     assert_eq!((&counts["modules"], &counts["revisions"]), (&1.into(), &1.into()), "{counts}");
@@ -87,7 +84,7 @@ async fn views_move_with_the_rows_of_trimmed_events_and_their_laggards() {
         [(StoreKind::Postgres, false), (StoreKind::Sqlite, true), (StoreKind::Postgres, true)]
     {
         group_with_laggard(&site).await;
-        site.host.terminate(SHUTDOWN).await;
+        site.host.terminate(PATIENCE).await;
         let (store, of_target) =
             (Store::empty(kind), is_elsewhere.then(|| Server::shared().database()));
         let mut flags =
@@ -115,11 +112,11 @@ async fn a_view_with_events_left_and_a_wrong_query_store_are_refused() {
     let site = Site::start(StoreKind::Sqlite, &[]).await;
     site.run(LOG, &["emit:read"]).await;
     site.row_becomes(LOG_ROW, Some("read")).await;
-    let stopped = site.host.terminate(SHUTDOWN).await;
+    let stopped = site.host.terminate(PATIENCE).await;
     std::fs::write(site.store.data().join("paused"), "").expect("a file");
     let site = Site { host: stopped.start().await, store: site.store };
     site.run(LOG, &["emit:unread"]).await;
-    site.host.terminate(SHUTDOWN).await;
+    site.host.terminate(PATIENCE).await;
 
     let target = Store::empty(StoreKind::Sqlite);
     let url = Server::shared().url("nowhere");

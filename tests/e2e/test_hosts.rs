@@ -1,9 +1,9 @@
 //! The process that the test kits start. The examples `manual` test its clock through each kit.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::files;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
@@ -36,7 +36,7 @@ async fn a_test_host_ends_with_its_test_and_leaves_nothing() {
 
     // All that the host sees of a test that is killed.
     drop((stdin, lines));
-    let ended = tokio::time::timeout(Duration::from_secs(60), host.wait()).await;
+    let ended = tokio::time::timeout(PATIENCE, host.wait()).await;
     assert!(ended.expect("it ends").expect("a status").success());
     assert_eq!(left(), 0);
 }

@@ -1,9 +1,9 @@
 //! `stead top`: what functions and entities took of the nodes.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use serde_json::Value;
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::cluster::Setup;
 use stead_tests::eventually::becomes;
@@ -58,7 +58,7 @@ async fn without_a_terminal_top_repeats_until_nobody_reads() {
         seen += usize::from(line.starts_with("1 node"));
     }
     drop(lines);
-    let ended = tokio::time::timeout(Duration::from_secs(10), top.wait()).await;
+    let ended = tokio::time::timeout(PATIENCE, top.wait()).await;
     assert!(ended.expect("it ends").expect("a status").success());
 }
 

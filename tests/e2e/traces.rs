@@ -5,10 +5,10 @@ mod signals;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use http::Method;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST as CART;
 use stead_tests::cluster::Setup;
 use stead_tests::eventually::eventually;
@@ -214,14 +214,18 @@ async fn consumers_have_traces_of_their_own_that_are_linked_to_the_command() {
 #[tokio::test]
 async fn a_timer_is_linked_to_the_command_that_set_it_even_after_a_crash() {
     let collector = Collector::start("grpc").await;
-    let host =
-        collector.options().env("OTEL_TRACES_SAMPLER", "parentbased_always_off").start().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let clock = dir.path().join("clock");
+    let options = collector.options().env("OTEL_TRACES_SAMPLER", "parentbased_always_off");
+    let host = stead_tests::cluster::with_clock(options, &clock).start().await;
     host.deploy("reminders").await;
     let caller = host.services.with_header("traceparent", &traceparent("01"));
-    let reminder = json!({"text": "it has drawn", "afterSeconds": 1}).to_string();
+    let reminder = json!({"text": "it has drawn", "afterSeconds": 3600}).to_string();
     caller.send(Method::PUT, "/reminders/ada/tea", "application/json", reminder).await.ok();
     let turn = collector.span("turn com.example.reminders.ReminderService/Remind", |_| true).await;
-    let host = host.kill_and_restart().await;
+    let stopped = host.kill();
+    stead_tests::cluster::write_clock(&clock, 3600);
+    let host = stopped.start().await;
     let timer = collector.span("timer com.example.reminders.ReminderService/Ring", |_| true).await;
     assert_eq!((&timer["links"], &timer["parent"]), (&json!([link(&turn)]), &json!("")));
     assert_eq!(timer["attributes"]["stead.timer.name"], "tea");
@@ -299,7 +303,7 @@ async fn a_collector_that_is_away_costs_only_the_spans() {
         _ => Ok(()),
     })
     .await;
-    host.terminate(Duration::from_secs(20)).await;
+    host.terminate(PATIENCE).await;
 }
 
 #[tokio::test]

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 
 use futures_util::StreamExt;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Epoch, Fence, Message, Seq, Shard};
 use stead_journal::sqlite::SqliteStore;
 use stead_journal::{EntityWrite, Store};
@@ -197,7 +197,7 @@ async fn the_data_of_a_stopped_node_is_verified_without_a_host() {
         assert_eq!(unreadable.code, 3, "{}", unreadable.stderr);
         assert_eq!(unreadable.json()["unreadable"][1]["id"], "bob", "{}", unreadable.stdout);
         // After a crash, and after an orderly end.
-        killed.clone().start().await.terminate(Duration::from_secs(20)).await;
+        killed.clone().start().await.terminate(PATIENCE).await;
     }
     let none = verified_data(&files::guest(GUEST), Path::new("/nowhere")).await;
     assert_eq!(none.code, 1, "{}", none.stderr);

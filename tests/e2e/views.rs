@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Fence, Message, Seq};
 use stead_journal::sqlite::SqliteStore;
 use stead_journal::{EntityWrite, Store};
@@ -18,7 +19,7 @@ const NEW: &str = "tck-next-view";
 const CHANGED: &str = "tck-changed-view";
 const ENTITIES: usize = 20;
 const EVENTS: usize = 40;
-const SOON: Duration = Duration::from_secs(120);
+const BEHIND_MAX: u64 = 10;
 const POLL_EVERY: Duration = Duration::from_millis(20);
 
 /// The values that each entity has emitted, oldest first.
@@ -59,7 +60,7 @@ async fn row(host: &Host, id: &str) -> Option<String> {
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
     let start = Instant::now();
     while !is_so().await {
-        assert!(start.elapsed() < SOON, "{what}");
+        assert!(start.elapsed() < PATIENCE, "{what}");
         tokio::time::sleep(POLL_EVERY).await;
     }
 }
@@ -143,13 +144,15 @@ async fn old_rows_are_served_until_the_new_ones_have_caught_up() {
         looks += 1;
         let listed = version(&host, 2).await;
         let other = format!("e{}", (number + 7) % ENTITIES);
-        // A view that is slower than the writes is never served, and on a busy machine this one is.
-        if number < ENTITIES {
+        // The writes never end. They follow the pace of the new rows, because a view that is slower than the writes is
+        // never served.
+        let behind = listed["behind"].as_str().map_or(0, |it| it.parse().expect("a number"));
+        if number < ENTITIES || behind < BEHIND_MAX {
             emitted.emit(&host, &other, vec![format!("n{number};")]).await;
         } else {
             tokio::time::sleep(POLL_EVERY).await;
         }
-        assert!(start.elapsed() < SOON, "the new rows are not served: {listed}");
+        assert!(start.elapsed() < PATIENCE, "the new rows are not served: {listed}");
     }
     assert!(looks > 0, "the new rows were served at once");
     all_new(&host, &emitted).await;
@@ -280,7 +283,7 @@ async fn the_deletion_of_a_value_entity_deletes_the_row_of_a_view_that_does_not_
     }
     all_old(&host, &emitted).await;
     // No guest has a view of a value entity, so this stores what such an entity does.
-    let stopped = host.terminate(SOON).await;
+    let stopped = host.terminate(PATIENCE).await;
     let store = SqliteStore::open(&stopped.data()).await.expect("a store");
     let deleted = Message::new("stead.Deleted", "");
     let state = Message::new("stead.tck.v1.Persisted", "\n\x01y");

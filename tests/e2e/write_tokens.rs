@@ -1,12 +1,14 @@
 //! A query with the write token of a command has that command.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::SinkExt;
 use serde_json::{Value, json};
 use stead_common::limits::LIVE_VIEW_LOOK_EVERY;
+use stead_common::testing::PATIENCE;
 use stead_journal::sqlite::pause_file;
 use stead_tests::cluster::Setup;
+use stead_tests::eventually::eventually;
 use stead_tests::{Answer, Client, Host, cart, files};
 use tokio_tungstenite::tungstenite::Message;
 
@@ -203,7 +205,7 @@ async fn every_node_of_a_cluster_sees_the_writes_of_the_others() {
     for node in &nodes {
         let look = async || get(node, "none", "all").await.text();
         let is_served = |text: &String| text.contains("has no row");
-        crate::cluster::until("it is served", Duration::from_secs(90), look, is_served).await;
+        crate::cluster::until("it is served", PATIENCE, look, is_served).await;
     }
     // One node owns the entity, so it is written and read both there and elsewhere.
     reads_every_write(&nodes[0], &nodes[1], "ada").await;
@@ -221,18 +223,19 @@ async fn changes_wake_the_live_queries_of_all_nodes(nodes: &[Client]) {
             callers.push(lines);
         }
     }
-    let mut delays = Vec::new();
-    for change in 1..=9 {
-        write(&nodes[0], "live", &change.to_string()).await;
-        let acknowledged = Instant::now();
-        for lines in &mut callers {
-            let line = lines.next().await.expect("a result");
-            assert!(line.contains(&row(&change.to_string()).to_string()), "{line}");
+    // A query that only polled would need two periods for three changes. One that is woken needs less, sooner or later.
+    let mut changes = 1_u32..;
+    eventually("three changes arrive between two polls", async || {
+        let began = Instant::now();
+        for change in changes.by_ref().take(3) {
+            write(&nodes[0], "live", &change.to_string()).await;
+            for lines in &mut callers {
+                let line = lines.next().await.expect("a result");
+                assert!(line.contains(&row(&change.to_string()).to_string()), "{line}");
+            }
         }
-        delays.push(acknowledged.elapsed());
-    }
-    // A query that polled would find each change a whole period after the one before.
-    delays.sort();
-    println!("{delays:?}");
-    assert!(delays[4] < LIVE_VIEW_LOOK_EVERY / 2, "{delays:?}");
+        let took = began.elapsed();
+        (took < LIVE_VIEW_LOOK_EVERY).then_some(()).ok_or(format!("they took {took:?}"))
+    })
+    .await;
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Seq};
 use stead_journal::memory::MemoryStore;
 use stead_journal::{EffectId, EntityWrite, Fence, NewEffect, Store, StoredCall};
@@ -14,7 +15,6 @@ const COMMANDS: usize = 60;
 /// Of these, those that come when the others are durable.
 const LATE: usize = 10;
 const TARGETS: usize = 3;
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn model(id: &str) -> Address {
     Address::new("tck-model", id)

@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
 use crate::node::{
-    EVERY_KIND, MODEL, TWO, TestNode, becomes, eventually, grant_all, shared, spawn,
+    EVERY_KIND, MODEL, TWO, TestNode, becomes, eventually, grant_all, pass, shared, spawn,
 };
 
 fn model(id: &str) -> Address {
@@ -344,7 +344,7 @@ async fn a_shard_that_leaves_leaves_its_effects_to_whoever_has_it_next() {
     becomes("an empty outbox", async || outbox(&node).await == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn an_effect_that_outlives_its_epoch_is_seen_to_under_the_next_one() {
     let node = TestNode::member(&[EVERY_KIND]).await;
     grant_all(&node, 1);
@@ -357,7 +357,7 @@ async fn an_effect_that_outlives_its_epoch_is_seen_to_under_the_next_one() {
     let shard = owned_shards.shard_of(&model("m"));
     node.store.set_epoch(shard, Epoch(2));
     assert!(owned_shards.grant(shard, Epoch(2)));
-    tokio::time::sleep(OUTBOX_LOOKS_EVERY * 3).await;
+    pass(OUTBOX_LOOKS_EVERY * 3).await;
     answers.add_permits(2);
     let again = calls.recv().await.expect("the same again");
     assert_eq!(again.idempotency_key, first.idempotency_key);
@@ -366,7 +366,7 @@ async fn an_effect_that_outlives_its_epoch_is_seen_to_under_the_next_one() {
     becomes("nothing in memory", async || node.entities.pending_effects() == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn an_effect_whose_write_is_on_its_way_while_an_older_one_is_let_go_is_delivered() {
     let node = shared(TestNode::member(&[EVERY_KIND]).await);
     grant_all(&node, 1);
@@ -384,7 +384,7 @@ async fn an_effect_whose_write_is_on_its_way_while_an_older_one_is_let_go_is_del
     });
     // Those of before are let go, and the shard is read, before the third is in the store.
     answers.add_permits(1);
-    tokio::time::sleep(OUTBOX_LOOKS_EVERY * 3).await;
+    pass(OUTBOX_LOOKS_EVERY * 3).await;
     drop(hold);
     told.await.unwrap().unwrap();
     answers.add_permits(10);

@@ -9,6 +9,7 @@ use prost_reflect::prost::Message as _;
 use prost_reflect::{DeserializeOptions, DynamicMessage, SerializeOptions};
 use serde_json::Value;
 use stead_common::telemetry::Metrics;
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Epoch, Shard, Status, clock};
 use stead_journal::memory::MemoryStore;
 use stead_journal::{Journal, OwnedShards};
@@ -136,7 +137,7 @@ impl TestNode {
             payload: message.encode_to_vec().into(),
             metadata: Vec::new(),
             idempotency_key: None,
-            deadline: clock::now() + Duration::from_secs(20),
+            deadline: clock::now() + PATIENCE,
             request_id: "test".into(),
             consistency: Consistency::default(),
             chain: Default::default(),
@@ -228,15 +229,15 @@ pub fn cart(user: &str) -> Address {
     Address::new("shopping-cart", user)
 }
 
-/// Returns once `condition` holds; fails the test if that takes 10 s.
+/// Returns once `condition` holds.
 pub async fn eventually(what: &str, condition: impl Fn() -> bool) {
     let patience = async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    if tokio::time::timeout(Duration::from_secs(10), patience).await.is_err() {
-        panic!("{what}: not within 10 s");
+    if tokio::time::timeout(PATIENCE, patience).await.is_err() {
+        panic!("{what}: not within {PATIENCE:?}");
     }
 }
 
@@ -247,9 +248,16 @@ pub async fn becomes<F: Future<Output = bool>>(what: &str, condition: impl Fn() 
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    if tokio::time::timeout(Duration::from_secs(10), patience).await.is_err() {
-        panic!("{what}: not within 10 s");
+    if tokio::time::timeout(PATIENCE, patience).await.is_err() {
+        panic!("{what}: not within {PATIENCE:?}");
     }
+}
+
+/// Lets this time pass on a paused clock, which moves only when no task can go on. Needs a runtime with one thread.
+pub async fn pass(time: Duration) {
+    tokio::time::pause();
+    tokio::time::sleep(time).await;
+    tokio::time::resume();
 }
 
 /// A call that runs by itself.

@@ -10,7 +10,7 @@ use stead_journal::{Fence, OwnedShards, StoreError};
 use stead_runtime::request::{CallError, Consistency, Request};
 use tokio::task::JoinHandle;
 
-use crate::node::{CART, TestNode, cart, eventually, shared, spawn};
+use crate::node::{CART, TestNode, cart, eventually, pass, shared, spawn};
 
 const ADA: &str = "ada";
 
@@ -56,7 +56,7 @@ async fn an_entity_whose_shard_is_not_held_is_not_here() {
     node.add(ADA, "kettle").await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_closed_shard_lets_nobody_in_and_everybody_out() {
     let node = shared(owner().await);
     node.add(ADA, "kettle").await.unwrap();
@@ -72,7 +72,7 @@ async fn a_closed_shard_lets_nobody_in_and_everybody_out() {
         let node = node.clone();
         async move { node.entities.empty_shard(shard(&node)).await }
     });
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    pass(Duration::from_millis(50)).await;
     assert!(!emptied.is_finished(), "left before its write was durable");
     drop(hold);
     inside.await.unwrap().unwrap();
@@ -81,7 +81,7 @@ async fn a_closed_shard_lets_nobody_in_and_everybody_out() {
     assert_eq!(node.stored_events(&cart(ADA)).await, 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_write_whose_caller_went_away_is_durable_before_its_shard_leaves() {
     let node = shared(owner().await);
     node.add(ADA, "kettle").await.unwrap();
@@ -97,7 +97,7 @@ async fn a_write_whose_caller_went_away_is_durable_before_its_shard_leaves() {
         let node = node.clone();
         async move { node.entities.empty_shard(shard(&node)).await }
     });
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    pass(Duration::from_millis(50)).await;
     assert!(!emptied.is_finished());
     drop(hold);
     emptied.await.unwrap();
@@ -180,7 +180,7 @@ async fn a_fenced_read_asks_the_store_and_a_leased_one_does_not() {
     assert_eq!(owned_shards(&node).epoch(shard(&node)), None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_read_whose_shard_was_lost_before_it_is_answered_is_not_answered() {
     let node = shared(owner().await);
     node.add(ADA, "kettle").await.unwrap();
@@ -196,7 +196,7 @@ async fn a_read_whose_shard_was_lost_before_it_is_answered_is_not_answered() {
         async move { call(&node, reading(&node, Consistency::Leased)).await }
     });
     eventually("the read's turn", || owned_shards(&node).inside(shard(&node)) == 2).await;
-    tokio::time::sleep(Duration::from_millis(20)).await;
+    pass(Duration::from_millis(20)).await;
     // A later life of this node has a lease, but not this shard.
     owned_shards(&node).revoke(shard(&node), Epoch(1));
     drop(hold);
@@ -213,11 +213,13 @@ async fn stalled(node: &Arc<TestNode>) -> (Hold, JoinHandle<Result<Value, Status
         async move { node.add(ADA, "cup").await }
     });
     eventually("the commit", || node.store.waiting() == 1).await;
+    tokio::time::pause();
     assert_eq!(node.add(ADA, "pot").await.unwrap_err().code, Code::Unavailable);
+    tokio::time::resume();
     (hold, stalled)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_write_that_is_refused_behind_a_stalled_commit_hides_none_that_is_in_it() {
     let node = shared(owner().await);
     let (hold, stalled) = stalled(&node).await;
@@ -226,7 +228,7 @@ async fn a_write_that_is_refused_behind_a_stalled_commit_hides_none_that_is_in_i
         let node = node.clone();
         async move { node.cart(ADA).await }
     });
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    pass(Duration::from_millis(200)).await;
     assert!(!read.is_finished(), "read without a write that was on its way");
     drop(hold);
     stalled.await.unwrap().unwrap();
@@ -234,7 +236,7 @@ async fn a_write_that_is_refused_behind_a_stalled_commit_hides_none_that_is_in_i
     assert_eq!(node.cart(ADA).await.unwrap(), ["cup x 1", "kettle x 1"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn an_entity_with_a_write_in_a_stalled_commit_stays_although_a_later_one_was_refused() {
     let node = shared(owner().await);
     let (hold, stalled) = stalled(&node).await;
@@ -242,7 +244,7 @@ async fn an_entity_with_a_write_in_a_stalled_commit_stays_although_a_later_one_w
         let node = node.clone();
         async move { node.entities.passivate(&cart(ADA)).await }
     });
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    pass(Duration::from_millis(200)).await;
     assert!(!passivated.is_finished(), "passivated before its write was durable");
     drop(hold);
     assert!(passivated.await.unwrap());

@@ -1,6 +1,7 @@
 //! Crashes, and entities that cannot be activated.
 
 use serde_json::json;
+use stead_common::testing::HeldClock;
 use stead_common::{Address, Code};
 
 use crate::node::{MISBEHAVING, TestNode, shared, spawn};
@@ -40,13 +41,14 @@ async fn a_crash_loses_neither_the_state_nor_the_commands_that_wait() {
     assert_eq!(report.retry_at_ms, None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn an_entity_that_cannot_be_activated_backs_off_and_says_so() {
     let node = TestNode::with(&["misbehaving"]).await;
     misbehave(&node, "good", "ok").await.unwrap();
     misbehave(&node, "bad", "poison").await.unwrap();
     node.entities.passivate(&address("bad")).await;
 
+    let time = HeldClock::hold();
     let first = node.call(MISBEHAVING, "Do", json!({"id": "bad", "what": "ok"})).await;
     let first = first.unwrap_err();
     assert_eq!(first.code, Code::Unavailable);
@@ -60,14 +62,9 @@ async fn an_entity_that_cannot_be_activated_backs_off_and_says_so() {
     assert_eq!(report.consecutive, 1);
     assert!(report.retry_at_ms.is_some());
     // Once it has passed, the next command tries again, and the failures add up.
-    let patience = std::time::Duration::from_secs(10);
-    let next = tokio::time::timeout(patience, async {
-        while node.entities.crash(&address("bad")).unwrap().consecutive == 1 {
-            assert_eq!(misbehave(&node, "bad", "ok").await, Err(Code::Unavailable));
-            tokio::time::sleep(stead_common::limits::PASSIVATION_TICK).await;
-        }
-    });
-    next.await.expect("another try");
+    time.advance(stead_common::limits::ACTIVATION_BACKOFF_MIN * 2).await;
+    drop(time);
+    assert_eq!(misbehave(&node, "bad", "ok").await, Err(Code::Unavailable));
     assert_eq!(node.entities.crash(&address("bad")).unwrap().consecutive, 2);
     misbehave(&node, "good", "ok").await.unwrap();
 }

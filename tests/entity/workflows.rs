@@ -1,12 +1,12 @@
 //! Workflows: results of their steps come back, once in effect.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
 use serde_json::{Value, json};
 use stead_common::limits::OUTBOX_LOOKS_EVERY;
+use stead_common::testing::PATIENCE;
 use stead_common::{Address, Code, Epoch, Fence, Message, Seq, Status};
 use stead_journal::{EffectId, EntityWrite, NewEffect, Store, StoredCall};
 use stead_proto::workflow::v1::{Started, StepScheduled};
@@ -16,7 +16,7 @@ use stead_runtime::request::{CallError, Caller, ReplyFuture, Request};
 use stead_runtime::verification::{Verifier, VerifyScope, verify_store};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::node::{EVERY_KIND, TWO, TestNode, becomes, eventually, grant_all, shared, spawn};
+use crate::node::{EVERY_KIND, TWO, TestNode, becomes, eventually, grant_all, pass, shared, spawn};
 
 const CHECKOUT: &str = "com.example.checkout.Checkout";
 const STOCK: &str = "com.example.checkout.Stock";
@@ -158,7 +158,7 @@ async fn steps_to_one_action_service_are_called_at_once() {
     grant_all(&node, 1);
     let mut unanswered = Vec::new();
     while unanswered.len() < 3 {
-        let call = tokio::time::timeout(Duration::from_secs(60), calls.recv()).await;
+        let call = tokio::time::timeout(PATIENCE, calls.recv()).await;
         unanswered.push(call.expect("a step waits for another").expect("a caller"));
     }
 }
@@ -255,7 +255,7 @@ async fn a_deploy_keeps_the_markers_and_compensations_that_running_workflows_nee
     assert!(roll_back(vec![Rule::CompensationChanged]).await.is_ok());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn of_a_step_that_outlives_its_epoch_the_second_result_counts() {
     let node = TestNode::member(&["checkout"]).await;
     grant_all(&node, 1);
@@ -266,7 +266,7 @@ async fn of_a_step_that_outlives_its_epoch_the_second_result_counts() {
     });
     node.call(CHECKOUT, "Place", order).await.unwrap();
     let mut next = async || {
-        let call = tokio::time::timeout(Duration::from_secs(30), calls.recv()).await;
+        let call = tokio::time::timeout(PATIENCE, calls.recv()).await;
         call.expect("a call").expect("a caller")
     };
     let (reserve, rejected) = next().await;
@@ -276,7 +276,7 @@ async fn of_a_step_that_outlives_its_epoch_the_second_result_counts() {
     let shard = owned_shards.shard_of(&Address::new("checkout", "o"));
     node.store.set_epoch(shard, Epoch(2));
     assert!(owned_shards.grant(shard, Epoch(2)));
-    tokio::time::sleep(OUTBOX_LOOKS_EVERY * 3).await;
+    pass(OUTBOX_LOOKS_EVERY * 3).await;
     rejected.send(Err(Status::failed_precondition("there is none"))).unwrap();
     let (again, accepted) = next().await;
     assert_eq!(again.idempotency_key, reserve.idempotency_key);

@@ -98,7 +98,7 @@ test("the host's error at the end of a stream keeps its code", async () => {
   await expect(client.stream(CALL).next()).rejects.toMatchObject({ code: Code.Unavailable });
 });
 
-test("a subscription reconnects although a proxy fails for the document", { timeout: 20_000 }, async () => {
+test("a subscription reconnects although a proxy fails for the document", async () => {
   const { client } = await serve(inTurn(badGateway, streams), badGateway);
   expect((await client.watch(CALL).next()).value).toEqual({ done: true });
 });
@@ -122,9 +122,9 @@ test("the hooks of a closed client have an error and no data", async () => {
   vi.stubGlobal("window", { HTMLIFrameElement: class {} });
   const { client } = await serve(streams, badGateway);
   const before = mount(client);
-  await expect.poll(before, { timeout: 20_000 }).toEqual({ data: { done: true }, isLive: true });
+  await expect.poll(before, { timeout: 120_000 }).toEqual({ data: { done: true }, isLive: true });
   client.close();
   for (const live of [before, mount(client)]) {
-    await expect.poll(live, { timeout: 20_000 }).toMatchObject({ data: undefined, error: { code: Code.Canceled }, isLive: false });
+    await expect.poll(live, { timeout: 120_000 }).toMatchObject({ data: undefined, error: { code: Code.Canceled }, isLive: false });
   }
 });

@@ -1,14 +1,12 @@
 //! The fraud check: payments and verdicts on one stream, with an entity for each card.
 
-use std::time::Duration;
-
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::cli::run;
 use stead_tests::{Host, files};
 use tokio::process::Command;
 
 const GUEST: &str = "fraud-check";
-const ENDS_WITHIN: Duration = Duration::from_secs(60);
 
 /// Checks that the card has each payment once. Both clients make the same payments.
 async fn payments_are_kept(host: &Host, payments: u32) {
@@ -18,7 +16,7 @@ async fn payments_are_kept(host: &Host, payments: u32) {
 }
 
 async fn says_ok(command: &mut Command) {
-    let ended = tokio::time::timeout(ENDS_WITHIN, run(command)).await.expect("it ends");
+    let ended = tokio::time::timeout(PATIENCE, run(command)).await.expect("it ends");
     assert_eq!(ended.ok().stdout.trim(), "ok");
 }
 

@@ -1,11 +1,10 @@
 //! Actions over HTTP/JSON, gRPC-Web and Connect.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::cli::run;
 use stead_tests::model::EVERY_KIND as GUEST;
 use stead_tests::{Answer, Host, files};
@@ -178,7 +177,7 @@ async fn connect_node(protocol: &str) {
     std::fs::write(&descriptors, stead_tests::TCK_DESCRIPTORS).expect("descriptors are written");
     let mut node = Command::new("node");
     let ended = run(node.arg(script).arg(host.services.base()).arg(descriptors).arg(protocol));
-    let ended = tokio::time::timeout(Duration::from_secs(60), ended).await.expect("it ends");
+    let ended = tokio::time::timeout(PATIENCE, ended).await.expect("it ends");
     assert_eq!(ended.ok().stdout.trim(), "ok");
 }
 
@@ -189,6 +188,6 @@ async fn grpcio_streams_with_reflection_alone() {
     let ended = run(python
         .arg(files::source("tests/clients/grpcio_streams.py"))
         .arg(host.services.address()));
-    let ended = tokio::time::timeout(Duration::from_secs(60), ended).await.expect("it ends");
+    let ended = tokio::time::timeout(PATIENCE, ended).await.expect("it ends");
     assert_eq!(ended.ok().stdout.trim(), "ok");
 }

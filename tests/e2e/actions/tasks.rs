@@ -2,18 +2,17 @@
 //! themselves, so they decide what it has answered so far.
 
 use std::io::Write;
-use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
 use stead_common::limits::ACTION_TASKS_AT_ONCE_MAX;
+use stead_common::testing::PATIENCE;
 use stead_tests::eventually::becomes;
 use stead_tests::{Answer, Host, files};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-const SOON: Duration = Duration::from_secs(60);
 const ENDLESS: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-length: 1000000000000\r\n\r\n";
 
 #[tokio::test]
@@ -63,7 +62,7 @@ impl Setup {
 
     /// The path of the next request, without its slash, and its connection.
     async fn request(&self) -> (String, TcpStream) {
-        let accepted = tokio::time::timeout(SOON, self.server.accept()).await;
+        let accepted = tokio::time::timeout(PATIENCE, self.server.accept()).await;
         let mut stream = accepted.expect("a request in time").expect("a connection").0;
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
@@ -184,7 +183,7 @@ async fn respond(stream: &mut TcpStream, text: &str) {
 }
 
 async fn is_closed(mut stream: TcpStream) {
-    let read = tokio::time::timeout(SOON, stream.read_u8()).await;
+    let read = tokio::time::timeout(PATIENCE, stream.read_u8()).await;
     read.expect("the host closes the connection").expect_err("nothing more is sent");
 }
 

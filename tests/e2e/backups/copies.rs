@@ -1,8 +1,7 @@
 //! Nodes on a copy of a cluster's database, and on one that was really restored.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST;
 use stead_tests::cli::{Ended, run, stead};
 use stead_tests::cluster::KEY;
@@ -16,7 +15,6 @@ use crate::backups::work;
 use crate::replicated::{VOTES, results, vote};
 
 const OTHER_KEY: &str = "the key of a copy, of no value";
-const SHUTDOWN: Duration = Duration::from_secs(60);
 
 /// Takes over within 3 s.
 fn node(url: &str, key: &str) -> Options {
@@ -100,7 +98,7 @@ async fn a_copy_in_another_schema_is_paused_although_the_originals_address_has_c
 #[tokio::test]
 async fn a_copy_from_a_template_is_paused_when_the_original_runs_again() {
     let (original, url) = original(Server::shared()).await;
-    let stopped = original.terminate(SHUTDOWN).await;
+    let stopped = original.terminate(PATIENCE).await;
     let create = format!("CREATE DATABASE {0}_copy TEMPLATE {0}", name(&url));
     Server::shared().sql("postgres", &create);
     is_paused_beside(&stopped.start().await, node(&format!("{url}_copy"), KEY)).await;
@@ -165,7 +163,7 @@ async fn a_real_restore_runs_by_itself_unless_the_former_nodes_may_be_running() 
     work::gets_done(&host, "after").await;
     host.logs("the store was restored or copied").await;
     // It is the cluster's home now, so a wrong key detaches nothing.
-    host.terminate(SHUTDOWN).await;
+    host.terminate(PATIENCE).await;
     assert!(node(&restored, OTHER_KEY).try_start().await.is_err());
 
     // An address that does not answer, as behind a firewall.

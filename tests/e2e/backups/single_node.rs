@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::time::Duration;
 
 use serde_json::json;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection};
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST;
 use stead_tests::cli::{Ended, run, stead};
 use stead_tests::host::Options;
@@ -18,8 +18,6 @@ use stead_tests::{Host, files};
 use tokio::process::Command;
 
 use crate::backups::work;
-
-const SHUTDOWN: Duration = Duration::from_secs(30);
 
 fn text(path: &Path) -> &str {
     path.to_str().unwrap()
@@ -82,7 +80,7 @@ async fn a_backup_has_all_that_was_acknowledged_whether_the_node_runs_was_killed
 
     let killed = host.kill();
     store("backup", &dir.path().join("killed"), &data, &[]).await.ok();
-    let _stopped = killed.start().await.terminate(SHUTDOWN).await;
+    let _stopped = killed.start().await.terminate(PATIENCE).await;
     let files = names(&data);
     store("backup", &dir.path().join("stopped"), &data, &[]).await.ok();
     assert_eq!(names(&data), files);
@@ -118,7 +116,7 @@ async fn a_bad_backup_or_target_is_named_and_nothing_is_changed() {
     fails(&store("restore", &data.join("stead.db"), &target, &[]).await, 1, "write-ahead log");
     fails(&store("restore", &good, &data, &[]).await, 3, "is in use by another stead");
     fails(&stead(&["store", "detach", "--data", text(&data)]).await, 3, "is in use");
-    let _stopped = host.terminate(SHUTDOWN).await;
+    let _stopped = host.terminate(PATIENCE).await;
     fails(&store("restore", &good, &data, &["--paused"]).await, 3, "stead.db exists already");
     assert!(!data.join("paused").exists());
 
@@ -194,7 +192,7 @@ async fn a_paused_restore_serves_commands_and_does_nothing_by_itself_until_it_is
     let host = Options::default().data(&data).start().await;
     work::leave_to(&host, "stored").await;
     work::waits(&host, "stored").await;
-    let stopped = host.terminate(SHUTDOWN).await;
+    let stopped = host.terminate(PATIENCE).await;
 
     let (from, to) = (format!("sqlite:{}", text(&data)), Server::shared().database());
     stead(&["store", "copy", "--from", &from, "--to", &to, "--shards=4", "--without-consumers"])

@@ -1,17 +1,15 @@
 //! The tables of views in the backup of a single node.
 
 use std::path::Path;
-use std::time::Duration;
 
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::cli::{Ended, stead};
 use stead_tests::endings::marks::bytes_below;
 use stead_tests::endings::{Of, Site, number, start};
 use stead_tests::releases::stores::{Store, StoreKind};
 
 use crate::query_database::{LOG, LOG_ROW, trimmed_row};
-
-const SHUTDOWN: Duration = Duration::from_secs(30);
 
 async fn store(command: &[&str], data: &Path) -> Ended {
     let (before, after) = (["--format", "json", "store"], ["--data", data.to_str().unwrap()]);
@@ -63,7 +61,7 @@ async fn the_views_of_a_stopped_node_are_counted_compacted_backed_up_and_checked
     assert!(number(&view["rows"]) == 1 && number(&view["bytes"]) > 400_000, "{usage}");
     site.delete(Of("Files", "large")).await.ok();
     site.row_becomes(Of("FileView", "large"), None).await;
-    site.host.terminate(SHUTDOWN).await;
+    site.host.terminate(PATIENCE).await;
 
     let data = site.store.data();
     let size = |name| std::fs::metadata(data.join(name)).unwrap().len();

@@ -1,11 +1,11 @@
 //! Whatever fails, every message takes effect once and in order, and every event arrives.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use krafka::error::ErrorCode;
 use krafka::testing::{ApiKey, Control};
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cluster::Setup;
 use stead_tests::eventually::becomes;
@@ -18,7 +18,6 @@ use super::rig::{
 };
 
 const LOGS: usize = 8;
-const WITHIN: Duration = Duration::from_secs(60);
 
 /// Each log gets each of the numbers.
 async fn send(broker: &Broker, numbers: Range<usize>) {
@@ -63,7 +62,7 @@ async fn a_node_is_killed_and_stopped_under_load() {
         host = host.kill_and_restart().await;
         send(&broker, 80..160).await;
         has_begun(&host, 80).await;
-        host = host.terminate(WITHIN).await.start().await;
+        host = host.terminate(PATIENCE).await.start().await;
         has_all(&broker, &host, 160).await;
     })
     .await;
@@ -143,7 +142,7 @@ async fn shards_move_and_a_node_of_a_cluster_is_killed_under_load() {
             .argument("--fast-failover")
             .prepare();
         cluster.add().await;
-        cluster.all_owned(WITHIN).await;
+        cluster.all_owned(PATIENCE).await;
         deploy_logs(cluster.host(0)).await;
         send(&broker, 0..30).await;
         cluster.add().await;
@@ -180,7 +179,7 @@ async fn a_topic_that_is_created_anew_is_read_from_its_beginning() {
         create();
         broker.send("notes", &[], &notes(&["2", "3"])).await;
         has_texts(&host, "a", &["1", "2", "3"]).await;
-        let stopped = host.terminate(WITHIN).await;
+        let stopped = host.terminate(PATIENCE).await;
         create();
         broker.send("notes", &[], &notes(&["4", "5", "6"])).await;
         has_texts(&stopped.start().await, "a", &["1", "2", "3", "4", "5", "6"]).await;

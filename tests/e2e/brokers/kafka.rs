@@ -3,6 +3,7 @@
 use krafka::error::ErrorCode;
 use krafka::testing::{ApiKey, Control};
 use krafka::{Kafka, Record};
+use stead_common::testing::PATIENCE;
 use stead_tests::eventually::becomes;
 
 use super::rig::{
@@ -59,7 +60,7 @@ async fn a_group_whose_offsets_have_expired_does_not_begin_anew_by_itself() {
     let host = broker.host().await;
     broker.send("notes", &[], &[note("a", "one")]).await;
     has_texts(&host, "a", &["one"]).await;
-    let stopped = host.terminate(std::time::Duration::from_secs(60)).await;
+    let stopped = host.terminate(PATIENCE).await;
     broker.fake().with_state(|cluster| cluster.groups.clear());
     waits_because(&stopped.start().await, NOTES, "--reset-offsets").await;
 }
@@ -70,11 +71,11 @@ async fn messages_that_another_installation_has_read_with_the_group_are_skipped_
     let host = broker.host().await;
     broker.send("notes", &[], &[note("a", "one")]).await;
     has_texts(&host, "a", &["one"]).await;
-    let stopped = host.terminate(std::time::Duration::from_secs(60)).await;
+    let stopped = host.terminate(PATIENCE).await;
     let staging = broker.host().await;
     broker.send("notes", &[], &[note("a", "two")]).await;
     has_texts(&staging, "a", &["two"]).await;
-    staging.terminate(std::time::Duration::from_secs(60)).await;
+    staging.terminate(PATIENCE).await;
 
     let host = stopped.start().await;
     broker.send("notes", &[], &[note("a", "three")]).await;

@@ -1,7 +1,6 @@
 //! TLS and logins.
 
-use std::time::Duration;
-
+use stead_common::testing::PATIENCE;
 use stead_tests::certificates::Certificates;
 use stead_tests::eventually::becomes;
 
@@ -27,7 +26,7 @@ async fn works_only_with(right: &str, wrong: &str, reason: &str) {
             .contains(&format!("stead_broker_faults_total{{group=\"{PUBLISHER}\"}}"))
     );
 
-    let mut stopped = host.terminate(Duration::from_secs(60)).await;
+    let mut stopped = host.terminate(PATIENCE).await;
     stopped.options = stopped.options.env("STEAD_BROKERS", right);
     let host = stopped.start().await;
     has_texts(&host, "a", &["waiting"]).await;

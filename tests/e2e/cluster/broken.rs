@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{SHARDS, Setup};
 
 use crate::cluster::until;
 
-const TOLD_WITHIN: Duration = Duration::from_secs(20);
 /// Longer than a node must be stable before it gets shards.
 const NO_SHARE_FOR: Duration = Duration::from_secs(16);
 
@@ -31,7 +31,7 @@ async fn a_node_that_cannot_load_a_module_takes_no_shards() {
     let told = |member: &serde_json::Value| {
         member["broken"].as_str().is_some_and(|broken| !broken.is_empty())
     };
-    let member = until("the node says what is broken", TOLD_WITHIN, look, told).await;
+    let member = until("the node says what is broken", PATIENCE, look, told).await;
     assert!(member["broken"].as_str().is_some_and(|broken| broken.contains("module")), "{member}");
     tokio::time::sleep(NO_SHARE_FOR).await;
     assert_eq!((cluster.owned(0), cluster.owned(late)), (SHARDS.into(), 0));

@@ -1,16 +1,12 @@
 //! Nodes that authenticate each other with certificates.
 
-use std::time::Duration;
-
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST;
 use stead_tests::certificates::Certificates;
 use stead_tests::cluster::{Cluster, Setup};
 use stead_tests::host::Options;
 
 use crate::cluster::until;
-
-const OWNED_WITHIN: Duration = Duration::from_secs(60);
-const SHARED_WITHIN: Duration = Duration::from_secs(90);
 
 /// Configures a node with its own certificate and the authority of another one.
 fn given(own: &Certificates, authority: &Certificates, options: Options) -> Options {
@@ -28,7 +24,7 @@ async fn cluster(certificates: &Certificates) -> Cluster {
         added.unwrap_or_else(|refused| panic!("{refused}"));
     }
     cluster.host(0).deploy(GUEST).await;
-    cluster.all_owned(OWNED_WITHIN).await;
+    cluster.all_owned(PATIENCE).await;
     cluster.all_serve().await;
     cluster
 }
@@ -38,7 +34,7 @@ async fn nodes_with_certificates_of_one_authority_are_a_cluster() {
     let certificates = Certificates::new();
     let cluster = cluster(&certificates).await;
     let owned = async || (cluster.owned(0), cluster.owned(1));
-    until("both own shards", SHARED_WITHIN, owned, |(one, other)| *one > 0 && *other > 0).await;
+    until("both own shards", PATIENCE, owned, |(one, other)| *one > 0 && *other > 0).await;
     // Some of these calls are forwarded between the two nodes.
     for number in 0..20 {
         let user = format!("user-{number}");

@@ -1,16 +1,13 @@
 //! A revision that is deployed at one node becomes live on all.
 
-use std::time::Duration;
-
 use serde_json::Value;
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{Cluster, Setup};
 use stead_tests::files::another_version;
 
 use crate::cluster::until;
-
-const LIVE_WITHIN: Duration = Duration::from_secs(10);
 
 async fn digest(host: &Host) -> String {
     let services = host.stead(&["services", "--format", "json"]).await.ok().json();
@@ -21,7 +18,7 @@ async fn live_on_all(cluster: &Cluster, wanted: &str) {
     for node in cluster.up() {
         let what = format!("node {node} serves {wanted}");
         let look = async || digest(cluster.host(node)).await;
-        until(&what, LIVE_WITHIN, look, |digest| digest == wanted).await;
+        until(&what, PATIENCE, look, |digest| digest == wanted).await;
     }
 }
 

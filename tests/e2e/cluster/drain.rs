@@ -1,15 +1,12 @@
 //! Draining: a node gives its shards away and continues to run.
 
-use std::time::Duration;
-
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{SHARDS, Setup};
 use stead_tests::live_carts::LiveCarts;
 
 use crate::cluster::until;
-
-const TOLD_WITHIN: Duration = Duration::from_secs(10);
 
 async fn ready(host: &Host) -> (u16, String) {
     let answer = host.admin.get("/ready").await;
@@ -43,7 +40,7 @@ async fn a_drained_node_holds_nothing_and_still_routes_calls_and_live_streams() 
     assert_eq!((&told["draining"], &told["shards"]), (&true.into(), &0.into()), "{told}");
     assert_eq!((cluster.owned(0), cluster.owned(1)), (0, SHARDS.into()));
     let look = async || ready(first).await;
-    let (_, text) = until("not ready", TOLD_WITHIN, look, |(status, _)| *status == 503).await;
+    let (_, text) = until("not ready", PATIENCE, look, |(status, _)| *status == 503).await;
     assert!(text.contains("draining: the node owns 0 shards"), "{text}");
     assert_eq!(ready(second).await.0, 200);
     add_to_each().await;
@@ -63,7 +60,7 @@ async fn a_drained_node_holds_nothing_and_still_routes_calls_and_live_streams() 
 
     let cancelled = first.stead(&["cluster", "drain", &id, "--cancel"]).await.ok();
     assert!(cancelled.stderr.contains("takes shards again"), "{}", cancelled.stderr);
-    until("ready", TOLD_WITHIN, look, |(status, _)| *status == 200).await;
+    until("ready", PATIENCE, look, |(status, _)| *status == 200).await;
     assert_eq!(first.cart("user-7").await["tea"], 2);
 }
 

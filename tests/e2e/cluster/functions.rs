@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures_util::StreamExt;
 use http::StatusCode;
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_proto::admin::v1::WatchEventsRequest;
 use stead_proto::admin::v1::admin_client::AdminClient;
 use stead_tests::Host;
@@ -21,9 +22,6 @@ const MODEL: &str = "stead.tck.v1.EventSourcedModel";
 const VIEW: &str = "stead.tck.v1.ModelView";
 const GROUP: &str = "tck-model/tck";
 const ENTITIES: usize = 80;
-/// A new node gets its shards a few at a time.
-const SHARED_WITHIN: Duration = Duration::from_secs(120);
-const SOON: Duration = Duration::from_secs(90);
 
 /// Starts three nodes that all own shards.
 async fn three(guest: &str, argument: &[&str]) -> Cluster {
@@ -36,11 +34,11 @@ async fn three(guest: &str, argument: &[&str]) -> Cluster {
     for node in cluster.up() {
         let path = format!("/{MODEL}/Process");
         let look = async || cluster.host(node).services.post(&path, &json!({"id": "x"})).await;
-        until("it is live", SOON, look, |answer| answer.status == StatusCode::OK).await;
+        until("it is live", PATIENCE, look, |answer| answer.status == StatusCode::OK).await;
     }
     let owned = async || cluster.up().into_iter().map(|node| cluster.owned(node)).collect();
     let is_shared = |owned: &Vec<i64>| owned.iter().all(|shards| *shards >= 3);
-    until("all own shards", SHARED_WITHIN, owned, is_shared).await;
+    until("all own shards", PATIENCE, owned, is_shared).await;
     cluster
 }
 
@@ -53,7 +51,7 @@ async fn tell(host: &Host, id: &str, actions: Value) {
     let path = format!("/{MODEL}/Process");
     let body = json!({"id": id, "actions": actions});
     let look = async || services.post(&path, &body).await;
-    until(&path, SOON, look, |answer| !answer.status.is_server_error()).await.ok();
+    until(&path, PATIENCE, look, |answer| !answer.status.is_server_error()).await.ok();
 }
 
 /// Sends an operator's decision until it succeeds. While a shard moves, no node may answer for it.
@@ -61,7 +59,7 @@ async fn tell(host: &Host, id: &str, actions: Value) {
 async fn decide(host: &Host, path: &str, decision: &Value) {
     let may_be_done = Cell::new(false);
     let look = async || host.admin.post(path, decision).await;
-    until(path, SOON, look, |answer| {
+    until(path, PATIENCE, look, |answer| {
         let was_done = may_be_done.get() && answer.status.is_client_error();
         may_be_done.set(answer.status.is_server_error());
         answer.status == StatusCode::OK || was_done
@@ -87,7 +85,7 @@ async fn consumer(host: &Host, group: &str) -> Value {
 async fn caught_up(host: &Host, group: &str) {
     let what = format!("{group} has caught up");
     let look = async || consumer(host, group).await;
-    until(&what, SOON, look, |found| found["behind"] == 0).await;
+    until(&what, PATIENCE, look, |found| found["behind"] == 0).await;
 }
 
 /// The metric of a group at one node.
@@ -113,7 +111,7 @@ async fn views_are_folds(cluster: &Cluster) {
                 let row = host.services.post(&format!("/{VIEW}/Get"), &json!({"id": id})).await;
                 row.status.is_success().then(|| row.json()["text"].clone())
             };
-            until(&format!("the row of {id} at {node}"), SOON, look, |text| {
+            until(&format!("the row of {id} at {node}"), PATIENCE, look, |text| {
                 text.as_ref().is_some_and(|text| *text == expected)
             })
             .await;
@@ -148,7 +146,7 @@ async fn a_group_consumes_the_events_of_all_nodes_and_begins_again_at_all() {
 
     let reset = ["consumers", "reset", GROUP, "--from", "beginning", "--yes"];
     cluster.host(1).stead(&reset).await.ok();
-    until("all is consumed again", SOON, consumed, |now| {
+    until("all is consumed again", PATIENCE, consumed, |now| {
         let more = now.iter().zip(&before).map(|(now, before)| now - before);
         more.clone().all(|more| more > 0) && more.sum::<u64>() >= number
     })
@@ -171,7 +169,8 @@ async fn any_node_tells_of_all_laggards_and_lets_a_group_go_on() {
     let laggards = |found: &Value| found["laggards"].as_array().map_or(0, Vec::len);
     for node in cluster.up() {
         let look = async || consumer(cluster.host(node), GROUP).await;
-        let found = until("all lag behind", SOON, look, |found| laggards(found) == ENTITIES).await;
+        let found =
+            until("all lag behind", PATIENCE, look, |found| laggards(found) == ENTITIES).await;
         let listed = found["laggards"].as_array().expect("laggards").iter();
         let ids: BTreeSet<_> = listed.map(|row| row["entity_id"].as_str().unwrap()).collect();
         assert_eq!(ids, entities().collect::<Vec<_>>().iter().map(|id| &**id).collect());
@@ -179,7 +178,7 @@ async fn any_node_tells_of_all_laggards_and_lets_a_group_go_on() {
     for node in cluster.up() {
         // The gauge leaves out the shards whose laggards are being tried again.
         let look = async || metric(cluster.host(node), "stead_consumer_laggards", GROUP).await;
-        until(&format!("node {node} has laggards"), SOON, look, |lagging| *lagging > 0).await;
+        until(&format!("node {node} has laggards"), PATIENCE, look, |lagging| *lagging > 0).await;
     }
     for (number, id) in entities().enumerate() {
         let skip = json!({"group": GROUP, "entityId": id, "seq": "2"});
@@ -187,7 +186,7 @@ async fn any_node_tells_of_all_laggards_and_lets_a_group_go_on() {
     }
     for node in cluster.up() {
         let look = async || consumer(cluster.host(node), GROUP).await;
-        until("none lags behind", SOON, look, |found| laggards(found) == 0).await;
+        until("none lags behind", PATIENCE, look, |found| laggards(found) == 0).await;
     }
     let skip = json!({"group": GROUP, "entityId": "e1", "seq": "2"});
     let again = cluster.host(2).admin.post("/v1/consumers:skipEvent", &skip).await;
@@ -195,7 +194,7 @@ async fn any_node_tells_of_all_laggards_and_lets_a_group_go_on() {
     assert!(sentence.contains("nothing was skipped"), "{sentence}");
     let said = |node| cluster.host(node).log().matches("an operator skipped an event").count();
     let skipped = async || cluster.up().into_iter().map(said).sum::<usize>();
-    until("every skip is in the log", SOON, skipped, |skipped| *skipped == ENTITIES).await;
+    until("every skip is in the log", PATIENCE, skipped, |skipped| *skipped == ENTITIES).await;
 }
 
 #[tokio::test]
@@ -216,11 +215,11 @@ async fn a_node_that_is_killed_leaves_its_shards_and_timers_to_the_others() {
     for (number, id) in entities().enumerate() {
         tell(cluster.host(number % 2), &id, json!([emit("b;")])).await;
     }
-    cluster.all_owned(SOON).await;
+    cluster.all_owned(PATIENCE).await;
     for id in entities() {
         let look = async || values(cluster.host(0), &id).await;
         let is_whole = |values: &Vec<String>| values.contains(&"timer;".to_owned());
-        let mut found = until(&format!("the timer of {id}"), SOON, look, is_whole).await;
+        let mut found = until(&format!("the timer of {id}"), PATIENCE, look, is_whole).await;
         found.sort_unstable();
         assert_eq!(found, ["a;", "b;", "poison;", "timer;"], "{id}");
     }
@@ -228,7 +227,7 @@ async fn a_node_that_is_killed_leaves_its_shards_and_timers_to_the_others() {
     // The groups still report the event that they cannot consume.
     for node in cluster.up() {
         let look = async || consumer(cluster.host(node), GROUP).await;
-        until("all lag behind", SOON, look, |found| {
+        until("all lag behind", PATIENCE, look, |found| {
             found["laggards"].as_array().map_or(0, Vec::len) == ENTITIES
         })
         .await;
@@ -261,7 +260,7 @@ async fn dead_letters_of_all_nodes_are_anybodys_to_list_retry_and_drop() {
     };
     for node in cluster.up() {
         let found =
-            until("all are dead", SOON, async || letters(node).await, |f| f.len() == ENTITIES);
+            until("all are dead", PATIENCE, async || letters(node).await, |f| f.len() == ENTITIES);
         assert_eq!(found.await.into_keys().collect::<BTreeSet<_>>(), entities().collect());
     }
     let all = letters(0).await;
@@ -279,8 +278,8 @@ async fn dead_letters_of_all_nodes_are_anybodys_to_list_retry_and_drop() {
         decide(cluster.host(1), &path, &json!({})).await;
     }
     let tried = 2.0 * ENTITIES as f64;
-    until("all are tried again", SOON, failed, |now| now - before >= tried).await;
-    until("all are dead again", SOON, async || letters(2).await, |f| f.len() == ENTITIES).await;
+    until("all are tried again", PATIENCE, failed, |now| now - before >= tried).await;
+    until("all are dead again", PATIENCE, async || letters(2).await, |f| f.len() == ENTITIES).await;
     for letter in all.values() {
         let path = format!("/v1/deadLetters/{}:drop", letter["id"].as_str().expect("an id"));
         decide(cluster.host(2), &path, &json!({})).await;
@@ -310,7 +309,8 @@ async fn the_feed_of_any_node_has_the_events_of_all_and_goes_on_at_another() {
         let mut events = client.watch_events(request).await.expect("opens").into_inner();
         // Reads a third of the events, and then up to the next one that has a position.
         for count in 0.. {
-            let event = tokio::time::timeout(SOON, events.next()).await.expect("an event in time");
+            let event =
+                tokio::time::timeout(PATIENCE, events.next()).await.expect("an event in time");
             let event = event.expect("no end").expect("no error");
             let seq = event.event.as_ref().expect("an event").seq;
             let last: &mut u64 = seen.entry(event.entity_id.clone()).or_default();

@@ -1,23 +1,22 @@
 //! Replicated entities, changed at every node.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use http::StatusCode;
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{Cluster, Setup};
 
 use crate::cluster::until;
 use crate::replicated::{VOTES, results, vote};
 
-const SOON: Duration = Duration::from_secs(30);
-
 async fn three() -> Cluster {
     let cluster = Setup::nodes(3).start(GUEST).await;
     cluster.host(0).deploy(VOTES).await;
     for node in cluster.up() {
         let look = async || cluster.host(node).services.get("/polls/none").await.status;
-        until("it is live", SOON, look, |status| *status == StatusCode::OK).await;
+        until("it is live", PATIENCE, look, |status| *status == StatusCode::OK).await;
     }
     cluster
 }
@@ -26,7 +25,8 @@ async fn three() -> Cluster {
 async fn all_count(cluster: &Cluster, votes: u32) {
     for services in cluster.services() {
         let look = async || results(&services, "lunch").await;
-        until("all votes are there", SOON, look, |found| *found == json!({"soup": votes})).await;
+        until("all votes are there", PATIENCE, look, |found| *found == json!({"soup": votes}))
+            .await;
     }
 }
 
@@ -53,7 +53,7 @@ async fn a_majority_goes_on_without_a_killed_node_and_the_next_process_has_every
         let status = cluster.host(0).stead(&["cluster", "status", "--format", "json"]).await;
         status.ok().json()["members"].as_array().map(Vec::len)
     };
-    until("the first knows all", SOON, members, |members| *members == Some(3)).await;
+    until("the first knows all", PATIENCE, members, |members| *members == Some(3)).await;
     vote(&surely(&cluster, 0, "all"), "lunch", "a", "soup").await.ok();
     for services in cluster.services() {
         assert_eq!(results(&services, "lunch").await, json!({"soup": 1}));
@@ -62,10 +62,10 @@ async fn a_majority_goes_on_without_a_killed_node_and_the_next_process_has_every
     // The journal is part of it, so the shard of the poll may need a new owner first.
     let majority = surely(&cluster, 0, "majority");
     let look = async || vote(&majority, "lunch", "b", "soup").await.status;
-    until("a majority takes it", SOON, look, |status| *status == StatusCode::OK).await;
+    until("a majority takes it", PATIENCE, look, |status| *status == StatusCode::OK).await;
     cluster.restart(2).await;
     let look = async || cluster.host(2).services.get("/polls/lunch").await;
-    let first = until("it answers", SOON, look, |answer| answer.status == StatusCode::OK).await;
+    let first = until("it answers", PATIENCE, look, |answer| answer.status == StatusCode::OK).await;
     assert_eq!(first.ok()["votes"], json!({"soup": 2}));
 }
 

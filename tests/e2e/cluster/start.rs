@@ -1,8 +1,9 @@
 //! A node that cannot start keeps no shards from the others.
 
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::client::Client;
@@ -10,15 +11,11 @@ use stead_tests::cluster::{Cluster, SHARDS, Setup};
 
 use crate::cluster::until;
 
-const SHARED_WITHIN: Duration = Duration::from_secs(90);
-/// A lease, with room for a busy machine.
-const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(20);
-
 /// Starts two nodes that both own shards.
 async fn shared() -> Cluster {
     let cluster = Setup::nodes(2).start(GUEST).await;
     let owned = async || (cluster.owned(0), cluster.owned(1));
-    until("both own shards", SHARED_WITHIN, owned, |(one, other)| *one > 0 && *other > 0).await;
+    until("both own shards", PATIENCE, owned, |(one, other)| *one > 0 && *other > 0).await;
     cluster.host(0).add("ada", "kettle", 1).await.ok();
     cluster
 }
@@ -31,8 +28,8 @@ async fn taken_over(cluster: &Cluster, sentence: &str) {
         assert_eq!(refused.status.code(), Some(1), "{refused}");
         assert!(refused.log.contains(sentence), "{refused}");
         let owned = cluster.owned(0);
-        let is_late = start.elapsed() > TAKEN_OVER_WITHIN;
-        assert!(!is_late, "{owned} of {SHARDS} shards after {TAKEN_OVER_WITHIN:?}");
+        let is_late = start.elapsed() > PATIENCE;
+        assert!(!is_late, "{owned} of {SHARDS} shards after {PATIENCE:?}");
     }
     for number in 0..20 {
         cluster.host(0).add(&format!("user-{number}"), "tea", 1).await.ok();
@@ -94,7 +91,7 @@ async fn a_node_whose_start_fails_after_it_registered_leaves() {
     let state = cluster.sql(&format!("SELECT state FROM node WHERE node_id = '\\x{id}'"));
     assert_eq!(state, "gone");
     let others = async || i64::from(SHARDS) - cluster.owned(0);
-    until("the first owns all", TAKEN_OVER_WITHIN, others, |others| *others == 0).await;
+    until("the first owns all", PATIENCE, others, |others| *others == 0).await;
     std::fs::remove_dir(&ports).expect("an empty directory");
     comes_back(&mut cluster).await;
 }

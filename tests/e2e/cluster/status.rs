@@ -4,14 +4,12 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{SHARDS, Setup};
 
 use crate::cluster::until;
-
-/// For gossip on a busy machine.
-const MET_WITHIN: Duration = Duration::from_secs(20);
 
 async fn status(host: &Host) -> Value {
     host.stead(&["cluster", "status", "--format", "json"]).await.ok().json()
@@ -36,7 +34,7 @@ async fn every_node_knows_the_cluster() {
     };
     for node in cluster.up() {
         let host = cluster.host(node);
-        let status = until("gossip", MET_WITHIN, async || status(host).await, met).await;
+        let status = until("gossip", PATIENCE, async || status(host).await, met).await;
         let expected = "cluster_id disagreements lease_remaining_ms members node_id paused read_ago_ms \
                         revision shards store_silent";
         assert_eq!(keys(&status), expected.split(' ').collect(), "{status}");

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::cluster::{SHARDS, Setup};
 
-const STOPPED_WITHIN: Duration = Duration::from_secs(30);
 const WORKERS: usize = 8;
 const BEFORE_AND_AFTER: Duration = Duration::from_secs(1);
 
@@ -37,7 +37,7 @@ async fn sigterm_under_load_fails_no_call_of_the_other_nodes() {
     tokio::time::sleep(BEFORE_AND_AFTER).await;
     let idle = cluster.host(0).services.clone();
     idle.get("/carts/nobody").await.ok();
-    cluster.terminate(0, STOPPED_WITHIN).await;
+    cluster.terminate(0, PATIENCE).await;
     assert_eq!(cluster.owned(1) + cluster.owned(2), i64::from(SHARDS));
     tokio::time::sleep(BEFORE_AND_AFTER).await;
     stop.store(true, Ordering::Relaxed);

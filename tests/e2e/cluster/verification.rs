@@ -1,8 +1,7 @@
 //! Verifications in which every node takes part, while the cluster changes.
 
-use std::time::Duration;
-
 use serde_json::Value;
+use stead_common::testing::PATIENCE;
 use stead_tests::cluster::{Cluster, Setup};
 use stead_tests::files;
 
@@ -11,7 +10,6 @@ use crate::verification::{fill, running};
 
 const JOURNALS: usize = 150;
 const EVENTS: u64 = JOURNALS as u64 * 1_000;
-const BEGUN_WITHIN: Duration = Duration::from_secs(30);
 
 async fn filled() -> (Cluster, tempfile::NamedTempFile) {
     let cluster = Setup::nodes(3).start("shopping-cart").await;
@@ -42,7 +40,7 @@ async fn verified(cluster: &mut Cluster, file: &str, change: impl AsyncFnOnce(&m
     });
     let look = async || running(cluster.host(1)).await;
     let has_begun = |found: &Vec<Value>| found.iter().any(|it| it["events"] != "0");
-    until("the verification runs", BEGUN_WITHIN, look, has_begun).await;
+    until("the verification runs", PATIENCE, look, has_begun).await;
     change(cluster).await;
     let verified = verifying.await.expect("it ends");
     is_whole(&verified.ok().json());

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::Write;
 use std::os::fd::FromRawFd;
 use std::ptr::{null, null_mut};
-use std::time::Duration;
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::cli::{Ended, stead};
 use stead_tests::endings::{Of, Site, number, start};
 use stead_tests::files;
@@ -14,8 +14,6 @@ use stead_tests::releases::stores::{Store, StoreKind};
 use tokio::process::Command;
 
 use super::is_refused;
-
-const SHUTDOWN: Duration = Duration::from_secs(60);
 
 async fn said(site: &Site, command: &str) -> Ended {
     site.stead(&command.split(' ').collect::<Vec<_>>()).await
@@ -114,7 +112,7 @@ async fn the_file_shrinks(site: Site) {
     let data = site.store.data().to_str().expect("a plain path").to_owned();
     let compact = ["--format", "json", "store", "compact", "--data", &data];
     assert!(stead(&compact).await.stderr.contains("in use"));
-    let stopped = site.host.terminate(SHUTDOWN).await;
+    let stopped = site.host.terminate(PATIENCE).await;
     let sizes = stead(&compact).await.ok().json();
     assert!(number(&sizes["bytes"]) + 1_000_000 < number(&sizes["bytes_before"]), "{sizes}");
     let site = Site { host: stopped.start().await, store: site.store };
@@ -143,7 +141,7 @@ async fn a_copy_of_a_store_has_its_deleted_trimmed_and_expiring_entities() {
         for of in deleted {
             site.delete(of).await.ok();
         }
-        site.host.terminate(SHUTDOWN).await;
+        site.host.terminate(PATIENCE).await;
         let store = Store::empty(kind);
         let (from, to) = (site.store.location(), store.location());
         let copy = ["store", "copy", "--from", &from, "--to", &to, "--shards=4"];

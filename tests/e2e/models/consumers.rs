@@ -3,13 +3,12 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::model::{self, BESIDE_EVERY_KIND, EVENT_SOURCED, Model};
 use stead_tests::{Host, files};
 
 use crate::consumers::{catches_up, consumer};
 
-/// Generous: this takes milliseconds on an idle machine.
-const SOON: Duration = Duration::from_secs(30);
 const MODEL_VIEW: &str = "stead.tck.v1.ModelView";
 
 async fn emit(model: &Model, id: &str, values: &[&str]) {
@@ -24,7 +23,7 @@ async fn row_becomes(host: &Host, id: &str, text: &str) {
         if answer.status.is_success() && answer.json()["text"] == text {
             return;
         }
-        assert!(start.elapsed() < SOON, "the row of {id}: {}", answer.text());
+        assert!(start.elapsed() < PATIENCE, "the row of {id}: {}", answer.text());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -39,7 +38,7 @@ async fn lags(host: &Host, group: &str, id: &str, seq: u64) -> Value {
         {
             return laggard.clone();
         }
-        assert!(start.elapsed() < SOON, "{id} does not lag behind: {group}");
+        assert!(start.elapsed() < PATIENCE, "{id} does not lag behind: {group}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

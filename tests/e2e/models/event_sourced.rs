@@ -24,7 +24,7 @@ crate::models::rows::rows! {
     failure
     alive_after_failure
     a_failure_allows_no_effects
-    passivated_within_2_s_of_a_100_ms_timeout
+    a_short_timeout_passivates_before_the_default_one
 }
 
 #[tokio::test]

@@ -1,10 +1,9 @@
 //! Rows of the acceptance list that hold for both event-sourced and value entities. Both list them
 //! with `rows!`.
 
-use std::time::{Duration, Instant};
-
 use http::Method;
 use serde_json::json;
+use stead_tests::eventually::becomes;
 use stead_tests::model::{Kind, Model, effect, fail, forward, synchronous, values};
 
 /// Defines a test for each row.
@@ -136,16 +135,15 @@ pub async fn http_api(kind: Kind, path: &str) {
     assert_eq!(get.header("allow"), Some("POST"));
 }
 
-pub async fn passivated_within_2_s_of_a_100_ms_timeout(kind: Kind) {
+pub async fn a_short_timeout_passivates_before_the_default_one(kind: Kind) {
     let model = Model::start(kind).await;
+    model.state("older", &[kind.change("A")]).await;
     let path = format!("/{}/Call", kind.configured);
     let request = json!({"id": "e1", "actions": [kind.change("A")]});
     model.host.services.post(&path, &request).await.ok();
-    let start = Instant::now();
-    while model.host.entity(kind.configured, "e1").await["hot"] == true {
-        assert!(start.elapsed() < Duration::from_secs(2), "still hot");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    let is_hot = async |service, id| model.host.entity(service, id).await["hot"] == true;
+    becomes("the entity is hot", false, async || is_hot(kind.configured, "e1").await).await;
+    assert!(is_hot(kind.model, "older").await);
     let answer = model.host.services.post(&path, &json!({"id": "e1"})).await.ok();
     assert_eq!(answer["message"], "A");
 }

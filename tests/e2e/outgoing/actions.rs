@@ -1,9 +1,8 @@
 //! What servers get from actions, and what actions get from them.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::certificates::Certificates;
 use stead_tests::eventually::eventually;
 use tokio::net::TcpListener;
@@ -135,7 +134,7 @@ async fn a_silent_handshake_ends_with_the_time_to_connect() {
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let origin = format!("https://{}", silent.local_addr().expect("an address"));
     deploy(&host, WASI, &[&origin]).await;
-    let answer = tokio::time::timeout(Duration::from_secs(100), get(&host, &origin)).await;
+    let answer = tokio::time::timeout(PATIENCE, get(&host, &origin)).await;
     let sentence = answer.expect("an answer").refused(503, "unavailable");
     assert!(sentence.contains("ConnectionTimeout"), "{sentence}");
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, Response};
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST as CART;
 use stead_tests::eventually::eventually;
@@ -88,7 +89,7 @@ async fn a_pause_that_outlasts_its_batch_holds_for_the_next_one() {
         assert!(second.at - first.at >= PAUSE, "{protocol}");
         assert!(first.body != second.body, "{protocol}");
         counts(&host, "stead_metric_points_total", "not_delivered").await;
-        host.terminate(Duration::from_secs(60)).await;
+        host.terminate(PATIENCE).await;
     };
     tokio::join!(check(HTTP), check(GRPC));
 }

@@ -2,9 +2,9 @@
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_journal::sqlite;
 use stead_tests::cluster::relay::Relay;
 use stead_tests::endings::{self, Of, Site, on_both_stores};
@@ -13,8 +13,6 @@ use stead_tests::postgres::Server;
 use stead_tests::releases::stores::{Store, StoreKind};
 
 use super::lots::{self, VIEWS_FILE, bid, found, has_bids, offer};
-
-const STOPS_WITHIN: Duration = Duration::from_secs(60);
 
 /// A database of SQLite with its log.
 fn files_of(store: &Store, database: &str) -> Vec<PathBuf> {
@@ -45,7 +43,7 @@ async fn a_file_of_views_that_is_deleted_or_ahead_of_the_journal_is_rebuilt() {
     offer(&host, "cup", "Blue cup", &[]).await;
     bid(&host, "cup", "ada", 1..=3).await;
     has_bids(&host, 3).await;
-    let stopped = host.terminate(STOPS_WITHIN).await;
+    let stopped = host.terminate(PATIENCE).await;
     let files = files_of(&store, VIEWS_FILE);
     assert!(!files.is_empty());
     files.iter().for_each(|file| std::fs::remove_file(file).expect("deleted"));
@@ -53,14 +51,14 @@ async fn a_file_of_views_that_is_deleted_or_ahead_of_the_journal_is_rebuilt() {
     let host = stopped.start().await;
     has_bids(&host, 3).await;
     assert_eq!(found(&host, "Search", "blue").await, json!(["cup"]));
-    let stopped = host.terminate(STOPS_WITHIN).await;
+    let stopped = host.terminate(PATIENCE).await;
     let restored = copy_of_journal(&store).await;
 
     let host = stopped.start().await;
     offer(&host, "pot", "Blue pot", &[]).await;
     bid(&host, "cup", "ada", 4..=6).await;
     has_bids(&host, 6).await;
-    host.terminate(STOPS_WITHIN).await;
+    host.terminate(PATIENCE).await;
     copy(VIEWS_FILE, &store, &restored);
 
     let host = restored.options().start().await;
@@ -85,12 +83,12 @@ async fn a_restored_journal_is_noticed_although_it_has_grown_past_the_views_posi
         let host = lots::start(options(&store)).await;
         bid(&host, "cup", "ada", 1..=3).await;
         has_bids(&host, 3).await;
-        host.terminate(STOPS_WITHIN).await;
+        host.terminate(PATIENCE).await;
         let restored = copy_of_journal(&store).await;
         let host = endings::start(options(&store)).await;
         offer(&host, "cup", "Lost cup", &[]).await;
         has_bids(&host, 3).await;
-        host.terminate(STOPS_WITHIN).await;
+        host.terminate(PATIENCE).await;
 
         relay.block();
         let host = endings::start(options(&restored)).await;
@@ -111,7 +109,7 @@ async fn a_file_of_views_from_a_backup_loses_the_rows_of_what_was_purged_since()
         site.run(file(id), &["emit:one"]).await;
         site.row_becomes(row(id), Some("one")).await;
     }
-    let stopped = site.host.terminate(STOPS_WITHIN).await;
+    let stopped = site.host.terminate(PATIENCE).await;
     let backup = Store::empty(StoreKind::Sqlite);
     copy(VIEWS_FILE, &site.store, &backup);
 
@@ -119,9 +117,9 @@ async fn a_file_of_views_from_a_backup_loses_the_rows_of_what_was_purged_since()
     site.delete(file("gone")).await.ok();
     site.row_becomes(row("gone"), None).await;
     // A node notes at its start how far the tables are.
-    site.host = site.host.terminate(STOPS_WITHIN).await.start().await;
+    site.host = site.host.terminate(PATIENCE).await.start().await;
     site.row_becomes(row("stays"), Some("one")).await;
-    let stopped = site.host.terminate(STOPS_WITHIN).await;
+    let stopped = site.host.terminate(PATIENCE).await;
     files_of(&site.store, VIEWS_FILE).iter().for_each(|it| std::fs::remove_file(it).unwrap());
     copy(VIEWS_FILE, &backup, &site.store);
 
@@ -138,16 +136,16 @@ async fn a_file_of_views_from_a_backup_is_reported_for_as_long_as_a_trimmed_jour
     let mut site = Site::start(StoreKind::Sqlite, &[]).await;
     site.run(Of("Logs", "other"), &["emit:one"]).await;
     site.row_becomes(Of("LogView", "other"), Some("one")).await;
-    let stopped = site.host.terminate(STOPS_WITHIN).await;
+    let stopped = site.host.terminate(PATIENCE).await;
     let backup = Store::empty(StoreKind::Sqlite);
     copy(VIEWS_FILE, &site.store, &backup);
 
     site.host = stopped.start().await;
     let state = site.count(log, 1..=20).await;
     site.keeps_only(log, "17;18;19;20;").await;
-    site.host = site.host.terminate(STOPS_WITHIN).await.start().await;
+    site.host = site.host.terminate(PATIENCE).await.start().await;
     site.row_becomes(row, Some(&state)).await;
-    let stopped = site.host.terminate(STOPS_WITHIN).await;
+    let stopped = site.host.terminate(PATIENCE).await;
     files_of(&site.store, VIEWS_FILE).iter().for_each(|it| std::fs::remove_file(it).unwrap());
     copy(VIEWS_FILE, &backup, &site.store);
 
@@ -158,7 +156,7 @@ async fn a_file_of_views_from_a_backup_is_reported_for_as_long_as_a_trimmed_jour
             listed.contains("its table is from a backup").then_some(()).ok_or(listed)
         })
         .await;
-        site.host = site.host.terminate(STOPS_WITHIN).await.start().await;
+        site.host = site.host.terminate(PATIENCE).await.start().await;
     }
 }
 

@@ -1,10 +1,10 @@
 //! New tables take the place of old ones, and each event still counts once.
 
 use std::cell::{Cell, RefCell};
-use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::endings::{self, holds_all_shards, number, on_both_stores};
 use stead_tests::eventually::{becomes, eventually};
 use stead_tests::releases::stores::{Store, StoreKind};
@@ -14,7 +14,6 @@ use super::lots::{self, ask, bid, deploy_variant, found, has_bids, offer, serves
 
 const BIDDERS: usize = 3;
 const LOTS: u64 = 16;
-const STOPS_WITHIN: Duration = Duration::from_secs(60);
 
 /// Bids that are sent without a pause, to the node that is chosen last.
 struct Load {
@@ -112,7 +111,7 @@ async fn shards_that_move_under_load_count_each_event_once() {
         load.goes_on().await;
         // The other shards move while two tables follow them.
         deploy_variant(&second, "next").await;
-        first.terminate(STOPS_WITHIN).await;
+        first.terminate(PATIENCE).await;
         holds_all_shards(&second).await;
         serves_version(&second, 2).await;
     };

@@ -2,11 +2,11 @@
 //! their hosts, whose start takes longer than all of them.
 
 use std::panic::AssertUnwindSafe;
-use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{Cluster, Setup};
@@ -14,8 +14,6 @@ use stead_tests::eventually::eventually;
 
 use super::model::{MODEL, Nodes, next, process};
 use super::{commands, kinds, streams};
-
-const STOPS_WITHIN: Duration = Duration::from_secs(90);
 
 /// Runs all behaviours, and names those that failed.
 async fn every_behaviour(nodes: &Nodes<'_>) {
@@ -69,7 +67,7 @@ async fn one_node_has_every_behaviour() {
     every_behaviour(&nodes).await;
     streams::a_stream_survives_a_deployment(&nodes).await;
     let acknowledged = stop_under_load(&nodes).await;
-    let host = host.stopped(STOPS_WITHIN).await.start().await;
+    let host = host.stopped(PATIENCE).await.start().await;
     an_orderly_stop_has_lost_nothing(&Nodes(vec![&host]), acknowledged).await;
 }
 
@@ -81,7 +79,7 @@ async fn three_nodes_have_every_behaviour() {
     concurrent_changes_merge_and_a_write_that_times_out_counts(&cluster).await;
     let acknowledged = stop_under_load(&ready(&cluster).await).await;
     for node in 0..3 {
-        cluster.stopped(node, STOPS_WITHIN).await;
+        cluster.stopped(node, PATIENCE).await;
     }
     for node in 0..3 {
         cluster.restart(node).await;

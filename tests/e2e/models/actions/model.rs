@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
+use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::model::{self, BESIDE_EVERY_KIND, EVENT_SOURCED};
 use stead_tests::tck::action_model_client::ActionModelClient;
@@ -16,7 +17,6 @@ use tonic::{Code, Status, Streaming};
 
 /// The entity type in which ActionTwo leaves a trace of each call.
 const SEEN_IN: &str = EVENT_SOURCED.two;
-const SOON: Duration = Duration::from_secs(20);
 
 pub struct Model {
     pub host: Host,
@@ -190,7 +190,7 @@ impl Model {
             if !events.is_empty() {
                 return events;
             }
-            assert!(start.elapsed() < SOON, "no effect reached {id}");
+            assert!(start.elapsed() < PATIENCE, "no effect reached {id}");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
@@ -203,7 +203,7 @@ impl Model {
             if is_wanted(value) {
                 return value;
             }
-            assert!(start.elapsed() < SOON, "{metric} is {value}");
+            assert!(start.elapsed() < PATIENCE, "{metric} is {value}");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }

@@ -12,10 +12,10 @@ use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 
 use crate::models::actions::model::{Model, collect, crash, fail, group, one, reply, spin};
+use stead_common::testing::PATIENCE;
 use stead_tests::tck::action_model_client::ActionModelClient;
 use stead_tests::tck::{ActionRequest, ActionResponse};
 
-const SOON: Duration = Duration::from_secs(20);
 /// A number that has not changed for this long counts as stable.
 const STILL: Duration = Duration::from_millis(500);
 const KIB: usize = 1024;
@@ -40,7 +40,7 @@ async fn the_head_of_a_stream_does_not_wait_for_another_module_that_adds_headers
     model.host.deploy("durable-streams").await;
     let (_requests, receiver) = mpsc::channel(1);
     let opened = model.client.process_streamed(ReceiverStream::new(receiver));
-    let opened = tokio::time::timeout(Duration::from_secs(30), opened).await;
+    let opened = tokio::time::timeout(PATIENCE, opened).await;
     opened.expect("the head comes before the first message").expect("opens");
 }
 
@@ -56,7 +56,7 @@ async fn a_failure_mid_stream_cancels_the_clients_input() {
     assert_eq!(replies, ["one"]);
     let status = status.expect("a failure");
     assert_eq!((status.code(), status.message()), (Code::FailedPrecondition, "enough"));
-    tokio::time::timeout(SOON, requests.closed()).await.expect("the input is cancelled");
+    tokio::time::timeout(PATIENCE, requests.closed()).await.expect("the input is cancelled");
 }
 
 #[tokio::test]
@@ -94,14 +94,28 @@ async fn a_client_that_goes_away_ends_the_guest() {
     assert!(sent < 56.0, "{text}");
 }
 
+/// Opens a stream with the shortest deadline that lets the machine open it.
+async fn with_short_deadline<T>(mut open: impl AsyncFnMut(Duration) -> tonic::Result<T>) -> T {
+    let mut deadline = Duration::from_millis(300);
+    loop {
+        let start = Instant::now();
+        match open(deadline).await {
+            Ok(opened) => return opened,
+            Err(status) => assert!(start.elapsed() >= deadline && deadline < PATIENCE, "{status}"),
+        }
+        deadline *= 2;
+    }
+}
+
 #[tokio::test]
 async fn a_deadline_ends_a_stream_on_which_nothing_happens() {
     let mut model = Model::start().await;
-    let (_requests, receiver) = mpsc::channel::<ActionRequest>(1);
-    let mut request = tonic::Request::new(ReceiverStream::new(receiver));
-    request.metadata_mut().insert("grpc-timeout", "300m".parse().expect("a value"));
-    let response = model.client.process_streamed(request).await;
-    let (replies, status) = collect(response.expect("opens").into_inner()).await;
+    let replies = with_short_deadline(async |deadline| {
+        let mut request = tonic::Request::new(futures_util::stream::pending::<ActionRequest>());
+        request.set_timeout(deadline);
+        model.client.process_streamed(request).await
+    });
+    let (replies, status) = collect(replies.await.into_inner()).await;
     assert!(replies.is_empty(), "{replies:?}");
     let status = status.expect("a failure");
     assert_eq!(status.code(), Code::DeadlineExceeded, "{status}");
@@ -111,15 +125,18 @@ async fn a_deadline_ends_a_stream_on_which_nothing_happens() {
 async fn a_deadline_ends_a_stream_that_the_client_does_not_read() {
     let model = Model::start().await;
     let text = "x".repeat(64 * KIB);
-    let groups = (0..56).map(|_| group(vec![reply(&text)])).collect();
-    let mut request = tonic::Request::new(ActionRequest { groups });
-    request.metadata_mut().insert("grpc-timeout", "700m".parse().expect("a value"));
-    let replies = narrow(&model).await.process_streamed_out(request).await;
-    let replies = replies.expect("opens").into_inner();
-    model.until("stead_streams", |open| open == 1.0).await;
+    let replies = with_short_deadline(async |deadline| {
+        let groups = (0..56).map(|_| group(vec![reply(&text)])).collect();
+        let mut request = tonic::Request::new(ActionRequest { groups });
+        request.set_timeout(deadline);
+        let mut replies = narrow(&model).await.process_streamed_out(request).await?.into_inner();
+        replies.message().await?.expect("a first reply");
+        Ok(replies)
+    })
+    .await;
     model.until("stead_streams", |open| open == 0.0).await;
     let (replies, status) = collect(replies).await;
-    assert!(!replies.is_empty() && replies.len() < 56, "{} replies", replies.len());
+    assert!(replies.len() < 55, "{} replies", replies.len());
     let status = status.expect("a failure");
     assert!(matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled), "{status}");
     // The resources of the failed call are free again.
@@ -139,7 +156,7 @@ async fn a_stopping_host_ends_streams_with_unavailable() {
     let status = replies.next().await.expect("an end").expect_err("a failure");
     assert_eq!(status.code(), Code::Unavailable, "{status}");
     let Model { mut host, .. } = model;
-    assert!(host.ended(SOON).await.success());
+    assert!(host.ended(PATIENCE).await.success());
 }
 
 #[tokio::test]
@@ -164,7 +181,7 @@ async fn still(read: impl AsyncFn() -> usize) -> usize {
     let start = Instant::now();
     let (mut last, mut since) = (read().await, Instant::now());
     while since.elapsed() < STILL {
-        assert!(start.elapsed() < SOON, "it does not stand still");
+        assert!(start.elapsed() < PATIENCE, "it does not stand still");
         tokio::time::sleep(Duration::from_millis(10)).await;
         let now = read().await;
         if now != last {
