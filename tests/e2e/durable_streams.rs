@@ -52,8 +52,7 @@ async fn next_data(events: &mut StreamedLines) -> Option<String> {
 async fn the_conformance_suite_passes() {
     let host = Options::default().argument("--cors-allowed-origins=*").start().await;
     host.deploy(GUEST).await;
-    // Some cases give the host only a moment, which a busy machine may miss.
-    let vitest = "../node_modules/vitest/vitest.mjs run --pool=threads --testTimeout=60000 --retry=3 --maxConcurrency=20";
+    let vitest = "../node_modules/vitest/vitest.mjs run --pool=threads --testTimeout=60000 --maxConcurrency=20";
     let vitest: Vec<_> = vitest.split(' ').collect();
     let ended = node("durable_streams.test.mjs", &vitest, host.services.base()).await;
     assert!(ended.stdout.contains("Tests  332 passed | 6 skipped (338)"), "{}", ended.stdout);

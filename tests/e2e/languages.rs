@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use stead_common::limits::SHARED_INSTANCES_PER_PROCESSOR;
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::{Host, files};
-use tokio::sync::Mutex;
 
 /// The endings of the guests: `shopping-cart-ts`. The cart in Rust is before and after each of them.
 const ENDINGS: [&str; 2] = ["ts", "py"];
@@ -17,9 +16,6 @@ const ENDINGS: [&str; 2] = ["ts", "py"];
 const BY_CONTRACT: [&str; 2] = ["c", "go"];
 /// A snapshot is taken after every hundredth event.
 const NAILS: i64 = 120;
-
-/// The tests take turns, so that the second one finds the interpreters compiled.
-pub static COMPILER: Mutex<()> = Mutex::const_new(());
 
 fn guests() -> Vec<String> {
     let mut guests: Vec<_> = ENDINGS.iter().map(|ending| format!("{GUEST}-{ending}")).collect();
@@ -52,7 +48,6 @@ async fn refuses_nonsense(host: &Host) {
 
 #[tokio::test]
 async fn a_journal_is_handed_from_language_to_language() {
-    let _turn = COMPILER.lock().await;
     let guests = guests();
     let mut host = Host::with_guest(GUEST).await;
     let mut kettles = 0;
@@ -83,7 +78,6 @@ async fn a_journal_is_handed_from_language_to_language() {
 
 #[tokio::test]
 async fn entities_that_arrive_together_do_not_start_an_interpreter_each() {
-    let _turn = COMPILER.lock().await;
     let host = Host::with_guest(&format!("{GUEST}-py")).await;
     host.add("first", "nail", 1).await.ok();
     let before = mapped_images(&host);
@@ -115,7 +109,6 @@ async fn data_steps(host: &Host, id: &str, steps: &str) -> Value {
 
 #[tokio::test]
 async fn replicated_data_are_handed_from_language_to_language() {
-    let _turn = COMPILER.lock().await;
     let cases = include_str!("../../examples/tck-model/tests/data.json");
     let cases: BTreeMap<String, Vec<(String, Value)>> = serde_json::from_str(cases).expect("cases");
     let host = Host::start().await;

@@ -10,6 +10,8 @@ mod browser;
 
 mod models;
 
+mod budgets;
+
 mod canary;
 mod cart;
 

@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 use stead_tests::eventually::becomes;
 use stead_tests::{Answer, Host, files};
 
-use crate::languages::COMPILER;
 use crate::outgoing::servers::Server;
 
 async fn call(host: &Host, method: &str, request: Value) -> Answer {
@@ -112,7 +111,6 @@ async fn refuses_strangers(host: &Host) {
 
 #[tokio::test]
 async fn the_samples_of_the_manual_work_in_every_language() {
-    let _turn = COMPILER.lock().await;
     for guest in ["manual", "manual-ts", "manual-py"] {
         eprintln!("with {guest}");
         let (host, mail) = (Host::start().await, Server::empty(None).await);

@@ -9,6 +9,7 @@ use std::path::Path;
 use serde_json::json;
 use stead_tests::cli::{run, stead};
 use stead_tests::dev::Dev;
+use stead_tests::files::target_dir;
 use stead_tests::{Host, files};
 use tokio::process::Command;
 
@@ -24,11 +25,7 @@ async fn rust_project(parent: &Path, name: &str, flags: &[&str]) -> std::path::P
     dir
 }
 
-/// That of this repository, where most dependencies are compiled already.
-fn target_dir() -> std::path::PathBuf {
-    files::binary().parent().and_then(Path::parent).expect("target/debug/stead").to_owned()
-}
-
+/// Builds in the folder of this repository, where most dependencies are compiled already.
 fn stead_for_rust() -> Command {
     let mut command = Command::new(files::binary());
     command.env("CARGO_TARGET_DIR", target_dir()).env("STEAD_CACHE", files::cache());

@@ -16,11 +16,9 @@ pub const PROGRESS_WITHIN: Duration = PATIENCE;
 pub const SHUTDOWN: Duration = PATIENCE;
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
-/// Whether network namespaces can be created. If not, skips the test; `cargo xtask faults` fails
-/// instead.
+/// Whether network namespaces can be created. If not, skips the test.
 pub fn has_networks() -> bool {
     let Some(reason) = Net::missing() else { return true };
-    assert!(std::env::var_os("STEAD_TEST_NETWORKS").is_none(), "{reason}");
     stead_tests::skipped(&reason);
     false
 }

@@ -1,10 +1,11 @@
 //! The files that `cargo xtask` builds or installs for the tests.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use tempfile::NamedTempFile;
 
-fn target_dir() -> PathBuf {
+pub fn target_dir() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ has a parent");
     match std::env::var_os("CARGO_TARGET_DIR") {
         Some(dir) => root.join(dir),
@@ -22,12 +23,36 @@ fn there(variable: &str, default: PathBuf) -> PathBuf {
     path
 }
 
+/// Has the running `cargo xtask test` build or install a fixture, unless it has done so. Returns the folder of the run.
+pub fn prepare(fixture: &str) -> Option<PathBuf> {
+    let run = PathBuf::from(std::env::var_os("STEAD_TEST_RUN")?);
+    if !std::fs::read(run.join("prepared").join(fixture)).is_ok_and(|error| error.is_empty()) {
+        let status = Command::new(run.join("xtask")).args(["prepare", fixture]).status();
+        assert!(status.expect("xtask starts").success(), "{fixture} could not be prepared");
+    }
+    Some(run)
+}
+
+/// The `stead` binary of the newest release.
+pub fn release() -> PathBuf {
+    let given = std::env::var_os("STEAD_TEST_RELEASE").map(PathBuf::from);
+    let found = given.or_else(|| Some(prepare("release")?.join("release")));
+    found.expect("run `cargo xtask test --suite update`, which builds the release")
+}
+
+/// The virtual environment with the tools of the Python SDK.
+pub fn python_environment() -> PathBuf {
+    prepare("python");
+    target_dir().join("python/venv")
+}
+
 /// The `stead` binary.
 pub fn binary() -> PathBuf {
     there("STEAD_TEST_BINARY", target_dir().join("debug/stead"))
 }
 
 fn guest_path(name: &str) -> PathBuf {
+    prepare(name);
     there("STEAD_TEST_GUESTS", target_dir().join("guests")).join(format!("{name}.wasm"))
 }
 
@@ -55,7 +80,7 @@ pub fn renamed(name: &str, old: &str, new: &str) -> NamedTempFile {
     assert_eq!(old.len(), new.len(), "offsets would move");
     let mut bytes = std::fs::read(guest(name)).expect("the component can be read");
     let mut found = 0;
-    while let Some(at) = bytes.windows(old.len()).position(|part| part == old.as_bytes()) {
+    while let Some(at) = memchr::memmem::find(&bytes, old.as_bytes()) {
         bytes[at..at + old.len()].copy_from_slice(new.as_bytes());
         found += 1;
     }
@@ -72,6 +97,7 @@ pub fn cache() -> PathBuf {
 
 /// The directory with the clients from PyPI and npm.
 pub fn clients() -> PathBuf {
+    prepare("clients");
     there("STEAD_TEST_CLIENTS", target_dir().join("clients"))
 }
 
@@ -82,6 +108,7 @@ pub fn screenshots() -> PathBuf {
 
 /// The directory with the packages that `cargo xtask dist` makes.
 pub fn packages() -> PathBuf {
+    prepare("packages");
     there("STEAD_TEST_PACKAGES", target_dir().join("dist"))
 }
 

@@ -130,23 +130,23 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     let plain = cargo::host_binary("release");
     let stead = if args.pgo { pgo::build_host()? } else { plain.clone() };
     if args.languages {
-        guests::build_carts(&stead)?;
+        guests::build(&stead, guests::CARTS)?;
         // For new projects.
         dist::build(&stead)?;
     } else if args.peers {
-        guests::build_carts(&stead)?;
+        guests::build(&stead, guests::CARTS)?;
         install_peers()?;
     } else if args.shop {
         typescript::install()?;
     } else if args.checks {
-        guests::build_carts(&stead)?;
+        guests::build(&stead, guests::CARTS)?;
     } else if args.brokers {
         tools::install_missing(&[("nats-server", "nats-server")], "for the benchmark");
-        guests::build_for_brokers(&stead)?;
+        guests::build(&stead, &["readings", "topics"])?;
     } else if args.queries {
-        guests::build_lots(&stead)?;
+        guests::build(&stead, &["lots", "lots-without-view"])?;
     } else {
-        guests::build_for_loads(&stead)?;
+        guests::build(&stead, guests::FOR_LOADS)?;
     }
     if args.observability {
         clients::install()?;

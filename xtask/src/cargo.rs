@@ -31,6 +31,10 @@ pub fn plugin(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
     command.current_dir(tools::root());
     command.envs(TYPESCRIPT_PACKAGE.get().map(|file| ("STEAD_TYPESCRIPT_PACKAGE", file)));
+    // With huge pages, rustc's allocator saves it a tenth of its time.
+    if cfg!(target_os = "linux") && std::env::var_os("MALLOC_CONF").is_none() {
+        command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    }
     // `cargo run` sets these for xtask. Build scripts that read them (ring's does) would run again,
     // and rebuild everything above them, whenever a plain `cargo build` follows.
     for (name, _) in std::env::vars_os() {
@@ -94,6 +98,15 @@ pub fn build(command: &mut Command) -> anyhow::Result<()> {
         bail!("{} ended with {status}", tools::show(command));
     }
     Ok(())
+}
+
+/// Runs a build, and returns what cargo says about each file that it has made.
+pub fn build_with_messages(command: &mut Command) -> anyhow::Result<Vec<Value>> {
+    let file = tools::target_dir().join(format!("messages-{}.jsonl", std::process::id()));
+    command.arg("--message-format=json-render-diagnostics").stdout(std::fs::File::create(&file)?);
+    let built = build(command).and_then(|()| Ok(std::fs::read_to_string(&file)?));
+    std::fs::remove_file(file)?;
+    Ok(built?.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 
 /// Reads what cargo writes for a terminal.

@@ -38,6 +38,7 @@ pub fn npm_install(dir: &Path) -> anyhow::Result<()> {
 /// there is none.
 pub fn python(name: &str, done: &str, requirements: &Path, dir: &Path) -> anyhow::Result<PathBuf> {
     let python = dir.join("venv/bin/python");
+    let _lock = tools::lock(&format!("venv{}", dir.display()).replace('/', "-"))?;
     once(name, done, requirements, dir, || {
         if !python.exists() {
             tools::output(Command::new("python3").args(["-m", "venv"]).arg(dir.join("venv")))?;

@@ -18,9 +18,9 @@ fn build() -> anyhow::Result<(PathBuf, PathBuf)> {
     tools::ensure_toolchain()?;
     let stead =
         steps::long("host", "cargo build --package stead", "the host is built", cargo::build_host)?;
-    let cart = tools::root().join("examples/shopping-cart");
-    let component = guests::build(&stead, &cart, "shopping-cart", None)?;
-    Ok((stead, component))
+    let cart = guests::named(guests::CART)?;
+    cart.build(&stead)?;
+    Ok((stead, cart.path()))
 }
 
 pub fn run_cluster() -> anyhow::Result<()> {

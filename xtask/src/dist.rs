@@ -66,15 +66,13 @@ pub fn prepare() -> anyhow::Result<()> {
 }
 
 /// Lets a first build of the host begin before [`prepare`]: only its last crate reads the package, and a second build
-/// corrects that one if it came too soon. Returns false if there has been a build before.
+/// corrects that one if it came too soon. Returns false if the package has been built before.
 pub fn prepare_later() -> anyhow::Result<bool> {
     let package = npm::built_sdk()?;
-    if package.exists() {
-        return Ok(false);
+    if !package.exists() {
+        fs::write(&package, "")?;
     }
-    fs::write(&package, "")?;
-    cargo::TYPESCRIPT_PACKAGE.get_or_init(|| package);
-    Ok(true)
+    Ok(fs::metadata(cargo::TYPESCRIPT_PACKAGE.get_or_init(|| package))?.len() == 0)
 }
 
 /// Makes the packages of this machine with a binary that was built after [`prepare`].

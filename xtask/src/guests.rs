@@ -1,217 +1,225 @@
 //! Builds the examples and the test guests into `target/guests/<name>.wasm`, with `stead build`, as
 //! users do.
 
-use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Context;
 
 use crate::languages::{LANGUAGES, Language, without_sdk};
+use crate::sources::{self, is_below};
 use crate::{cargo, steps, tools};
 
-const EXAMPLES: &str = "examples";
-const MISBEHAVING: &str = "tests/guests/misbehaving";
-const INTEROP: &str = "tests/guests/interop";
-const CALENDARS: &str = "tests/guests/calendars";
-const CHATTY: &str = "tests/guests/chatty";
-const ENDINGS: &str = "tests/guests/endings";
-const TOPICS: &str = "tests/guests/topics";
-const QUERIES: &str = "tests/guests/queries";
-const REPLICATED_MODEL: &str = "tests/guests/replicated-model";
-/// Also built with functions of every kind, and with another version of its view.
-const TCK: &str = "examples/tck-model";
-/// Also built for WASI, as guests in other languages are.
-const CART: &str = "shopping-cart";
-/// The same cart for benchmarks.
-const MANY_CARTS: &str = "tests/guests/many-carts";
-/// Only for benchmarks.
-const CART_TOTALS: &str = "tests/guests/cart-totals";
-const LOTS: &str = "tests/guests/lots";
-/// Built only for WASI: it imports `wasi:http`.
-const WASI_HTTP: &str = "tests/guests/wasi-http";
+pub const CART: &str = "shopping-cart";
+/// The carts that benchmarks compare.
+pub const CARTS: &[&str] = &[CART, "many-carts", "shopping-cart-ts", "shopping-cart-py"];
+/// The guests of most other benchmarks.
+pub const FOR_LOADS: &[&str] = &[
+    CART,
+    "tck-model",
+    "tck-every-kind",
+    "chat",
+    "checkout",
+    "sessions",
+    "votes",
+    "cart-totals",
+    "endings",
+    "replicated-model",
+    "misbehaving",
+    "misbehaving-neighbour",
+];
+
+/// Their build leaves the machine code in the tests' cache. Otherwise several tests would compile it at once.
+const COMPILED_AHEAD: &[&str] = &[
+    "shopping-cart-ts",
+    "shopping-cart-py",
+    "tck-model",
+    "tck-model-ts",
+    "tck-model-py",
+    "tck-every-kind",
+];
+
+/// Every guest is built again if one of these changes.
+const BUILD_SOURCE: &[&str] = &[
+    "Cargo.",
+    "rust-toolchain.toml",
+    "wit/",
+    "guest-sdk/build/",
+    "host/cli/src/build",
+    "host/cli/src/project",
+    "host/wasm/src/comments.rs",
+];
+const RUST_SOURCE: &[&str] = &[
+    "guest-sdk/Cargo.toml",
+    "guest-sdk/build.rs",
+    "guest-sdk/src/",
+    "guest-sdk/macros/",
+    "guest-sdk/document/",
+    // `many-carts` includes it.
+    "examples/shopping-cart/src/lib.rs",
+];
+
+pub struct Guest {
+    pub name: String,
+    /// From the root, with a slash at its end.
+    folder: String,
+    recipe: Recipe,
+}
+
+enum Recipe {
+    Rust {
+        feature: Option<String>,
+    },
+    /// With cargo alone: the target wasm32-wasip2 produces a component.
+    Wasi,
+    Script(&'static Language),
+    Make,
+}
 
 pub fn dir() -> PathBuf {
     tools::target_dir().join("guests")
+}
+
+/// Where the hosts of tests keep their compiled modules.
+pub fn compiled_dir() -> PathBuf {
+    tools::target_dir().join("test-compiled")
 }
 
 pub fn run() -> anyhow::Result<()> {
     steps::title("Guests of Stead");
     tools::ensure_toolchain()?;
     let stead = steps::long("host", "building the host", "the host is built", cargo::build_host)?;
-    steps::both(|| build_in_rust(&stead), || build_in_other_languages(&stead))
+    let (rust, others): (Vec<_>, Vec<_>) = all()?.into_iter().partition(Guest::is_rust);
+    let build = |guests: &[Guest]| guests.iter().try_for_each(|guest| guest.build(&stead));
+    steps::both(|| build(&rust), || build(&others))
 }
 
-pub fn build_in_other_languages(stead: &Path) -> anyhow::Result<()> {
-    for language in LANGUAGES {
-        (language.install)()?;
-        for (name, example) in examples(&format!("{EXAMPLES}/{}", language.folder), "proto")? {
-            build_script(stead, language, &name, &example)?;
+pub fn build(stead: &Path, names: &[&str]) -> anyhow::Result<()> {
+    names.iter().try_for_each(|name| named(name)?.build(stead))
+}
+
+pub fn named(name: &str) -> anyhow::Result<Guest> {
+    let found = all()?.into_iter().find(|guest| guest.name == name);
+    found.with_context(|| format!("neither examples/ nor tests/guests/ has a guest {name}"))
+}
+
+/// Each package is a guest, and so is each of its features.
+pub fn all() -> anyhow::Result<Vec<Guest>> {
+    let mut all = Vec::new();
+    let mut add =
+        |name, folder: &str, recipe| all.push(Guest { name, folder: folder.into(), recipe });
+    for (name, folder) in
+        [projects("examples", "Cargo.toml")?, projects("tests/guests", "Cargo.toml")?].concat()
+    {
+        add(name.clone(), &folder, Recipe::Rust { feature: None });
+        for feature in features(&folder) {
+            let name = format!("{}-{feature}", name.trim_end_matches("-model"));
+            add(name, &folder, Recipe::Rust { feature: Some(feature) });
         }
     }
-    without_sdk::build_carts()
-}
-
-pub fn build_in_rust(stead: &Path) -> anyhow::Result<()> {
-    for (name, example) in examples(EXAMPLES, "Cargo.toml")? {
-        build(stead, &example, &name, None)?;
-    }
-    for name in ["every-kind", "next-view", "changed-view"] {
-        build(stead, &tools::root().join(TCK), &format!("tck-{name}"), Some(name))?;
-    }
-    build(stead, &tools::root().join(WASI_HTTP), "wasi-http", None)?;
-    build_wasip2(CART, &format!("{CART}-wasip2"))?;
-    build(stead, &tools::root().join(INTEROP), "interop", None)?;
-    build(stead, &tools::root().join(CALENDARS), "calendars", None)?;
-    build(stead, &tools::root().join(TOPICS), "topics", None)?;
-    build(stead, &tools::root().join(CHATTY), "chatty", None)?;
-    build(stead, &tools::root().join(ENDINGS), "endings", None)?;
-    build(stead, &tools::root().join(QUERIES), "queries", None)?;
-    build(stead, &tools::root().join(REPLICATED_MODEL), "replicated-model", None)?;
-    let source = tools::root().join(MISBEHAVING);
-    build(stead, &source, "misbehaving", None)?;
-    for feature in misbehaviours()? {
-        build(stead, &source, &format!("misbehaving-{feature}"), Some(&feature))?;
-    }
-    Ok(())
-}
-
-/// The names and folders of the examples in a folder: those that have this file.
-fn examples(folder: &str, file: &str) -> anyhow::Result<BTreeMap<String, PathBuf>> {
-    let entries = std::fs::read_dir(tools::root().join(folder))?;
-    let named = entries.filter_map(|entry| {
-        let entry = entry.ok()?;
-        let path = entry.path();
-        path.join(file).exists().then(|| (entry.file_name().to_string_lossy().into_owned(), path))
-    });
-    Ok(named.collect())
-}
-
-/// Builds only the guests that benchmarks and fault-injection tests use.
-pub fn build_for_loads(stead: &Path) -> anyhow::Result<()> {
-    for (example, name, feature) in [
-        ("examples/shopping-cart", CART, None),
-        (TCK, "tck-model", None),
-        (TCK, "tck-every-kind", Some("every-kind")),
-        ("examples/chat", "chat", None),
-        ("examples/checkout", "checkout", None),
-        ("examples/sessions", "sessions", None),
-        ("examples/votes", "votes", None),
-        (CART_TOTALS, "cart-totals", None),
-        (ENDINGS, "endings", None),
-        (REPLICATED_MODEL, "replicated-model", None),
-        (MISBEHAVING, "misbehaving", None),
-        (MISBEHAVING, "misbehaving-neighbour", Some("neighbour")),
-    ] {
-        build(stead, &tools::root().join(example), name, feature)?;
-    }
-    Ok(())
-}
-
-pub fn build_for_brokers(stead: &Path) -> anyhow::Result<()> {
-    build(stead, &tools::root().join(EXAMPLES).join("readings"), "readings", None)?;
-    build(stead, &tools::root().join(TOPICS), "topics", None)?;
-    Ok(())
-}
-
-/// Builds the guest whose queries are measured, with its view and without.
-pub fn build_lots(stead: &Path) -> anyhow::Result<()> {
-    build(stead, &tools::root().join(LOTS), "lots", None)?;
-    build(stead, &tools::root().join(LOTS), "lots-without-view", Some("without-view"))?;
-    Ok(())
-}
-
-/// Builds the carts that benchmarks compare: that in Rust, with one and with many in an instance, and those in scripts.
-pub fn build_carts(stead: &Path) -> anyhow::Result<()> {
-    build(stead, &tools::root().join(EXAMPLES).join(CART), CART, None)?;
-    build(stead, &tools::root().join(MANY_CARTS), "many-carts", None)?;
+    add(format!("{CART}-wasip2"), &format!("examples/{CART}/"), Recipe::Wasi);
     for language in LANGUAGES {
-        (language.install)()?;
-        let example = tools::root().join(EXAMPLES).join(language.folder).join(CART);
-        build_script(stead, language, CART, &example)?;
+        for (name, folder) in projects(&format!("examples/{}", language.folder), "proto")? {
+            add(format!("{name}-{}", language.ending), &folder, Recipe::Script(language));
+        }
     }
-    Ok(())
-}
-
-fn build_script(
-    stead: &Path,
-    language: &Language,
-    name: &str,
-    example: &Path,
-) -> anyhow::Result<()> {
-    let out = dir().join(format!("{name}-{}.wasm", language.ending));
-    let mut command = build_command(stead, example, &out);
-    (language.prepare)(&mut command);
-    make(command, &out)
-}
-
-/// Builds one guest and returns the path of its component.
-pub fn build(
-    stead: &Path,
-    source: &Path,
-    name: &str,
-    feature: Option<&str>,
-) -> anyhow::Result<PathBuf> {
-    let out = dir().join(format!("{name}.wasm"));
-    let mut command = build_command(stead, source, &out);
-    if let Some(feature) = feature {
-        command.args(["--features", feature]);
+    for language in without_sdk::LANGUAGES {
+        add(format!("{CART}-{language}"), &format!("examples/{language}/{CART}/"), Recipe::Make);
     }
-    make(command, &out)?;
-    Ok(out)
+    Ok(all)
 }
 
-fn build_command(stead: &Path, source: &Path, out: &Path) -> Command {
-    let mut command = Command::new(stead);
-    // Some of them are wrong on purpose.
-    command.arg("build").arg(source).arg("--no-check").arg("--out").arg(out);
-    command.current_dir(tools::root());
-    command
+/// The names and folders of the projects in a folder: those that have this file.
+fn projects(parent: &str, file: &str) -> anyhow::Result<Vec<(String, String)>> {
+    let entries = fs::read_dir(tools::root().join(parent))?.flatten();
+    let found = entries.filter(|entry| entry.path().join(file).exists());
+    let mut names: Vec<_> = found.map(|it| it.file_name().to_string_lossy().into_owned()).collect();
+    names.sort();
+    Ok(names.into_iter().map(|name| (name.clone(), format!("{parent}/{name}/"))).collect())
 }
 
-/// Runs a build, and shows the size of what it made.
-pub fn make(mut command: Command, out: &Path) -> anyhow::Result<()> {
-    std::fs::create_dir_all(dir())?;
-    let typed = tools::show(&command);
-    steps::short("guest", &typed, |text| {
-        tools::output(&mut command)?;
-        let bytes = std::fs::metadata(out)
-            .with_context(|| format!("stead build wrote no {}", out.display()))?
-            .len();
-        let file = out.file_name().unwrap_or_default().to_string_lossy();
-        *text = format!("target/guests/{file}, {} KiB", bytes.div_ceil(1024));
-        Ok(())
-    })
+fn features(folder: &str) -> Vec<String> {
+    let manifest = sources::text(&format!("{folder}Cargo.toml"));
+    let table = manifest.lines().skip_while(|line| *line != "[features]").skip(1);
+    let entries =
+        table.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(" = ["));
+    entries.map(|(name, _)| name.to_owned()).filter(|name| name != "default").collect()
 }
 
-/// Builds a package with cargo alone: the target wasm32-wasip2 produces a component.
-fn build_wasip2(package: &str, name: &str) -> anyhow::Result<()> {
-    const TARGET: &str = "wasm32-wasip2";
-    let mut command = cargo::cargo(&["build", "--release", "--lib", "--target", TARGET]);
-    command.args(["--package", package]);
-    // With other settings than those of `stead build`, cargo would compile all build dependencies again.
-    for (name, value) in [("PANIC", "abort"), ("STRIP", "debuginfo"), ("CODEGEN_UNITS", "1")] {
-        command.env(format!("CARGO_PROFILE_RELEASE_{name}"), value);
+impl Guest {
+    pub fn path(&self) -> PathBuf {
+        dir().join(format!("{}.wasm", self.name))
     }
-    let typed = tools::show(&command);
-    steps::short("guest", &typed, |text| {
-        tools::output(&mut command)?;
-        let file = format!("{}.wasm", package.replace('-', "_"));
-        let built = tools::target_dir().join(TARGET).join("release").join(file);
-        let bytes = std::fs::copy(&built, dir().join(format!("{name}.wasm")))
-            .with_context(|| format!("cargo built no {}", built.display()))?;
-        *text = format!("target/guests/{name}.wasm, {} KiB", bytes.div_ceil(1024));
-        Ok(())
-    })
-}
 
-/// The features of the misbehaving guest. Each makes it do one thing wrong.
-fn misbehaviours() -> anyhow::Result<Vec<String>> {
-    let packages = cargo::packages()?;
-    let features = packages
-        .iter()
-        .find(|package| package["name"] == "misbehaving-guest")
-        .and_then(|package| package["features"].as_object())
-        .context("the package misbehaving-guest is missing")?;
-    Ok(features.keys().filter(|name| *name != "default").cloned().collect())
+    /// Cargo builds only one of these at a time.
+    pub fn is_rust(&self) -> bool {
+        matches!(self.recipe, Recipe::Rust { .. } | Recipe::Wasi)
+    }
+
+    /// Does nothing if its source is unchanged.
+    pub fn build(&self, stead: &Path) -> anyhow::Result<()> {
+        let build = || self.build_anew(stead);
+        sources::build_if_changed(&self.name, &self.path(), |file| self.reads(file), build)
+    }
+
+    fn build_anew(&self, stead: &Path) -> anyhow::Result<()> {
+        fs::create_dir_all(dir())?;
+        let mut command = cargo::plugin(stead);
+        command.args(["build", &self.folder, "--out"]).arg(self.path());
+        match COMPILED_AHEAD.contains(&self.name.as_str()) {
+            true => command.env("STEAD_CACHE", compiled_dir()),
+            false => command.arg("--no-check"),
+        };
+        match &self.recipe {
+            Recipe::Rust { feature } => {
+                command.args(feature.iter().flat_map(|feature| ["--features", feature]));
+                // Cargo writes every feature of a package to the same file.
+                let _lock = tools::lock("rust-guests")?;
+                self.make(|| tools::output(&mut command))
+            }
+            Recipe::Wasi => self.make(|| self.build_for_wasi()),
+            Recipe::Script(language) => {
+                (language.install)()?;
+                (language.prepare)(&mut command);
+                self.make(|| tools::output(&mut command))
+            }
+            Recipe::Make => match without_sdk::make(&self.folder, &self.path())? {
+                Some(mut make) => self.make(|| tools::output(&mut make)),
+                None => Ok(()),
+            },
+        }
+    }
+
+    fn reads(&self, file: &str) -> bool {
+        let is_of_language = match self.recipe {
+            Recipe::Rust { .. } | Recipe::Wasi => is_below(file, RUST_SOURCE),
+            Recipe::Script(language) => language.is_sdk_source(file),
+            Recipe::Make => file == without_sdk::TOOLS,
+        };
+        let is_own = file.strip_prefix(&self.folder).is_some_and(|it| !it.starts_with("tests/"));
+        is_own || is_of_language || is_below(file, BUILD_SOURCE) || file.ends_with(".proto")
+    }
+
+    /// Runs a build, and shows the size of what it made.
+    fn make<T>(&self, build: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<()> {
+        steps::short("guest", &self.name, |text| {
+            build()?;
+            let made =
+                fs::metadata(self.path()).with_context(|| format!("{text} was not written"))?;
+            *text = format!("target/guests/{text}.wasm, {} KiB", made.len().div_ceil(1024));
+            Ok(())
+        })
+    }
+
+    fn build_for_wasi(&self) -> anyhow::Result<u64> {
+        const TARGET: &str = "wasm32-wasip2";
+        let mut command = cargo::cargo(&["build", "--release", "--lib", "--target", TARGET]);
+        // With other settings than those of `stead build`, cargo would compile all build dependencies again.
+        for (name, value) in [("PANIC", "abort"), ("STRIP", "debuginfo"), ("CODEGEN_UNITS", "1")] {
+            command.env(format!("CARGO_PROFILE_RELEASE_{name}"), value);
+        }
+        tools::output(command.args(["--package", CART]))?;
+        let built = tools::target_dir().join(TARGET).join("release/shopping_cart.wasm");
+        fs::copy(&built, self.path()).with_context(|| format!("cargo built no {}", built.display()))
+    }
 }

@@ -1,5 +1,4 @@
-//! The languages beside Rust in which functions can be written. For each of them `cargo xtask guests` builds the
-//! examples, and `cargo xtask test` runs the end-to-end tests of `tests/e2e/models.rs` with its guest `tck-model`.
+//! The languages beside Rust in which functions can be written.
 
 pub mod python;
 pub mod typescript;
@@ -9,7 +8,6 @@ use std::process::Command;
 
 /// A language with an SDK in `guest-sdk` and examples in `examples/<folder>`.
 pub struct Language {
-    pub name: &'static str,
     pub folder: &'static str,
     /// The names of its guests end with it: `tck-model-ts`.
     pub ending: &'static str,
@@ -17,25 +15,20 @@ pub struct Language {
     pub install: fn() -> anyhow::Result<()>,
     /// Lets a command find what was installed.
     pub prepare: fn(&mut Command),
-    /// Runs the tests of the SDK and the examples. Some start the host, which is built by then.
-    pub test: fn() -> anyhow::Result<()>,
 }
 
-pub const LANGUAGES: &[Language] = &[
-    Language {
-        name: "TypeScript",
-        folder: "typescript",
-        ending: "ts",
-        install: typescript::install,
-        prepare: |_| (),
-        test: typescript::test,
-    },
-    Language {
-        name: "Python",
-        folder: "python",
-        ending: "py",
-        install: python::install,
-        prepare: python::prepare,
-        test: python::test,
-    },
-];
+impl Language {
+    /// Whether a build with the SDK may read this file. Examples use the packages that the SDK's tests list.
+    pub fn is_sdk_source(&self, file: &str) -> bool {
+        let inside = file.strip_prefix("guest-sdk/").and_then(|it| it.strip_prefix(self.folder));
+        inside.is_some_and(|it| !it.starts_with("/tests/") || it.ends_with("/package.json"))
+    }
+}
+
+pub const LANGUAGES: &[Language] = &[TYPESCRIPT, PYTHON];
+
+pub const TYPESCRIPT: Language =
+    Language { folder: "typescript", ending: "ts", install: typescript::install, prepare: |_| () };
+
+const PYTHON: Language =
+    Language { folder: "python", ending: "py", install: python::install, prepare: python::prepare };

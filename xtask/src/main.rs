@@ -1,5 +1,4 @@
-//! The commands of this repository: `cargo xtask demo | test | faults | bench | guests | install | dist |
-//! cross | record-release | ci-checks`.
+//! The commands of this repository. `cargo xtask --help` lists them.
 
 mod bench;
 mod cargo;
@@ -8,7 +7,6 @@ mod clients;
 mod cross;
 mod demo;
 mod dist;
-mod faults;
 mod guests;
 mod host;
 mod http;
@@ -17,6 +15,7 @@ mod languages;
 mod pgo;
 mod platform;
 mod releases;
+mod sources;
 mod steps;
 mod test;
 mod tools;
@@ -27,6 +26,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::platform::Platform;
+use crate::test::fixtures::Fixtures;
 
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask", about = "Build, test, measure and show Stead", version)]
@@ -46,18 +46,18 @@ enum Task {
         #[arg(long)]
         keep: bool,
     },
-    /// Run all tests, including the end-to-end tests with real clients
-    Test {
-        /// Run only tests whose name contains this
-        filter: Option<String>,
-    },
-    /// Run all fault-injection tests; needs root, takes half an hour or more
+    /// Run the default suites of tests, other suites, or tests by name
+    Test(test::TestArgs),
+    /// Short for `test` with all suites of faults
     Faults {
-        /// Run only tests whose name contains this
-        filter: Option<String>,
+        /// Run only the tests whose name contains one of these
+        names: Vec<String>,
     },
-    /// Run the packages from npm and PyPI that the manual lists; takes ten minutes or more at first
+    /// Short for `test --suite packages`
     Packages,
+    /// Prepare a fixture for the running tests
+    #[command(hide = true)]
+    Prepare { fixture: String },
     /// Run the benchmarks and write docs/reference/benchmarks.md
     Bench(bench::BenchArgs),
     /// Build every example and test guest into target/guests
@@ -104,10 +104,13 @@ fn main() -> ExitCode {
     let done = match Arguments::parse().task {
         Task::Demo { cluster: true, .. } => demo::run_cluster(),
         Task::Demo { keep, .. } => demo::run(keep),
-        Task::Test { filter } => timed(test::run(filter.as_deref())),
-        Task::Faults { filter } => faults::run(filter.as_deref()),
-        Task::Packages => {
-            steps::all([languages::typescript::test_packages(), languages::python::test_packages()])
+        Task::Test(args) => timed(test::run(&args)),
+        Task::Faults { names } => {
+            test_suites("faults,long-kills,long-stores,long-networks,ownership,update", names)
+        }
+        Task::Packages => test_suites("packages", Vec::new()),
+        Task::Prepare { fixture } => {
+            Fixtures::of_running_tests().and_then(|it| it.prepare(&fixture))
         }
         Task::Bench(args) => bench::run(&args),
         Task::Guests => guests::run(),
@@ -124,6 +127,11 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn test_suites(suites: &str, names: Vec<String>) -> anyhow::Result<()> {
+    let arguments = ["test", "--suite", suites].map(String::from).into_iter().chain(names);
+    timed(test::run(&test::TestArgs::parse_from(arguments)))
 }
 
 fn timed(done: anyhow::Result<()>) -> anyhow::Result<()> {

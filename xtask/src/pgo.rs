@@ -47,7 +47,7 @@ fn build(dir: &Path, flag: &str) -> anyhow::Result<PathBuf> {
 fn train(counting: &Path, counts: &Path) -> anyhow::Result<()> {
     cargo::build(&mut test::build())?;
     let plain = cargo::host_binary("debug");
-    guests::build_for_loads(&plain)?;
+    guests::build(&plain, guests::FOR_LOADS)?;
     let _ = fs::remove_dir_all(counts);
     TRAINING.into_iter().try_for_each(|arguments| {
         let mut bench = Command::new(plain.with_file_name("bench"));

@@ -1,169 +1,194 @@
-//! Runs all tests: unit tests of host, SDKs and examples, and end-to-end tests with real clients.
+//! `cargo xtask test`: selects tests, builds what they need, and runs each in a process of its own.
 
+pub mod fixtures;
+mod process;
+mod report;
+mod runner;
+mod rust;
+mod scripts;
 pub mod skips;
+mod suites;
 
-use std::fs;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Context;
-use serde_json::Value;
+use anyhow::ensure;
+use clap::Parser;
+use clap::builder::PossibleValuesParser;
 
-use crate::languages::{LANGUAGES, Language};
+use self::fixtures::Fixtures;
+use self::runner::Runner;
+use self::suites::{SUITES, Suite, Tier};
 use crate::{cargo, clients, dist, guests, steps, tools};
 
-/// Packages that are left out of the test build: xtask, whose binary is running, and a guest that
-/// compiles only to WebAssembly.
-pub const EXCLUDED: [&str; 4] = ["--exclude", "xtask", "--exclude", "misbehaving-guest"];
+#[derive(Parser)]
+#[command(after_help = suites::table())]
+pub struct TestArgs {
+    /// Run the tests whose name contains one of these, in any suite
+    names: Vec<String>,
+    /// Run these suites
+    #[arg(long, value_delimiter = ',', group = "suites", hide_possible_values = true)]
+    #[arg(value_parser = PossibleValuesParser::new(SUITES.iter().map(|suite| suite.name)))]
+    suite: Vec<String>,
+    /// Also run the suites of CI, and fail if a test is skipped
+    #[arg(long, group = "suites")]
+    ci: bool,
+    /// Run every suite, and fail if a test is skipped
+    #[arg(long, group = "suites")]
+    all: bool,
+    /// Print the tests and their suites, and run none
+    #[arg(long)]
+    list: bool,
+    /// The seed of random tests [default: from the hash of the commit]
+    #[arg(long, env = "STEAD_TEST_SEED")]
+    seed: Option<u64>,
+    /// How many tests run at once [default: twice the processors, since tests wait a lot]
+    #[arg(long, env = "RUST_TEST_THREADS")]
+    jobs: Option<std::num::NonZeroUsize>,
+}
 
-/// Other processors have other instructions.
-const HAS_BUDGETS: bool = cfg!(target_arch = "x86_64");
+impl TestArgs {
+    fn selects(&self, suite: &Suite) -> bool {
+        if !self.suite.is_empty() {
+            return self.suite.iter().any(|name| name == suite.name);
+        }
+        match self.ci {
+            true => suite.tier <= Tier::Ci,
+            false => self.all || !self.names.is_empty() || suite.tier == Tier::Default,
+        }
+    }
+}
 
-pub fn run(filter: Option<&str>) -> anyhow::Result<()> {
+/// A test in Rust, a file of vitest or pytest, or another command that passes or fails.
+#[derive(Default)]
+struct Test {
+    /// `PROGRAM::module::function`, or a path from the root.
+    name: String,
+    /// It is ignored by `cargo test`, or left out by vitest or pytest.
+    is_long: bool,
+    program: PathBuf,
+    arguments: Vec<OsString>,
+    environment: Vec<(OsString, OsString)>,
+    dir: PathBuf,
+    /// The [`fixtures`] that it cannot ask for by itself.
+    needs: Vec<String>,
+    /// The flag that has it write a JUnit report.
+    junit_flag: Option<&'static str>,
+}
+
+/// A test as one suite runs it.
+#[derive(Clone, Copy)]
+struct Job<'a> {
+    suite: &'a Suite,
+    test: &'a Test,
+}
+
+pub fn run(args: &TestArgs) -> anyhow::Result<()> {
     steps::title("Tests of Stead");
     skips::begin("tests")?;
     tools::ensure_toolchain()?;
     tools::ensure_postgres()?;
-    if HAS_BUDGETS {
-        tools::ensure_valgrind()?;
+    let (selected, left_out): (Vec<_>, Vec<_>) = SUITES.iter().partition(|it| args.selects(it));
+    let fixtures = Fixtures::begin()?;
+    let tests = build_tests(args, &selected, &fixtures)?;
+    let jobs = jobs(&tests, &selected, &args.names);
+    for name in &args.names {
+        let is_found = jobs.iter().any(|job| job.test.name.contains(name));
+        ensure!(
+            is_found,
+            "no selected test has {name:?} in its name; `cargo xtask test --all --list` prints all names"
+        );
     }
+    let is_whole = args.names.is_empty() && args.suite.is_empty();
+    let table = suites::check(SUITES, &tests, is_whole);
+    if args.list {
+        jobs.iter().for_each(|job| println!("{}\t{}", job.suite.name, job.test.name));
+        return table;
+    }
+    let seed = args.seed.unwrap_or_else(seed_of_commit);
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let at_once = args.jobs.map_or(2 * processors, usize::from);
+    let doing = format!("running {} tests, {at_once} at once, with --seed {seed}", jobs.len());
+    let passed = steps::long("test", &doing, "the tests have run", || {
+        let outcomes = Runner::new(&fixtures, seed, at_once).run(&jobs);
+        report::print(&outcomes, &left_out, seed)
+    });
+    let is_complete = if args.ci || args.all { skips::ensure_none() } else { Ok(()) };
+    steps::all([table, passed, is_complete])
+}
+
+fn jobs<'a>(tests: &'a [Test], selected: &[&'a Suite], names: &[String]) -> Vec<Job<'a>> {
+    let is_named = |test: &&Test| names.is_empty() || names.iter().any(|it| test.name.contains(it));
+    let mut jobs = Vec::new();
+    for &suite in selected {
+        let own = tests.iter().filter(is_named).filter(|test| suite.has(test, SUITES));
+        jobs.extend(own.map(|test| Job { suite, test }));
+    }
+    jobs
+}
+
+/// Builds only the programs that may have a selected test.
+fn build_tests(
+    args: &TestArgs,
+    selected: &[&Suite],
+    fixtures: &Fixtures,
+) -> anyhow::Result<Vec<Test>> {
+    let mut tests = scripts::tests()?;
+    let mut targets = rust::targets()?;
+    targets.retain(|target| {
+        let is_named = args.names.is_empty() || args.names.iter().any(|it| target.may_have(it));
+        is_named && (args.suite.is_empty() || selected.iter().any(|it| it.may_use(&target.name)))
+    });
+    let is_first = dist::prepare_later()?;
+    if targets.iter().any(rust::Target::runs_host)
+        || !jobs(&tests, selected, &args.names).is_empty()
+    {
+        steps::long("host", "building the host", "the host is built", || {
+            build_host(is_first, fixtures)
+        })?;
+    }
+    // Tests that are selected by name ask for what they need.
+    let ahead = selected.iter().filter(|_| args.names.is_empty() && !args.list);
+    let ahead: Vec<_> = ahead.flat_map(|suite| suite.needs).copied().collect();
     let compile = || {
-        steps::long("build", "building the host and all tests", "host and tests are built", || {
-            cargo::announce_first_build();
-            cargo::build(&mut build())
-        })
+        tests.extend(rust::tests(&targets, fixtures)?);
+        Ok(())
     };
+    steps::long("build", "building the tests and what they need", "the tests are built", || {
+        steps::both(compile, || fixtures.prepare_ahead(&ahead))
+    })?;
+    Ok(tests)
+}
+
+fn build_host(is_first: bool, fixtures: &Fixtures) -> anyhow::Result<()> {
     // A missing tool is told before the long build.
     tools::ensure_python()?;
     tools::ensure_node()?;
-    let is_first = dist::prepare_later()?;
-    if !is_first {
-        dist::prepare()?;
-    }
-    steps::both(compile, || {
-        if is_first {
-            dist::prepare()?;
-        }
+    cargo::announce_first_build();
+    let prepare = || {
         tools::install_test_programs();
-        clients::install()
-    })?;
-    if is_first {
-        cargo::build(&mut build())?;
-    }
-    let stead = cargo::host_binary("debug");
-    let mut sdk_tests = Ok(());
-    let others = || {
-        guests::build_in_other_languages(&stead)?;
-        // Only the tests of new projects install packages.
-        if filter.is_none_or(|filter| filter.contains("project")) {
-            dist::build(&stead)?;
-        }
-        // The guests in Rust take longer, and leave a processor idle. A failure does not stop the other tests.
-        if filter.is_none() {
-            sdk_tests = LANGUAGES.iter().try_for_each(|language| (language.test)());
-        }
-        Ok(())
+        dist::prepare()
     };
-    steps::long("guests", "building guests and packages", "guests and packages are built", || {
-        steps::both(|| guests::build_in_rust(&stead), others)
-    })?;
-    if let Some(filter) = filter.filter(|filter| *filter != "budgets") {
-        ensure_matches(filter)?;
+    match is_first {
+        true => steps::both(rust::build_host, prepare)?,
+        false => prepare()?,
     }
-    steps::long("test", "cargo test", "all tests passed", || {
-        let mut test = cargo::cargo(&["test", "--workspace", "--no-fail-fast"]);
-        tools::run(with_parts(with_threads(&mut test).args(EXCLUDED).args(filter), &stead))
-    })?;
-    steps::detail(
-        "Tests that are marked as ignored are no part of this run: long faults, which \
-         `cargo xtask faults` runs, and measurements.",
-    );
-    if filter.is_none() {
-        test_the_portable_way(&stead)?;
-    }
-    if filter.is_none_or(|filter| filter == "budgets") {
-        check_budgets(&stead)?;
-    }
-    // A test program takes no two filters that must both match.
-    if filter.is_some_and(|filter| !filter.starts_with("models")) {
-        return Ok(());
-    }
-    let end_to_end = end_to_end_tests()?;
-    let models = |stead: &Path| {
-        LANGUAGES.iter().try_for_each(|language| test_models(language, &end_to_end, stead, filter))
-    };
-    if filter.is_some() {
-        return models(&stead);
-    }
-    // The installation replaces the binary, and leaves a processor idle.
-    let kept = stead.with_file_name("stead-tested");
-    let _ = fs::remove_file(&kept);
-    fs::hard_link(&stead, &kept).with_context(|| format!("{} cannot be made", kept.display()))?;
-    steps::both(|| models(&kept), || test_installation_from_git(&end_to_end, &kept))?;
-    sdk_tests
+    rust::build_host()?;
+    fixtures.keep(&cargo::host_binary("debug")).map(drop)
 }
 
-fn test_installation_from_git(end_to_end: &Path, stead: &Path) -> anyhow::Result<()> {
-    steps::long("install", "cargo install --git", "the installed host works", || {
-        let mut test = cargo::plugin(end_to_end);
-        test.current_dir(tools::root().join("tests")).args(["--ignored", "projects::git::"]);
-        tools::run(with_parts(&mut test, stead))
-    })
+/// So the same commit tests the same cases, and the next one others.
+fn seed_of_commit() -> u64 {
+    let mut git = Command::new("git");
+    let hash = tools::output(git.args(["rev-parse", "HEAD"]).current_dir(tools::root()));
+    hash.ok().and_then(|hash| u64::from_str_radix(hash.get(..8)?, 16).ok()).unwrap_or(1)
 }
 
-/// Runs the tests of memory, clocks, files and `kill -9` again, without what only Linux has.
-fn test_the_portable_way(stead: &Path) -> anyhow::Result<()> {
-    const TESTS: [&str; 15] = [
-        "os::tests::",
-        "arena::",
-        "resident::",
-        "cluster::identity::tests::",
-        "doctor::machine::",
-        "sqlite::tests::",
-        "crash::",
-        "bad_disks::a_deleted_log",
-        "bad_disks::a_second_node",
-        "bad_guests::queued_commands_survive",
-        "idempotency::a_key_is_remembered_over",
-        "lifecycle::a_terminal_that_is_gone",
-        "sandbox::entities_with_many_globals",
-        "postgresql::the_primary_is_found",
-        "cluster::functions::a_node_that_is_killed",
-    ];
-    steps::long("portable", "testing the portable way", "the portable way passed", || {
-        let mut test = cargo::cargo(&["test", "--workspace", "--tests", "--no-fail-fast"]);
-        with_threads(&mut test)
-            .env("STEAD_TEST_PORTABLE", "1")
-            .args(EXCLUDED)
-            .arg("--")
-            .args(TESTS);
-        tools::run(with_parts(&mut test, stead))
-    })
-}
-
-/// cargo passes if no test has that name.
-fn ensure_matches(filter: &str) -> anyhow::Result<()> {
-    let mut list = cargo::cargo(&["test", "--workspace"]);
-    let listed = tools::output(list.args(EXCLUDED).args([filter, "--", "--list"]))?;
-    let has_test = listed.lines().any(|line| line.ends_with(": test"));
-    anyhow::ensure!(has_test, "no test has {filter:?} in its name");
-    Ok(())
-}
-
-fn check_budgets(stead: &Path) -> anyhow::Result<()> {
-    if !HAS_BUDGETS {
-        return skips::skipped("budgets of instructions", "they are for x86-64");
-    }
-    steps::long("budgets", "counting instructions", "all calls are within their budgets", || {
-        let mut bench = Command::new(stead.with_file_name("bench"));
-        tools::run(with_parts(bench.arg("--budgets"), stead))
-    })
-}
-
-/// Selects the same packages as the test run: another selection would compile some twice.
+/// Builds the host, and the programs `bench` and `record`, with what the tests have compiled.
 pub fn build() -> Command {
-    let mut build = cargo::cargo(&["build", "--workspace", "--all-targets"]);
-    build.args(EXCLUDED);
+    let mut build = rust::cargo("build", ["stead-tests"]);
+    build.args(["--bins", rust::AS_FOR_TESTS]);
     build
 }
 
@@ -175,39 +200,4 @@ pub fn with_parts<'a>(test: &'a mut Command, stead: &Path) -> &'a mut Command {
         .env("STEAD_TEST_CLIENTS", clients::dir())
         .env("STEAD_TEST_PACKAGES", dist::dir())
         .envs(skips::file().map(|file| (skips::VARIABLE, file)))
-}
-
-/// Tests wait a lot, so one more runs than there are processors, unless the user has chosen a number.
-fn with_threads(test: &mut Command) -> &mut Command {
-    const NAME: &str = "RUST_TEST_THREADS";
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    test.env(NAME, std::env::var(NAME).unwrap_or_else(|_| (processors + 1).to_string()))
-}
-
-/// The program with the end-to-end tests. Cargo names it in a build, which has nothing to compile anymore.
-fn end_to_end_tests() -> anyhow::Result<PathBuf> {
-    let built = tools::output(build().args(["--message-format", "json"]))?;
-    let mut messages = built.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    let program = messages.find_map(|message| {
-        let is_it = message["target"]["name"] == "e2e" && message["profile"]["test"] == true;
-        message["executable"].as_str().filter(|_| is_it).map(PathBuf::from)
-    });
-    program.context("cargo names no program for the end-to-end tests")
-}
-
-/// Runs the tests of the models with the guest in this language.
-fn test_models(
-    language: &Language,
-    end_to_end: &Path,
-    stead: &Path,
-    filter: Option<&str>,
-) -> anyhow::Result<()> {
-    let doing = format!("the models in {}", language.name);
-    let done = format!("all tests of the models passed in {}", language.name);
-    steps::long(language.ending, &doing, &done, || {
-        let mut test = Command::new(end_to_end);
-        test.current_dir(tools::root().join("tests")).env("STEAD_TEST_LANGUAGE", language.ending);
-        with_parts(with_threads(&mut test), stead);
-        tools::run(test.arg(filter.unwrap_or("models::")))
-    })
 }

@@ -51,10 +51,15 @@ pub fn ensure_toolchain() -> anyhow::Result<()> {
 
 /// Waits while another command of this checkout installs something: neither rustup nor apt can run twice at once.
 pub fn lock_installations() -> anyhow::Result<File> {
-    let dir = root().join("target");
+    lock("installations")
+}
+
+/// Waits until no other thread or command of this checkout holds the lock with this name.
+pub fn lock(name: &str) -> anyhow::Result<File> {
+    let dir = root().join("target/locks");
     std::fs::create_dir_all(&dir)?;
-    let file = File::create(dir.join("installations.lock"))?;
-    file.lock().context("cannot lock target/installations.lock")?;
+    let file = File::create(dir.join(name))?;
+    file.lock().with_context(|| format!("cannot lock target/locks/{name}"))?;
     Ok(file)
 }
 

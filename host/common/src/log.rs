@@ -8,6 +8,7 @@ mod format;
 mod queue;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
+use std::fs::File;
 use std::io::{IsTerminal, Write};
 use std::panic::PanicHookInfo;
 
@@ -21,6 +22,10 @@ static QUEUE: LogQueue = LogQueue::new();
 
 /// The target of lines about what an operator did: the log has all of them.
 pub const OPERATOR: &str = "stead_operator";
+
+/// The variable that names a file to which each panic is appended. Stead's tests cannot rely on the log: they filter
+/// it, and kill hosts before it is written.
+pub const PANICS_FILE: &str = "STEAD_TEST_PANICS";
 
 /// Begins to log. Only the first call has an effect. A filter that is not valid means `info`; the configuration has
 /// checked it before.
@@ -61,6 +66,10 @@ pub fn init_into(json: bool, filter: &str, out: impl Write + Send + 'static) {
 
 /// Rust's own hook writes to stderr, which may take for ever.
 fn panicked(panic: &PanicHookInfo<'_>) {
+    if let Some(path) = std::env::var_os(PANICS_FILE) {
+        let file = File::options().create(true).append(true).open(path);
+        let _ = file.and_then(|mut file| file.write_all(format!("{panic}\n").as_bytes()));
+    }
     let trace = Backtrace::capture();
     let is_captured = trace.status() == BacktraceStatus::Captured;
     let backtrace = is_captured.then(|| tracing::field::display(trace));
@@ -75,4 +84,25 @@ pub fn print(text: &str) {
 /// Waits a moment until all lines are written. False if stderr does not take them.
 pub fn flush() -> bool {
     QUEUE.flush(limits::LOG_FLUSH_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_panic_is_recorded_even_if_nothing_is_logged() {
+        const STDOUT: &str = "/dev/stdout";
+        // The hook belongs to the process, so the test runs itself in another one.
+        if std::env::var(PANICS_FILE).is_ok_and(|path| path == STDOUT) {
+            init(false, "off");
+            std::thread::spawn(|| panic!("in the background")).join().unwrap_err();
+            return;
+        }
+        let mut host = Command::new(std::env::current_exe().unwrap());
+        let ended = host.arg("a_panic_is_recorded").env(PANICS_FILE, STDOUT).output().unwrap();
+        assert!(String::from_utf8_lossy(&ended.stdout).contains("in the background"));
+    }
 }

@@ -72,7 +72,7 @@ async fn javascript_fetches_as_a_browser() {
 async fn python_fetches_as_a_browser() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut stead = Command::new(files::binary());
-    stead.env("VIRTUAL_ENV", files::clients().with_file_name("python/venv"));
+    stead.env("VIRTUAL_ENV", files::python_environment());
     stead.env("PYTHONPATH", files::source("guest-sdk/python/src"));
     let sources = [("pyproject.toml", PYPROJECT), ("src/shop/__init__.py", PYTHON)];
     fetches_as_a_browser(dir.path(), &sources, stead).await;

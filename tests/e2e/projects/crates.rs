@@ -16,7 +16,7 @@ fn unpacked(name: &str) -> PathBuf {
 
 /// The files that cargo lists beside the binary, as the source names them: `host/cli/src/new/../../templates/..`.
 fn files_of_the_binary() -> Vec<PathBuf> {
-    let rule = fs::read_to_string(files::binary().with_extension("d")).expect("cargo's list");
+    let rule = fs::read_to_string(files::target_dir().join("debug/stead.d")).expect("cargo's list");
     let (_, paths) = rule.trim_end().split_once(": ").expect("a rule for make");
     let paths = paths.replace("\\ ", "\0");
     paths.split(' ').map(|path| path.replace('\0', " ").into()).collect()
@@ -42,8 +42,7 @@ fn quoted_after<'a>(text: &'a str, start: &str) -> Option<&'a str> {
 
 #[test]
 fn the_packaged_crates_have_every_file_that_the_host_is_built_from() {
-    let binary = files::binary();
-    let generated = binary.parent().expect("target/debug");
+    let generated = &files::target_dir().join("debug");
     let mut sources = files_of_the_binary();
     sources.retain(|file| !file.starts_with(generated) && *file != files::source(CONTRACT));
     // The SDKs that the binary carries, which the packaged crate does without.

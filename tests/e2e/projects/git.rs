@@ -11,7 +11,7 @@ use super::target_dir;
 const SETTINGS: &str = ".cargo/config.toml";
 
 #[tokio::test]
-#[ignore = "replaces the binary of the other tests, so `cargo xtask test` runs it after them"]
+#[ignore = "long"]
 async fn a_project_begins_with_a_binary_from_a_git_url() {
     let dir = tempfile::tempdir().expect("a directory");
     let (clone, root) = (dir.path().join("clone"), dir.path().join("root"));
@@ -20,7 +20,9 @@ async fn a_project_begins_with_a_binary_from_a_git_url() {
     let mut cargo = Command::new("cargo");
     cargo.args(["install", "--git", &format!("file://{}", clone.display()), "stead"]);
     cargo.args(["--locked", "--debug", "--config"]).arg(files::source(SETTINGS));
-    cargo.arg("--root").arg(&root).arg("--target-dir").arg(target_dir());
+    cargo.arg("--root").arg(&root).arg("--target-dir").arg(dir.path().join("target"));
+    // It has the compiled dependencies. As the target directory, it would lose its binary.
+    cargo.env("CARGO_BUILD_BUILD_DIR", target_dir());
     run(cargo.env_remove("STEAD_TYPESCRIPT_PACKAGE")).await.ok();
     std::fs::remove_dir_all(clone).expect("the clone is deleted");
     first_minutes(&root.join("bin"), dir.path(), "cart", "ts", "src/index.ts").await;

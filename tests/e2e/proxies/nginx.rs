@@ -1,10 +1,9 @@
 //! An nginx of the test's own.
 
-use std::net::TcpListener;
-use std::path::Path;
 use std::process::Stdio;
 
 use stead_tests::eventually::eventually;
+use stead_tests::postgres::free_port;
 use stead_tests::{Client, skipped};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
@@ -25,16 +24,7 @@ impl<const PORTS: usize> Nginx<PORTS> {
             skipped("this test needs nginx: `apt-get install nginx-light`");
             return None;
         };
-        // Another test may take a port before nginx does.
-        Some(eventually("nginx starts", async || Self::try_start(&program, &http).await).await)
-    }
-
-    async fn try_start(
-        program: &Path,
-        http: &impl Fn([u16; PORTS]) -> String,
-    ) -> Result<Self, String> {
-        let free = [(); PORTS].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-        let ports = free.map(|listener| listener.local_addr().expect("an address").port());
+        let ports = [(); PORTS].map(|()| free_port());
         let dir = tempfile::tempdir().expect("a directory");
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
         let temporary = temporary.map(|name| format!("{name}_temp_path {name};")).join(" ");
@@ -56,7 +46,8 @@ impl<const PORTS: usize> Nginx<PORTS> {
         });
         let has_started = has_started.await;
         let nginx = Self { ports, dir, _process: process };
-        if has_started { Ok(nginx) } else { Err(nginx.log()) }
+        assert!(has_started, "nginx does not start: {}", nginx.log());
+        Some(nginx)
     }
 
     pub fn client(&self, port: usize) -> Client {

@@ -2,10 +2,11 @@
 //! its own directory, and is deleted when this process ends, however it ends.
 
 mod pooler;
+mod ports;
 mod standby;
 
 use std::fs::Permissions;
-use std::net::TcpListener;
+use std::hash::{BuildHasher, RandomState};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -16,8 +17,14 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 pub use pooler::Pooler;
+pub use ports::free_port;
+
+/// Names the directory of the server that all processes of a run share.
+pub const SHARED_VARIABLE: &str = "STEAD_TEST_POSTGRES";
 
 const MISSING: &str = "these tests need PostgreSQL's server: `apt-get install postgresql`";
+/// Autovacuum would visit the databases of all tests that have ended, once a minute.
+const SHARED_SETTINGS: [&str; 3] = ["fsync=off", "max_connections=1000", "autovacuum_naptime=1h"];
 const START_WITHIN: Duration = Duration::from_secs(60);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 /// The free memory that a server with its files in memory needs.
@@ -41,7 +48,8 @@ pub struct Server {
     user: Option<(u32, u32)>,
     settings: Vec<String>,
     postmaster: Mutex<Option<Child>>,
-    _reaper: Reaper,
+    /// None if another process has started the server.
+    _reaper: Option<Reaper>,
 }
 
 struct Reaper(Child);
@@ -64,11 +72,6 @@ fn place(settings: &[&str]) -> PathBuf {
     std::env::temp_dir()
 }
 
-fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("a free port").port()
-}
-
 fn free_bytes(dir: &Path) -> u64 {
     let path = std::ffi::CString::new(dir.as_os_str().as_encoded_bytes()).expect("no NUL");
     // SAFETY: statvfs is a plain struct of numbers, which the call fills in.
@@ -81,11 +84,27 @@ fn free_bytes(dir: &Path) -> u64 {
 }
 
 impl Server {
-    /// The server that all tests of this process share; it does not sync. Each test creates its own
-    /// database.
+    /// The server that all tests share; it does not sync. Each test creates its own database.
     pub fn shared() -> &'static Server {
         static SHARED: OnceLock<Server> = OnceLock::new();
-        SHARED.get_or_init(|| Server::start(&["fsync=off", "max_connections=400"]))
+        SHARED.get_or_init(|| match std::env::var_os(SHARED_VARIABLE) {
+            Some(dir) => Self::of_another_process(dir.into()),
+            None => Self::start(&SHARED_SETTINGS),
+        })
+    }
+
+    fn of_another_process(dir: PathBuf) -> Server {
+        let facts = std::fs::read_to_string(dir.join("data/postmaster.pid"));
+        let port = facts.ok().and_then(|facts| facts.lines().nth(3)?.parse().ok());
+        Server {
+            programs: programs(),
+            dir,
+            port: port.expect("the shared server runs"),
+            user: unprivileged(),
+            settings: SHARED_SETTINGS.map(String::from).into(),
+            postmaster: Mutex::new(None),
+            _reaper: None,
+        }
     }
 
     /// Starts a new server with these settings (`name=value`).
@@ -127,7 +146,7 @@ impl Server {
             user,
             settings: settings.iter().map(|setting| (*setting).to_owned()).collect(),
             postmaster: Mutex::new(None),
-            _reaper: Reaper(reaper),
+            _reaper: Some(Reaper(reaper)),
         }
     }
 
@@ -141,8 +160,8 @@ impl Server {
 
     /// Creates a database and returns its URL.
     pub fn database(&self) -> String {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let name = format!("test_{}", COUNT.fetch_add(1, Ordering::Relaxed));
+        // Process ids repeat in a long run.
+        let name = format!("test_{:016x}", RandomState::new().hash_one(()));
         self.sql("postgres", &format!("CREATE DATABASE {name}"));
         self.url(&name)
     }

@@ -19,7 +19,7 @@ const PYTHON: &[&str] = &["py", "pyi"];
 pub fn check() -> anyhow::Result<()> {
     let list = std::fs::read_to_string(tools::root().join(UNCHECKED))?;
     let unchecked: BTreeSet<_> = list.lines().filter(|line| !line.starts_with('#')).collect();
-    let mut files = files()?;
+    let mut files = crate::sources::all()?.clone();
     for file in &unchecked {
         // Otherwise a new file of that name would not be checked.
         ensure!(files.remove(*file), "{UNCHECKED} lists {file}, which is gone; remove that line");
@@ -39,22 +39,6 @@ pub fn check() -> anyhow::Result<()> {
             python::check_types(&sources(&python)),
         ])
     })
-}
-
-/// All files that no `.gitignore` names. An empty repository lists them, so that a copy without `.git` works too.
-fn files() -> anyhow::Result<BTreeSet<String>> {
-    let empty = tools::target_dir().join("lint/empty.git");
-    tools::output(Command::new("git").args(["init", "--quiet", "--bare"]).arg(&empty))?;
-    let mut list = Command::new("git");
-    list.arg("--git-dir").arg(empty).current_dir(tools::root()).env_remove("GIT_INDEX_FILE");
-    list.args([
-        "--work-tree=.",
-        "ls-files",
-        "-z",
-        "--others",
-        "--exclude-per-directory=.gitignore",
-    ]);
-    Ok(tools::output(&mut list)?.split_terminator('\0').map(str::to_owned).collect())
 }
 
 /// Those whose types are checked here: no tests, and none that are checked with their project.

@@ -3,15 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::test::skips;
-use crate::{cargo, clients, steps, tools};
+use crate::{clients, steps, tools};
 
-const SDK: &str = "guest-sdk/python";
+pub const SDK: &str = "guest-sdk/python";
 const EXAMPLES: &str = "examples/python";
 const RUFF: [&str; 2] = ["--config", "guest-sdk/python/ruff.toml"];
 
 /// The virtual environment with the SDK's tools.
-fn environment() -> PathBuf {
+pub fn environment() -> PathBuf {
     tools::target_dir().join("python/venv")
 }
 
@@ -46,14 +45,10 @@ pub fn interpreter() -> Command {
 fn tool(name: &str, arguments: &[&str], dir: &Path) -> anyhow::Result<()> {
     let mut command = Command::new(environment().join("bin").join(name));
     prepare(command.args(arguments).current_dir(dir));
-    // The tests of examples start a host.
-    command.env("STEAD_BINARY", crate::cargo::host_binary("debug"));
-    command.env("STEAD_TEST_GUESTS", crate::guests::dir());
-    command.env("STEAD_CACHE", tools::target_dir().join("test-compiled"));
     tools::run(&mut command)
 }
 
-/// Checks the source of SDK and examples. [`test()`] checks the types of the examples, once `stead build` has generated
+/// Checks the source of SDK and examples. A test checks the types of the examples, once `stead build` has generated
 /// their messages.
 pub fn check() -> anyhow::Result<()> {
     install()?;
@@ -72,7 +67,7 @@ pub fn lint(paths: &[&str]) -> anyhow::Result<()> {
     tool("ruff", &[&["check", "--quiet"], &RUFF[..], paths].concat(), &tools::root())
 }
 
-/// Whether [`check`] or [`test()`] checks the types of this file.
+/// Whether [`check`] or a test checks the types of this file.
 pub fn checks_types_of(file: &str) -> bool {
     match file.split('/').collect::<Vec<_>>()[..] {
         ["guest-sdk", "python", "src", "stead", "build", "guest", ..] => false,
@@ -93,39 +88,14 @@ pub fn check_types(files: &[&str]) -> anyhow::Result<()> {
         .try_for_each(|file| tool("mypy", &[&options[..], &[file]].concat(), &tools::root()))
 }
 
-fn pytest(dir: &Path) -> anyhow::Result<()> {
-    skips::with_junit(|report| {
-        let report = format!("--junitxml={}", report.display());
-        tool("pytest", &["--quiet", "-p", "no:cacheprovider", &report], dir)
-    })
+/// The packages of `tests/long` have an environment of their own, because a build finds whatever is installed.
+pub fn packages_environment() -> PathBuf {
+    tools::target_dir().join("python-packages/venv")
 }
 
-/// Runs `tests/long`. Its packages get an environment of their own, because a build finds whatever is installed.
-pub fn test_packages() -> anyhow::Result<()> {
-    steps::title("Python's packages on a host");
-    tools::ensure_toolchain()?;
-    tools::ensure_python()?;
-    let stead = steps::long("host", "building the host", "the host is built", cargo::build_host)?;
-    let (sdk, dir) = (tools::root().join(SDK), tools::target_dir().join("python-packages"));
-    let list = sdk.join("tests/long/requirements.txt");
-    let mut pytest =
-        Command::new(clients::python("python", "installed the packages", &list, &dir)?);
-    prepare(pytest.args(["-m", "pytest", "-p", "no:cacheprovider", "tests/long"]).current_dir(sdk));
-    pytest.env("VIRTUAL_ENV", dir.join("venv")).env("STEAD_TEST_BINARY", stead);
-    steps::run("test", "pytest tests/long", "all packages work", &mut pytest)
-}
-
-pub fn test() -> anyhow::Result<()> {
-    let test = |_: &mut String| {
-        pytest(&tools::root().join(SDK))?;
-        for entry in std::fs::read_dir(tools::root().join(EXAMPLES))? {
-            let example = entry?.path();
-            if example.join("pyproject.toml").is_file() {
-                tool("mypy", &["--strict", "src"], &example)?;
-                pytest(&example)?;
-            }
-        }
-        Ok(())
-    };
-    steps::short("test", "all tests of the Python SDK passed", test)
+pub fn install_packages() -> anyhow::Result<()> {
+    let list = tools::root().join(SDK).join("tests/long/requirements.txt");
+    let dir = tools::target_dir().join("python-packages");
+    clients::python("python", "installed the packages of the manual from PyPI", &list, &dir)
+        .map(drop)
 }

@@ -25,6 +25,13 @@ pub fn begin(run: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Continues the list of the run that has started this process.
+pub fn resume() {
+    if let Some(path) = std::env::var_os(VARIABLE) {
+        FILE.get_or_init(|| path.into());
+    }
+}
+
 /// The file of this run, if it keeps a list.
 pub fn file() -> Option<&'static Path> {
     FILE.get().map(PathBuf::as_path)
@@ -39,14 +46,9 @@ pub fn skipped(what: &str, why: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the tests of pytest or vitest, which write a JUnit report to the given path, and records those that they skipped.
-pub fn with_junit(run: impl FnOnce(&Path) -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let path = tools::target_dir().join(format!("junit-{}.xml", std::process::id()));
-    let ran = run(&path);
-    let report = std::fs::read_to_string(&path);
-    let _ = std::fs::remove_file(&path);
-    ran?;
-    let report = report.context("the tests wrote no report")?;
+/// Records the tests that pytest or vitest have skipped.
+pub fn read_junit(report: &Path) -> anyhow::Result<()> {
+    let report = std::fs::read_to_string(report).context("the tests wrote no report")?;
     anyhow::ensure!(report.contains("<testcase "), "no test ran");
     skipped_cases(&report).try_for_each(|(name, why)| skipped(name, why))
 }
@@ -60,6 +62,12 @@ fn skipped_cases(report: &str) -> impl Iterator<Item = (&str, &str)> {
         let why = attribute(skip, "message").unwrap_or("the test is marked so");
         Some((attribute(case, "name").unwrap_or("a test"), why))
     })
+}
+
+pub fn ensure_none() -> anyhow::Result<()> {
+    let list = file().map(std::fs::read_to_string).transpose()?.unwrap_or_default();
+    anyhow::ensure!(list.is_empty(), "nothing may be skipped here, but these were:\n{list}");
+    Ok(())
 }
 
 /// The end of a run.

@@ -15,6 +15,7 @@ use crate::failed::Failed;
 use crate::output::Printer;
 use crate::project::Project;
 use stead_common::limits;
+use stead_common::log::PANICS_FILE;
 
 pub struct DevHost {
     child: Child,
@@ -40,7 +41,7 @@ impl DevHost {
         command.args(["--strict", "--log-format", "json", "--log-filter", lines::FILTER]);
         // They are meant for other hosts: a cluster's store, for example.
         for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("STEAD_") {
+            if name.to_string_lossy().starts_with("STEAD_") && name != PANICS_FILE {
                 command.env_remove(name);
             }
         }

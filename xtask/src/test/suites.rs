@@ -1,0 +1,341 @@
+//! The table of suites. Every test belongs to one.
+
+use std::time::Duration;
+
+use super::Test;
+use super::fixtures::RUST_GUESTS;
+
+/// The first command that runs a suite.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub enum Tier {
+    Default,
+    Ci,
+    All,
+}
+
+pub struct Suite {
+    pub name: &'static str,
+    pub tier: Tier,
+    pub about: &'static str,
+    /// Beginnings of names. A test belongs to the suite with the longest one that it has.
+    pub tests: &'static [&'static str],
+    /// The same for tests that are ignored or marked as long.
+    pub long_tests: &'static [&'static str],
+    /// Tests of other suites, which this one runs again in its environment.
+    pub repeats: &'static [&'static str],
+    pub environment: &'static [(&'static str, &'static str)],
+    /// Fixtures that are prepared while the tests compile. Others are prepared when a test asks.
+    pub needs: &'static [&'static str],
+    /// Its tests run last, one at a time.
+    pub is_alone: bool,
+    /// A test that takes longer hangs. That includes the fixtures that it asks for.
+    pub limit: Duration,
+}
+
+const CI: Suite = Suite { tier: Tier::Ci, ..Suite::PLAIN };
+const LONG: Suite = Suite { tier: Tier::All, limit: Duration::from_mins(30), ..Suite::PLAIN };
+
+/// They begin in this order: short tests come last, and fill the gaps.
+pub const SUITES: &[Suite] = &[
+    Suite {
+        name: "projects",
+        about: "new projects in each language, from the packages that users install",
+        tests: &["e2e::projects::"],
+        needs: &["packages"],
+        limit: LONG.limit,
+        ..CI
+    },
+    Suite {
+        name: "old-examples",
+        about: "the examples of every release build with today's SDKs",
+        tests: &["e2e::releases::examples::"],
+        limit: LONG.limit,
+        ..CI
+    },
+    Suite {
+        name: "sdks",
+        about: "the SDKs and examples in TypeScript and Python",
+        tests: &["guest-sdk/", "examples/"],
+        needs: &["python"],
+        ..CI
+    },
+    Suite {
+        name: "budgets",
+        about: "instructions for each kind of call, counted by valgrind",
+        tests: &["e2e::budgets::"],
+        ..CI
+    },
+    Suite {
+        name: "releases",
+        about: "the recorded stores and names of every release",
+        tests: &["e2e::releases::"],
+        ..Suite::PLAIN
+    },
+    Suite {
+        name: "languages",
+        about: "an entity in each language",
+        tests: &["e2e::languages::"],
+        needs: &["shopping-cart-ts", "shopping-cart-py", "shopping-cart-c", "shopping-cart-go"],
+        ..Suite::PLAIN
+    },
+    Suite {
+        name: "browsers",
+        about: "the console, the pages of examples and the tutorial, in Chromium",
+        tests: &["e2e::console::", "e2e::pages::", "e2e::tutorial::", "e2e::queries::auction::"],
+        needs: &[RUST_GUESTS, "clients", "auction-ts"],
+        ..CI
+    },
+    Suite {
+        name: "failover",
+        about: "a cluster in which a node is killed",
+        tests: &["e2e::cluster::functions::a_node_that_is_killed"],
+        ..Suite::PLAIN
+    },
+    Suite {
+        name: "clusters",
+        about: "several nodes, and PostgreSQL",
+        tests: &["e2e::cluster::", "e2e::postgresql::"],
+        needs: &[RUST_GUESTS],
+        ..CI
+    },
+    Suite {
+        name: "faults",
+        about: "kills, pauses, partitions and failovers under load; needs root",
+        tests: &["faults::"],
+        needs: FOR_FAULTS,
+        ..CI
+    },
+    Suite {
+        name: "brokers",
+        about: "NATS and Kafka",
+        tests: &["e2e::brokers::"],
+        needs: &["topics", "clients"],
+        ..CI
+    },
+    Suite {
+        name: "node",
+        about: "one node, end to end",
+        tests: &["e2e::"],
+        needs: &[RUST_GUESTS, "clients"],
+        ..Suite::PLAIN
+    },
+    Suite {
+        name: "typescript",
+        about: "the tests of the models, with the guest in TypeScript",
+        repeats: &["e2e::models::"],
+        environment: &[("STEAD_TEST_LANGUAGE", "ts")],
+        needs: &["tck-model-ts"],
+        ..CI
+    },
+    Suite {
+        name: "python",
+        about: "the tests of the models, with the guest in Python",
+        repeats: &["e2e::models::"],
+        environment: &[("STEAD_TEST_LANGUAGE", "py")],
+        needs: &["tck-model-py"],
+        ..CI
+    },
+    Suite {
+        name: "portable",
+        about: "memory, clocks, files and kill -9, without what only Linux has",
+        repeats: &[
+            "stead-common::os::tests::",
+            "stead-wasm::arena::",
+            "stead-wasm::resident::",
+            "stead-runtime::cluster::identity::tests::",
+            "stead-cli::doctor::machine::",
+            "stead-journal::sqlite::tests::",
+            "e2e::crash::",
+            "e2e::bad_disks::a_deleted_log",
+            "e2e::bad_disks::a_second_node",
+            "e2e::bad_guests::queued_commands_survive",
+            "e2e::idempotency::a_key_is_remembered_over",
+            "e2e::lifecycle::a_terminal_that_is_gone",
+            "e2e::sandbox::entities_with_many_globals",
+            "e2e::postgresql::the_primary_is_found",
+            "e2e::cluster::functions::a_node_that_is_killed",
+        ],
+        environment: &[("STEAD_TEST_PORTABLE", "1")],
+        ..CI
+    },
+    Suite {
+        name: "unit",
+        about: "every crate, the examples in Rust, and the rules for source and manual",
+        tests: &[""],
+        ..Suite::PLAIN
+    },
+    Suite {
+        name: "conformance",
+        about: "the conformance suite of Durable Streams",
+        tests: &["e2e::durable_streams::the_conformance_suite"],
+        // Its cases are not ours, and give a server only a moment.
+        is_alone: true,
+        ..CI
+    },
+    Suite {
+        name: "update",
+        about: "a rolling update from the binary of the newest release; needs git's history",
+        long_tests: &["faults::updates::"],
+        needs: &["release"],
+        ..LONG
+    },
+    Suite {
+        name: "install",
+        about: "cargo install --git of the last commit",
+        long_tests: &["e2e::projects::git::"],
+        ..LONG
+    },
+    Suite {
+        name: "ownership",
+        about: "three million states of the model of shard ownership",
+        long_tests: &["stead-runtime::cluster::ownership::model::"],
+        ..LONG
+    },
+    Suite {
+        name: "packages",
+        about: "the manual's packages from npm and PyPI, locales, and long tests of examples",
+        long_tests: &["guest-sdk/", "examples/"],
+        repeats: &[
+            "guest-sdk/typescript/tests/packages/",
+            "guest-sdk/typescript/tests/platform/intl/matrix",
+        ],
+        environment: &[("STEAD_TEST_LONG", "1"), ("STEAD_TEST_LOCALES", "en-GB,fr,ja")],
+        ..LONG
+    },
+    Suite {
+        name: "long-kills",
+        about: "many kills and pauses, and random faults; needs root",
+        long_tests: &[
+            "faults::kills::",
+            "faults::pauses::",
+            "faults::functions::",
+            "faults::random::",
+        ],
+        needs: FOR_FAULTS,
+        ..LONG
+    },
+    Suite {
+        name: "long-stores",
+        about: "PostgreSQL killed or replaced, and erasures under kills",
+        long_tests: &["faults::stores::", "faults::endings::"],
+        needs: FOR_FAULTS,
+        ..LONG
+    },
+    Suite {
+        name: "long-networks",
+        about: "partitions, lost packets, clock jumps and strangers; needs root",
+        long_tests: &[
+            "faults::partitions::",
+            "faults::networks::",
+            "faults::clocks::",
+            "faults::strangers::",
+        ],
+        needs: FOR_FAULTS,
+        ..LONG
+    },
+];
+
+const FOR_FAULTS: &[&str] = &["shopping-cart", "tck-every-kind", "checkout", "endings"];
+
+impl Suite {
+    pub const PLAIN: Self = Self {
+        name: "",
+        tier: Tier::Default,
+        about: "",
+        tests: &[],
+        long_tests: &[],
+        repeats: &[],
+        environment: &[],
+        needs: &[],
+        is_alone: false,
+        limit: Duration::from_mins(10),
+    };
+
+    pub fn has(&self, test: &Test, all: &[Self]) -> bool {
+        let repeats = !test.is_long && self.repeats.iter().any(|it| test.name.starts_with(it));
+        repeats || home(all, test).is_some_and(|home| home.name == self.name)
+    }
+
+    /// Whether it may have a test of this program in Rust.
+    pub fn may_use(&self, program: &str) -> bool {
+        let whole = format!("{program}::");
+        let any = Test { name: whole.clone(), ..Test::default() };
+        self.has(&any, SUITES) || self.prefixes().any(|(prefix, _)| prefix.starts_with(&whole))
+    }
+
+    /// Each with whether it is for long tests.
+    fn prefixes(&self) -> impl Iterator<Item = (&str, bool)> {
+        let routine = self.tests.iter().chain(self.repeats).map(|prefix| (*prefix, false));
+        routine.chain(self.long_tests.iter().map(|prefix| (*prefix, true)))
+    }
+}
+
+fn home<'a>(suites: &'a [Suite], test: &Test) -> Option<&'a Suite> {
+    let matches = suites.iter().flat_map(|suite| {
+        let prefixes = if test.is_long { suite.long_tests } else { suite.tests };
+        prefixes.iter().filter(|it| test.name.starts_with(*it)).map(move |it| (it.len(), suite))
+    });
+    matches.max_by_key(|(length, _)| *length).map(|(_, suite)| suite)
+}
+
+/// Fails if a test is in no suite. If these are all tests, also if the table names one that is gone.
+pub fn check(suites: &[Suite], tests: &[Test], are_all: bool) -> anyhow::Result<()> {
+    let homeless = tests.iter().filter(|test| home(suites, test).is_none());
+    let mut faults: Vec<_> = homeless.map(|it| format!("{} is in no suite", it.name)).collect();
+    for suite in suites.iter().filter(|_| are_all) {
+        for (prefix, is_long) in suite.prefixes() {
+            if !tests.iter().any(|it| it.is_long == is_long && it.name.starts_with(prefix)) {
+                faults.push(format!("{prefix} of the suite {} matches no test", suite.name));
+            }
+        }
+    }
+    anyhow::ensure!(faults.is_empty(), "correct the table in {}:\n{}", file!(), faults.join("\n"));
+    Ok(())
+}
+
+/// For `--help`.
+pub fn table() -> String {
+    let titles = [
+        (Tier::Default, "Suites that run by default"),
+        (Tier::Ci, "--ci adds"),
+        (Tier::All, "--all adds"),
+    ];
+    let part = |(tier, title)| {
+        let suites = SUITES.iter().filter(|suite| suite.tier == tier);
+        let rows: String = suites.map(|it| format!("  {:<15}{}\n", it.name, it.about)).collect();
+        format!("{title}:\n{rows}")
+    };
+    titles.map(part).join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn test(name: &str, is_long: bool) -> Test {
+        Test { name: name.into(), is_long, ..Test::default() }
+    }
+
+    #[test]
+    fn a_test_runs_in_the_closest_suite_and_in_those_that_repeat_it() {
+        let suites = |name, is_long| -> Vec<_> {
+            let found = SUITES.iter().filter(|suite| suite.has(&test(name, is_long), SUITES));
+            found.map(|suite| suite.name).collect()
+        };
+        assert_eq!(suites("e2e::cluster::new", false), ["clusters"]);
+        assert_eq!(suites("e2e::models::new", false), ["node", "typescript", "python"]);
+        assert_eq!(suites("faults::kills::new", false), ["faults"]);
+        assert_eq!(suites("faults::kills::new", true), ["long-kills"]);
+        assert_eq!(suites("new-crate::tests::new", false), ["unit"]);
+    }
+
+    #[test]
+    fn an_ignored_test_without_a_suite_and_a_name_without_a_test_are_found() {
+        let suites = [Suite { name: "one", tests: &["a::", "gone::"], ..Suite::PLAIN }];
+        let tests = [test("a::quick", false), test("a::slow", true)];
+        assert!(check(&suites, &tests[..1], false).is_ok());
+        let error = check(&suites, &tests, true).unwrap_err().to_string();
+        let faults: Vec<_> = error.lines().skip(1).collect();
+        assert_eq!(faults, ["a::slow is in no suite", "gone:: of the suite one matches no test"]);
+    }
+}
