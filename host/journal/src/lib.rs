@@ -11,6 +11,7 @@ pub mod copy;
 pub mod directory;
 pub mod error;
 pub mod feed_notifier;
+mod level;
 #[cfg(any(test, feature = "testing"))]
 pub mod memory;
 mod migrations;
@@ -28,6 +29,7 @@ pub use change_watchers::{ChangeWatch, ChangeWatchers, ViewRelay};
 pub use commit::{Commit, Journal};
 pub use error::{AppendError, OpenError, StoreError};
 pub use feed_notifier::{FeedNotifier, JournalNews};
+pub use level::{NodeFeature, NodeLevel};
 pub use owned_shards::{OwnedShards, ShardEvent, ShardEvents};
 pub use pause::WorkPause;
 pub use store::{

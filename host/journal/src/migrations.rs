@@ -33,10 +33,8 @@ const POSTGRES: &[MigrationSource] = &[
     (8, "home", include_str!("../migrations/postgres/0008_home.sql")),
     (9, "settings", include_str!("../migrations/postgres/0009_settings.sql")),
     (10, "retention", include_str!("../migrations/postgres/0010_retention.sql")),
+    (11, "levels", include_str!("../migrations/postgres/0011_levels.sql")),
 ];
-
-/// The number of the newest migration of PostgreSQL.
-pub const POSTGRES_SCHEMA: i64 = POSTGRES[POSTGRES.len() - 1].0;
 
 pub fn sqlite() -> Migrator {
     migrator(SQLITE)

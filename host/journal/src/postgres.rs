@@ -20,6 +20,7 @@ mod fenced;
 mod home;
 mod inner;
 mod lane;
+mod levels;
 mod loss;
 mod open;
 mod outbox;
@@ -62,7 +63,6 @@ use stead_common::limits::{
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Shard};
 
-pub use crate::migrations::POSTGRES_SCHEMA as SCHEMA;
 pub use claim::Claim;
 pub use database::Database;
 pub use detach::{DETACHED, Detachment};

@@ -1,4 +1,4 @@
-//! Nodes of neighbouring minor versions work together; others do not.
+//! Nodes of neighbouring minor versions work together, unless one lacks a feature that is in use.
 
 use std::time::Duration;
 
@@ -87,4 +87,21 @@ async fn a_node_of_a_version_further_away_is_refused_while_others_run() {
     .await
     .expect("it serves");
     assert_eq!(cluster.host(updated).cart("ada").await["kettle"], 2);
+}
+
+#[tokio::test]
+async fn a_node_below_the_level_in_use_can_neither_come_back_nor_join() {
+    let mut cluster = Setup::nodes(1).start(GUEST).await;
+    let level = cluster.number("SELECT schema_version FROM node");
+    // What later nodes do when they have declared this one dead, and then use a feature of theirs.
+    cluster.sql(&format!(
+        "BEGIN; UPDATE node SET state = 'fenced', incarnation = incarnation + 1; \
+         DELETE FROM admitted_level WHERE level <= {level}; COMMIT"
+    ));
+    let reason = format!("uses features of level {}, and this Stead has level {level}", level + 1);
+    let log = cluster.ended(0, SHARED_WITHIN).await;
+    assert!(log.contains(&reason), "{log}");
+    let newcomer = refused(&mut cluster, env!("CARGO_PKG_VERSION")).await;
+    assert!(newcomer.log.contains(&reason), "{newcomer}");
+    assert_eq!(cluster.number("SELECT count(*) FROM node WHERE state = 'active'"), 0);
 }

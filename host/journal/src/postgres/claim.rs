@@ -5,6 +5,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::OpenError;
+use crate::level::NodeLevel;
 use crate::postgres::database::Database;
 use stead_common::config::Secret;
 use stead_common::limits::{FAST_LEASE, FAST_LEASE_RENEW_EVERY, LEASE};
@@ -113,7 +114,7 @@ async fn take(
     .bind(node)
     .bind(env!("CARGO_PKG_VERSION"))
     .bind(clock::unix_ms() as i64)
-    .bind(crate::migrations::POSTGRES_SCHEMA)
+    .bind(i64::from(NodeLevel::OURS))
     .execute(&mut *transaction)
     .await?;
     let rows: Vec<(i32, i64)> = sqlx::query_as(

@@ -7,8 +7,10 @@ use async_trait::async_trait;
 use sqlx::postgres::PgRow;
 
 use crate::error::{StoreError, damaged};
+use crate::level::NodeFeature;
 use crate::postgres::batch::PgBatch;
 use crate::postgres::inner::{Inner, PgStore};
+use crate::postgres::levels;
 use crate::postgres::pool::PgQuery;
 use crate::postgres::query::{changed, get, message, rows, shard_numbers, slow_rows};
 use crate::store::{
@@ -82,14 +84,6 @@ WITH found AS (SELECT t.ctid AS place, e.* FROM unnest($1::bytea[], $2::bytea[],
 later AS (UPDATE retention r SET due_ms = f.due_ms, tries = f.tries, reason = f.reason, detail = f.detail FROM found f \
   WHERE r.ctid = f.place AND f.due_ms >= 0) \
 DELETE FROM retention WHERE ctid = ANY(ARRAY(SELECT place FROM found WHERE due_ms < 0))";
-
-/// Rows of nodes that have ended are closed only once no such node is left, because until then they may come back.
-const OUTDATED_NODES: &str = "\
-WITH closed AS (UPDATE node SET schema_version = 0 WHERE schema_version IS NULL \
-  AND state NOT IN ('active', 'draining') AND NOT EXISTS ( \
-    SELECT 1 FROM node WHERE schema_version IS NULL AND state IN ('active', 'draining')) RETURNING node_id) \
-SELECT peer_addr, state IN ('active', 'draining') FROM node \
-WHERE schema_version IS NULL AND node_id NOT IN (SELECT node_id FROM closed)";
 
 impl Inner {
     /// A statement whose first three parameters are the shards, the journal names and the ids of entities.
@@ -363,14 +357,7 @@ impl RetentionStore for PgStore {
         rows(&self.0.listers, query).await?.iter().map(erasure).collect()
     }
 
-    async fn outdated_nodes(&self) -> Result<Vec<String>, StoreError> {
-        let found = rows(&self.0.listers, sqlx::query(OUTDATED_NODES)).await?;
-        let nodes = found.iter().map(|row| Ok((get::<String>(row, 0)?, get::<bool>(row, 1)?)));
-        let mut nodes = nodes.collect::<Result<Vec<_>, StoreError>>()?;
-        // A node that has just come back is not shown as a member yet.
-        if nodes.iter().any(|(_, is_member)| *is_member) {
-            nodes.retain(|(_, is_member)| *is_member);
-        }
-        Ok(nodes.into_iter().map(|(address, _)| address).collect())
+    async fn outdated_nodes(&self, feature: NodeFeature) -> Result<Vec<String>, StoreError> {
+        levels::require(self, feature.level()).await
     }
 }

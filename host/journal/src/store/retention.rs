@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::error::StoreError;
+use crate::level::NodeFeature;
 use crate::store::entities::StoredEvent;
 use stead_common::{Address, EntityId, Fence, JournalName, Message, Seq, Shard};
 
@@ -223,8 +224,9 @@ pub trait RetentionStore {
         limit: usize,
     ) -> Result<Vec<Erasure>, StoreError>;
 
-    /// The addresses of the nodes of earlier releases that use the store. Once there are none, none can come back.
-    async fn outdated_nodes(&self) -> Result<Vec<String>, StoreError> {
+    /// The addresses of the members that lack a feature. If there are none, the feature counts as in use: no node below
+    /// its level can join or come back.
+    async fn outdated_nodes(&self, _feature: NodeFeature) -> Result<Vec<String>, StoreError> {
         Ok(Vec::new())
     }
 }

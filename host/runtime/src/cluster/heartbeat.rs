@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
+use crate::cluster::join_check;
 use crate::cluster::ownership::lease::{self, RenewalRefusal};
 use crate::cluster::ownership::{NodeRow, NodeState, Renewal};
 use crate::cluster::ownership_store::OwnershipStore;
@@ -118,6 +119,10 @@ async fn register_again(
             Ok(false)
         }
         RenewalRefusal::Fenced => {
+            if let Err(refusal) = join_check::check_level(store.level_in_use().await?) {
+                this.fail(refusal.to_string());
+                return Ok(false);
+            }
             let drains = |row: &NodeRow| row.id == me && row.state == NodeState::Draining;
             let was_draining = this.view.borrow().nodes.iter().any(drains);
             let state = if was_draining { NodeState::Draining } else { NodeState::Active };

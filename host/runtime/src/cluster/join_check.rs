@@ -10,12 +10,14 @@ use crate::cluster::ownership::{LeaseTiming, NodeRow};
 use crate::cluster::ownership_store::OwnershipStore;
 use crate::cluster::setup::{ClusterSetup, ProbeResult, StartError};
 use stead_common::{NodeId, clock};
+use stead_journal::NodeLevel;
 
 pub(super) async fn check(
     store: &mut OwnershipStore,
     setup: &ClusterSetup,
     timing: &LeaseTiming,
 ) -> Result<(), StartError> {
+    check_level(store.level_in_use().await?)?;
     check_live_members(store, setup, timing, |row| unlike(&setup.config.version, timing, row))
         .await?;
     let members: Vec<(NodeId, SocketAddr)> = others(store, setup)
@@ -33,6 +35,12 @@ pub(super) async fn check(
         Some(StartError::Rejected { reason })
     })
     .await
+}
+
+/// The database would refuse the registration too, but with an error that looks like an outage.
+pub(super) fn check_level(needed: NodeLevel) -> Result<(), StartError> {
+    let ours = NodeLevel::OURS;
+    if ours < needed { Err(StartError::Level { ours, needed }) } else { Ok(()) }
 }
 
 /// Fails if `wrong_with` finds a fault with a member that still renews its lease. Dead members do

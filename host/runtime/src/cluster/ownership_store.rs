@@ -16,8 +16,8 @@ use crate::cluster::ownership::{NodeRow, NodeState, Process, ShardRow};
 use stead_common::clock::{self, Instant};
 use stead_common::limits::{LEASE_BACKOFF_MAX, LEASE_BACKOFF_MIN};
 use stead_common::{Epoch, Incarnation, NodeId, Revision, Shard, backoff};
-use stead_journal::StoreError;
 use stead_journal::postgres::{self, ConnectionSlot, Database};
+use stead_journal::{NodeLevel, StoreError};
 
 type Statement<'q> = Query<'q, Postgres, PgArguments>;
 type Timed<T> = Result<Result<T, sqlx::Error>, tokio::time::error::Elapsed>;
@@ -99,6 +99,8 @@ const REGISTER: &str = "
         WHERE owner = $1 AND owner_inc = old.incarnation AND (old.process = $3 OR old.place = $4)
         RETURNING shard_id, epoch)
     SELECT me.incarnation, mine.shard_id, mine.epoch FROM me LEFT JOIN mine ON true";
+
+const LEVEL_IN_USE: &str = "SELECT min(level) AS level FROM admitted_level";
 
 const RENEW: &str = "
     UPDATE node SET hb = hb + 1, revision = $4, broken = $5
@@ -235,7 +237,7 @@ impl OwnershipStore {
             .bind(self.broken(serving))
             .bind(about.started_at_ms as i64)
             .bind(about.lease.as_millis() as i64)
-            .bind(stead_journal::postgres::SCHEMA);
+            .bind(i64::from(NodeLevel::OURS));
         let rows = self.many(query).await?;
         let first = rows.first().ok_or_else(|| unavailable("no answer to the registration"))?;
         let mut shards = Vec::new();
@@ -248,6 +250,13 @@ impl OwnershipStore {
             incarnation: Incarnation(get::<i64>(first, "incarnation")? as u64),
             shards,
         })
+    }
+
+    /// The database refuses to register a node below this level.
+    pub async fn level_in_use(&mut self) -> Result<NodeLevel, StoreError> {
+        let rows = self.rows(sqlx::query(LEVEL_IN_USE)).await?;
+        let row = rows.first().ok_or_else(|| unavailable("no answer about the level"))?;
+        Ok(NodeLevel(u8::try_from(get::<i64>(row, "level")?).unwrap_or(u8::MAX)))
     }
 
     /// Returns none if this process may not renew under this incarnation.

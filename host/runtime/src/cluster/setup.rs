@@ -15,7 +15,7 @@ use crate::entity::Entities;
 use stead_common::config::ClusterConfig;
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Epoch, NodeId, Revision, Shard};
-use stead_journal::{OpenError, OwnedShards, StoreError};
+use stead_journal::{NodeLevel, OpenError, OwnedShards, StoreError};
 
 /// A shard that was handed over: the receiver owns it under this epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +75,11 @@ pub enum StartError {
          versions work together, so update one minor version at a time"
     )]
     Version { ours: String, theirs: String, node: NodeId },
+    #[error(
+        "the cluster uses features of level {needed}, and this Stead has level {ours}: update this \
+         node to the version of the others"
+    )]
+    Level { ours: NodeLevel, needed: NodeLevel },
     #[error(
         "node {node} of the cluster has a lease of {theirs:?}, and this one would have {ours:?}: \
          --fast-failover must be the same on every node, so stop all of them to change it"

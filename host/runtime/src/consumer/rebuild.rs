@@ -23,7 +23,7 @@ use crate::consumer::{adoption, comparison};
 use crate::registry::{DeployError, Live, Registry, Service};
 use stead_common::clock::{self, Instant};
 use stead_common::{Shard, limits};
-use stead_journal::StoreError;
+use stead_journal::{NodeFeature, StoreError};
 use stead_tables::TableState;
 
 /// The groups of each live view, by its service.
@@ -297,7 +297,7 @@ impl Rebuild {
             let (id, seq) = (&laggard.address.id, laggard.next);
             format!("it has not got past event {seq} of {id}; deploy a fix, or skip the event")
         } else if let Some(unread) = unread {
-            match &journal.outdated_nodes().await?[..] {
+            match &journal.outdated_nodes(NodeFeature::ViewTables).await?[..] {
                 [] => unread,
                 nodes => format!(
                     "{unread}; update the nodes that run an older host: {}",

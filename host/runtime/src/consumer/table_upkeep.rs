@@ -15,7 +15,7 @@ use crate::consumer::stores::GroupStores;
 use crate::registry::{Live, Service};
 use stead_common::clock::{self, Instant};
 use stead_common::{Digest, Shard, backoff, limits};
-use stead_journal::{Journal, StoreError};
+use stead_journal::{Journal, NodeFeature, StoreError};
 use stead_tables::{CopiedRow, TableError, TablePosition, TableProgress, TableState, ViewTable};
 
 /// By the id of the table.
@@ -234,7 +234,7 @@ pub async fn sweep(GroupStores { journal, database }: GroupStores) -> Result<(),
     let mut old = journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await?;
     old.retain(|group| sets().any(|rows| rows.group == *group && is_ready(rows)));
     // Nodes of an earlier release serve them.
-    if !old.is_empty() && journal.outdated_nodes().await?.is_empty() {
+    if !old.is_empty() && journal.outdated_nodes(NodeFeature::ViewTables).await?.is_empty() {
         for group in old {
             journal.delete_view(&group).await?;
             journal.delete_group(&group).await?;

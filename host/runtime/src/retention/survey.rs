@@ -21,7 +21,8 @@ use stead_common::limits::{
 };
 use stead_common::{Address, LogThrottle, Message, Revision, Seq, Shard, clock};
 use stead_journal::{
-    Deleted, EntityFilter, Fork, Journal, StoreError, TaskKey, TaskKind, TaskUpdate, VIEW_RECORDS,
+    Deleted, EntityFilter, Fork, Journal, NodeFeature, StoreError, TaskKey, TaskKind, TaskUpdate,
+    VIEW_RECORDS,
 };
 
 /// Among the records of views. No service has such a name.
@@ -93,7 +94,7 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
         return Ok(());
     }
     if !known.has_older_ones {
-        let nodes = journal.outdated_nodes().await?;
+        let nodes = journal.outdated_nodes(NodeFeature::Retention).await?;
         let is_alike = nodes.is_empty();
         let found = if is_alike { Clearance::Pending } else { Clearance::OutdatedNodes(nodes) };
         clearance.send_if_modified(|it| std::mem::replace(it, found.clone()) != found);

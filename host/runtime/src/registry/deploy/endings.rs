@@ -1,5 +1,6 @@
 //! The rules about what a revision would delete, what it cannot read any more, and what older nodes cannot run.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::loaded_revision::LoadedRevision;
@@ -10,7 +11,7 @@ use crate::registry::view::{ViewMethod, ViewSchema};
 use crate::registry::{Keep, Lifetime, Start};
 use stead_common::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, OLDER_MODULE_BYTES_MAX};
 use stead_common::{Address, JournalName, ModuleGrants, clock, text};
-use stead_journal::{EntityFilter, Journal, StoreError};
+use stead_journal::{EntityFilter, Journal, NodeFeature, StoreError};
 
 /// The rules that it breaks if these modules take the place of the live ones.
 pub async fn breaks(
@@ -136,26 +137,36 @@ pub async fn beside_older_nodes(
     let needs = [
         (
             new.services.iter().flat_map(|it| &it.view).any(has_tables),
+            NodeFeature::ViewTables,
             "declares queries or child tables",
         ),
-        (!granted.topics.is_empty(), "uses topics"),
-        (compares_fields, "has a rule with equals_field"),
+        (!granted.topics.is_empty(), NodeFeature::Topics, "uses topics"),
+        (compares_fields, NodeFeature::FieldRules, "has a rule with equals_field"),
         (
             new.services.iter().flat_map(|it| it.methods.values()).any(|it| it.schedule.is_some()),
+            NodeFeature::Schedules,
             "has a (stead.cron)",
         ),
         (
             new.services.iter().any(|it| it.lifetime != Lifetime::default()),
+            NodeFeature::Retention,
             "expires, purges or trims",
         ),
-        (new.module.component.imports_tasks(), "was built with an SDK for asynchronous actions"),
-        (!granted.settings.is_empty(), "has settings"),
-        (bytes > OLDER_MODULE_BYTES_MAX, "is larger than 32 MiB"),
+        (
+            new.module.component.imports_tasks(),
+            NodeFeature::AsyncActions,
+            "was built with an SDK for asynchronous actions",
+        ),
+        (!granted.settings.is_empty(), NodeFeature::Settings, "has settings"),
+        (bytes > OLDER_MODULE_BYTES_MAX, NodeFeature::LargeModules, "is larger than 32 MiB"),
     ];
-    let Some((_, need)) = needs.into_iter().find(|(is_needed, _)| *is_needed) else {
+    let needed = needs.into_iter().filter(|(is_needed, ..)| *is_needed);
+    // A node that has the highest of these levels has the others too.
+    let highest = needed.min_by_key(|(_, feature, _)| Reverse(feature.level()));
+    let Some((_, feature, need)) = highest else {
         return Ok(None);
     };
-    let nodes = journal.outdated_nodes().await?;
+    let nodes = journal.outdated_nodes(feature).await?;
     let what = format!(
         "{} {need}, so nodes of an earlier release cannot run it; update these first: {}",
         new.module.name,
