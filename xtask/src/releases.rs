@@ -1,5 +1,7 @@
 //! Builds releases from git in `target/releases`, and records them in `tests/releases`.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -12,11 +14,16 @@ const TYPESCRIPT: &str = "guest-sdk/typescript";
 const TYPESCRIPT_CART: &str = "examples/typescript/shopping-cart";
 
 /// The modules of a recording, if the release has them: name, folder and features.
-const GUESTS: [(&str, &str, Option<&str>); 4] = [
+const GUESTS: [(&str, &str, Option<&str>); 9] = [
     ("tck-every-kind", "examples/tck-model", Some("every-kind")),
     ("checkout", "examples/checkout", None),
     ("votes", "examples/votes", None),
     ("shopping-cart-ts", TYPESCRIPT_CART, None),
+    ("endings", "tests/guests/endings", None),
+    ("queries", "tests/guests/queries", None),
+    ("calendars", "tests/guests/calendars", None),
+    ("topics", "tests/guests/topics", None),
+    ("http-bridge", "examples/http-bridge", None),
 ];
 
 pub fn record(commit: &str) -> anyhow::Result<()> {
@@ -108,13 +115,30 @@ impl Release {
         if !binary.exists() {
             let doing = format!("building the host of {}", self.commit);
             steps::long("release", &doing, "the host of the release is built", || {
-                let mut build = cargo::cargo(&["build", "--locked", "--bin", "stead"]);
-                build.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
-                cargo::build(build.current_dir(self.source()).env_remove("CARGO_TARGET_DIR"))?;
+                cargo::build(&mut self.host_build()?)?;
                 Ok(std::fs::rename(self.source().join("target/debug/stead"), &binary)?)
             })?;
         }
         Ok(binary)
+    }
+
+    /// Shares the compiled dependencies with the tests. Only the binary goes to the release's own target directory.
+    fn host_build(&self) -> anyhow::Result<Command> {
+        let mut build = cargo::cargo(&["build", "--locked", "--bin=stead"]);
+        // The selection of `cargo xtask test`, with which dependencies get the same features.
+        build.args(["--package=stead", "--package=stead-build", "--examples"]);
+        if self.source().join("guest-sdk/document").exists() {
+            build.arg("--package=stead-document");
+        }
+        // Cargo would confuse the crates of two workspaces that have the same version, unless their wrappers differ.
+        let wrapper = self.dir.join("rustc-wrapper");
+        std::fs::write(&wrapper, "#!/bin/sh\nexec \"$@\"\n")?;
+        std::fs::set_permissions(&wrapper, Permissions::from_mode(0o755))?;
+        build.env("RUSTC_WORKSPACE_WRAPPER", wrapper).env("CARGO_INCREMENTAL", "0");
+        build.env("CARGO_BUILD_BUILD_DIR", tools::target_dir());
+        build.env("CARGO_TARGET_DIR", self.source().join("target"));
+        build.env_remove("STEAD_TYPESCRIPT_PACKAGE").current_dir(self.source());
+        Ok(build)
     }
 
     /// Builds the guests with the release's own `stead build` and SDKs, and returns their folder.
@@ -125,11 +149,13 @@ impl Release {
             self.install_typescript()?;
         }
         for (name, folder, features) in GUESTS {
+            let module = dir.join(format!("{name}.wasm"));
             if self.source().join(folder).exists() {
                 let mut build = Command::new(binary);
-                build.args(["build", folder, "--out"]).arg(dir.join(format!("{name}.wasm")));
+                build.args(["build", folder, "--out"]).arg(&module);
                 build.args(features.iter().flat_map(|features| ["--features", features]));
                 tools::output(self.without_paths(build.current_dir(self.source()))?)?;
+                mask_registries(&module)?;
             }
         }
         Ok(dir)
@@ -142,8 +168,11 @@ impl Release {
         if !sdk.join("node_modules").exists() {
             clients::npm_install(&sdk)?;
         }
-        let mut build = Command::new("npm");
-        tools::output(self.without_paths(build.args(["run", "build"]).current_dir(&sdk))?)?;
+        // The last thing that the build writes.
+        if !sdk.join("dist/libraries").read_dir().is_ok_and(|mut files| files.next().is_some()) {
+            let mut build = Command::new("npm");
+            tools::output(self.without_paths(build.args(["run", "build"]).current_dir(&sdk))?)?;
+        }
         let link = self.source().join(TYPESCRIPT_CART).join("node_modules/@stead/sdk");
         if !link.exists() {
             std::fs::create_dir_all(link.with_file_name(""))?;
@@ -173,6 +202,21 @@ impl Release {
         command.env("TARGET_CFLAGS", flags("-ffile-prefix-map"));
         Ok(command.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR"))
     }
+}
+
+/// The TypeScript SDK shortens paths in its own way, which leaves the registry's host in them. The mask keeps every
+/// length, so the module stays valid.
+fn mask_registries(module: &Path) -> anyhow::Result<()> {
+    const REGISTRIES: &[u8] = b"registry/src/";
+    let mut bytes = std::fs::read(module)?;
+    for at in 0..bytes.len() {
+        if bytes[at..].starts_with(REGISTRIES) {
+            let is_name = |byte: &&u8| byte.is_ascii_alphanumeric() || b".-_".contains(byte);
+            let host = bytes[at + REGISTRIES.len()..].iter().take_while(is_name).count();
+            bytes[at..at + REGISTRIES.len() + host].fill(b'_');
+        }
+    }
+    Ok(std::fs::write(module, bytes)?)
 }
 
 fn git(arguments: &[&str]) -> Command {

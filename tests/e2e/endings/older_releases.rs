@@ -1,42 +1,48 @@
 //! What earlier releases have stored, and their nodes.
 
-use std::time::Duration;
-
 use http::Method;
 use serde_json::json;
-use stead_tests::endings::{GUEST, Of, Site, start};
+use stead_tests::endings::{GUEST, Of, Site, on_both_stores, start};
 use stead_tests::eventually::becomes;
 use stead_tests::model::VALUE;
-use stead_tests::releases::recordings;
+use stead_tests::releases::open;
 use stead_tests::releases::script::{TWO, call_two, process_value, send};
 use stead_tests::releases::stores::{Store, StoreKind};
 use stead_tests::{Host, files};
 
 use super::{NO_GRACE, is_refused};
 
-const COMPILED_WITHIN: Duration = Duration::from_secs(600);
+/// These releases stored no tasks for purges and no list of forks, so the host has to find both.
+async fn purges_the_deleted_value(release: &str, kind: StoreKind) -> Site {
+    let recording = files::source("tests/releases").join(release);
+    let site = open(&recording, kind, &[("STEAD_PURGE_AFTER", "0s")]).await;
+    let events = format!("/v1/entities/{}/deleted/events?showDeleted=true", VALUE.model);
+    let status = async || site.admin.get(&events).await.status.as_u16();
+    becomes("the status of the deleted entity's events", 404, status).await;
+    assert_eq!(send(&site, process_value("memo", &[])).await["message"], "fifth");
+    site
+}
 
 #[tokio::test]
-async fn the_deleted_values_of_releases_are_purged_and_their_forks_are_spared() {
-    let mut forks = 0;
-    for recording in recordings() {
-        // One after the other, so that only the first compiles the recorded modules.
-        for kind in [StoreKind::Sqlite, StoreKind::Postgres] {
-            println!("{}", recording.join(kind.store_file()).display());
-            let store = Store::recorded(&recording, kind).await;
-            let options = store.options().ready_within(COMPILED_WITHIN).argument(NO_GRACE[0]);
-            let site = Site { host: start(options).await, store };
-            let events = format!("/v1/entities/{}/deleted/events?showDeleted=true", VALUE.model);
-            let status = async || site.admin.get(&events).await.status.as_u16();
-            becomes("the status of the deleted entity's events", 404, status).await;
-            assert_eq!(send(&site, process_value("memo", &[])).await["message"], "fifth");
-            if site.admin.get(&format!("/v1/entities/{TWO}/fork")).await.status == 200 {
-                spares_the_fork(&site).await;
-                forks += 1;
-            }
-        }
-    }
-    assert!(forks > 0, "no recording has a fork");
+async fn the_deleted_values_of_store_format_1_are_purged() {
+    on_both_stores(async |kind| drop(purges_the_deleted_value("fad7e1e", kind).await)).await;
+}
+
+#[tokio::test]
+async fn the_deleted_values_of_store_format_2_are_purged_and_its_forks_are_spared() {
+    on_both_stores(async |kind| {
+        spares_the_fork(&purges_the_deleted_value("ca77ce74", kind).await).await
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_forks_of_store_format_3_are_spared() {
+    let recording = files::source("tests/releases/69c1b509");
+    on_both_stores(async |kind| {
+        spares_the_fork(&open(&recording, kind, &[("STEAD_PURGE_AFTER", "0s")]).await).await;
+    })
+    .await;
 }
 
 async fn spares_the_fork(site: &Site) {
@@ -94,6 +100,7 @@ async fn nothing_is_purged_or_erased_while_a_node_of_an_earlier_release_runs() {
     assert_eq!(site.stored(long).await.len(), 12);
     assert!(site.exists(idle).await && site.exists(kept).await);
 
+    // The level of 69c1b509.
     site.store.execute("UPDATE node SET schema_version = 10".into()).await;
     site.keeps_only(deleted, "").await;
     site.keeps_only(long, "9;10;11;12;").await;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use stead_tests::cli::run;
-use stead_tests::files;
+use stead_tests::files::{self, target_dir};
 use stead_tests::releases::recordings;
 use stead_tests::releases::stores::unpack;
 use tokio::process::Command;
@@ -17,13 +17,10 @@ const PROFILE: [(&str, &str); 5] = [
     ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1"),
 ];
 
-fn target_dir() -> PathBuf {
-    files::cache().parent().expect("target/test-compiled").to_owned()
-}
-
 /// Unpacks the examples into a folder with the release's name, by which cargo tells them from today's.
-fn examples_of(recording: &Path, dir: &Path) -> PathBuf {
-    let release = dir.join(recording.file_name().expect("a name"));
+fn examples_of(release: &str, dir: &Path) -> PathBuf {
+    let recording = files::source("tests/releases").join(release);
+    let release = dir.join(release);
     std::fs::create_dir(&release).expect("a folder");
     unpack(&recording.join("examples.tar.gz"), &release);
     release.join("examples")
@@ -37,17 +34,30 @@ fn workspace(members: &[PathBuf]) -> String {
     format!("[workspace]\nresolver = \"3\"\nmembers = {members:?}\n{shared}")
 }
 
+/// Unpacks them once, so that cargo checks them again only when the SDK has changed.
+fn lasting_workspace(release: &str) -> PathBuf {
+    let dir = target_dir().join(format!("examples-of-{release}"));
+    if !dir.exists() {
+        let partial = tempfile::tempdir_in(target_dir()).expect("a directory");
+        examples_of(release, partial.path());
+        std::fs::rename(partial.keep(), &dir).expect("the examples can be moved");
+    }
+    dir
+}
+
+/// One test for all, because cargo locks the target directory.
 #[tokio::test]
 async fn the_rust_examples_of_every_release_compile_with_their_tests() {
     for recording in recordings() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let examples = std::fs::read_dir(examples_of(&recording, dir.path())).expect("examples");
+        let release = recording.file_name().and_then(|it| it.to_str()).expect("a name");
+        let dir = lasting_workspace(release);
+        let examples = std::fs::read_dir(dir.join(release).join("examples")).expect("examples");
         let examples = examples.map(|example| example.expect("an example").path());
         let members: Vec<_> = examples.filter(|it| it.join("Cargo.toml").exists()).collect();
         assert!(!members.is_empty());
-        std::fs::write(dir.path().join("Cargo.toml"), workspace(&members)).expect("a manifest");
+        std::fs::write(dir.join("Cargo.toml"), workspace(&members)).expect("a manifest");
         for file in ["Cargo.lock", "rust-toolchain.toml"] {
-            std::fs::copy(files::source(file), dir.path().join(file)).expect("a copy");
+            std::fs::copy(files::source(file), dir.join(file)).expect("a copy");
         }
         let mut check = Command::new("cargo");
         check.args(["check", "--workspace", "--tests", "--release", "--target", "host-tuple"]);
@@ -57,23 +67,36 @@ async fn the_rust_examples_of_every_release_compile_with_their_tests() {
 }
 
 #[tokio::test]
-async fn the_script_models_of_every_release_build() {
+async fn the_typescript_model_of_every_release_builds() {
+    models_build("typescript").await;
+}
+
+#[tokio::test]
+async fn the_python_model_of_every_release_builds() {
+    models_build("python").await;
+}
+
+async fn models_build(language: &str) {
     let mut built = 0;
     for recording in recordings() {
         let dir = tempfile::tempdir().expect("a directory");
-        let examples = examples_of(&recording, dir.path());
-        let projects = ["typescript", "python"].map(|it| examples.join(it).join("tck-model"));
-        for project in projects.iter().filter(|project| project.exists()) {
-            if project.join("package.json").exists() {
-                let packages = files::source("guest-sdk/typescript/node_modules");
-                std::os::unix::fs::symlink(packages, project.join("node_modules")).expect("a link");
-            }
-            let mut build = Command::new(files::binary());
-            build.arg("build").arg(project).arg("--no-check");
-            build.env("VIRTUAL_ENV", target_dir().join("python/venv"));
-            run(build.env("PYTHONPATH", files::source("guest-sdk/python/src"))).await.ok();
-            built += 1;
+        let release = recording.file_name().and_then(|it| it.to_str()).expect("a name");
+        let project = examples_of(release, dir.path()).join(language).join("tck-model");
+        if !project.exists() {
+            continue;
         }
+        if project.join("package.json").exists() {
+            let packages = files::source("guest-sdk/typescript/node_modules");
+            std::os::unix::fs::symlink(packages, project.join("node_modules")).expect("a link");
+        }
+        let mut build = Command::new(files::binary());
+        build.arg("build").arg(project).arg("--no-check");
+        if language == "python" {
+            build.env("VIRTUAL_ENV", files::python_environment());
+            build.env("PYTHONPATH", files::source("guest-sdk/python/src"));
+        }
+        run(&mut build).await.ok();
+        built += 1;
     }
-    assert!(built >= 2, "no release has models in both languages");
+    assert!(built > 0, "no release has a model in {language}");
 }

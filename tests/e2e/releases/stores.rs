@@ -4,43 +4,55 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use stead_tests::Host;
+use stead_tests::endings::Site;
 use stead_tests::eventually::eventually;
 use stead_tests::model::{EVERY_KIND, emit, update};
 use stead_tests::releases::questions::{self, ask, differences, get, post, with_key};
-use stead_tests::releases::recordings;
 use stead_tests::releases::script::{
     MODEL, OPEN, call_two, flow, process, process_value, row, send, vote, wait_for,
 };
-use stead_tests::releases::stores::{Store, StoreKind};
-use tokio::sync::Mutex;
+use stead_tests::releases::stores::StoreKind;
+use stead_tests::releases::{open, recordings};
+use stead_tests::{Host, files};
 
-const COMPILED_WITHIN: Duration = Duration::from_secs(600);
 const STOP_WITHIN: Duration = Duration::from_secs(60);
 
-#[tokio::test]
-async fn the_sqlite_store_of_every_release_opens_whole_and_goes_on() {
-    for recording in recordings() {
-        opens(&recording, StoreKind::Sqlite).await;
-    }
-}
+/// A test for each store of each release, so that they run side by side.
+macro_rules! releases {
+    ($($module:ident: $release:literal,)*) => {
+        const TESTED: &[&str] = &[$($release),*];
 
-#[tokio::test]
-async fn the_postgresql_database_of_every_release_opens_whole_and_goes_on() {
-    for recording in recordings() {
-        opens(&recording, StoreKind::Postgres).await;
-    }
-}
+        $(mod $module {
+            #[tokio::test]
+            async fn the_sqlite_store_opens_whole_and_goes_on() {
+                super::opens($release, super::StoreKind::Sqlite).await;
+            }
 
-async fn opens(recording: &Path, kind: StoreKind) {
-    println!("{}", recording.join(kind.store_file()).display());
-    let store = Store::recorded(recording, kind).await;
-    let host = {
-        // The first host compiles the recorded modules, and the others find them in the cache.
-        static COMPILING: Mutex<()> = Mutex::const_new(());
-        let _alone = COMPILING.lock().await;
-        store.options().ready_within(COMPILED_WITHIN).start().await
+            #[tokio::test]
+            async fn the_postgresql_database_opens_whole_and_goes_on() {
+                super::opens($release, super::StoreKind::Postgres).await;
+            }
+        })*
     };
+}
+
+releases! {
+    format_1: "fad7e1e",
+    format_2: "ca77ce74",
+    format_3: "69c1b509",
+}
+
+#[test]
+fn every_recording_has_its_tests() {
+    for recording in recordings() {
+        let is_tested = TESTED.iter().any(|release| recording.ends_with(release));
+        assert!(is_tested, "add {} to `releases!` in {}", recording.display(), file!());
+    }
+}
+
+async fn opens(release: &str, kind: StoreKind) {
+    let recording = files::source("tests/releases").join(release);
+    let Site { host, store: _store } = open(&recording, kind, &[]).await;
     let services = send(&host, get("/v1/services")).await;
     assert_eq!(services["brokenModules"], json!([]));
     for gate in ["effect-gate", "flow-gate", "dead-gate"] {
@@ -48,7 +60,7 @@ async fn opens(recording: &Path, kind: StoreKind) {
         wait_for(&host, open, "/message", OPEN).await;
     }
     begins_at_the_snapshots(&host).await;
-    gives_the_answers(&host, &questions::read(&recording.join(kind.answers_file()))).await;
+    gives_the_answers(&host, &recording, kind).await;
     goes_on(&host).await;
     stores_more(&host, &services).await;
 
@@ -69,7 +81,8 @@ async fn begins_at_the_snapshots(host: &Host) {
     assert!(metrics.contains(&replayed), "only two events follow their snapshots:\n{metrics}");
 }
 
-async fn gives_the_answers(host: &Host, recorded: &[Value]) {
+pub(super) async fn gives_the_answers(host: &Host, folder: &Path, kind: StoreKind) {
+    let recorded = questions::read(&folder.join(kind.answers_file()));
     assert!(!recorded.is_empty());
     let mut faults = Vec::new();
     for line in recorded {

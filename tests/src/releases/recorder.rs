@@ -1,16 +1,19 @@
 //! Has a release run the script, and writes its recording.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::questions::ask;
 use super::stores::{Store, StoreKind, output};
+use super::subjects::Subject;
 use super::surface::{self, Surface};
 use super::{Build, script};
-use crate::host::Options;
+use crate::endings::start;
+use crate::host::{Host, Options};
+use crate::nats::NatsServer;
 
 const STOP_WITHIN: Duration = Duration::from_secs(60);
 const FAKETIME: &str = "/usr/$LIB/faketime/libfaketimeMT.so.1";
@@ -28,33 +31,51 @@ struct Played {
 }
 
 pub async fn record(build: &Build, recording: &Path) {
-    let mut names = surface::at_rest(build).await;
+    for guest in &build.guests {
+        check_for_this_machine(guest, &std::fs::read(guest).expect("a module"), build);
+    }
     let mut files = Vec::new();
-    for kind in [StoreKind::Sqlite, StoreKind::Postgres] {
+    let mut names = surface::at_rest(build).await;
+    for kind in StoreKind::BOTH {
         let played = play(build, kind, Some(RECORDING)).await;
-        files.push((kind.store_file(), played.store.packed()));
-        files.push((kind.answers_file(), played.answers.into_bytes()));
+        files.extend(played.files(recording));
         names.extend(played.names);
     }
-    files.push((
-        surface::FILE,
-        names.into_iter().flat_map(|name| (name + "\n").into_bytes()).collect(),
-    ));
-    for guest in &build.guests {
-        let module = std::fs::read(guest).expect("a module");
-        check_for_folders(&guest.display().to_string(), &module, build);
+    files.push(file_of_names(recording, names));
+    for subject in Subject::ALL.into_iter().filter(|it| build.guest(it.guest()).is_some()) {
+        let folder = recording.join(subject.guest());
+        let sqlite = play_subject(build, StoreKind::Sqlite, subject).await;
+        let postgres = play_subject(build, StoreKind::Postgres, subject).await;
+        files.extend([&sqlite, &postgres].into_iter().flat_map(|it| it.files(&folder)));
+        files.push(file_of_names(&folder, &sqlite.names & &postgres.names));
     }
-    for (name, bytes) in &files {
-        check_for_folders(name, bytes, build);
+    for (file, bytes) in &files {
+        check_for_this_machine(file, bytes, build);
     }
-    std::fs::create_dir_all(recording).expect("a folder");
-    for (name, bytes) in files {
-        let plain = recording.join(name.trim_end_matches(".gz"));
+    for (file, bytes) in files {
+        std::fs::create_dir_all(file.with_file_name("")).expect("a folder");
+        let is_compressed = file.extension().is_some_and(|it| it == "gz");
+        let plain = if is_compressed { file.with_extension("") } else { file };
         std::fs::write(&plain, bytes).expect("the recording can be written");
-        if name.ends_with(".gz") {
+        if is_compressed {
             output(Command::new("gzip").args(["--best", "--no-name"]).arg(plain));
         }
     }
+}
+
+impl Played {
+    fn files(&self, folder: &Path) -> [(PathBuf, Vec<u8>); 2] {
+        let kind = self.store.kind();
+        [
+            (folder.join(kind.store_file()), self.store.packed()),
+            (folder.join(kind.answers_file()), self.answers.clone().into_bytes()),
+        ]
+    }
+}
+
+fn file_of_names(folder: &Path, names: Surface) -> (PathBuf, Vec<u8>) {
+    let lines = names.into_iter().flat_map(|name| (name + "\n").into_bytes());
+    (folder.join(surface::FILE), lines.collect())
 }
 
 /// The names of a build, as its recording would list them.
@@ -67,12 +88,9 @@ pub async fn surface_of(build: &Build) -> Surface {
 
 async fn play(build: &Build, kind: StoreKind, clocks: Option<Clocks>) -> Played {
     let store = Store::empty(kind);
-    let options = |run: usize| {
-        let options = store.options().binary(&build.binary);
-        match clocks {
-            Some(clocks) => with_clock(options, clocks[run]),
-            None => options,
-        }
+    let options = |run: usize| match clocks {
+        Some(clocks) => recording_options(build, &store, clocks[run]),
+        None => store.options().binary(&build.binary),
     };
     let host = options(0).env("STEAD_EFFECT_TRIES", "1").start().await;
     script::lasting(build, &host).await;
@@ -80,43 +98,73 @@ async fn play(build: &Build, kind: StoreKind, clocks: Option<Clocks>) -> Played 
     host.terminate(STOP_WITHIN).await;
 
     let host = options(1).start().await;
-    let requests = script::at_rest(build, &host).await;
-    let mut answers = String::new();
-    for request in requests {
-        let response = ask(&host, &request).await;
-        answers += &format!("{}\n", json!({"request": request, "response": response}));
-    }
+    let answers = answers(&host, script::at_rest(build, &host).await).await;
     names.extend(surface::of_host(build, &host).await);
     script::under_way(&host).await;
     names.extend(surface::metrics(&host).await);
+    stop(host, kind).await;
+    Played { store, answers, names }
+}
+
+async fn play_subject(build: &Build, kind: StoreKind, subject: Subject) -> Played {
+    let store = Store::empty(kind);
+    let [first, second] = subject.clocks().map(|clock| recording_options(build, &store, clock));
+    let broker = NatsServer::start(&["t.>"]).await.expect("nats-server is installed");
+    let host = start(first.env("STEAD_BROKERS", &format!("nats://{}", broker.address))).await;
+    subject.lasting(build, &host, &broker).await;
+    host.terminate(STOP_WITHIN).await;
+
+    let host = start(second).await;
+    let answers = answers(&host, subject.overdue(&host).await).await;
+    let names = surface::of_commands(build, &host, subject.commands()).await;
+    stop(host, kind).await;
+    Played { store, answers, names }
+}
+
+async fn answers(host: &Host, requests: Vec<Value>) -> String {
+    let mut answers = String::new();
+    for request in requests {
+        let response = ask(host, &request).await;
+        answers += &format!("{}\n", json!({"request": request, "response": response}));
+    }
+    answers
+}
+
+async fn stop(host: Host, kind: StoreKind) {
     match kind {
         // So the store has packed events from the first run, and others in its log.
         StoreKind::Sqlite => host.kill(),
         // So no lease has to run out.
         StoreKind::Postgres => host.terminate(STOP_WITHIN).await,
     };
-    Played { store, answers, names }
 }
 
-fn with_clock(options: Options, offset: &str) -> Options {
+fn recording_options(build: &Build, store: &Store, offset: &str) -> Options {
+    let mut options = store.options().binary(&build.binary);
+    if store.kind() == StoreKind::Sqlite && script::has_admin_method(build, "EraseEntity") {
+        // The store keeps the absolute path of this file. It stays in the data directory, under a neutral name.
+        options = options
+            .under(&["env", "-C", store.data().to_str().expect("a plain path")])
+            .env("STEAD_ERASURE_LOG", "/proc/self/cwd/erasures.jsonl");
+    }
     options
         .env("LD_PRELOAD", FAKETIME)
         .env("FAKETIME", offset)
         .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
 }
 
-fn check_for_folders(file: &str, bytes: &[u8], build: &Build) {
+fn check_for_this_machine(file: &Path, bytes: &[u8], build: &Build) {
     let folders = [Some(build.source.clone()), Some(std::env::temp_dir()), std::env::home_dir()];
     let repository = crate::files::source("tests").parent().map(Path::to_owned);
-    for folder in folders.into_iter().chain([repository]).flatten() {
+    let folders = folders.into_iter().chain([repository]).flatten();
+    // Cargo names the folders in there after the hosts of registries.
+    for folder in folders.chain(["registry/src".into()]) {
         let folder = format!("{}/", folder.display());
         // A dump has bytes as hexadecimal digits.
         let digits: String = folder.bytes().map(|byte| format!("{byte:02x}")).collect();
         for text in [&folder, &digits] {
-            assert!(
-                memchr::memmem::find(bytes, text.as_bytes()).is_none(),
-                "{file} names {folder}"
-            );
+            let found = memchr::memmem::find(bytes, text.as_bytes());
+            assert!(found.is_none(), "{} names {folder}", file.display());
         }
     }
 }

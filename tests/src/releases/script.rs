@@ -13,7 +13,7 @@ use super::questions::{ask, get, post, with_key};
 use crate::eventually::{becomes, eventually};
 use crate::host::Host;
 use crate::model::{
-    EVENT_SOURCED, VALUE, crash, crash_unless, delete, effect, emit, forward, update,
+    EVENT_SOURCED, EVERY_KIND, VALUE, crash, crash_unless, delete, effect, emit, forward, update,
 };
 
 pub const MODEL: &str = EVENT_SOURCED.model;
@@ -22,6 +22,8 @@ pub const FLOW: &str = "stead.tck.v1.FlowModel";
 pub const VIEW: &str = "stead.tck.v1.ModelView";
 /// A call of a gate crashes until the gate has emitted this.
 pub const OPEN: &str = "open;";
+/// Those that a release has are deployed.
+const GUESTS: [&str; 4] = ["checkout", "shopping-cart-ts", EVERY_KIND, "votes"];
 const HOUR: Duration = Duration::from_secs(60 * 60);
 const YEAR_2200_MS: u64 = 7_258_118_400_000;
 
@@ -85,13 +87,13 @@ fn commands_with_receipts() -> [Value; 3] {
     ]
 }
 
-fn has_admin_method(build: &Build, name: &str) -> bool {
+pub(super) fn has_admin_method(build: &Build, name: &str) -> bool {
     build.read("proto/stead/admin/v1/admin.proto").contains(&format!("rpc {name}("))
 }
 
 /// Stores what must not expire. The host tries each effect once.
 pub(super) async fn lasting(build: &Build, host: &Host) {
-    for guest in &build.guests {
+    for guest in GUESTS.into_iter().filter_map(|name| build.guest(name)) {
         let body = json!({"modules": [host.upload(guest).await]});
         host.admin.post("/v1/deployments", &body).await.ok();
     }

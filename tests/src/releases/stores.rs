@@ -21,6 +21,8 @@ pub enum StoreKind {
 }
 
 impl StoreKind {
+    pub const BOTH: [Self; 2] = [Self::Sqlite, Self::Postgres];
+
     /// The file of a recording with the store.
     pub fn store_file(self) -> &'static str {
         match self {

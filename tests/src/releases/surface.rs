@@ -17,6 +17,7 @@ use super::stores::output;
 use crate::files;
 
 pub use command_line::accepts;
+pub use running::of_commands;
 pub(super) use running::{metrics, of_host};
 
 pub type Surface = BTreeSet<String>;

@@ -31,14 +31,15 @@ const SERVICE_ROUTES: [&str; 1] = ["/openapi.json"];
 /// Metrics whose results are words of the host. The script leads to the same ones each time.
 const WITH_RESULTS: [&str; 1] = ["stead_effects"];
 
-pub async fn of_host(build: &Build, host: &Host) -> Surface {
+/// The fields that these commands print, with these arguments.
+pub async fn of_commands(build: &Build, host: &Host, commands: &[(&str, &str)]) -> Surface {
     let mut names = Surface::new();
-    let module = build.guest("checkout").expect("every release has it");
-    for (command, arguments) in COMMANDS {
+    let module = || build.guest("checkout").expect("every release has it");
+    for (command, arguments) in commands {
         let mut stead = build.command();
         stead.args(["--format", "json"]).args(command.split(' '));
         for argument in arguments.split_whitespace() {
-            stead.arg(if argument == "MODULE" { module.as_os_str() } else { argument.as_ref() });
+            stead.arg(if argument == "MODULE" { module().as_os_str() } else { argument.as_ref() });
         }
         stead.env("STEAD_ADMIN_URL", host.admin.base()).env("STEAD_URL", host.services.base());
         let ended = run(&mut stead).await;
@@ -46,6 +47,11 @@ pub async fn of_host(build: &Build, host: &Host) -> Surface {
             fields(&format!("json stead {command} "), &ended.json(), &mut names);
         }
     }
+    names
+}
+
+pub async fn of_host(build: &Build, host: &Host) -> Surface {
+    let mut names = of_commands(build, host, &COMMANDS).await;
     for (port, paths) in [(&host.admin, &ADMIN_ROUTES[..]), (&host.services, &SERVICE_ROUTES)] {
         for path in paths {
             if port.get(path).await.status == 200 {

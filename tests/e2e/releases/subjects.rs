@@ -1,0 +1,199 @@
+//! The further stores of recordings give the recorded answers, and go on with their work.
+
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+use stead_common::clock;
+use stead_tests::endings::{Of, Site, number};
+use stead_tests::eventually::{becomes, eventually};
+use stead_tests::files;
+use stead_tests::nats::NatsServer;
+use stead_tests::releases::questions::{get, post};
+use stead_tests::releases::script::{send, wait_for};
+use stead_tests::releases::stores::StoreKind;
+use stead_tests::releases::subjects::{
+    GRANTED_ORIGIN, Subject, calendar, listing, log, lot, order_schedule, publish, schedule,
+};
+use stead_tests::releases::{Build, open, recordings, surface};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+
+use super::stores::gives_the_answers;
+
+/// A day on which the clocks change, and the time that a test takes.
+const NIGHT_TO_NIGHT_SECONDS: u64 = 26 * 60 * 60;
+
+struct Recorded {
+    subject: Subject,
+    folder: PathBuf,
+    kind: StoreKind,
+}
+
+impl Recorded {
+    fn all(subject: Subject) -> Vec<Self> {
+        let folders = recordings().into_iter().map(|it| it.join(subject.guest()));
+        let both = |folder: PathBuf| {
+            StoreKind::BOTH.map(|kind| Self { subject, folder: folder.clone(), kind })
+        };
+        let all: Vec<_> = folders.filter(|it| it.exists()).flat_map(both).collect();
+        assert!(!all.is_empty(), "no recording has {subject:?}");
+        all
+    }
+
+    /// Starts a host, which must show what the release showed.
+    async fn opens(&self, variables: &[(&str, &str)]) -> Site {
+        let site = open(&self.folder, self.kind, variables).await;
+        gives_the_answers(&site, &self.folder, self.kind).await;
+        let build =
+            Build { source: files::source(""), binary: files::binary(), guests: Vec::new() };
+        let present = surface::of_commands(&build, &site, self.subject.commands()).await;
+        let names = std::fs::read_to_string(self.folder.join(surface::FILE)).expect("its names");
+        let missing: Vec<_> = names.lines().filter(|name| !present.contains(*name)).collect();
+        assert!(missing.is_empty(), "show these fields again:\n{}", missing.join("\n"));
+        site
+    }
+}
+
+#[tokio::test]
+async fn recorded_entities_expire_and_are_purged_trimmed_and_restored() {
+    for recorded in Recorded::all(Subject::Endings) {
+        let site = recorded.opens(&[]).await;
+        let (letter, ledger) = (Of("Letters", "unread"), Of("Ledgers", "unread"));
+        assert_eq!(site.stored_text(letter).await, "a;");
+        site.run(ledger, &["emit:open;"]).await;
+        for (service, view) in [("Files", "FileView"), ("Notes", "NoteView")] {
+            site.keeps_only(Of(service, "deleted"), "").await;
+            site.is_deleted_soon(Of(service, "expired")).await;
+            site.row_becomes(Of(view, "expired"), None).await;
+        }
+        let whole: String = (1..=24).map(|number| format!("{number};")).collect();
+        for long in [Of("Traces", "long"), Of("Logs", "long")] {
+            site.count(long, 13..=24).await;
+            site.keeps_only(long, "21;22;23;24;").await;
+            assert_eq!(site.reloaded(long).await, whole);
+        }
+        site.row_becomes(Of("LogView", "long"), Some(&whole)).await;
+        site.keeps_only(ledger, "open;a;Deleted;").await;
+        site.keeps_only(letter, "").await;
+
+        assert!(site.exists(Of("Ledgers", "lasting")).await);
+        site.act(Of("Files", "restorable"), "restore", json!({"at": 1})).await.ok();
+        site.row_becomes(Of("FileView", "restorable"), Some("a")).await;
+        let erased = async || site.stored(Of("Files", "erased")).await.len();
+        becomes("the events of the erased entity", 0, erased).await;
+        assert_eq!(site.run(Of("Files", "erased"), &["emit:new"]).await, "new");
+        site.row_becomes(Of("FileView", "erased"), Some("new")).await;
+        site.act(Of("Files", "reborn"), "erase", json!({})).await.ok();
+        site.keeps_only(Of("Files", "reborn"), "").await;
+    }
+}
+
+#[tokio::test]
+async fn recorded_views_keep_their_child_tables_and_their_search_up_to_date() {
+    for recorded in Recorded::all(Subject::Views) {
+        let site = recorded.opens(&[]).await;
+        let offer = json!({"id": "kettle", "title": "Iron kettle", "tags": ["new"]});
+        send(&site, lot("Offer", offer)).await;
+        send(&site, lot("Raise", json!({"id": "kettle", "cents": 40}))).await;
+        wait_for(&site, listing("CountBids", None), "", json!({"bids": 6, "amounts": 4})).await;
+        for (method, text, id) in [
+            ("Search", "iron", "kettle"),
+            ("Search", "copper", "lamp"),
+            ("Tagged", "new", "kettle"),
+            ("Tagged", "old", "lamp"),
+        ] {
+            wait_for(&site, listing(method, Some(text)), "/rows", json!([{"id": id}])).await;
+        }
+        send(&site, lot("Delete", json!({"id": "lamp"}))).await;
+        wait_for(&site, listing("CountBids", None), "/bids", 4).await;
+    }
+}
+
+/// Waits for a call of an entity, and returns the second for which it was planned.
+async fn planned(site: &Site, id: &str, call: usize) -> u64 {
+    eventually(&format!("{id} is called"), async || {
+        let log = send(site, calendar(id)).await;
+        log["planned"].get(call).map(number).ok_or(log.to_string())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn recorded_schedules_make_up_for_the_last_night_or_stay_paused() {
+    for recorded in Recorded::all(Subject::Schedules) {
+        let start = clock::unix_ms() / 1_000;
+        let site = recorded.opens(&[]).await;
+        for id in ["nightly", "timer"] {
+            let at = planned(&site, id, 0).await;
+            assert!(at > start - NIGHT_TO_NIGHT_SECONDS && at % 3_600 == 30 * 60, "{id}: {at}");
+        }
+        let work = schedule(&site, "Work").await;
+        assert!(work["paused"] == true && work["lastRun"]["state"] == "REJECTED", "{work}");
+        let ticks = send(&site, calendar("tick")).await["planned"].as_array().expect("calls").len();
+        order_schedule(&site, "resume", "Tick").await;
+        assert!(planned(&site, "tick", ticks).await >= start);
+    }
+}
+
+#[tokio::test]
+async fn recorded_subscriptions_and_publications_go_on_with_the_recorded_settings() {
+    for recorded in Recorded::all(Subject::Topics) {
+        let Some(broker) = NatsServer::start(&["t.>"]).await else { return };
+        // A group with `from: NOW` would skip it, unless the store says that the group has begun.
+        publish(&broker, "news", "bob", "meanwhile");
+        let site =
+            recorded.opens(&[("STEAD_BROKERS", &format!("nats://{}", broker.address))]).await;
+        let bob = post("/topics.v1.Logs/Get", json!({"id": "bob"}));
+        wait_for(&site, bob, "/texts", json!(["meanwhile"])).await;
+
+        // The first is a repeat.
+        for text in ["taken", "open"] {
+            publish(&broker, "notes", "ada", text);
+        }
+        wait_for(&site, log("Get", ""), "/texts", json!(["taken", "unpublished", "open"])).await;
+        let letters = send(&site, get("/v1/deadLetters")).await;
+        let id = letters["deadLetters"][0]["id"].as_str().expect("a dead letter");
+        send(&site, post(&format!("/v1/deadLetters/{id}:retry"), json!({}))).await;
+        becomes("the published events", json!(["unpublished", "open", "reject"]), async || {
+            let events = broker.client().read("t.events");
+            let events = events.iter().filter(|it| it.headers["ce-subject"] == "ada");
+            let events = events.map(|it| serde_json::from_slice::<Value>(&it.data).expect("JSON"));
+            events.map(|it| it["text"].clone()).collect()
+        })
+        .await;
+
+        let echo = post("/topics.v1.Relay/Echo", json!({"text": "stead-setting-GREETING"}));
+        assert_eq!(send(&site, echo).await["text"], "grüß dich");
+    }
+}
+
+/// Answers one request, and returns its head.
+async fn answer(proxy: &TcpListener) -> String {
+    let mut stream = BufReader::new(proxy.accept().await.expect("a connection").0);
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        assert_ne!(stream.read_line(&mut head).await.expect("a line"), 0, "{head}");
+    }
+    stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.expect("the host reads");
+    head
+}
+
+#[tokio::test]
+async fn a_recorded_module_has_its_grants_and_no_others() {
+    for recorded in Recorded::all(Subject::Grants) {
+        let proxy = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url = format!("http://{}", proxy.local_addr().expect("an address"));
+        let variables =
+            [("HTTP_PROXY", &*url), ("http_proxy", &url), ("NO_PROXY", ""), ("no_proxy", "")];
+        let site = recorded.opens(&variables).await;
+        let fetch = async |url: &str, secret: &str| {
+            site.services.post("/fetch", &json!({"url": url, "secret": secret})).await
+        };
+        let granted = async { fetch(GRANTED_ORIGIN, "GRANTED").await.ok() };
+        let (head, response) = tokio::join!(answer(&proxy), granted);
+        assert!(head.contains("Bearer of-no-value") && response["status"] == 204, "{head}");
+        let withheld = fetch(GRANTED_ORIGIN, "WITHHELD").await.refused(500, "internal");
+        assert!(withheld.contains("--secret WITHHELD"), "{withheld}");
+        fetch(&url, "").await.refused(403, "permission_denied");
+    }
+}
