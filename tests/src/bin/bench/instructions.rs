@@ -1,14 +1,16 @@
-//! Counts the instructions that the host runs for each kind of call. Unlike times, these numbers depend little on
-//! what else the machine does: only under heavy load does every round include periodic work of the host.
+//! Counts the instructions that the host runs for each kind of call. The host has a clock that follows its work, so
+//! these numbers do not depend on what else the machine does.
 
 mod callgrind;
 
 use std::fmt::Write as _;
-use std::time::Duration;
+use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use serde_json::json;
+use stead_common::testing::PATIENCE;
 use stead_tests::host::Options;
 use stead_tests::{Host, cart};
 
@@ -20,7 +22,7 @@ use crate::report::thousands;
 
 /// The instructions of the development build on x86-64, in the order of [`count`].
 const BUDGETS: [f64; 8] =
-    [200_000.0, 200_000.0, 825_000.0, 300_000.0, 2_690_000.0, 27_300.0, 850_000.0, 825_000.0];
+    [200_000.0, 200_000.0, 385_000.0, 280_000.0, 2_100_000.0, 27_300.0, 530_000.0, 810_000.0];
 /// The share by which a count may be above its budget.
 const SPARE: f64 = 0.05;
 
@@ -102,9 +104,20 @@ async fn start() -> anyhow::Result<Host> {
     let events = cold_carts().flat_map(|user| vec![add(&user, 1); EVENTS_PER_REPLAYED_CART]);
     let events = events.chain(short_carts().map(|user| add(&user, 1)));
     call(host.services.address(), &events.collect::<Vec<_>>(), 64, Until::Sent).await?;
-    let mut stopped = host.terminate(Duration::from_secs(30)).await;
-    stopped.options = stopped.options.under(&callgrind::COMMAND);
+    let clock = build_clock(host.dir())?;
+    let mut stopped = host.terminate(PATIENCE).await;
+    stopped.options = stopped.options.under(&callgrind::COMMAND).env("LD_PRELOAD", &clock);
     Ok(stopped.start().await)
+}
+
+/// Returns the path of the library.
+fn build_clock(dir: &Path) -> anyhow::Result<String> {
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/bin/bench/instructions/clock.c");
+    let library = dir.join("clock.so").display().to_string();
+    let built =
+        Command::new("cc").args(["-O2", "-shared", "-fPIC", "-o", &library, source]).status();
+    ensure!(built.context("cannot start cc")?.success(), "cannot compile {source}");
+    Ok(library)
 }
 
 /// Each round has so many `units`.
