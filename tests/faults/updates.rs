@@ -1,6 +1,6 @@
 //! A cluster of the newest release is updated node by node, under load.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, RwLock};
 use std::time::{Duration, Instant};
 
@@ -11,18 +11,19 @@ use serde_json::json;
 use sha2::Sha256;
 use stead_common::clock;
 use stead_tests::cluster::{Cluster, Setup};
-use stead_tests::eventually::eventually;
+use stead_tests::eventually::{becomes, eventually};
 use stead_tests::functions::{FunctionLoad, GUESTS, move_to};
 use stead_tests::load::{Load, Outcome, try_once};
 use stead_tests::model::{EVENT_SOURCED, emit, forward};
 use stead_tests::rng::Rng;
-use stead_tests::{Client, cart, files, skipped};
+use stead_tests::{Client, cart, files};
 
 use crate::support::{PROGRESS_WITHIN, SHUTDOWN};
 
 const NODES: usize = 3;
 /// Enough that each node owns some of their entities at each step.
 const USERS: usize = 24;
+const ERASED: usize = 8;
 const SECRET: &str = "5f1d7c0b9e3a48d2a6c4e8f0b1d3579bc2e4a6f8091b3d5f7e9c0a2b4d6f8a1c";
 const ISSUER: &str = "https://id.test";
 const AUDIENCE: &str = "shop";
@@ -117,9 +118,7 @@ async fn takes_part(cluster: &Cluster, node: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binary of a release"]
 async fn a_rolling_update_from_the_newest_release_loses_nothing() {
-    let Some(release) = std::env::var_os("STEAD_TEST_RELEASE").map(PathBuf::from) else {
-        return skipped("STEAD_TEST_RELEASE names no binary; `cargo xtask faults` builds one");
-    };
+    let release = files::release();
     let mut rng = Rng::from_env();
     let dir = tempfile::tempdir().expect("a directory");
     let secret = dir.path().join("secret");
@@ -179,6 +178,19 @@ async fn all_emit(cluster: &Cluster, value: &str) {
     }
 }
 
+async fn both_erase(cluster: &Cluster) {
+    let path = format!("/{}/Call", EVENT_SOURCED.two);
+    let erasures = (0..ERASED).map(async |user| {
+        let (id, host) = (format!("erased-{user}"), cluster.host(user % 2));
+        host.services.post(&path, &json!({"id": id, "actions": [emit("a")]})).await.ok();
+        let entity = format!("/v1/entities/{}/{id}", EVENT_SOURCED.two);
+        host.admin.post(&format!("{entity}:erase"), &json!({})).await.ok();
+        let events = format!("{entity}/events?showDeleted=true");
+        becomes(&events, 404, async || host.admin.get(&events).await.status.as_u16()).await;
+    });
+    futures_util::future::join_all(erasures).await;
+}
+
 /// Waits until both nodes serve this row for each user.
 async fn rows_become(cluster: &Cluster, text: &str) {
     let path = format!("/{VIEW}/Get");
@@ -195,9 +207,7 @@ async fn rows_become(cluster: &Cluster, text: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binary of a release"]
 async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
-    let Some(release) = std::env::var_os("STEAD_TEST_RELEASE").map(PathBuf::from) else {
-        return skipped("STEAD_TEST_RELEASE names no binary; `cargo xtask faults` builds one");
-    };
+    let release = files::release();
     let dir = tempfile::tempdir().expect("a directory");
     let installed = dir.path().join("stead");
     install(&release, &installed);
@@ -212,24 +222,50 @@ async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
     all_emit(&cluster, "a").await;
     rows_become(&cluster, "a").await;
 
-    // Other code under the same version needs rows that the node of the release does not know.
+    // Other code under the same version needs new rows, which each node computes for its own shards.
     cluster.host(1).deploy("tck-changed-view").await;
-    eventually("the rebuild waits for the update", async || {
-        let listed = cluster.host(1).stead(&["consumers", "list"]).await.ok().stderr;
-        if listed.contains("update the nodes that run an older host") {
-            Ok(())
-        } else {
-            Err(listed)
-        }
-    })
-    .await;
     all_emit(&cluster, "1").await;
-    rows_become(&cluster, "a1").await;
+    rows_become(&cluster, "A1").await;
 
     cluster.terminate(0, SHUTDOWN).await;
     install(&files::binary(), &installed);
     cluster.restart(0).await;
     takes_part(&cluster, 0).await;
-    rows_become(&cluster, "A1").await;
+    all_emit(&cluster, "2").await;
+    rows_become(&cluster, "A12").await;
     cluster.check_rows();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of a release"]
+async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use() {
+    let release = files::release();
+    let mut cluster = Setup::nodes(2).prepare();
+    cluster.try_add(|options| options.binary(&release)).await.expect("the release starts");
+    for guest in ["tck-every-kind", cart::GUEST] {
+        cluster.host(0).deploy(guest).await;
+    }
+    cluster.add().await;
+    takes_part(&cluster, 1).await;
+    let version = env!("CARGO_PKG_VERSION");
+    let status = cluster.host(1).stead(&["cluster", "status"]).await.ok().stdout;
+    assert_eq!(status.matches(&format!(" {version} ")).count(), 1, "{status}");
+
+    // The release has the level for erasures, so they need not wait for the update.
+    both_erase(&cluster).await;
+
+    let old = format!("version <> '{version}'");
+    let fence =
+        format!("UPDATE node SET state = 'fenced', incarnation = incarnation + 1 WHERE {old}");
+    let members = format!("SELECT count(*) FROM node WHERE {old} AND state = 'active'");
+    cluster.sql(&fence);
+    becomes("the members of the release", 1, async || cluster.number(&members)).await;
+
+    // The other node's row stands for a later version, which begins to use a feature of its own.
+    cluster.sql(&format!(
+        "BEGIN; {fence}; UPDATE node SET schema_version = 255 WHERE NOT {old}; \
+         DELETE FROM admitted_level WHERE level < 255; COMMIT"
+    ));
+    cluster.host(0).logs("node_is_too_old_for_a_feature_in_use").await;
+    assert_eq!(cluster.number(&members), 0);
 }
