@@ -161,8 +161,9 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
     }
     carts.progress(100, PROGRESS_WITHIN).await;
     cluster.all_owned(PROGRESS_WITHIN).await;
-    carts.stop().await.check(cluster.host(0)).await;
+    let carts = carts.stop().await;
     functions.stop_and_check(cluster.host(0)).await;
+    carts.check(cluster.host(0)).await;
     retried.check(&cluster).await;
     cluster.check_rows();
 }
