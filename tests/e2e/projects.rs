@@ -80,8 +80,7 @@ async fn dev_follows_the_settings_of_the_project(dev: &mut Dev, dir: &Path) {
 #[tokio::test]
 async fn dev_serves_a_project_and_its_changes() {
     let parent = tempfile::tempdir().expect("a directory");
-    let sdk = files::packages().display().to_string();
-    let dir = rust_project(parent.path(), "tea-shop", &["--packages", &sdk]).await;
+    let dir = rust_project(parent.path(), "tea-shop", &[]).await;
     let source = dir.join("src/lib.rs");
     replace(&source, "= command;", r#"= command; stead_sdk::println!("adding {item}");"#);
     let mut dev = Dev::start(stead_for_rust(), &dir, &[]);

@@ -12,8 +12,6 @@ use tokio::task::JoinSet;
 
 pub const LEASE: Duration = Duration::from_secs(5);
 pub const ENTITIES: usize = 200;
-pub const PROGRESS_WITHIN: Duration = PATIENCE;
-pub const SHUTDOWN: Duration = PATIENCE;
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
 /// Whether network namespaces can be created. If not, skips the test.

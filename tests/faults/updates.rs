@@ -10,6 +10,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use serde_json::json;
 use sha2::Sha256;
 use stead_common::clock;
+use stead_common::testing::PATIENCE;
 use stead_tests::cluster::{Cluster, Setup};
 use stead_tests::eventually::{becomes, eventually};
 use stead_tests::functions::{FunctionLoad, GUESTS, move_to};
@@ -17,8 +18,6 @@ use stead_tests::load::{Load, Outcome, try_once};
 use stead_tests::model::{EVENT_SOURCED, emit, forward};
 use stead_tests::rng::Rng;
 use stead_tests::{Client, cart, files};
-
-use crate::support::{PROGRESS_WITHIN, SHUTDOWN};
 
 const NODES: usize = 3;
 /// Enough that each node owns some of their entities at each step.
@@ -91,7 +90,7 @@ async fn send(services: &Client, user: usize, step: usize) {
                 return assert_eq!(answer.json()["message"], first, "{key} of {id}");
             }
             Outcome::Refused(reason) | Outcome::Unknown(reason) => {
-                assert!(start.elapsed() < PROGRESS_WITHIN, "{key} of {id}: {reason}");
+                assert!(start.elapsed() < PATIENCE, "{key} of {id}: {reason}");
             }
         }
         tokio::time::sleep(AGAIN_AFTER).await;
@@ -148,9 +147,9 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
 
     // The first node restarts twice, so that nodes of the release also take over what a new node has stored.
     for node in [0, 0, 1, 2] {
-        carts.progress(100, PROGRESS_WITHIN).await;
-        functions.progress(20, PROGRESS_WITHIN).await;
-        cluster.terminate(node, SHUTDOWN).await;
+        carts.progress(100, PATIENCE).await;
+        functions.progress(20, PATIENCE).await;
+        cluster.terminate(node, PATIENCE).await;
         move_to(&places, clients(&cluster));
         retried.step(&cluster).await;
         install(&files::binary(), &installed(node));
@@ -159,8 +158,8 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
         move_to(&places, clients(&cluster));
         retried.step(&cluster).await;
     }
-    carts.progress(100, PROGRESS_WITHIN).await;
-    cluster.all_owned(PROGRESS_WITHIN).await;
+    carts.progress(100, PATIENCE).await;
+    cluster.all_owned(PATIENCE).await;
     let carts = carts.stop().await;
     functions.stop_and_check(cluster.host(0)).await;
     carts.check(cluster.host(0)).await;
@@ -228,7 +227,7 @@ async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
     all_emit(&cluster, "1").await;
     rows_become(&cluster, "A1").await;
 
-    cluster.terminate(0, SHUTDOWN).await;
+    cluster.terminate(0, PATIENCE).await;
     install(&files::binary(), &installed);
     cluster.restart(0).await;
     takes_part(&cluster, 0).await;

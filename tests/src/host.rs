@@ -7,13 +7,12 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use stead_common::testing::PATIENCE;
 use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::files;
 
-const READY_WITHIN: Duration = Duration::from_secs(60);
-const LOGS_WITHIN: Duration = Duration::from_secs(10);
 const POLL_EVERY: Duration = Duration::from_millis(2);
 /// The number of log lines that a failed test shows.
 const LOG_LINES_SHOWN: usize = 60;
@@ -168,7 +167,7 @@ impl Options {
                 return Err(Refused { status, log });
             }
             assert!(
-                start.elapsed() < host.options.ready_within.unwrap_or(READY_WITHIN),
+                start.elapsed() < host.options.ready_within.unwrap_or(PATIENCE),
                 "not ready in time; its log:\n{}",
                 host.log()
             );
@@ -263,7 +262,7 @@ impl Host {
     pub async fn logs(&self, text: &str) {
         let start = Instant::now();
         while !self.log().contains(text) {
-            assert!(start.elapsed() < LOGS_WITHIN, "the log never says {text:?}:\n{}", self.log());
+            assert!(start.elapsed() < PATIENCE, "the log never says {text:?}:\n{}", self.log());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 use crate::eventually::eventually;
+use crate::postgres::free_port;
 use crate::skipped;
 use stead_common::testing::PATIENCE;
 
@@ -51,7 +52,7 @@ impl NatsServer {
     /// Starts it again, at its address and with its streams. `settings` are lines of its configuration.
     pub async fn start_with(&mut self, settings: &str) {
         self.kill().await;
-        let port = Some(i32::from(self.address.port())).filter(|port| *port > 0).unwrap_or(-1);
+        let port = Some(self.address.port()).filter(|port| *port > 0).unwrap_or_else(free_port);
         let conf = format!(
             "host: 127.0.0.1\nport: {port}\nmax_payload: 6MB\nports_file_dir: \".\"\njetstream {{ store_dir: \"store\" }}\n{settings}"
         );

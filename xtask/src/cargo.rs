@@ -136,8 +136,15 @@ impl Progress {
             }
             return;
         }
-        const ROUTINE: [&str; 6] =
-            ["Compiling", "Checking", "Downloading", "Downloaded", "Fresh", "Building"];
+        const ROUTINE: [&str; 7] = [
+            "Compiling",
+            "Checking",
+            "Downloading",
+            "Downloaded",
+            "Fresh",
+            "Building",
+            "Executable",
+        ];
         if !text.is_empty() && !ROUTINE.iter().any(|word| text.starts_with(word)) {
             eprintln!("{}", line.trim_end());
         }

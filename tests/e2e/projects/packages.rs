@@ -1,4 +1,4 @@
-//! The first minutes of users of TypeScript and Python: with the packages of `cargo xtask dist`, in empty folders and
+//! The first minutes of users: with the packages of `cargo xtask dist`, in empty folders and
 //! without the repository.
 
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use stead_tests::files;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 
-use super::{replace, target_dir};
+use super::{replace, rust_project, stead_for_rust, target_dir};
 
 /// The packages whose names begin and end like this.
 fn package(start: &str, end: &str) -> PathBuf {
@@ -127,4 +127,16 @@ async fn a_python_project_begins_with_the_package_of_pypi() {
     let project = handed_to_a_colleague(&bin, dir.path(), "app").await;
     run(command(bin.join("stead"), &bin, &project).arg("generate")).await.ok();
     run(&mut command(project.join(".venv/bin/pytest"), &bin, &project)).await.ok();
+}
+
+#[tokio::test]
+async fn a_rust_project_begins_with_the_packaged_crates() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let packages = files::packages().display().to_string();
+    let project = rust_project(dir.path(), "tea-box", &["--packages", &packages]).await;
+    let mut dev = Dev::start(stead_for_rust(), &project, &[]);
+    let tea = json!({"item": "tea", "quantity": 2});
+    let added = dev.client().await.post("/tea-box/ada/items", &tea).await;
+    assert_eq!(added.ok(), json!({"items": {"tea": 2}}));
+    dev.interrupt().await;
 }

@@ -39,9 +39,8 @@ const LONG: Suite = Suite { tier: Tier::All, limit: Duration::from_mins(30), ..S
 pub const SUITES: &[Suite] = &[
     Suite {
         name: "projects",
-        about: "new projects in each language, from the packages that users install",
+        about: "stead new, build and dev",
         tests: &["e2e::projects::"],
-        needs: &["packages"],
         limit: LONG.limit,
         ..CI
     },
@@ -181,7 +180,9 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "install",
-        about: "cargo install --git of the last commit",
+        about: "new projects from the packages of `dist`, and from cargo install --git",
+        tests: &["e2e::projects::packages::", "e2e::projects::crates::"],
+        needs: &["packages"],
         long_tests: &["e2e::projects::git::"],
         ..LONG
     },
@@ -235,7 +236,8 @@ pub const SUITES: &[Suite] = &[
     },
 ];
 
-const FOR_FAULTS: &[&str] = &["shopping-cart", "tck-every-kind", "checkout", "endings"];
+const FOR_FAULTS: &[&str] =
+    &["shopping-cart", "tck-every-kind", "checkout", "endings", "value-cart", "votes"];
 
 impl Suite {
     pub const PLAIN: Self = Self {
