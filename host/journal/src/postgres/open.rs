@@ -17,7 +17,7 @@ use crate::postgres::database::{Database, pause};
 use crate::postgres::fault;
 use stead_common::clock;
 use stead_common::config::Secret;
-use stead_common::limits::STORE_OPEN_MAX;
+use stead_common::limits::{LEASE_RENEW_EVERY, STORE_OPEN_MAX};
 
 /// The properties of a cluster that never change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -194,8 +194,20 @@ async fn migrate(connection: &mut PgConnection, database: &Database) -> Result<(
     let mut transaction = connection.begin().await?;
     sqlx::raw_sql("SELECT one FROM schema_lock FOR UPDATE").execute(&mut *transaction).await?;
     if schema(&mut transaction, database).await? < newest() {
+        // Renewals of running nodes queue behind a migration that waits for a lock, as it does during a dump. The wait
+        // is still over a second, after which a vacuum gives way.
+        sqlx::query("SELECT set_config('lock_timeout', $1, true)")
+            .bind(LEASE_RENEW_EVERY.as_millis().to_string())
+            .execute(&mut *transaction)
+            .await?;
         let run = MIGRATIONS.run_direct(None, &mut *transaction, false).await;
         run.map_err(|error| match error {
+            MigrateError::ExecuteMigration(error, _) if fault::has_code(&error, "55P03") => {
+                PrepareError::Sql(fault::Unusable::passing(
+                    "cannot be migrated while another session, such as pg_dump, has locked a table; \
+                     start this node when that has ended",
+                ))
+            }
             MigrateError::Execute(error) | MigrateError::ExecuteMigration(error, _) => {
                 PrepareError::Sql(error)
             }
@@ -249,4 +261,26 @@ async fn create_cluster(
     transaction.commit().await?;
     let record = read_cluster(connection).await?;
     record.ok_or_else(|| PrepareError::Sql(sqlx::Error::RowNotFound))
+}
+
+#[cfg(test)]
+mod tests {
+    use stead_common::testing::PATIENCE;
+    use stead_test_postgres::Server;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_migration_gives_up_its_wait_for_a_lock_and_can_be_tried_again() {
+        let database = Database::parse(&Secret::new(Server::shared().database())).unwrap();
+        let mut other = database.connect().await.unwrap();
+        sqlx::raw_sql("BEGIN; CREATE TABLE node ()").execute(&mut other).await.unwrap();
+        let Ok(Err(PrepareError::Sql(error))) = timeout(PATIENCE, prepare_once(&database, 1)).await
+        else {
+            panic!("the migration did not give up");
+        };
+        assert!(fault::is_passing(&error) && fault::reason(&error).contains("pg_dump"), "{error}");
+        sqlx::raw_sql("ROLLBACK").execute(&mut other).await.unwrap();
+        assert!(prepare_once(&database, 1).await.is_ok());
+    }
 }
