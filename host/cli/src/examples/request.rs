@@ -140,8 +140,13 @@ fn of_message(message: &MessageDescriptor, wanted: ExampleFields) -> Value {
         let first = field.containing_oneof().and_then(|oneof| oneof.fields().next());
         let is_plain =
             field.cardinality() != Cardinality::Repeated && field.kind().as_message().is_none();
+        // Only a response has a valid one.
+        let is_token = field.name() == "page_token";
         is_entity_key(field)
-            || wanted == ExampleFields::All && is_plain && first.is_none_or(|first| first == *field)
+            || wanted == ExampleFields::All
+                && is_plain
+                && !is_token
+                && first.is_none_or(|first| first == *field)
     };
     let member = |field: FieldDescriptor| {
         let text = if is_entity_key(&field) { NAME } else { field.json_name() };

@@ -4,7 +4,9 @@ const TYPES: &str = r#"
     syntax = "proto3";
     import "stead/options.proto";
     message Shelf { string name = 1; int64 number = 2; }
-    message Request { string user_id = 1 [(stead.entity_key) = true]; Shelf shelf = 2; string note = 3; }
+    message Request {
+        string user_id = 1 [(stead.entity_key) = true]; Shelf shelf = 2; string note = 3; string page_token = 4;
+    }
 "#;
 
 fn method(name: &str, verb: &str, path: &str, body: &str) -> api::Method {
