@@ -89,7 +89,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'stead_effects_total{job="stead", result="failed"}', values: "0+1x120"}
-      - {series: 'stead_effects_total{job="stead", result="dead_letter"}', values: "_x10 1x90 2x20"}
+      - {series: 'stead_effects_total{job="stead", result="dead_letter"}', values: "_x10 1x80 stale _x8 1x20"}
       - {series: 'stead_topic_messages_total{job="stead", group="readings", result="dead_letter"}', values: "_x10 1x110"}
     alert_rule_test:
       - {eval_time: 9m, alertname: SteadDeadLetters, exp_alerts: []}
@@ -184,7 +184,7 @@ tests:
               summary: Timers of stead keep failing
               description: See docs/operate/runbook.md, "Timers are late".
 
-  - name: failed purges raise an alert in minutes, and postponed ones in hours
+  - name: failed purges raise an alert, and postponed ones none
     interval: 1m
     input_series:
       - {series: 'stead_purges_total{job="stead", result="failed"}', values: "0+60x20"}
@@ -197,12 +197,4 @@ tests:
           - exp_labels: {job: stead, severity: warning}
             exp_annotations:
               summary: Expiries, purges, trims or erasures of stead keep failing
-              description: See docs/operate/runbook.md, "Purges fail or wait".
-      - {eval_time: 5h, alertname: SteadPurgesWait, exp_alerts: []}
-      - eval_time: 6h30m
-        alertname: SteadPurgesWait
-        exp_alerts:
-          - exp_labels: {job: stead, severity: warning}
-            exp_annotations:
-              summary: Purges or trims of stead have been postponed for hours
               description: See docs/operate/runbook.md, "Purges fail or wait".

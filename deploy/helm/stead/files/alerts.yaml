@@ -79,11 +79,11 @@ groups:
           description: See docs/operate/runbook.md, "Work is refused".
   - name: stead-background
     rules:
-      # A series appears with its first dead letter, which increase() alone would miss.
+      # A series appears with its first dead letter after each start, which increase() alone would miss.
       - alert: SteadDeadLetters
         expr: >-
           sum by (job) (
-            (stead_effects_total{result="dead_letter"} unless last_over_time(stead_effects_total{result="dead_letter"}[1h] offset 1h))
+            max_over_time((stead_effects_total{result="dead_letter"} unless stead_effects_total{result="dead_letter"} offset 1m)[1h:1m])
             or increase(stead_effects_total{result="dead_letter"}[1h])
           ) > 0
         labels: {severity: warning}
@@ -93,7 +93,7 @@ groups:
       - alert: SteadBrokerDeadLetters
         expr: >-
           sum by (job, group) (
-            (stead_topic_messages_total{result="dead_letter"} unless last_over_time(stead_topic_messages_total{result="dead_letter"}[1h] offset 1h))
+            max_over_time((stead_topic_messages_total{result="dead_letter"} unless stead_topic_messages_total{result="dead_letter"} offset 1m)[1h:1m])
             or increase(stead_topic_messages_total{result="dead_letter"}[1h])
           ) > 0
         labels: {severity: warning}
@@ -138,13 +138,6 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Expiries, purges, trims or erasures of {{ $labels.job }} keep failing
-          description: See docs/operate/runbook.md, "Purges fail or wait".
-      - alert: SteadPurgesWait
-        expr: sum by (job) (increase(stead_purges_total{result="postponed"}[30m])) > 0
-        for: 6h
-        labels: {severity: warning}
-        annotations:
-          summary: Purges or trims of {{ $labels.job }} have been postponed for hours
           description: See docs/operate/runbook.md, "Purges fail or wait".
       - alert: SteadBrokerFails
         expr: sum by (job, group) (increase(stead_broker_faults_total[5m])) > 0
