@@ -1,4 +1,4 @@
-//! The checks that CI runs before the tests.
+//! The checks that CI runs beside the tests.
 
 mod licences;
 mod scripts;
@@ -14,14 +14,14 @@ pub fn run() -> anyhow::Result<()> {
     skips::begin("checks")?;
     tools::ensure_toolchain()?;
     let mut format = cargo::cargo(&["fmt", "--all", "--check"]);
-    steps::run("format", "cargo fmt", "formatted", &mut format)?;
     let mut clippy =
         cargo::cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"]);
-    steps::run("lints", "cargo clippy", "clippy has no warning", &mut clippy)?;
     let mut doc = cargo::cargo(&["doc", "--workspace", "--no-deps"]);
     doc.env("RUSTDOCFLAGS", "--deny warnings");
-    steps::run("docs", "cargo doc", "the documentation builds", &mut doc)?;
     steps::all([
+        steps::run("format", "cargo fmt", "formatted", &mut format),
+        steps::run("lints", "cargo clippy", "clippy has no warning", &mut clippy),
+        steps::run("docs", "cargo doc", "the documentation builds", &mut doc),
         deploy(),
         python::check(),
         typescript::check(),

@@ -185,6 +185,8 @@ impl Guest {
             }
             Recipe::Make => match without_sdk::make(&self.folder, &self.path())? {
                 Some(mut make) => self.make(|| tools::output(&mut make)),
+                // Tests skip a guest that is missing, but would use a stale one.
+                None if self.path().exists() => Ok(fs::remove_file(self.path())?),
                 None => Ok(()),
             },
         }

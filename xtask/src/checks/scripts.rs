@@ -82,7 +82,7 @@ fn tsc(files: &[&str], is_strict: bool, unchecked: &BTreeSet<&str>) -> anyhow::R
         },
         "files": files.iter().map(|file| root.join(file)).collect::<Vec<_>>(),
     });
-    let path = tools::target_dir().join("lint/tsconfig.json");
+    let path = tools::target_dir().join("scripts.tsconfig.json");
     std::fs::write(&path, project.to_string())?;
     let mut tsc = typescript::tsc()?;
     let done = tsc.args(["--pretty", "false", "--project"]).arg(path).current_dir(root).output()?;

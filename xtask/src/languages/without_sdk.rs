@@ -18,7 +18,7 @@ pub fn make(folder: &str, out: &Path) -> anyhow::Result<Option<Command>> {
         Err(error) => return skips::skipped(folder, &format!("{error:#}")).map(|()| None),
     };
     let mut make = Command::new("make");
-    make.args(["--directory", folder, &format!("OUT={}", out.display())])
+    make.args(["--always-make", "--directory", folder, &format!("OUT={}", out.display())])
         .current_dir(tools::root())
         .env("PATH", path)
         .env("GOCACHE", tools::target_dir().join("go-cache"));
