@@ -17,6 +17,7 @@ const ALWAYS_SELECTED: [&str; 3] = ["stead", "stead-build", "stead-document"];
 pub const AS_FOR_TESTS: &str = "--examples";
 /// The tests of new projects run these.
 pub const TEMPLATES: &str = "host/cli/templates/";
+const DOCTESTS: &str = "doctests";
 
 /// A target of cargo that has tests.
 pub struct Target {
@@ -87,9 +88,8 @@ impl Target {
 
     /// Whether the name of one of its tests may contain this. Only the compiled program knows for certain.
     pub fn may_have(&self, name: &str) -> bool {
-        let doctests = format!("{}::doctests", self.name);
         let is_word = |part| self.name.contains(part) || self.source.contains(part);
-        self.has_doctests && doctests.contains(name) || name.split(':').all(is_word)
+        self.has_doctests && DOCTESTS.contains(name) || name.split(':').all(is_word)
     }
 
     /// The crates of the host and the repository's own tools test themselves without the binary.
@@ -128,13 +128,21 @@ impl Target {
         };
         Ok(list(&[])?.iter().map(test).collect())
     }
+}
 
-    fn doctests(&self) -> Test {
-        let mut command = cargo::cargo(&["test", "--doc", "--package", &self.package]);
-        command.args(["--package", "stead", "--package", "stead-document"]);
-        let arguments = command.get_args().map(Into::into).collect();
-        Test { arguments, ..self.test("doctests", command.get_program().as_ref(), &[]) }
-    }
+/// One test for all, because cargo compiles the dependencies again for each selection of packages.
+fn doctests(targets: &[Target]) -> Option<Test> {
+    let packages = targets.iter().filter(|target| target.has_doctests);
+    let packages: Vec<_> = packages.map(|it| format!("--package={}", it.package)).collect();
+    let mut command = cargo::cargo(&["test", "--doc", "--no-fail-fast"]);
+    command.args(&packages);
+    (!packages.is_empty()).then(|| Test {
+        name: DOCTESTS.into(),
+        program: command.get_program().into(),
+        arguments: command.get_args().map(Into::into).collect(),
+        dir: tools::root(),
+        ..Test::default()
+    })
 }
 
 pub fn cargo<'a>(verb: &str, packages: impl IntoIterator<Item = &'a str>) -> Command {
@@ -150,7 +158,7 @@ pub fn build_host() -> anyhow::Result<()> {
 
 /// Builds these targets, and asks each for its tests.
 pub fn tests(targets: &[Target], fixtures: &Fixtures) -> anyhow::Result<Vec<Test>> {
-    let mut tests = Vec::new();
+    let mut tests = Vec::from_iter(doctests(targets));
     if targets.is_empty() {
         return Ok(tests);
     }
@@ -166,7 +174,6 @@ pub fn tests(targets: &[Target], fixtures: &Fixtures) -> anyhow::Result<Vec<Test
         let program =
             program.with_context(|| format!("cargo built no tests of {}", target.name))?;
         tests.extend(target.tests_in(&fixtures.keep(program.as_ref())?)?);
-        tests.extend(target.has_doctests.then(|| target.doctests()));
     }
     Ok(tests)
 }

@@ -33,7 +33,7 @@ pub struct Suite {
 }
 
 const CI: Suite = Suite { tier: Tier::Ci, ..Suite::PLAIN };
-const LONG: Suite = Suite { tier: Tier::All, limit: Duration::from_mins(30), ..Suite::PLAIN };
+const LONG: Suite = Suite { tier: Tier::All, limit: Duration::from_mins(45), ..Suite::PLAIN };
 
 /// They begin in this order: short tests come last, and fill the gaps.
 pub const SUITES: &[Suite] = &[
@@ -54,8 +54,8 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "sdks",
         about: "the SDKs and examples in TypeScript and Python",
-        tests: &["guest-sdk/", "examples/"],
-        needs: &["python"],
+        tests: &["guest-sdk/", "examples/", "e2e::manual::", "e2e::outgoing::sdks::"],
+        needs: &["python", "manual-ts", "manual-py"],
         ..CI
     },
     Suite {
@@ -74,13 +74,26 @@ pub const SUITES: &[Suite] = &[
         name: "languages",
         about: "an entity in each language",
         tests: &["e2e::languages::"],
-        needs: &["shopping-cart-ts", "shopping-cart-py", "shopping-cart-c", "shopping-cart-go"],
+        needs: &[
+            "shopping-cart-ts",
+            "shopping-cart-py",
+            "shopping-cart-c",
+            "shopping-cart-go",
+            "tck-model-ts",
+            "tck-model-py",
+        ],
         ..Suite::PLAIN
     },
     Suite {
         name: "browsers",
         about: "the console, the pages of examples and the tutorial, in Chromium",
-        tests: &["e2e::console::", "e2e::pages::", "e2e::tutorial::", "e2e::queries::auction::"],
+        tests: &[
+            "e2e::console::",
+            "e2e::pages::",
+            "e2e::tutorial::",
+            "e2e::queries::auction::",
+            "e2e::clients::the_typed_client",
+        ],
         needs: &[RUST_GUESTS, "clients", "auction-ts"],
         ..CI
     },
@@ -93,7 +106,29 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "clusters",
         about: "several nodes, and PostgreSQL",
-        tests: &["e2e::cluster::", "e2e::postgresql::"],
+        tests: &[
+            "e2e::cluster::",
+            "e2e::postgresql::",
+            "e2e::live::faults::",
+            "e2e::outgoing::collectors::",
+            "e2e::replicated::acceptance::",
+        ],
+        needs: &[RUST_GUESTS],
+        ..CI
+    },
+    Suite {
+        name: "stores",
+        about: "deletion, queries, schedules and backups, on SQLite and in clusters",
+        tests: &[
+            "e2e::backups::",
+            "e2e::endings::",
+            "e2e::queries::",
+            "e2e::query_database::",
+            "e2e::schedules::",
+            "e2e::sql::",
+            "e2e::store_copy::",
+            "e2e::write_tokens::",
+        ],
         needs: &[RUST_GUESTS],
         ..CI
     },
@@ -250,7 +285,7 @@ impl Suite {
         environment: &[],
         needs: &[],
         is_alone: false,
-        limit: Duration::from_mins(10),
+        limit: Duration::from_mins(15),
     };
 
     pub fn has(&self, test: &Test, all: &[Self]) -> bool {

@@ -213,10 +213,10 @@ async fn all_databases_agree_on_generated_queries_in_pages_of_any_size() {
     let seed = std::env::var("STEAD_TEST_SEED").map_or(1, |it| it.parse::<u64>().unwrap());
     let mut dice = Dice(seed << 32);
     Server::shared()
-        .sql("postgres", "CREATE DATABASE latin ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0");
+        .sql("postgres", "CREATE DATABASE agree ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0");
     let [sqlite, postgres] = TestDatabase::both();
     let mut all = Vec::new();
-    for test in [&sqlite, &postgres, &TestDatabase::postgres(Server::shared().url("latin"))] {
+    for test in [&sqlite, &postgres, &TestDatabase::postgres(Server::shared().url("agree"))] {
         all.push(TestViews::create(&test.database, SOURCE).await);
     }
     let ids: Vec<String> = (0..40)
