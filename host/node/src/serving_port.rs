@@ -44,7 +44,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_port_that_panics_is_noticed_and_can_still_be_ended() {
-        let serving = tokio::spawn(async { panic!("no more") });
+        // Without the message of `panic!`, which would fail the run.
+        let serving = tokio::spawn(async { std::panic::resume_unwind(Box::new("no more")) });
         let mut port = ServingPort { stop: CancellationToken::new(), serving };
         assert!(port.ended().await.contains("no more"));
         port.end(Duration::from_secs(1)).await;

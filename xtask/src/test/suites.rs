@@ -199,6 +199,14 @@ pub const SUITES: &[Suite] = &[
         ..Suite::PLAIN
     },
     Suite {
+        name: "verification",
+        about: "unit tests of how a deploy verifies stored journals",
+        tests: &["stead-runtime::verification::"],
+        // The host verifies at the lowest priority, so other tests would starve these.
+        is_alone: true,
+        ..Suite::PLAIN
+    },
+    Suite {
         name: "conformance",
         about: "the conformance suite of Durable Streams",
         tests: &["e2e::durable_streams::the_conformance_suite"],
