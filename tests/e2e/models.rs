@@ -1,6 +1,5 @@
 //! What functions of every kind do, in every language: tests of the guest `tck-model`, which is in Rust unless
-//! `STEAD_TEST_LANGUAGE` says otherwise: with `ts`, it is `tck-model-ts`. `cargo xtask test` runs them for each language of
-//! `xtask/src/languages.rs`.
+//! `STEAD_TEST_LANGUAGE` says otherwise: with `ts`, it is `tck-model-ts`. The suites `typescript` and `python` set it.
 
 mod actions;
 mod consumers;
