@@ -1,4 +1,4 @@
-//! What tests need beside the host: guests, clients and packages. Each is prepared once in a run, when it is first
+//! The fixtures of tests: guests, clients and packages. Each is prepared once in a run, when it is first
 //! asked for. A test asks with `xtask prepare NAME`, through `stead_tests::files`.
 
 use std::fs;
