@@ -14,6 +14,7 @@ mod gaps;
 mod group;
 mod notes;
 mod operator;
+mod pace;
 mod projection;
 mod resumption;
 mod shard_position;

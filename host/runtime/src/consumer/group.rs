@@ -83,8 +83,11 @@ impl ShardWork for ConsumerGroup {
         let now = clock::now();
         let mut idle = limits::CONSUMER_TICK;
         if !step.is_paused {
-            self.begin_work(now);
-            idle = wait(&self.positions.at_rest);
+            let rest = self.reader.notes.pace.rest();
+            self.begin_work(now, rest);
+            let stepped = self.positions.at_rest.values().filter_map(|it| it.stepped_at);
+            let rests = stepped.filter(|at| *at + rest > now).map(|at| at + rest - now);
+            idle = rests.fold(wait(&self.positions.at_rest), Duration::min);
         }
         let Positions { at_rest, stepped_at, .. } = &self.positions;
         self.reader
@@ -176,7 +179,7 @@ impl ConsumerGroup {
     }
 
     /// Starts tasks for shards that have something to do, up to a limit.
-    fn begin_work(&mut self, now: Instant) {
+    fn begin_work(&mut self, now: Instant, rest: Duration) {
         let Self { positions, own, reader, served, .. } = self;
         let is_view = reader.subscription.table().is_some();
         let at_once =
@@ -191,12 +194,13 @@ impl ConsumerGroup {
         let news = reader.stores.journal.feed_notifier();
         let is_ready = |position: &&ShardPosition| {
             let shard = position.shard();
-            let is_rested = || {
-                position.stepped_at.is_none_or(|at| now >= at + limits::OTHER_JOURNALS_READ_EVERY)
+            let is_rested = |pause: Duration| {
+                position.is_behind || position.stepped_at.is_none_or(|at| now >= at + pause)
             };
             let has_news = position.at_end.is_none_or(|seen| {
                 seen != news.of(shard)
-                    && (position.is_behind || own.has_any(shard, seen) || is_rested())
+                    && is_rested(rest)
+                    && (own.has_any(shard, seen) || is_rested(limits::OTHER_JOURNALS_READ_EVERY))
             });
             let has_work = has_news || !position.is_stored || position.is_due();
             has_work && position.retry_at.is_none_or(|at| at <= now)

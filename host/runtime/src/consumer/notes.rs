@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::consumer::pace::ViewPace;
 use stead_common::telemetry::{Gauge, GroupLabels, Metrics};
 use stead_common::{Address, Seq};
 use stead_journal::{Journal, StoreError};
@@ -13,6 +14,7 @@ pub struct GroupNotes {
     journal: Journal,
     keeps_rows: AtomicBool,
     is_inherited: AtomicBool,
+    pub pace: ViewPace,
     pub laggards: Gauge,
     pub gaps: Gauge,
 }
@@ -36,8 +38,8 @@ impl GroupNotes {
         let labels = GroupLabels { group: group.clone() };
         let laggards = metrics.consumer_laggards.get_or_create_owned(&labels);
         let gaps = metrics.consumer_gaps.get_or_create_owned(&labels);
-        let (keeps_rows, is_inherited) = Default::default();
-        let notes = Self { group, journal, keeps_rows, is_inherited, laggards, gaps };
+        let (keeps_rows, is_inherited, pace) = Default::default();
+        let notes = Self { group, journal, keeps_rows, is_inherited, pace, laggards, gaps };
         (Arc::new(notes), ExportedGauges(metrics.clone(), labels))
     }
 

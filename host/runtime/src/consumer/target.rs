@@ -64,7 +64,7 @@ pub async fn consume(
                 table,
                 journal: &stores.journal,
             };
-            let results = project(&projection, stores, entities, is_careful).await?;
+            let results = project(&projection, stores, notes, entities, is_careful).await?;
             if results.iter().any(|it| it.keeps_row) {
                 notes.note_kept_row().await?;
             }
@@ -115,12 +115,15 @@ async fn find_new_life(journal: &Journal, entity: &mut EntityEvents) -> Result<(
 async fn project(
     projection: &Projection<'_>,
     stores: &GroupStores,
+    notes: &GroupNotes,
     entities: Vec<EntityEvents>,
     is_careful: bool,
 ) -> Result<Vec<ConsumeResult>, StepError> {
     let table = projection.table;
     let ids: Vec<&str> = entities.iter().map(|it| it.address.id.as_str()).collect();
+    let began = clock::now();
     let (stored, looked) = stores.database.rows(ReadKind::Own, table, &ids).await?;
+    notes.pace.note_read(stored.len(), clock::now() - began);
     let (mut results, mut bytes) = (Vec::with_capacity(entities.len()), 0);
     for (at, entity) in entities.into_iter().enumerate() {
         let unconsumed = ConsumeResult::before(&entity, None);

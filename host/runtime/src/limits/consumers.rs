@@ -17,6 +17,11 @@ pub const VIEW_STEP_EVENTS_MAX: usize = 16_384;
 pub const VIEW_STEPS_AT_ONCE: usize = 2;
 /// A view begins a step at most once in this time, unless it is behind. Large steps cost less for each event.
 pub const VIEW_STEP_EVERY: Duration = Duration::from_millis(20);
+/// A view rests between its steps if a row takes longer than this to read, and for the longest time at twice that.
+pub const VIEW_ROW_READ_SLOW: Duration = Duration::from_micros(50);
+pub const VIEW_REST_MAX: Duration = Duration::from_secs(1);
+/// The time of a smaller read is mostly that of the network.
+pub const VIEW_PACE_ROWS_MIN: usize = 64;
 /// The longest pause of a view whose database has failed.
 pub const VIEW_RETRY_AFTER_MAX: Duration = Duration::from_secs(2);
 /// Lagging entities of a group that `stead consumers list` shows.
