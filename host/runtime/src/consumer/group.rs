@@ -199,7 +199,7 @@ impl ConsumerGroup {
             };
             let has_news = position.at_end.is_none_or(|seen| {
                 seen != news.of(shard)
-                    && is_rested(rest)
+                    && (position.has_more || is_rested(rest))
                     && (own.has_any(shard, seen) || is_rested(limits::OTHER_JOURNALS_READ_EVERY))
             });
             let has_work = has_news || !position.is_stored || position.is_due();

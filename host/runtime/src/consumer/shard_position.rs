@@ -29,6 +29,8 @@ pub struct ShardPosition {
     /// The events that a view asks for next, and whether it got all that it asked for last.
     pub page_events: usize,
     pub is_behind: bool,
+    /// Its last page ended before the feed did, by events or by bytes.
+    pub has_more: bool,
     pub stepped_at: Option<Instant>,
     /// Set after a fault of the store or the journal.
     pub retry_at: Option<Instant>,
@@ -49,6 +51,7 @@ impl ShardPosition {
             at_end: None,
             page_events: limits::VIEW_PAGE_EVENTS_MIN,
             is_behind: false,
+            has_more: false,
             stepped_at: None,
             retry_at: None,
             failures: 0,

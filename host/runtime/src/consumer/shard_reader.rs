@@ -201,7 +201,8 @@ impl ShardReader {
             return false;
         }
         let read = (change.position.offset - position.at.offset) as usize;
-        position.is_behind = reaches.is_none() && read >= position.page_events;
+        position.has_more = reaches.is_none();
+        position.is_behind = position.has_more && read >= position.page_events;
         let wanted = if bytes > limits::VIEW_STEP_ROW_BYTES_MAX / 8 {
             read / 2
         } else {
