@@ -2,6 +2,7 @@
 
 use crate::failed::Failed;
 use crate::store::location::not_opened;
+use stead_common::Shard;
 use stead_common::config::Secret;
 use stead_common::telemetry::Metrics;
 use stead_journal::postgres::{self, Claim, PgStore};
@@ -35,6 +36,15 @@ impl ClaimedCluster {
 
     /// Starts the journal. As any new owner, it first completes the atomic commands that the last nodes have left.
     pub async fn journal(&self) -> Result<Journal, Failed> {
+        // The claim has taken all others. A copy would hide their loss.
+        let mut shards = (0..self.owned_shards.shards()).map(Shard);
+        if let Some(shard) = shards.find(|shard| self.owned_shards.epoch(*shard).is_none()) {
+            return Err(Failed::refused(format!(
+                "shard {shard} of the database {} is halted, because it lacks acknowledged writes; restore them or accept \
+                 the loss first, as docs/operate/runbook.md says under \"A shard is halted\"",
+                self.store.name()
+            )));
+        }
         let journal =
             Journal::start(self.store.clone(), self.owned_shards.clone(), Metrics::default());
         let held = self.owned_shards.held().into_iter();

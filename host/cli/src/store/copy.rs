@@ -259,6 +259,21 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_source_with_a_halted_shard_is_refused() {
+        let server = Server::shared();
+        let url = server.database();
+        let secret = Secret::new(url.as_str());
+        stead_journal::postgres::prepare(&secret, 4).await.unwrap();
+        let halt = "UPDATE shard SET halted = 'lost' WHERE shard_id = 2";
+        server.sql(url.rsplit('/').next().unwrap(), halt);
+        let cluster = ClaimedCluster::open(&secret, 4).await.unwrap();
+        let opened = cluster.journal().await.map(drop);
+        let failed = cluster.close(opened).await.unwrap_err();
+        assert_eq!(failed.exit, Exit::Refused);
+        assert!(failed.message.starts_with("shard 2 of"), "{failed}");
+    }
+
+    #[tokio::test]
     async fn a_copy_that_kept_its_shards_is_told() {
         assert_eq!(closed_after("SELECT 1").await.unwrap().entities, 1);
     }
