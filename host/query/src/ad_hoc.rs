@@ -10,16 +10,18 @@ use serde_json::Value as Json;
 use crate::input::QueryInput;
 use crate::limits::{QUERY_AD_HOC_COLUMNS_MAX, REPLY_BYTES_MAX};
 use crate::page::{PageRead, QueryRows, page_size};
-use crate::parse::{ParsedQuery, Selected, parse};
+use crate::parse::{ParsedQuery, Selected, in_editions, parse};
 use crate::schema::ViewTables;
-use crate::tree::{QuerySource, Term};
+use crate::tree::{QuerySource, SelectQuery, Term};
 use crate::value::{MICROS_PER_SECOND, SqlType, SqlValue};
 use stead_common::{Code, Status, clock};
+
+type AdHocColumns = Vec<(String, &'static str)>;
 
 pub struct AdHocQuery {
     pub read: PageRead,
     /// The name and the type of each column. No two have the same name.
-    pub columns: Vec<(String, &'static str)>,
+    pub columns: AdHocColumns,
 }
 
 pub struct AdHocPage {
@@ -35,33 +37,8 @@ impl AdHocQuery {
         size: u32,
         token: &str,
     ) -> Result<Self, Status> {
-        let ParsedQuery { mut query, selected, uses } =
-            parse(text, views, &[]).map_err(Status::invalid_argument)?;
-        if !uses.claims.is_empty() {
-            return Err(Status::invalid_argument(
-                "only the query of a method has a caller; write the claim's value",
-            ));
-        }
-        let mut named: Vec<(String, Term)> = Vec::new();
-        for item in selected {
-            match item {
-                Selected::Named(name, term) => named.push((name, term)),
-                Selected::All(at) => named.extend(all_columns(&query.sources[at], at)),
-            }
-        }
-        if named.len() > QUERY_AD_HOC_COLUMNS_MAX {
-            return Err(Status::invalid_argument(format!(
-                "a query selects at most {QUERY_AD_HOC_COLUMNS_MAX} columns"
-            )));
-        }
-        let mut columns: Vec<(String, &str)> = Vec::new();
-        for (mut name, term) in named {
-            while columns.iter().any(|(taken, _)| *taken == name) {
-                name.push('_');
-            }
-            columns.push((name, type_name(&term)));
-            query.outputs.push(term);
-        }
+        let read = in_editions(|edition| with_outputs(parse(text, views, &[], edition)?));
+        let (query, columns) = read.map_err(Status::invalid_argument)?;
         let input = QueryInput { now_ms: clock::unix_ms(), ..QueryInput::default() };
         Ok(Self {
             read: PageRead::new(Arc::new(query), input, page_size(size.into())?, token)?,
@@ -70,13 +47,13 @@ impl AdHocQuery {
     }
 
     /// The name and the type of each column that `SELECT *` has for a view's table of this number.
-    pub fn columns_of(view: &Arc<ViewTables>, table: usize) -> Vec<(String, &'static str)> {
-        let (view, alias) = (view.clone(), String::new());
-        let source = QuerySource { view, table, alias, is_left_joined: false, on: None };
+    pub fn columns_of(view: &Arc<ViewTables>, table: usize) -> AdHocColumns {
+        let source = QuerySource::new(view.clone(), table, String::new());
         all_columns(&source, 0).map(|(name, term)| (name, type_name(&term))).collect()
     }
 
-    pub fn page(&self, read: QueryRows) -> Result<AdHocPage, Status> {
+    pub fn page(&self, mut read: QueryRows) -> Result<AdHocPage, Status> {
+        self.read.take_total(&mut read);
         let (mut rows, mut bytes) = (Vec::new(), 0);
         // JSON lines repeat the names in each row.
         let names: usize = self.columns.iter().map(|(name, _)| name.len() + r#""":,"#.len()).sum();
@@ -100,6 +77,33 @@ impl AdHocQuery {
     }
 }
 
+fn with_outputs(
+    ParsedQuery { mut query, selected, uses }: ParsedQuery,
+) -> Result<(SelectQuery, AdHocColumns), String> {
+    if !uses.claims.is_empty() {
+        return Err("only the query of a method has a caller; write the claim's value".into());
+    }
+    let mut named: Vec<(String, Term)> = Vec::new();
+    for item in selected {
+        match item {
+            Selected::Named(name, term) => named.push((name, term)),
+            Selected::All(at) => named.extend(all_columns(&query.sources[at], at)),
+        }
+    }
+    if named.len() > QUERY_AD_HOC_COLUMNS_MAX {
+        return Err(format!("a query selects at most {QUERY_AD_HOC_COLUMNS_MAX} columns"));
+    }
+    let mut columns: Vec<(String, &str)> = Vec::new();
+    for (mut name, term) in named {
+        while columns.iter().any(|(taken, _)| *taken == name) {
+            name.push('_');
+        }
+        columns.push((name, type_name(&term)));
+        query.outputs.push(term);
+    }
+    Ok((query, columns))
+}
+
 fn all_columns(source: &QuerySource, at: usize) -> impl Iterator<Item = (String, Term)> {
     let table = source.schema();
     let own = source.key().iter().map(move |it| (table.own_name(it), source.own(at, it)));
@@ -107,7 +111,12 @@ fn all_columns(source: &QuerySource, at: usize) -> impl Iterator<Item = (String,
 }
 
 fn type_name(term: &Term) -> &'static str {
-    if term.enumeration.is_some() { "enum" } else { term.kind.name() }
+    match term.kind {
+        _ if term.enumeration.is_some() => "enum",
+        // Clients know one type for numbers with a fraction.
+        SqlType::Decimal => SqlType::Float.name(),
+        kind => kind.name(),
+    }
 }
 
 /// As in protobuf's JSON, except that an integer is a string only if a double would round it.
@@ -122,6 +131,14 @@ fn json(value: SqlValue, term: &Term) -> String {
                 Some(value) => text(value.name().into()),
                 None if number.unsigned_abs() < 1 << f64::MANTISSA_DIGITS => number.to_string(),
                 None => text(number.to_string()),
+            }
+        }
+        SqlValue::Decimal(number) => {
+            let digits = number.to_string();
+            match (digits.strip_suffix('.'), digits.trim_end_matches('0')) {
+                (Some(whole), _) => whole.into(),
+                (None, short) if short.ends_with('.') => format!("{short}0"),
+                (None, short) => short.into(),
             }
         }
         SqlValue::Float(number) if number.is_finite() => Json::from(number).to_string(),

@@ -8,7 +8,9 @@ use crate::column::RowColumn;
 use crate::layout::ROW;
 use crate::options::ChildMode;
 use crate::parse::Selected;
-use crate::tree::{QuerySource, SelectQuery, Term};
+use crate::tree::{
+    AggregateFunction, Arithmetic, Constant, QuerySource, SelectQuery, Term, TermForm,
+};
 use crate::value::{SqlType, SqlValue};
 use stead_common::{Code, Status, names};
 
@@ -41,7 +43,7 @@ impl AnswerShape {
         let (mut starred, is_alone) = (Vec::new(), selected.len() == 1);
         for item in selected {
             let (name, term) = match item {
-                Selected::Named(name, term) => (name, term),
+                Selected::Named(name, term) => (name.to_ascii_lowercase(), term),
                 Selected::All(source) => {
                     starred.push((source, &query.sources[source]));
                     continue;
@@ -84,6 +86,14 @@ impl AnswerShape {
             true => Err(format!("{} has no field that the query could fill", message.full_name())),
             false => Ok(Self { message, targets }),
         }
+    }
+
+    /// For the field beside a list that takes `count(*) OVER ()`.
+    pub fn of_total(field: &FieldDescriptor) -> Result<Self, String> {
+        let kind = Some(field.kind()).filter(|_| !field.is_list());
+        let column = RowColumn::new(field.name().into(), vec![field.clone()], kind);
+        let (target, _) = filled(column, Term::new(TermForm::Total, SqlType::Int, false))?;
+        Ok(Self { message: field.parent_message().clone(), targets: vec![target] })
     }
 
     pub fn encode(&self, values: Vec<SqlValue>) -> Result<Bytes, Status> {
@@ -158,10 +168,44 @@ fn from_star(
     }
 }
 
+/// The same expression with divisions of integers, if it has a fraction only because it divides a sum.
+fn in_integers(term: &Term) -> Option<Term> {
+    let each = |all: &[Term]| all.iter().map(in_integers).collect::<Option<Vec<_>>>();
+    let form = match &term.form {
+        _ if term.kind != SqlType::Decimal => return None,
+        TermForm::Converted(integer) => return Some((**integer).clone()),
+        TermForm::Constant(Constant::Literal(SqlValue::Decimal(_))) => return None,
+        TermForm::Constant(_) => term.form.clone(),
+        TermForm::Arithmetic(operator, both) => {
+            TermForm::Arithmetic(*operator, each(&both[..])?.try_into().ok()?)
+        }
+        TermForm::Coalesce(all) => TermForm::Coalesce(each(all)?),
+        TermForm::Case(conditions, all) => TermForm::Case(conditions.clone(), each(all)?),
+        _ => return None,
+    };
+    Some(Term::new(form, SqlType::Wide, term.is_nullable))
+}
+
+/// Whether a number never has a fraction.
+fn is_whole(term: &Term) -> bool {
+    match &term.form {
+        _ if !matches!(term.kind, SqlType::Decimal | SqlType::Float) => term.kind.is_integer(),
+        TermForm::Round(_, digits) => *digits <= 0,
+        TermForm::Constant(Constant::Literal(SqlValue::Int(_) | SqlValue::Null)) => true,
+        TermForm::Constant(Constant::Field(field)) => field.kind.is_integer(),
+        TermForm::Constant(_)
+        | TermForm::Column(_)
+        | TermForm::Arithmetic(Arithmetic::Divide, _) => false,
+        TermForm::Aggregate(call) if call.function == AggregateFunction::Avg => false,
+        _ => term.operands().iter().all(is_whole),
+    }
+}
+
 fn filled(column: RowColumn, term: Term) -> Result<(OutputTarget, Term), String> {
+    let term = in_integers(&term).filter(|_| column.kind.is_integer()).unwrap_or(term);
     let is_fit = match (&column.enumeration, column.kind) {
         (Some(_), _) => term.enumeration == column.enumeration,
-        (None, SqlType::Int | SqlType::Wide) => term.kind.is_integer(),
+        (None, SqlType::Int | SqlType::Wide) => is_whole(&term),
         (None, SqlType::Float) => term.kind.is_number(),
         (None, kind) => term.kind == kind,
     };
@@ -175,8 +219,10 @@ fn filled(column: RowColumn, term: Term) -> Result<(OutputTarget, Term), String>
         Some(Kind::Enum(kind)) => kind.full_name().to_owned(),
         other => other.map(|it| format!("{it:?}").to_ascii_lowercase()).unwrap_or_default(),
     };
+    let can_round = term.is_amount() && column.kind.is_integer() && column.enumeration.is_none();
+    let advice = if can_round { "; use round(..)" } else { "" };
     Err(format!(
-        "the selected {} is {found}, which does not fit {} ({kind})",
+        "the selected {} is {found}, which does not fit {} ({kind}){advice}",
         column.name,
         field.unwrap_or_default()
     ))

@@ -7,7 +7,7 @@ use jiff::{Timestamp, ToSpan};
 use crate::value::MICROS_PER_SECOND;
 
 /// Dates and weekdays repeat after 400 years.
-const CYCLE_MICROS: i64 = 146_097 * 86_400 * MICROS_PER_SECOND;
+pub(crate) const CYCLE_MICROS: i64 = 146_097 * 86_400 * MICROS_PER_SECOND;
 /// From the year 2100 on, a zone keeps its offset.
 const RULES_END: Timestamp = Timestamp::constant(4_102_444_800, 0);
 

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use prost_reflect::{
-    DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage,
-    SerializeOptions, Value,
+    DeserializeOptions, DynamicMessage, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor,
+    ReflectMessage, SerializeOptions, Value,
 };
 
 use crate::limits::{VIEW_COLUMN_DEPTH_MAX, VIEW_COLUMNS_MAX};
@@ -146,6 +146,10 @@ fn to_json(field: &FieldDescriptor, value: &Value) -> Option<SqlValue> {
 fn from_json(field: &FieldDescriptor, json: &str) -> Option<Value> {
     let json =
         serde_json::json!({field.name(): serde_json::from_str::<serde_json::Value>(json).ok()?});
-    let alone = DynamicMessage::deserialize(field.parent_message().clone(), json).ok()?;
+    // The response may have a type of its own, with fewer fields than that of the row.
+    let options = DeserializeOptions::new().deny_unknown_fields(false);
+    let alone =
+        DynamicMessage::deserialize_with_options(field.parent_message().clone(), json, &options)
+            .ok()?;
     Some(alone.get_field(field).into_owned())
 }

@@ -18,12 +18,12 @@ impl SqlDialect {
             // SQLite would round the digits of a large integer in a column of numbers.
             (Self::Sqlite, SqlType::Wide | SqlType::Bytes) => "BLOB",
             (Self::Sqlite, SqlType::Float) => "REAL",
-            (Self::Sqlite, SqlType::Text | SqlType::Json) => "TEXT",
+            (Self::Sqlite, SqlType::Text | SqlType::Json | SqlType::Decimal) => "TEXT",
             (Self::Postgres, SqlType::Text | SqlType::Json) => "text",
             (_, SqlType::Text | SqlType::Json | SqlType::Bytes) => "bytea",
             (_, SqlType::Bool) => "boolean",
             (_, SqlType::Int) => "bigint",
-            (_, SqlType::Wide) => "numeric",
+            (_, SqlType::Wide | SqlType::Decimal) => "numeric",
             (_, SqlType::Float) => "float8",
             (_, SqlType::Time) => "timestamptz",
         }
@@ -39,7 +39,8 @@ impl SqlDialect {
         let zero = match (self, kind) {
             (Self::Sqlite, SqlType::Bytes) => "x''",
             (_, SqlType::Text | SqlType::Bytes | SqlType::Json) => "''",
-            (Self::Sqlite, _) | (_, SqlType::Int | SqlType::Wide | SqlType::Float) => "0",
+            (Self::Sqlite, _)
+            | (_, SqlType::Int | SqlType::Wide | SqlType::Float | SqlType::Decimal) => "0",
             (_, SqlType::Bool) => "false",
             (_, SqlType::Time) => "'epoch'",
         };

@@ -142,6 +142,10 @@ impl SelectQuery {
         for (at, source) in
             self.sources.iter().enumerate().filter(|(_, it)| *it.view.service == *service)
         {
+            if source.subquery.is_some() {
+                indexes.extend(self.subquery_indexes(at));
+                continue;
+            }
             let (field, order) = (source.schema().field(), self.order_in(at));
             for bounds in self.cases(at).into_iter().filter(|_| self.may_lead(at)) {
                 // The rows that a search finds are sorted.
@@ -171,7 +175,21 @@ impl SelectQuery {
     /// Why its time grows with the size of a table, if it does.
     pub fn scan(&self) -> Option<String> {
         let first = &self.sources.first()?.schema().name;
-        let leading = || (0..self.sources.len()).filter(|at| !self.sources[*at].is_left_joined);
+        for subquery in 0..self.subqueries.len() {
+            let (at, source) = self.sources_of(Some(subquery)).next()?;
+            let is_found = |(own, _): (usize, _)| {
+                let (bounds, linked) = self.subquery_bounds(own, at);
+                bounds.is_selective() || !linked.is_empty()
+            };
+            if !self.sources_of(Some(subquery)).any(is_found) {
+                let table = &source.schema().name;
+                return Some(format!(
+                    "it reads all rows of {table}, because no index can serve its EXISTS"
+                ));
+            }
+        }
+        let leading =
+            || self.sources_of(None).filter(|(_, it)| !it.is_left_joined).map(|(at, _)| at);
         if leading().any(|at| self.cases(at).iter().all(ColumnBounds::is_selective)) {
             return None;
         }
@@ -193,7 +211,7 @@ impl SelectQuery {
             .all(|it| is_served(&it))
         {
             "no index can serve its WHERE; compare a column itself by =, <, >, IN, starts_with or matches"
-        } else if self.group.is_some() {
+        } else if self.group.is_some() || self.has_total {
             "it computes totals, and no condition limits the rows"
         } else if leading().all(|at| self.order_in(at).is_empty()) {
             "no index can serve its order; order by columns of one table"
@@ -203,10 +221,46 @@ impl SelectQuery {
         Some(format!("it reads all rows of {first}, because {reason}"))
     }
 
+    /// What a subquery says about one of its sources: the bounds, and the columns that equal those of sources below `before`.
+    fn subquery_bounds(&self, source: usize, before: usize) -> (ColumnBounds, Vec<IndexPart>) {
+        let subquery = self.sources[source].subquery;
+        let filter = subquery.and_then(|it| self.subqueries[it].as_ref());
+        let joins = self.sources_of(subquery).flat_map(|(_, it)| &it.on);
+        let (mut bounds, mut linked) = (ColumnBounds::default(), Vec::new());
+        for condition in joins.chain(filter).flat_map(QueryCondition::conjuncts) {
+            bounds = bounds.with(condition, source);
+            if condition
+                .equated()
+                .into_iter()
+                .flatten()
+                .any(|it| it.source != source && it.source < before)
+            {
+                linked.extend(
+                    condition.terms().into_iter().filter_map(|it| IndexPart::of(it, source)),
+                );
+            }
+        }
+        (bounds, linked)
+    }
+
+    /// The given value comes first, so that one index finds both an article's tag and the articles with that tag.
+    fn subquery_indexes(&self, source: usize) -> Vec<TableIndex> {
+        let field = self.sources[source].schema().field();
+        let (mut bounds, linked) = self.subquery_bounds(source, usize::MAX);
+        if linked.is_empty() {
+            bounds.ranged.truncate(1);
+            return Vec::from_iter(TableIndex::new(field, &bounds.equal, &bounds.ranged));
+        }
+        bounds.equal.truncate(1);
+        let index = |part| TableIndex::new(field, &bounds.equal, &[part]);
+        linked.into_iter().filter_map(index).collect()
+    }
+
     /// The bounds for each way in which the conditions can come out: with each filter that a request may leave out, and
     /// with each alternative.
     fn cases(&self, source: usize) -> Vec<ColumnBounds> {
-        let inner = self.sources.iter().filter(|it| !it.is_left_joined).flat_map(|it| &it.on);
+        let inner =
+            self.sources_of(None).filter(|(_, it)| !it.is_left_joined).flat_map(|(_, it)| &it.on);
         let conditions: Vec<_> =
             self.filter.iter().chain(inner).flat_map(QueryCondition::conjuncts).collect();
         let always =
@@ -230,8 +284,11 @@ impl SelectQuery {
     fn order_in(&self, source: usize) -> Vec<IndexPart> {
         let order = self.order.iter().filter(|_| self.group.is_none());
         order
-            .map_while(|(term, it)| {
-                Some(IndexPart { is_descending: *it, ..IndexPart::of(term, source)? })
+            .map_while(|key| {
+                let part = IndexPart::of(&key.term, source)?;
+                // PostgreSQL's plain index has null as the greatest value.
+                let is_nullable = part.is_nullable && !key.is_null_greatest;
+                Some(IndexPart { is_descending: key.is_descending, is_nullable, ..part })
             })
             .collect()
     }
@@ -239,7 +296,7 @@ impl SelectQuery {
     fn has_own_order(&self) -> bool {
         self.order
             .first()
-            .is_some_and(|(term, _)| term.as_column().is_none_or(|it| it.name != ENTITY_ID))
+            .is_some_and(|key| key.term.as_column().is_none_or(|it| it.name != ENTITY_ID))
     }
 
     /// Whether a database may begin with this table.
@@ -251,7 +308,7 @@ impl SelectQuery {
 
     /// The columns by which rows of a source are found from those of another.
     fn joined_by(&self, source: usize) -> impl Iterator<Item = IndexPart> {
-        self.sources.iter().enumerate().filter_map(move |(at, joined)| {
+        self.sources_of(None).filter_map(move |(at, joined)| {
             let is_found =
                 at == source || (at..self.sources.len()).any(|later| self.may_lead(later));
             let conjuncts =

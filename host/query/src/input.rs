@@ -4,6 +4,7 @@ use prost_reflect::{DynamicMessage, Value};
 
 use crate::column::{self, RowColumn};
 use crate::limits::QUERY_LIST_VALUES_MAX;
+use crate::outdated::OutdatedCells;
 use crate::tree::{Constant, ListItem};
 use crate::value::{SqlType, SqlValue};
 use stead_common::{CLAIM, Status};
@@ -14,6 +15,9 @@ pub struct QueryInput {
     /// As entries of metadata.
     pub(crate) claims: Vec<(String, String)>,
     pub(crate) now_ms: u64,
+    pub(crate) outdated: OutdatedCells,
+    /// Whether the query is run again when rows change.
+    pub(crate) is_live: bool,
 }
 
 impl QueryInput {
@@ -30,22 +34,27 @@ impl QueryInput {
                     .map_err(Status::invalid_argument)?,
                 None => SqlValue::Null,
             },
-            Constant::Claim(name) => match &self.claims(name, kind)?[..] {
-                [value] => value.clone(),
-                [] => return Err(refused(name, "the token lacks it")),
-                _ => return Err(refused(name, "the token has several values for it")),
+            Constant::OptionalClaim(_) if self.claims.is_empty() => SqlValue::Null,
+            Constant::Claim(name) | Constant::OptionalClaim(name) => {
+                match &self.claims(name, kind)?[..] {
+                    [value] => value.clone(),
+                    [] => return Err(refused(name, "the token lacks it")),
+                    _ => return Err(refused(name, "the token has several values for it")),
+                }
+            }
+            Constant::Cased(case, text) => match self.value(text, SqlType::Text)? {
+                SqlValue::Text(text) => SqlValue::Text(case.apply(&text)),
+                _ => SqlValue::Null,
             },
             Constant::Now => SqlValue::Time(self.now_ms as i64 * 1_000),
             Constant::Shifted(time, by) => match self.value(time, SqlType::Time)? {
-                SqlValue::Time(time) => Some(SqlValue::Time(time.saturating_add(*by)))
-                    .filter(|time| time.fits(SqlType::Time))
-                    .ok_or_else(|| {
-                        Status::invalid_argument("a time lies before the year 1 or too far ahead")
-                    })?,
+                SqlValue::Time(time) => by.after(time).map(SqlValue::Time).ok_or_else(|| {
+                    Status::invalid_argument("an interval leads to a time that is out of range")
+                })?,
                 _ => SqlValue::Null,
             },
         };
-        Ok(as_type(value, kind))
+        Ok(value.converted(kind))
     }
 
     pub(crate) fn list(&self, items: &[ListItem], kind: SqlType) -> Result<Vec<SqlValue>, Status> {
@@ -55,7 +64,7 @@ impl QueryInput {
                 ListItem::One(constant) => values.push(self.value(constant, kind)?),
                 ListItem::Claims(name) => values.extend(self.claims(name, kind)?),
                 ListItem::Field(field) => {
-                    values.extend(self.elements(field)?.into_iter().map(|it| as_type(it, kind)));
+                    values.extend(self.elements(field)?.into_iter().map(|it| it.converted(kind)));
                 }
             }
         }
@@ -83,7 +92,7 @@ impl QueryInput {
     fn claims(&self, name: &str, kind: SqlType) -> Result<Vec<SqlValue>, Status> {
         if self.claims.is_empty() {
             return Err(Status::unauthenticated(format!(
-                "this query uses the claim {name:?}, so it needs a caller with a token; calls of functions have none"
+                "this query uses the claim {name:?}, so it needs a caller with a token, or a function that calls on behalf of a user"
             )));
         }
         let found = self.claims.iter().filter(|(found, _)| found.strip_prefix(CLAIM) == Some(name));
@@ -91,24 +100,17 @@ impl QueryInput {
             let value = match kind {
                 SqlType::Bool => text.parse().ok().map(SqlValue::Bool),
                 // Otherwise 007 and 7 would be the same caller.
-                SqlType::Int | SqlType::Wide => text
+                _ if kind.is_number() => text
                     .parse::<i128>()
                     .ok()
                     .filter(|it| it.to_string() == *text)
-                    .map(SqlValue::Int),
+                    .map(|it| SqlValue::Int(it).converted(kind)),
                 _ => Some(SqlValue::text(text)).filter(|_| !text.is_empty()),
             };
             let unfit = || refused(name, &format!("its value is empty, or no {}", kind.name()));
             value.filter(|it| it.fits(kind) || it.fits(SqlType::Wide)).ok_or_else(unfit)
         };
         found.map(value).collect()
-    }
-}
-
-fn as_type(value: SqlValue, kind: SqlType) -> SqlValue {
-    match value {
-        SqlValue::Int(number) if kind == SqlType::Float => SqlValue::Float(number as f64),
-        other => other,
     }
 }
 

@@ -12,7 +12,7 @@ use crate::options::ChildMode;
 use crate::schema::{TableSchema, ViewTables};
 use crate::tree::SelectQuery;
 use crate::value::{SqlType, SqlValue};
-use crate::words::words_of;
+use crate::words::{StoredWords, WordRules};
 
 pub const ENTITY_ID: &str = "entity_id";
 /// In a child table: orders the rows of an entity.
@@ -27,6 +27,12 @@ pub const APPENDED: &str = "appended";
 pub struct ViewLayout {
     #[prost(message, repeated, tag = "1")]
     pub tables: Vec<TableLayout>,
+    #[prost(enumeration = "WordRules", tag = "2")]
+    pub word_rules: i32,
+    /// A hash of the names with which all columns of JSON were written. 0 if there are none, or if the names are unknown or
+    /// mixed. Only the view's record keeps it up to date.
+    #[prost(fixed64, tag = "3")]
+    pub json_names: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -91,24 +97,42 @@ impl StoredColumn {
 impl ViewLayout {
     /// `queries` are all that may read the view.
     pub fn of<'q>(view: &ViewTables, queries: impl Iterator<Item = &'q SelectQuery>) -> Self {
-        let mut layout = Self { tables: view.tables.iter().map(TableLayout::of).collect() };
+        let tables = view.tables.iter().map(TableLayout::of).collect();
+        let mut layout = Self { tables, json_names: view.json_names, ..Self::default() };
         for (source, column) in queries.flat_map(SelectQuery::searched) {
             if source.view.service == view.service
                 && let Some(table) = layout.tables.get_mut(source.table)
                 && !table.searched.contains(column)
             {
                 table.searched.push(column.clone());
+                layout.set_word_rules(WordRules::Unicode);
             }
         }
         layout
+    }
+
+    /// Without what nodes of 69c1b509 would ignore.
+    pub fn for_older_nodes(&self) -> Self {
+        Self { tables: self.tables.clone(), ..Self::default() }
+    }
+
+    pub fn has_words(&self) -> bool {
+        self.tables.iter().any(|table| !table.searched.is_empty())
     }
 
     pub fn table(&self, field: u32) -> Option<&TableLayout> {
         self.tables.iter().find(|table| table.field == field)
     }
 
-    /// Whether it stores all that the other does.
+    /// Whether it stores all that the other does, and in the same form.
     pub fn covers(&self, other: &Self) -> bool {
+        self.word_rules >= other.word_rules
+            && (other.json_names == 0 || self.json_names == other.json_names)
+            && self.has_columns_of(other)
+    }
+
+    /// Whether it can answer all queries that the other can.
+    pub fn has_columns_of(&self, other: &Self) -> bool {
         other.tables.iter().all(|wanted| {
             self.table(wanted.field).is_some_and(|table| {
                 table.is_appended == wanted.is_appended
@@ -153,7 +177,13 @@ impl TableLayout {
 
     /// The cells of a message or of an element of a list. `unfit` gets the reason for each value that its column cannot hold,
     /// and which is left out.
-    pub fn row(&self, row: &Value, encoded: Option<Bytes>, unfit: &mut Vec<String>) -> RowCells {
+    pub fn row(
+        &self,
+        row: &Value,
+        rules: WordRules,
+        encoded: Option<Bytes>,
+        unfit: &mut Vec<String>,
+    ) -> RowCells {
         let mut cells = RowCells::default();
         for column in &self.columns {
             let value = match row {
@@ -171,14 +201,14 @@ impl TableLayout {
                 && !self.searched.is_empty()
                 && let Some(name) = self.searched.iter().find(|it| **it == column.name())
             {
-                let words: BTreeSet<String> = words_of(text).into_iter().collect();
+                let StoredWords { words, compounds } = rules.stored(text);
                 if words.len() > VIEW_WORDS_MAX {
                     unfit.push(format!(
                         "a text that is searched has {} different words; the limit is {VIEW_WORDS_MAX}",
                         words.len()
                     ));
                 }
-                let words = words.into_iter().take(VIEW_WORDS_MAX);
+                let words = words.into_iter().take(VIEW_WORDS_MAX).chain(compounds);
                 cells.words.extend(words.map(|word| (word, name.clone())));
             }
             match column.kind().is_long() {

@@ -6,7 +6,7 @@ use prost_reflect::Value;
 
 use crate::layout::ROW;
 use crate::schema::ViewTables;
-use crate::tree::{Comparator, QueryCondition, QuerySource, SelectQuery, Term, TermForm};
+use crate::tree::{Comparator, OrderKey, QueryCondition, QuerySource, SelectQuery, Term, TermForm};
 use crate::value::SqlValue;
 use stead_common::Status;
 
@@ -22,8 +22,7 @@ pub struct ListShape {
 impl ListShape {
     pub fn query(&self, view: &Arc<ViewTables>) -> Result<SelectQuery, Status> {
         let alias = view.tables[0].name.clone();
-        let source =
-            QuerySource { view: view.clone(), table: 0, alias, is_left_joined: false, on: None };
+        let source = QuerySource::new(view.clone(), 0, alias);
         let column = |number: u32| {
             let column = source.schema().columns.iter().find(|it| it.numbers() == [number]);
             let column = column
@@ -44,7 +43,7 @@ impl ListShape {
         }
         query.filter = Some(QueryCondition::And(filters));
         for (number, is_descending) in &self.order {
-            query.order.push((column(*number)?, *is_descending));
+            query.order.push(OrderKey::new(column(*number)?, *is_descending));
         }
         query.sources = vec![source];
         query.complete_order();

@@ -12,9 +12,9 @@ use crate::input::QueryInput;
 use crate::limits::{LIST_PAGE_MAX, REPLY_BYTES_MAX, VIEW_TOKEN_BYTES_MAX};
 use crate::list::ListShape;
 use crate::page::{PageRead, QueryRows, page_size};
-use crate::parse::{ParsedQuery, QueryUses, Selected, parse};
+use crate::parse::{ParsedQuery, QueryUses, Selected, in_editions, parse};
 use crate::schema::ViewTables;
-use crate::tree::{Constant, SelectQuery};
+use crate::tree::{Constant, SelectQuery, SqlEdition};
 use crate::value::{SqlType, SqlValue};
 use stead_common::{CLAIM, Code, Status, clock};
 
@@ -30,7 +30,10 @@ pub struct QueryMethod {
     next_page_token: Option<u32>,
     /// Whether the caller expects a part of the rows.
     is_paged: bool,
+    is_live: bool,
     shape: AnswerShape,
+    /// For the total beside a list.
+    total: Option<AnswerShape>,
 }
 
 impl QueryMethod {
@@ -44,24 +47,33 @@ impl QueryMethod {
         let paging = [size_field(&request), text_field(&request, "page_token")];
         let mut fields = RowColumn::all_of(&request);
         fields.retain(|it| !paging.iter().flatten().any(|field| it.path.first() == Some(field)));
-        let ParsedQuery { mut query, selected, uses } = parse(text, views, &fields)?;
-        let is_used = |field: &FieldDescriptor| {
-            let mut own = fields.iter().filter(|it| it.path.first() == Some(field));
-            own.any(|it| uses.fields.contains(&it.name))
-                || paging.iter().flatten().any(|it| it == field)
-        };
-        if let Some(unused) = request.fields().find(|field| !is_used(field)) {
-            return Err(format!(
-                "the query does not use {}, so callers would set it in vain; use :{}, or give the method a request \
+        let (query, (uses, rows, shape, total)) = in_editions(|edition| {
+            let ParsedQuery { mut query, mut selected, uses } =
+                parse(text, views, &fields, edition)?;
+            let is_used = |field: &FieldDescriptor| {
+                let mut own = fields.iter().filter(|it| it.path.first() == Some(field));
+                own.any(|it| uses.fields.contains(&it.name))
+                    || paging.iter().flatten().any(|it| it == field)
+            };
+            if let Some(unused) = request.fields().find(|field| !is_used(field)) {
+                return Err(format!(
+                    "the query does not use {}, so callers would set it in vain; use :{}, or give the method a request \
                  without it",
-                unused.full_name(),
-                unused.name()
-            ));
-        }
-        let rows = rows_field(&response, &query, &selected)?;
-        let message = rows.as_ref().map_or(response.clone(), |(_, message)| message.clone());
-        let shape = AnswerShape::of(&mut query, selected, message)?;
-        let method = Self::new(method, query, uses, rows.map(|(number, _)| number), shape);
+                    unused.full_name(),
+                    unused.name()
+                ));
+            }
+            let rows = rows_field(&response, &query, &selected)?;
+            let message = rows.as_ref().map_or(response.clone(), |(_, message)| message.clone());
+            let total = rows.as_ref().and_then(|_| total_field(&response, &selected));
+            let total = total.map(|(at, field)| {
+                selected.remove(at);
+                AnswerShape::of_total(&field)
+            });
+            let shape = AnswerShape::of(&mut query, selected, message)?;
+            Ok((query, (uses, rows.map(|(number, _)| number), shape, total.transpose()?)))
+        })?;
+        let method = Self { total, ..Self::new(method, query, uses, rows, shape) };
         let has_half = method.page_token.is_some() != method.next_page_token.is_some();
         if has_half || method.page_size.is_some() && method.rows.is_none() {
             return Err("a list is paged by `string page_token` in its request, with `int32 page_size` if callers \
@@ -116,11 +128,23 @@ impl QueryMethod {
             next_page_token,
             is_paged,
             shape,
+            total: None,
+            is_live: method.is_server_streaming(),
         }
     }
 
     pub fn query(&self) -> &SelectQuery {
         &self.query
+    }
+
+    /// Whether nodes that know only the first edition of the subset refuse it.
+    pub fn needs_second_edition(&self) -> bool {
+        self.query.edition == SqlEdition::Second && self.query.first_edition.is_none()
+    }
+
+    /// Whether it refuses a caller without a token.
+    pub fn needs_token(&self) -> bool {
+        self.uses.token
     }
 
     pub fn uses_claims(&self) -> bool {
@@ -167,13 +191,18 @@ impl QueryMethod {
             request: Some(request),
             claims: claims.cloned().collect(),
             now_ms: clock::unix_ms(),
+            is_live: self.is_live,
+            ..QueryInput::default()
         };
         PageRead::new(query.map_or_else(|| self.query.clone(), Arc::new), input, size, &token)
     }
 
     /// The encoded response.
-    pub fn answer(&self, read: &PageRead, rows: QueryRows) -> Result<Bytes, Status> {
+    pub fn answer(&self, read: &PageRead, mut rows: QueryRows) -> Result<Bytes, Status> {
         let (mut response, mut count) = (Vec::new(), 0);
+        if let (Some(total), Some(shape)) = (read.take_total(&mut rows), &self.total) {
+            response.extend(shape.encode(vec![total])?);
+        }
         let token = read.take(rows, |values| {
             let row = self.shape.encode(values)?;
             if count > 0 && response.len() + row.len() + 16 > REPLY_BYTES_MAX - VIEW_TOKEN_BYTES_MAX
@@ -220,6 +249,17 @@ fn text_field(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor
     message.get_field_by_name(name).filter(|it| it.kind() == Kind::String && !it.is_list())
 }
 
+/// The place of `count(*) OVER ()` among the selected, and the response's field of its name.
+fn total_field(
+    response: &MessageDescriptor,
+    selected: &[Selected],
+) -> Option<(usize, FieldDescriptor)> {
+    selected.iter().enumerate().find_map(|(at, item)| {
+        let name = item.total()?;
+        Some((at, response.fields().find(|field| field.name().eq_ignore_ascii_case(name))?))
+    })
+}
+
 /// The number and the type of the response's list. None if the response is one row.
 fn rows_field(
     response: &MessageDescriptor,
@@ -239,12 +279,15 @@ fn rows_field(
         field.is_list() && SqlType::of(&field.kind()).is_none() && !is_selected(field)
     };
     let Some(rows) = response.fields().find(is_rows) else { return Ok(None) };
-    let token = text_field(response, "next_page_token");
-    match response.fields().find(|field| *field != rows && Some(field) != token.as_ref()) {
+    let total = total_field(response, selected).map(|(_, field)| field);
+    let filled = [Some(rows.clone()), text_field(response, "next_page_token"), total];
+    match response.fields().find(|field| !filled.iter().flatten().any(|it| it == field)) {
         Some(other) => Err(format!(
-            "the rows go into {}, so nothing fills {}; give a total or a second list a method of its own",
+            "the rows go into {}, so nothing fills {}; for the number of all rows, select count(*) OVER () AS {}, and give \
+             anything else a method of its own",
             rows.name(),
-            other.full_name()
+            other.full_name(),
+            other.name()
         )),
         None => Ok(rows.kind().as_message().map(|message| (rows.number(), message.clone()))),
     }

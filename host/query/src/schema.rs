@@ -20,6 +20,8 @@ pub struct ViewTables {
     pub row: MessageDescriptor,
     /// First the table with a row for each entity, then the child tables.
     pub tables: Vec<TableSchema>,
+    /// A hash of the names inside its columns of JSON.
+    pub(crate) json_names: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -60,8 +62,9 @@ impl ViewTables {
         }
         let columns = RowColumn::all_of(&row);
         tables.insert(0, TableSchema { name, child: None, row: Some(row.clone()), columns });
+        let json_names = crate::json_names::hash(&tables);
         match faults.is_empty() {
-            true => Ok(Self { service: service.full_name().into(), row, tables }),
+            true => Ok(Self { service: service.full_name().into(), row, tables, json_names }),
             false => Err(faults),
         }
     }

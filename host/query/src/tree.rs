@@ -6,21 +6,50 @@ use prost_reflect::EnumDescriptor;
 
 use crate::bucket::TimeUnit;
 use crate::column::RowColumn;
+use crate::interval::SqlInterval;
 use crate::layout::{ENTITY_ID, POSITION, ROW, StoredColumn, ViewLayout};
+use crate::letter_case::LetterCase;
 use crate::schema::{TableSchema, ViewTables};
 use crate::value::{SqlType, SqlValue};
 
 #[derive(Clone, Debug, Default)]
 pub struct SelectQuery {
+    /// Also those of the subqueries.
     pub(crate) sources: Vec<QuerySource>,
+    /// The WHERE of each subquery.
+    pub(crate) subqueries: Vec<Option<QueryCondition>>,
     pub(crate) filter: Option<QueryCondition>,
     /// Empty for totals of all rows.
     pub(crate) group: Option<Vec<Term>>,
     pub(crate) having: Option<QueryCondition>,
-    /// Each with whether the greatest comes first. No two rows of the result agree in all of them.
-    pub(crate) order: Vec<(Term, bool)>,
+    /// No two rows of the result agree in all of them.
+    pub(crate) order: Vec<OrderKey>,
     pub(crate) limit: Option<Constant>,
+    pub(crate) offset: Option<Constant>,
+    /// Whether it selects `count(*) OVER ()`.
+    pub(crate) has_total: bool,
     pub(crate) outputs: Vec<Term>,
+    pub(crate) edition: SqlEdition,
+    /// The same text in the first edition, if that accepts it. Its page tokens continue with this query.
+    pub(crate) first_edition: Option<Arc<Self>>,
+}
+
+/// The rules by which a text is read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum SqlEdition {
+    /// That of the release 69c1b509: a smaller subset, with doubles instead of decimals. Its page tokens have a hash of
+    /// the statement for SQLite, so that statement must not change.
+    First,
+    #[default]
+    Second,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct OrderKey {
+    pub term: Term,
+    pub is_descending: bool,
+    /// Unless the query says so, null is the least value.
+    pub is_null_greatest: bool,
 }
 
 /// A table after FROM or JOIN.
@@ -31,6 +60,8 @@ pub(crate) struct QuerySource {
     pub alias: String,
     pub is_left_joined: bool,
     pub on: Option<QueryCondition>,
+    /// The number of the subquery whose table it is.
+    pub subquery: Option<usize>,
 }
 
 /// An expression with its type.
@@ -50,7 +81,17 @@ pub(crate) enum TermForm {
     Bucket(TimeUnit, Box<Term>, Constant),
     Arithmetic(Arithmetic, Box<[Term; 2]>),
     Coalesce(Vec<Term>),
-    ToFloat(Box<Term>),
+    /// A number, to the type of this term.
+    Converted(Box<Term>),
+    /// To so many digits after the point.
+    Round(Box<Term>, i16),
+    Cased(LetterCase, Box<Term>),
+    Shifted(Box<Term>, SqlInterval),
+    /// A result for each condition, and then that of ELSE.
+    Case(Vec<QueryCondition>, Vec<Term>),
+    Condition(Box<QueryCondition>),
+    /// `count(*) OVER ()`, which is never part of another term.
+    Total,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -72,8 +113,10 @@ pub(crate) enum Constant {
     Field(RowColumn),
     Claim(String),
     Now,
-    /// By microseconds.
-    Shifted(Box<Constant>, i64),
+    /// Null for a call without a token.
+    OptionalClaim(String),
+    Shifted(Box<Constant>, SqlInterval),
+    Cased(LetterCase, Box<Constant>),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -124,6 +167,8 @@ pub(crate) enum QueryCondition {
     StartsWith(Term, Constant),
     /// A source, the names of its columns in the database, and the search.
     Matches(usize, Vec<String>, Constant),
+    /// The number of a subquery, and the columns that it reads of the queries around it.
+    Exists(usize, Vec<Term>),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -177,13 +222,22 @@ impl SelectQuery {
         found.into_iter()
     }
 
-    /// Those of WHERE and of the joins.
+    /// Those of each WHERE and of the joins.
     pub(crate) fn conditions(&self) -> impl Iterator<Item = &QueryCondition> {
-        self.filter.iter().chain(self.sources.iter().flat_map(|source| &source.on))
+        let joins = self.sources.iter().flat_map(|source| &source.on);
+        self.filter.iter().chain(joins).chain(self.subqueries.iter().flatten())
+    }
+
+    /// The sources of a subquery or of the query itself, with their numbers.
+    pub(crate) fn sources_of(
+        &self,
+        subquery: Option<usize>,
+    ) -> impl Iterator<Item = (usize, &QuerySource)> {
+        self.sources.iter().enumerate().filter(move |(_, source)| source.subquery == subquery)
     }
 
     fn visit(&self, each: &mut dyn FnMut(&Term)) {
-        let ordered = self.order.iter().map(|(term, _)| term);
+        let ordered = self.order.iter().map(|key| &key.term);
         for term in self.outputs.iter().chain(self.group.iter().flatten()).chain(ordered) {
             term.visit(each);
         }
@@ -193,7 +247,22 @@ impl SelectQuery {
     }
 }
 
+impl OrderKey {
+    pub fn new(term: Term, is_descending: bool) -> Self {
+        Self { term, is_descending, is_null_greatest: false }
+    }
+
+    /// Whether nulls follow the values.
+    pub fn ends_with_nulls(&self) -> bool {
+        self.term.is_nullable && self.is_descending != self.is_null_greatest
+    }
+}
+
 impl QuerySource {
+    pub fn new(view: Arc<ViewTables>, table: usize, alias: String) -> Self {
+        Self { view, table, alias, is_left_joined: false, on: None, subquery: None }
+    }
+
     pub fn schema(&self) -> &TableSchema {
         &self.view.tables[self.table]
     }
@@ -260,16 +329,52 @@ impl Term {
         self.halves().map_or_else(|| self.clone(), |[head, _]| head)
     }
 
-    pub fn parts(&self) -> Vec<&Self> {
-        match &self.form {
-            TermForm::Column(_) | TermForm::Constant(_) => Vec::new(),
-            TermForm::Aggregate(call) => {
-                call.of.iter().chain(call.filter.iter().flat_map(QueryCondition::terms)).collect()
-            }
-            TermForm::Bucket(_, inner, _) | TermForm::ToFloat(inner) => vec![inner],
-            TermForm::Arithmetic(_, both) => both.iter().collect(),
-            TermForm::Coalesce(all) => all.iter().collect(),
+    pub fn is_amount(&self) -> bool {
+        self.kind.is_number() && self.enumeration.is_none()
+    }
+
+    /// A number as a decimal or a double.
+    pub fn converted(self, kind: SqlType) -> Self {
+        if self.kind == kind || self.as_constant().is_some() {
+            return Self { kind, ..self };
         }
+        let is_nullable = self.is_nullable;
+        Self::new(TermForm::Converted(Box::new(self)), kind, is_nullable)
+    }
+
+    /// The terms that its value is made of.
+    pub fn operands(&self) -> &[Self] {
+        match &self.form {
+            TermForm::Column(_)
+            | TermForm::Constant(_)
+            | TermForm::Condition(_)
+            | TermForm::Total => &[],
+            TermForm::Aggregate(call) => call.of.as_slice(),
+            TermForm::Bucket(_, inner, _)
+            | TermForm::Converted(inner)
+            | TermForm::Round(inner, _)
+            | TermForm::Cased(_, inner)
+            | TermForm::Shifted(inner, _) => std::slice::from_ref(&**inner),
+            TermForm::Arithmetic(_, both) => &both[..],
+            TermForm::Coalesce(all) | TermForm::Case(_, all) => all,
+        }
+    }
+
+    fn conditions(&self) -> &[QueryCondition] {
+        match &self.form {
+            TermForm::Aggregate(call) => call.filter.as_slice(),
+            TermForm::Case(conditions, _) => conditions,
+            TermForm::Condition(condition) => std::slice::from_ref(&**condition),
+            _ => &[],
+        }
+    }
+
+    /// Its operands, and the terms of its conditions.
+    pub fn parts(&self) -> Vec<&Self> {
+        self.operands()
+            .iter()
+            .chain(self.conditions().iter().flat_map(QueryCondition::terms))
+            .collect()
     }
 
     pub fn visit(&self, each: &mut dyn FnMut(&Self)) {
@@ -287,6 +392,15 @@ impl Term {
     }
 }
 
+impl Constant {
+    pub fn is_clock(&self) -> bool {
+        match self {
+            Self::Shifted(time, _) => time.is_clock(),
+            other => *other == Self::Now,
+        }
+    }
+}
+
 impl QueryCondition {
     pub fn terms(&self) -> Vec<&Term> {
         match self {
@@ -295,6 +409,7 @@ impl QueryCondition {
             Self::Compare(_, both) => both.iter().collect(),
             Self::IsNull(term) | Self::In(term, _) | Self::StartsWith(term, _) => vec![term],
             Self::Matches(..) => Vec::new(),
+            Self::Exists(_, outer) => outer.iter().collect(),
         }
     }
 
@@ -372,7 +487,16 @@ impl Arithmetic {
                 }
                 SqlValue::float(result)
             }
-            _ => SqlValue::Null,
+            (SqlValue::Decimal(one), SqlValue::Decimal(other)) => SqlValue::decimal(match self {
+                Self::Add => one.plus(other)?,
+                Self::Subtract => one.minus(other)?,
+                Self::Multiply => one.times(other)?,
+                Self::Divide if other.is_zero() => return Some(SqlValue::Null),
+                Self::Divide => one.divided_by(other)?,
+            }),
+            (SqlValue::Null, _) | (_, SqlValue::Null) => SqlValue::Null,
+            // SQLite has only a double for a sum below 64 bits.
+            _ => return None,
         })
     }
 }

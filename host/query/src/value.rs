@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 use prost_reflect::{DynamicMessage, Kind, ReflectMessage, Value};
 
+use crate::decimal::SqlDecimal;
 use crate::limits::VIEW_VALUE_BYTES_MAX;
 
 pub(crate) const TIMESTAMP: &str = "google.protobuf.Timestamp";
@@ -29,6 +30,8 @@ pub enum SqlType {
     Time = 6,
     /// A field that has no typed column. It can be selected, but not compared.
     Json = 7,
+    /// Only computed, never stored.
+    Decimal = 8,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -37,6 +40,7 @@ pub enum SqlValue {
     Bool(bool),
     Int(i128),
     Float(f64),
+    Decimal(Box<SqlDecimal>),
     /// As it is stored: see [`SqlValue::text`].
     Text(String),
     Bytes(Bytes),
@@ -63,7 +67,7 @@ impl SqlType {
     }
 
     pub(crate) fn is_number(self) -> bool {
-        self.is_integer() || self == Self::Float
+        self.is_integer() || matches!(self, Self::Float | Self::Decimal)
     }
 
     /// Whether a value may be too long for an index. Its column is then two: the head, which is indexed, and the rest.
@@ -76,6 +80,7 @@ impl SqlType {
             Self::Bool => "bool",
             Self::Int | Self::Wide => "integer",
             Self::Float => "double",
+            Self::Decimal => "decimal",
             Self::Text => "text",
             Self::Bytes => "bytes",
             Self::Time => "timestamp",
@@ -91,7 +96,7 @@ impl SqlType {
             Self::Text => SqlValue::Text(String::new()),
             Self::Bytes => SqlValue::Bytes(Bytes::new()),
             Self::Time => SqlValue::Time(0),
-            Self::Json => SqlValue::Null,
+            Self::Json | Self::Decimal => SqlValue::Null,
         }
     }
 }
@@ -122,6 +127,20 @@ impl SqlValue {
     /// There is one zero and one NaN.
     pub fn float(number: f64) -> Self {
         Self::Float(if number.is_nan() { f64::NAN } else { number + 0.0 })
+    }
+
+    pub fn decimal(number: SqlDecimal) -> Self {
+        Self::Decimal(Box::new(number))
+    }
+
+    /// A number as a decimal or a double. Other values stay as they are.
+    pub fn converted(self, kind: SqlType) -> Self {
+        match (self, kind) {
+            (Self::Int(number), SqlType::Float) => Self::Float(number as f64),
+            (Self::Int(number), SqlType::Decimal) => Self::decimal(number.into()),
+            (Self::Decimal(number), SqlType::Float) => Self::float(number.to_float()),
+            (other, _) => other,
+        }
     }
 
     pub(crate) fn time(seconds: i64, nanos: i32) -> Result<Self, String> {
@@ -176,6 +195,14 @@ impl SqlValue {
             (Self::Int(value), _) => return Self::Float(value as f64).into_field(kind),
             (Self::Float(value), Kind::Double) => Value::F64(value),
             (Self::Float(value), Kind::Float) => Value::F32(value as f32),
+            (Self::Decimal(value), Kind::Double | Kind::Float) => {
+                return Self::float(value.to_float()).into_field(kind);
+            }
+            // Only a rounded number is selected for an integer.
+            (Self::Decimal(value), _) => return Self::Int(value.to_int()?).into_field(kind),
+            (Self::Float(value), _) if value.is_finite() && SqlType::of(kind)?.is_integer() => {
+                return Self::Int(value as i128).into_field(kind);
+            }
             (text @ Self::Text(_), Kind::String) => Value::String(text.into_text()?),
             (Self::Bytes(value), Kind::Bytes) => Value::Bytes(value),
             (Self::Time(micros), Kind::Message(kind)) => {
@@ -202,6 +229,7 @@ impl SqlValue {
             (Self::Null, _)
             | (Self::Bool(_), SqlType::Bool)
             | (Self::Float(_), SqlType::Float)
+            | (Self::Decimal(_), SqlType::Decimal)
             | (Self::Bytes(_), SqlType::Bytes) => true,
             _ => false,
         }
@@ -213,6 +241,7 @@ impl SqlValue {
             (Self::Bool(one), Self::Bool(other)) => one.cmp(other),
             (Self::Int(one), Self::Int(other)) => one.cmp(other),
             (Self::Float(one), Self::Float(other)) => one.total_cmp(other),
+            (Self::Decimal(one), Self::Decimal(other)) => one.compare(other),
             (Self::Text(one), Self::Text(other)) => one.cmp(other),
             (Self::Bytes(one), Self::Bytes(other)) => one.cmp(other),
             (Self::Time(one), Self::Time(other)) => one.cmp(other),

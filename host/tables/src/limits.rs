@@ -8,6 +8,8 @@ pub use stead_common::limits::*;
 pub const VIEW_ROWS_READ_AT_ONCE: usize = 512;
 /// About the bytes in one transaction of a copy.
 pub const VIEW_COPY_BYTES: usize = 4 * MIB;
+/// The same for a table with words, which can be as many as the characters of its texts.
+pub const VIEW_COPY_SEARCHED_BYTES: usize = 256 * KIB;
 /// The time of a method's query, and of one that an operator has typed.
 pub const QUERY_TIME_MAX: Duration = Duration::from_secs(5);
 pub const QUERY_AD_HOC_TIME_MAX: Duration = Duration::from_secs(25);

@@ -59,6 +59,7 @@ impl NewViewRow {
                 unfit.push(format!("the row is not a valid {}: {error}", kind.full_name()));
                 DynamicMessage::new(kind.clone())
             });
+        let rules = layout.word_rules();
         let (mut tables, mut has_appended) = (vec![Vec::new()], false);
         for child in layout.tables.iter().skip(1) {
             let elements = child.elements(&row);
@@ -66,13 +67,15 @@ impl NewViewRow {
                 row.clear_field_by_number(child.field);
                 has_appended = true;
             }
-            tables.push(elements.iter().map(|it| child.row(it, None, unfit)).collect());
+            tables.push(elements.iter().map(|it| child.row(it, rules, None, unfit)).collect());
         }
         if has_appended {
             message = row.encode_to_vec().into();
         }
         let row = Value::Message(row);
-        tables[0].extend(layout.tables.first().map(|first| first.row(&row, Some(message), unfit)));
+        tables[0].extend(
+            layout.tables.first().map(|first| first.row(&row, rules, Some(message), unfit)),
+        );
         Self { tables }
     }
 

@@ -20,6 +20,7 @@ async fn queries_follow_their_entities() {
         let (store, keys_path) = (Store::empty(kind), keys.path().display());
         let host = lots::start(store.options().argument(&format!("--jwt-keys={keys_path}"))).await;
         totals_and_limited_lists_are_live(&host).await;
+        live_pages_have_no_gap(&host).await;
         a_caller_gets_only_their_own_rows(&host).await;
         an_event_that_becomes_several_appends_for_each(&host).await;
         delete_and_erase_reach_child_tables_and_words(&host, &store).await;
@@ -65,6 +66,32 @@ async fn totals_and_limited_lists_are_live(host: &Host) {
     both_show(3, 70, &["cup", "urn"]).await;
     delete(host, &["cup", "urn"]).await;
     both_show(0, 0, &[]).await;
+}
+
+async fn live_pages_have_no_gap(host: &Host) {
+    for cents in 1..=5 {
+        bid(host, &cents.to_string(), "ada", [cents]).await;
+    }
+    has_bids(host, 5).await;
+    let (mut pages, mut token) = (Vec::new(), String::new());
+    for _ in 0..3 {
+        let mut page =
+            host.services.lines(&format!("/pages?page_size=2&page_token={token}"), &[]).await;
+        token =
+            shows(&mut page, |_| true).await["nextPageToken"].as_str().unwrap_or_default().into();
+        pages.push(page);
+    }
+    let mut all_show = async |ids: &[&str]| {
+        for (page, ids) in pages.iter_mut().zip(ids.chunks(2)) {
+            shows(page, |it| column(it, "id") == json!(ids)).await;
+        }
+    };
+    bid(host, "6", "ada", [6]).await;
+    all_show(&["6", "5", "4", "3", "2", "1"]).await;
+    delete(host, &["5"]).await;
+    all_show(&["6", "4", "3", "2", "1"]).await;
+    delete(host, &["6", "4", "3", "2", "1"]).await;
+    has_bids(host, 0).await;
 }
 
 async fn a_caller_gets_only_their_own_rows(host: &Host) {

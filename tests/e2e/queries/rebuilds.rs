@@ -146,3 +146,34 @@ async fn new_columns_are_copied_from_the_rows_and_need_no_events() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn rows_stay_readable_while_their_names_and_types_change() {
+    on_both_stores(async |kind| {
+        let store = Store::empty(kind);
+        let host = lots::start(store.options()).await;
+        offer(&host, "cup", "Cup", &["china"]).await;
+        // This entity is blocked, which holds up a rebuild, but no copy.
+        lots::command(&host, "Offer", json!({"id": "late", "endsAtSeconds": 1_u64 << 50})).await;
+        let shows = async |label: serde_json::Value| {
+            let labels = json!({ "china": label });
+            assert_eq!(ask(&host.services, "Show", json!({"id": "cup"})).await["labels"], labels);
+            let query = json!({"query": "SELECT labels FROM lots"});
+            let typed = host.admin.post("/v1/tables:query", &query).await.ok().to_string();
+            assert_eq!(typed.contains("memo"), label.get("memo").is_some(), "{typed}");
+            assert!(typed.contains("Cup"), "{typed}");
+        };
+        shows(json!({"caption": "Cup", "memo": "memo", "shade": "DARK", "width": 7})).await;
+
+        deploy_variant(&host, "wider").await;
+        let renamed = json!({"name": "Cup", "shade": "BLACK", "width": 7});
+        shows(renamed.clone()).await;
+        // Only the copy can answer this.
+        found(&host, "SearchBidders", "ada").await;
+        shows(renamed).await;
+
+        deploy_variant(&host, "retyped").await;
+        shows(json!({"name": "Cup", "shade": "BLACK", "width": "7"})).await;
+    })
+    .await;
+}

@@ -4,7 +4,7 @@ use sqlparser::ast::{self, BinaryOperator, Expr, InTarget, Spanned, UnaryOperato
 
 use crate::parse::function::PlainCall;
 use crate::parse::scope::{QueryScope, comparable, fault_at};
-use crate::parse::term::{type_name, unify};
+use crate::parse::term::type_name;
 use crate::tree::{Comparator, Constant, ListItem, QueryCondition, Term, TermForm};
 use crate::value::{SqlType, SqlValue};
 
@@ -27,6 +27,33 @@ impl QueryScope<'_> {
 
     pub fn condition(&mut self, expr: &Expr) -> Result<QueryCondition, String> {
         self.deeper(|scope| scope.read_condition(expr))
+    }
+
+    pub fn condition_without_search(&mut self, expr: &Expr) -> Result<QueryCondition, String> {
+        let condition = Some(self.condition(expr)?).filter(|it| !it.has_search());
+        condition.ok_or_else(|| fault_at(expr.span(), "matches belongs into WHERE or ON"))
+    }
+
+    /// None unless the expression has the form of a condition.
+    pub fn condition_as_term(&mut self, expr: &Expr) -> Result<Option<Term>, String> {
+        let is_nullable = match expr {
+            Expr::IsNull(_) | Expr::IsNotNull(_) | Expr::Exists { .. } => false,
+            Expr::UnaryOp { op: UnaryOperator::Not, .. }
+            | Expr::BinaryOp { op: BinaryOperator::And | BinaryOperator::Or, .. }
+            | Expr::Between { .. }
+            | Expr::In { .. }
+            | Expr::Like { .. } => true,
+            Expr::BinaryOp { op, .. } if comparator(op).is_some() => true,
+            Expr::Function(call)
+                if matches!(&*PlainCall::of(call)?.name, "starts_with" | "matches") =>
+            {
+                true
+            }
+            _ => return Ok(None),
+        };
+        self.second_edition()?;
+        let form = TermForm::Condition(Box::new(self.condition_without_search(expr)?));
+        Ok(Some(Term::new(form, SqlType::Bool, is_nullable)))
     }
 
     fn read_condition(&mut self, expr: &Expr) -> Result<QueryCondition, String> {
@@ -57,6 +84,9 @@ impl QueryScope<'_> {
                 let to = self.compare(Comparator::AtMost, expr, high)?;
                 negated(*is_negated, QueryCondition::And(vec![from, to]))
             }
+            Expr::Exists { subquery, negated: is_negated } => {
+                negated(*is_negated, self.exists(subquery)?)
+            }
             Expr::IsNull(inner) => self.is_null(inner)?,
             Expr::IsNotNull(inner) => negated(true, self.is_null(inner)?),
             Expr::In { expr, target: InTarget::List(list), negated: is_negated, global: false } => {
@@ -64,7 +94,7 @@ impl QueryScope<'_> {
             }
             Expr::In { .. } => {
                 return Err(fault(
-                    "IN takes a list, as in (1, 2) or (:ids); for a subquery, use JOIN",
+                    "IN takes a list, as in (1, 2) or (:ids); for a subquery, use JOIN or EXISTS",
                 ));
             }
             Expr::Like { negated: is_negated, any: false, expr, pattern, escape_char: None } => {
@@ -126,15 +156,16 @@ impl QueryScope<'_> {
         Ok(QueryCondition::IsNull(term))
     }
 
-    fn compare(
+    pub fn compare(
         &mut self,
         comparator: Comparator,
         left: &Expr,
         right: &Expr,
     ) -> Result<QueryCondition, String> {
         let both = [comparable(self.term(left)?, left)?, comparable(self.term(right)?, right)?];
-        let both =
-            unify(both).map_err(|it| fault_at(left.span(), &format!("in this comparison, {it}")));
+        let both = self
+            .unify(both)
+            .map_err(|it| fault_at(left.span(), &format!("in this comparison, {it}")));
         let [one, other] = both?;
         if one == other && one.as_column().is_some() {
             let fault = "this compares a column with itself; a field of the request is written with a colon before it";
@@ -154,7 +185,8 @@ impl QueryScope<'_> {
                 Some((many, like)) => (Some(many), like),
                 None => (None, self.term(expr)?),
             };
-            let both = unify([term, like])
+            let both = self
+                .unify([term, like])
                 .map_err(|it| fault_at(expr.span(), &format!("in this list, {it}")));
             let like;
             [term, like] = both?;
@@ -201,7 +233,10 @@ impl QueryScope<'_> {
 
     fn text_column(&mut self, expr: &Expr) -> Result<Term, String> {
         let term = self.term(expr)?;
-        let is_fit = term.kind == SqlType::Text && term.as_column().is_some();
+        if term.as_column().is_none() {
+            self.second_edition()?;
+        }
+        let is_fit = term.kind == SqlType::Text && term.has_column();
         is_fit.then_some(term).ok_or_else(|| fault_at(expr.span(), "this must be a column of text"))
     }
 
@@ -216,8 +251,11 @@ impl QueryScope<'_> {
             let term = self.text_column(expr)?;
             let column = term
                 .as_column()
+                .filter(|it| self.own_sources().contains(&it.source))
                 .filter(|it| it.has_rest && *source.get_or_insert(it.source) == it.source);
-            let unfit = || fault_at(expr.span(), "matches searches string fields of one table");
+            let unfit = || {
+                fault_at(expr.span(), "matches searches string fields of one table of its own FROM")
+            };
             columns.push(column.ok_or_else(unfit)?.name.clone());
         }
         Ok(QueryCondition::Matches(source.unwrap_or(0), columns, self.constant_text(search)?))

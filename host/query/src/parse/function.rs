@@ -5,13 +5,14 @@ use sqlparser::ast::{
 };
 
 use crate::bucket::{TimeUnit, zone_name};
+use crate::letter_case::LetterCase;
 use crate::parse::scope::{QueryScope, comparable, fault_at};
-use crate::parse::term::{type_name, unify};
-use crate::tree::{AggregateCall, AggregateFunction, Constant, Term, TermForm};
+use crate::parse::term::type_name;
+use crate::tree::{AggregateCall, AggregateFunction, Constant, SqlEdition, Term, TermForm};
 use crate::value::{SqlType, SqlValue};
 use stead_common::names;
 
-const FUNCTIONS: [&str; 13] = [
+const FUNCTIONS: [&str; 17] = [
     "avg",
     "caller",
     "claim",
@@ -19,12 +20,16 @@ const FUNCTIONS: [&str; 13] = [
     "coalesce",
     "count",
     "date_trunc",
+    "lower",
     "matches",
     "max",
     "min",
     "now",
+    "optional_caller",
+    "round",
     "starts_with",
     "sum",
+    "upper",
 ];
 
 /// A call without the clauses that the subset lacks.
@@ -68,7 +73,7 @@ impl<'e> PlainCall<'e> {
         match is_plain {
             true => Ok(plain),
             false => Err(fault(
-                "a call has no clauses, except DISTINCT in count and FILTER after an aggregate",
+                "a call has no clauses, except DISTINCT in count and FILTER after an aggregate; count(*) OVER () is a column of its own",
             )),
         }
     }
@@ -100,27 +105,40 @@ impl QueryScope<'_> {
             }
             ("caller", []) => {
                 self.uses.claims.insert("sub".into());
+                self.uses.token = true;
                 constant(Constant::Claim("sub".into()), SqlType::Text)
             }
             ("claim", [name]) => constant(Constant::Claim(self.claim_name(name)?), SqlType::Text),
-            ("coalesce", [first, others @ ..]) if !others.is_empty() => {
-                self.coalesce(first, others)
+            ("optional_caller", []) => {
+                self.second_edition()?;
+                self.uses.claims.insert("sub".into());
+                let form = TermForm::Constant(Constant::OptionalClaim("sub".into()));
+                Ok(Term::new(form, SqlType::Text, true))
+            }
+            ("coalesce", written @ [_, _, ..]) => {
+                let (all, null) = self.alternatives(written)?;
+                let is_nullable = all.iter().all(|it| it.is_nullable);
+                Ok(Term { form: TermForm::Coalesce(all), is_nullable, ..null })
+            }
+            ("lower", [text]) => self.cased(LetterCase::Lower, text),
+            ("upper", [text]) => self.cased(LetterCase::Upper, text),
+            ("round", [number, digits @ ..]) if digits.len() < 2 => {
+                self.round(number, digits.first().copied())
             }
             ("date_trunc", [unit, time, zone @ ..]) if zone.len() < 2 => {
                 self.bucket(unit, time, zone.first().copied())
             }
             ("claims", _) => Err(fault("claims gives a list, as in `team IN (claims('teams'))`")),
-            ("matches" | "starts_with", _) => {
-                Err(fault("this is a condition, and belongs into WHERE"))
-            }
             _ => Err(fault(
-                "the forms are now(), caller(), claim('name'), coalesce(a, b) and date_trunc('day', time, 'Europe/Berlin')",
+                "the forms are now(), caller(), optional_caller(), claim('name'), coalesce(a, b), lower(text), upper(text), \
+                 round(x), round(x, 2) and date_trunc('day', time, 'Europe/Berlin')",
             )),
         }
     }
 
     pub fn claim_name(&mut self, name: &Expr) -> Result<String, String> {
         let text = self.literal_text(name)?.filter(|it| !it.is_empty());
+        self.uses.token = true;
         self.uses.claims.extend(text.clone());
         text.ok_or_else(|| fault_at(name.span(), "the name of a claim is text in single quotes"))
     }
@@ -143,22 +161,19 @@ impl QueryScope<'_> {
         }
     }
 
-    fn coalesce(&mut self, first: &Expr, others: &[&Expr]) -> Result<Term, String> {
-        let mut all = vec![comparable(self.term(first)?, first)?];
-        for expr in others {
-            let mut next = comparable(self.term(expr)?, expr)?;
-            for before in &mut all {
-                let both = unify([before.clone(), next]);
-                [*before, next] = both.map_err(|fault| fault_at(expr.span(), &fault))?;
-            }
-            all.push(next);
+    fn cased(&mut self, case: LetterCase, expr: &Expr) -> Result<Term, String> {
+        self.second_edition()?;
+        let text = self.term(expr)?;
+        if text.kind != SqlType::Text {
+            let fault = format!("{} takes text, not {}", case.name(), type_name(&text));
+            return Err(fault_at(expr.span(), &fault));
         }
-        Ok(Term {
-            kind: all.iter().map(|it| it.kind).max().unwrap_or(SqlType::Int),
-            is_nullable: all.iter().all(|it| it.is_nullable),
-            enumeration: all[0].enumeration.clone(),
-            form: TermForm::Coalesce(all),
-        })
+        let is_nullable = text.is_nullable;
+        let form = match text.form {
+            TermForm::Constant(text) => TermForm::Constant(Constant::Cased(case, Box::new(text))),
+            _ => TermForm::Cased(case, Box::new(text)),
+        };
+        Ok(Term::new(form, SqlType::Text, is_nullable))
     }
 
     fn bucket(&mut self, unit: &Expr, time: &Expr, zone: Option<&Expr>) -> Result<Term, String> {
@@ -199,13 +214,15 @@ impl QueryScope<'_> {
             return Err(fault("cannot take another aggregate"));
         }
         let filter = call.filter.as_ref().map(|it| self.row_condition(it, "FILTER")).transpose()?;
-        let is_amount = |it: &Term| it.kind.is_number() && it.enumeration.is_none();
         let (kind, enumeration) = match (function, &of) {
             (AggregateFunction::Count, _) | (_, None) => (SqlType::Int, None),
-            (AggregateFunction::Sum, Some(of)) if is_amount(of) => {
+            (AggregateFunction::Sum, Some(of)) if of.is_amount() => {
                 (of.kind.max(SqlType::Wide), None)
             }
-            (AggregateFunction::Avg, Some(of)) if is_amount(of) => (SqlType::Float, None),
+            (AggregateFunction::Avg, Some(of)) if of.is_amount() => {
+                let is_exact = of.kind != SqlType::Float && self.edition == SqlEdition::Second;
+                (if is_exact { SqlType::Decimal } else { SqlType::Float }, None)
+            }
             (AggregateFunction::Min | AggregateFunction::Max, Some(of))
                 if !matches!(of.kind, SqlType::Bool | SqlType::Bytes) =>
             {

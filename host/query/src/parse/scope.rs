@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Span;
 
 use crate::column::RowColumn;
 use crate::schema::ViewTables;
-use crate::tree::{ColumnRef, QuerySource, Term};
+use crate::tree::{QueryCondition, QuerySource, SqlEdition, Term};
 use crate::value::SqlType;
 use stead_common::names;
 
@@ -18,20 +18,29 @@ pub(crate) struct QueryUses {
     /// Of the request, by their names as columns.
     pub fields: BTreeSet<String>,
     pub claims: BTreeSet<String>,
+    /// Whether a call without a token is refused.
+    pub token: bool,
     pub clock: bool,
 }
 
+#[derive(Default)]
 pub(super) struct QueryScope<'a> {
     views: &'a [Arc<ViewTables>],
     fields: &'a [RowColumn],
+    pub edition: SqlEdition,
     pub sources: Vec<QuerySource>,
+    pub subqueries: Vec<Option<QueryCondition>>,
+    /// The numbers of the subqueries that are being read, the innermost last.
+    pub open: Vec<usize>,
     /// Selected expressions by name, for the clauses after SELECT.
     pub aliases: Vec<(String, Term)>,
     pub uses: QueryUses,
     /// Of the expression that is being read.
     pub depth: usize,
+    /// How many expressions have been read.
+    pub expressions: usize,
     /// Where each column was named, and how.
-    mentions: Vec<(ColumnRef, Span, String)>,
+    pub mentions: Vec<(Term, Span, String)>,
 }
 
 pub(super) fn fault_at(span: Span, fault: &str) -> String {
@@ -43,6 +52,11 @@ pub(super) fn fault_at(span: Span, fault: &str) -> String {
 
 pub(super) fn name_of(name: &Ident) -> String {
     name.value.to_ascii_lowercase()
+}
+
+/// The name of a selected column keeps its case in quotes.
+pub(super) fn heading_of(name: &Ident) -> String {
+    if name.quote_style.is_some() { name.value.clone() } else { name_of(name) }
 }
 
 pub(super) fn comparable(term: Term, expr: &Expr) -> Result<Term, String> {
@@ -57,9 +71,31 @@ pub(super) fn comparable(term: Term, expr: &Expr) -> Result<Term, String> {
 }
 
 impl<'a> QueryScope<'a> {
-    pub fn new(views: &'a [Arc<ViewTables>], fields: &'a [RowColumn]) -> Self {
-        let (sources, aliases, mentions) = Default::default();
-        Self { views, fields, sources, aliases, uses: QueryUses::default(), depth: 0, mentions }
+    pub fn new(views: &'a [Arc<ViewTables>], fields: &'a [RowColumn], edition: SqlEdition) -> Self {
+        Self { views, fields, edition, ..Self::default() }
+    }
+
+    /// Marks SQL that the first edition lacks.
+    pub fn second_edition(&self) -> Result<(), String> {
+        match self.edition {
+            SqlEdition::First => Err("the first edition lacks this".into()),
+            SqlEdition::Second => Ok(()),
+        }
+    }
+
+    /// The sources of the SELECT that is being read.
+    pub fn own_sources(&self) -> Vec<usize> {
+        self.sources_of(self.open.last().copied())
+    }
+
+    fn sources_of(&self, subquery: Option<usize>) -> Vec<usize> {
+        (0..self.sources.len()).filter(|at| self.sources[*at].subquery == subquery).collect()
+    }
+
+    /// The sources that can be named here, from the inside out.
+    fn visible(&self) -> Vec<usize> {
+        let levels = self.open.iter().rev().copied().map(Some).chain([None]);
+        levels.flat_map(|level| self.sources_of(level)).collect()
     }
 
     /// A view, and the number of its table.
@@ -93,8 +129,8 @@ impl<'a> QueryScope<'a> {
     }
 
     pub fn source(&self, alias: &str) -> Result<usize, String> {
-        self.sources.iter().position(|source| source.alias == alias).ok_or_else(|| {
-            let known = self.sources.iter().map(|source| source.alias.as_str());
+        self.visible().into_iter().find(|at| self.sources[*at].alias == alias).ok_or_else(|| {
+            let known = self.visible().into_iter().map(|at| self.sources[at].alias.as_str());
             names::unknown(&format!("the query has no table {alias}"), alias, known)
         })
     }
@@ -105,32 +141,35 @@ impl<'a> QueryScope<'a> {
         let at = path.first().map_or(Span::empty(), |first| first.span);
         let mut parts: Vec<String> = path.iter().map(name_of).collect();
         let written = parts.join(".");
-        let mut sources = 0..self.sources.len();
+        let mut sources = self.visible();
         if let Some(Ok(source)) =
             parts.first().filter(|_| parts.len() > 1).map(|it| self.source(it))
         {
             parts.remove(0);
-            sources = source..source + 1;
+            sources = vec![source];
         }
         let name = parts.join("_");
-        let found = sources.clone().map(|source| (source, self.columns_in(source, &name)));
+        let found = sources.iter().map(|&source| (source, self.columns_in(source, &name)));
         let mut found = found.filter(|(_, columns)| !columns.is_empty());
         let columns = match (found.next(), found.next()) {
-            (Some((_, columns)), None) => columns,
-            (Some((one, _)), Some((other, _))) => {
+            (Some((one, _)), Some((other, _)))
+                if self.sources[one].subquery == self.sources[other].subquery =>
+            {
                 let (one, other) = (&self.sources[one].alias, &self.sources[other].alias);
                 let fault = format!(
                     "{one} and {other} both have {name}; write {one}.{name} or {other}.{name}"
                 );
                 return Err(fault_at(at, &fault));
             }
-            _ => match self.aliases.iter().find(|(alias, _)| *alias == written) {
-                Some((_, term)) => vec![(String::new(), term.clone())],
-                None => return Err(fault_at(at, &self.unknown(sources, &parts, path))),
-            },
+            (Some((_, columns)), _) => columns,
+            _ => {
+                match self.aliases.iter().find(|(alias, _)| alias.eq_ignore_ascii_case(&written)) {
+                    Some((_, term)) => vec![(String::new(), term.clone())],
+                    None => return Err(fault_at(at, &self.unknown(&sources, &parts, path))),
+                }
+            }
         };
-        let named = columns.iter().filter_map(|(_, term)| term.as_column().cloned());
-        self.mentions.extend(named.map(|column| (column, at, written.clone())));
+        self.mentions.extend(columns.iter().map(|(_, term)| (term.clone(), at, written.clone())));
         Ok((name, columns))
     }
 
@@ -153,9 +192,10 @@ impl<'a> QueryScope<'a> {
         inside.map(|it| (it.name[name.len()..].to_owned(), source.column(at, it))).collect()
     }
 
-    fn unknown(&self, sources: std::ops::Range<usize>, parts: &[String], path: &[Ident]) -> String {
-        let (sources, name) = (&self.sources[sources], parts.join("_"));
-        let tables = || sources.iter().map(QuerySource::schema);
+    fn unknown(&self, sources: &[usize], parts: &[String], path: &[Ident]) -> String {
+        let sources: Vec<&QuerySource> = sources.iter().map(|at| &self.sources[*at]).collect();
+        let name = parts.join("_");
+        let tables = || sources.iter().map(|source| source.schema());
         let child = tables().map(|table| format!("{}_{name}", table.name));
         if let Some(child) = child.into_iter().find(|child| self.table(child).is_ok()) {
             return format!("{name} is the table {child}; join it ON entity_id");
@@ -205,7 +245,7 @@ impl<'a> QueryScope<'a> {
         Ok(field.clone())
     }
 
-    pub fn mention_of(&self, column: &ColumnRef) -> (Span, &str) {
+    pub fn mention_of(&self, column: &Term) -> (Span, &str) {
         let found = self.mentions.iter().find(|(named, ..)| named == column);
         found.map_or((Span::empty(), "a column"), |(_, at, name)| (*at, name))
     }

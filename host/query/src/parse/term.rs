@@ -2,11 +2,11 @@
 
 use sqlparser::ast::{self, BinaryOperator, DataType, Expr, Spanned, UnaryOperator};
 
-use crate::bucket::TimeUnit;
-use crate::limits::QUERY_DEPTH_MAX;
+use crate::decimal::SqlDecimal;
+use crate::limits::{QUERY_DEPTH_MAX, QUERY_EXPRESSIONS_MAX};
 use crate::parse::scope::{QueryScope, comparable, fault_at};
 use crate::parse::tokens::excerpt;
-use crate::tree::{Arithmetic, Constant, Term, TermForm};
+use crate::tree::{Arithmetic, Comparator, Constant, SqlEdition, Term, TermForm};
 use crate::value::{SqlType, SqlValue};
 use stead_common::names;
 
@@ -22,6 +22,12 @@ impl QueryScope<'_> {
         if self.depth == QUERY_DEPTH_MAX {
             return Err(format!("an expression is more than {QUERY_DEPTH_MAX} levels deep"));
         }
+        self.expressions += 1;
+        if self.expressions > QUERY_EXPRESSIONS_MAX {
+            return Err(
+                "BETWEEN and CASE repeat their operands too often; nest fewer of them".into()
+            );
+        }
         self.depth += 1;
         let read = read(self);
         self.depth -= 1;
@@ -30,6 +36,9 @@ impl QueryScope<'_> {
 
     fn read_term(&mut self, expr: &Expr) -> Result<Term, String> {
         let fault = |fault: &str| fault_at(expr.span(), fault);
+        if let Some(condition) = self.condition_as_term(expr)? {
+            return Ok(condition);
+        }
         match expr {
             Expr::Nested(inner) => self.term(inner),
             Expr::Identifier(name) => self.column(std::slice::from_ref(name), expr),
@@ -41,22 +50,24 @@ impl QueryScope<'_> {
                 let form = TermForm::Constant(Constant::Field(field));
                 comparable(Term { form, kind, is_nullable, enumeration }, expr)
             }
-            Expr::Value(value) => literal(&value.value, "").map_err(|it| fault(&it)),
+            Expr::Value(value) => literal(&value.value, "", self.edition).map_err(|it| fault(&it)),
             Expr::UnaryOp { op: UnaryOperator::Minus, expr: inner } => match &**inner {
                 Expr::Value(ast::ValueWithSpan {
                     value: number @ ast::Value::Number(..), ..
-                }) => literal(number, "-").map_err(|it| fault(&it)),
+                }) => literal(number, "-", self.edition).map_err(|it| fault(&it)),
                 _ => {
                     let both = [Term::literal(SqlValue::Int(0), SqlType::Int), self.term(inner)?];
-                    arithmetic(Arithmetic::Subtract, both, expr)
+                    self.arithmetic(Arithmetic::Subtract, both, expr)
                 }
             },
             Expr::TypedString(typed)
                 if matches!(typed.data_type, DataType::Timestamp(..) | DataType::Date) =>
             {
-                let time = literal(&typed.value.value, "").map_err(|it| fault(&it))?;
-                adapt(time, &Term::literal(SqlValue::Time(0), SqlType::Time))
-                    .map_err(|it| fault(&it))
+                match &typed.value.value {
+                    ast::Value::SingleQuotedString(text) => self.time(text, Some(&typed.data_type)),
+                    other => literal(other, "", self.edition),
+                }
+                .map_err(|it| fault(&it))
             }
             Expr::BinaryOp { left, op, right } => {
                 let operator = match op {
@@ -70,24 +81,116 @@ impl QueryScope<'_> {
                         )));
                     }
                 };
-                let left = self.term(left)?;
-                match &**right {
-                    Expr::Interval(interval) => shifted(left, operator, interval).map_err(fault),
-                    right => arithmetic(operator, [left, self.term(right)?], expr),
+                match (&**left, &**right) {
+                    (time, Expr::Interval(interval)) => self.shifted(time, operator, interval),
+                    _ => {
+                        let both = [self.term(left)?, self.term(right)?];
+                        self.arithmetic(operator, both, expr)
+                    }
                 }
             }
             Expr::Function(call) => self.function(call),
-            Expr::Subquery(_) | Expr::Exists { .. } => {
-                Err(fault("there are no subqueries; use JOIN"))
+            Expr::Subquery(_) => Err(fault("only EXISTS takes a subquery; use JOIN")),
+            Expr::Interval(_) => {
+                Err(fault("an interval follows a timestamp, as in now() - INTERVAL '7 days'"))
             }
-            Expr::Case { .. } => {
-                Err(fault("there is no CASE; use coalesce, or an aggregate with FILTER (WHERE ..)"))
+            Expr::Case { operand, conditions, else_result, .. } => {
+                self.case(operand.as_deref(), conditions, else_result.as_deref())
             }
             _ => Err(fault(&format!(
                 "queries of views have no value like {}",
                 excerpt(&expr.to_string())
             ))),
         }
+    }
+
+    fn case(
+        &mut self,
+        operand: Option<&Expr>,
+        branches: &[ast::CaseWhen],
+        otherwise: Option<&Expr>,
+    ) -> Result<Term, String> {
+        self.second_edition()?;
+        let mut conditions = Vec::new();
+        for ast::CaseWhen { condition, .. } in branches {
+            conditions.push(match operand {
+                Some(operand) => self.compare(Comparator::Equal, operand, condition)?,
+                None => self.condition_without_search(condition)?,
+            });
+        }
+        let is_value =
+            |expr: &&Expr| !matches!(expr, Expr::Value(it) if it.value == ast::Value::Null);
+        let written = branches.iter().map(|it| Some(&it.result)).chain([otherwise]);
+        let written: Vec<Option<&Expr>> = written.map(|it| it.filter(is_value)).collect();
+        let (values, null) =
+            self.alternatives(&written.iter().flatten().copied().collect::<Vec<_>>())?;
+        let mut values = values.into_iter();
+        let result =
+            |it: &Option<&Expr>| it.and_then(|_| values.next()).unwrap_or_else(|| null.clone());
+        let results: Vec<Term> = written.iter().map(result).collect();
+        let is_nullable = results.iter().any(|it| it.is_nullable);
+        Ok(Term { form: TermForm::Case(conditions, results), is_nullable, ..null })
+    }
+
+    /// Gives expressions one type, and returns them with the null of that type.
+    pub fn alternatives(&mut self, written: &[&Expr]) -> Result<(Vec<Term>, Term), String> {
+        let mut all: Vec<Term> = Vec::new();
+        for expr in written {
+            let mut next = comparable(self.term(expr)?, expr)?;
+            for before in &mut all {
+                let both = self.unify([before.clone(), next]);
+                [*before, next] = both.map_err(|fault| fault_at(expr.span(), &fault))?;
+            }
+            all.push(next);
+        }
+        let kind =
+            all.iter().map(|it| it.kind).max().ok_or("CASE needs a result that is not NULL")?;
+        let enumeration = all[0].enumeration.clone();
+        Ok((all, Term { is_nullable: true, enumeration, ..Term::literal(SqlValue::Null, kind) }))
+    }
+
+    /// Gives two expressions the same type.
+    pub fn unify(&self, [one, other]: [Term; 2]) -> Result<[Term; 2], String> {
+        let one = self.adapt(one, &other)?;
+        let other = self.adapt(other, &one)?;
+        let is_same = one.kind == other.kind || one.kind.is_integer() && other.kind.is_integer();
+        let enumerations = one.enumeration.as_ref().zip(other.enumeration.as_ref());
+        if !is_same || enumerations.is_some_and(|(one, other)| one != other) {
+            return Err(format!("{} does not go with {}", type_name(&one), type_name(&other)));
+        }
+        Ok([one, other])
+    }
+
+    /// Converts an expression to the type of another, if there is a conversion.
+    fn adapt(&self, term: Term, to: &Term) -> Result<Term, String> {
+        let converted =
+            |value| Term { enumeration: to.enumeration.clone(), ..Term::literal(value, to.kind) };
+        Ok(match (&term.form, term.kind, to.kind) {
+            (TermForm::Constant(Constant::Literal(SqlValue::Text(name))), _, SqlType::Int)
+                if to.enumeration.is_some() =>
+            {
+                let values: Vec<_> = to.enumeration.iter().flat_map(|it| it.values()).collect();
+                let Some(value) = values.iter().find(|value| value.name() == name) else {
+                    let what = format!("{} has no value {name}", type_name(to));
+                    return Err(names::unknown(&what, name, values.iter().map(|it| it.name())));
+                };
+                converted(SqlValue::Int(value.number().into()))
+            }
+            (TermForm::Constant(Constant::Literal(SqlValue::Text(text))), _, SqlType::Time) => {
+                self.time(text, None)?
+            }
+            (
+                TermForm::Constant(Constant::Claim(_) | Constant::OptionalClaim(_)),
+                SqlType::Text,
+                SqlType::Int | SqlType::Wide | SqlType::Bool,
+            ) => Term { kind: to.kind, ..term },
+            (
+                _,
+                SqlType::Int | SqlType::Wide | SqlType::Decimal,
+                SqlType::Decimal | SqlType::Float,
+            ) => term.converted(to.kind),
+            _ => term,
+        })
     }
 
     fn column(&mut self, path: &[ast::Ident], expr: &Expr) -> Result<Term, String> {
@@ -103,11 +206,17 @@ impl QueryScope<'_> {
     }
 }
 
-fn literal(value: &ast::Value, sign: &str) -> Result<Term, String> {
+fn literal(value: &ast::Value, sign: &str, edition: SqlEdition) -> Result<Term, String> {
     Ok(match value {
         ast::Value::Number(digits, _) if digits.contains(['.', 'e', 'E']) => {
-            let number = format!("{sign}{digits}").parse().map_err(|_| "this is no number")?;
-            Term::literal(SqlValue::float(number), SqlType::Float)
+            let text = format!("{sign}{digits}");
+            match SqlDecimal::parse(&text).filter(|_| edition == SqlEdition::Second) {
+                Some(number) => Term::literal(SqlValue::decimal(number), SqlType::Decimal),
+                None => {
+                    let number = text.parse().map_err(|_| "this is no number")?;
+                    Term::literal(SqlValue::float(number), SqlType::Float)
+                }
+            }
         }
         ast::Value::Number(digits, _) => {
             let number = format!("{sign}{digits}").parse().ok();
@@ -123,101 +232,6 @@ fn literal(value: &ast::Value, sign: &str) -> Result<Term, String> {
     })
 }
 
-fn arithmetic(operator: Arithmetic, both: [Term; 2], expr: &Expr) -> Result<Term, String> {
-    if let Some(other) = both.iter().find(|it| !it.kind.is_number() || it.enumeration.is_some()) {
-        let fault = format!("arithmetic takes numbers, not {}", type_name(other));
-        return Err(fault_at(expr.span(), &fault));
-    }
-    let both = unify(both).map_err(|fault| fault_at(expr.span(), &fault))?;
-    let kind = if both[0].kind == SqlType::Float { SqlType::Float } else { SqlType::Wide };
-    let is_nullable = operator == Arithmetic::Divide || both.iter().any(|it| it.is_nullable);
-    Ok(Term::new(TermForm::Arithmetic(operator, Box::new(both)), kind, is_nullable))
-}
-
-/// `now() - INTERVAL '7 days'`
-fn shifted(
-    time: Term,
-    operator: Arithmetic,
-    interval: &ast::Interval,
-) -> Result<Term, &'static str> {
-    let written = interval.to_string().replace('\'', " ").to_ascii_lowercase();
-    let by = match written.split_whitespace().collect::<Vec<_>>()[..] {
-        [_, count, unit] => {
-            let unit = TimeUnit::parse(unit.strip_suffix('s').unwrap_or(unit));
-            let both = count.parse::<i64>().ok().zip(unit.and_then(TimeUnit::micros));
-            both.and_then(|(count, unit)| count.checked_mul(unit))
-        }
-        _ => None,
-    };
-    let by = by.ok_or(
-        "an interval is like INTERVAL '7 days', in seconds, minutes, hours, days or weeks",
-    )?;
-    let by = match operator {
-        Arithmetic::Add => Some(by),
-        Arithmetic::Subtract => by.checked_neg(),
-        _ => None,
-    };
-    match (time.as_constant().filter(|_| time.kind == SqlType::Time), by) {
-        (Some(constant), Some(by)) => {
-            let form = TermForm::Constant(Constant::Shifted(Box::new(constant.clone()), by));
-            Ok(Term { form, ..time })
-        }
-        _ => Err("an interval is added to or subtracted from now() or a timestamp of the request"),
-    }
-}
-
 pub(super) fn type_name(term: &Term) -> &str {
     term.enumeration.as_ref().map_or(term.kind.name(), |it| it.name())
-}
-
-/// Gives two expressions the same type.
-pub(super) fn unify([one, other]: [Term; 2]) -> Result<[Term; 2], String> {
-    let one = adapt(one, &other)?;
-    let other = adapt(other, &one)?;
-    let is_same = one.kind == other.kind || one.kind.is_integer() && other.kind.is_integer();
-    let enumerations = one.enumeration.as_ref().zip(other.enumeration.as_ref());
-    if !is_same || enumerations.is_some_and(|(one, other)| one != other) {
-        return Err(format!("{} does not go with {}", type_name(&one), type_name(&other)));
-    }
-    Ok([one, other])
-}
-
-/// Converts an expression to the type of another, if there is a conversion.
-fn adapt(term: Term, to: &Term) -> Result<Term, String> {
-    let converted =
-        |value| Term { enumeration: to.enumeration.clone(), ..Term::literal(value, to.kind) };
-    Ok(match (&term.form, term.kind, to.kind) {
-        (TermForm::Constant(Constant::Literal(SqlValue::Text(name))), _, SqlType::Int)
-            if to.enumeration.is_some() =>
-        {
-            let values: Vec<_> = to.enumeration.iter().flat_map(|it| it.values()).collect();
-            let Some(value) = values.iter().find(|value| value.name() == name) else {
-                let what = format!("{} has no value {name}", type_name(to));
-                return Err(names::unknown(&what, name, values.iter().map(|it| it.name())));
-            };
-            converted(SqlValue::Int(value.number().into()))
-        }
-        (TermForm::Constant(Constant::Literal(SqlValue::Text(text))), _, SqlType::Time) => {
-            let time = text.parse().or_else(|_| format!("{text}T00:00:00Z").parse());
-            let time: jiff::Timestamp = time.map_err(|_| {
-                format!(
-                    "{text:?} is no time like '2030-05-17T09:00:00Z', and no date like '2030-05-17'"
-                )
-            })?;
-            converted(SqlValue::time(time.as_second(), time.subsec_nanosecond())?)
-        }
-        (
-            TermForm::Constant(Constant::Claim(_)),
-            SqlType::Text,
-            SqlType::Int | SqlType::Wide | SqlType::Bool,
-        ) => Term { kind: to.kind, ..term },
-        (TermForm::Constant(_), SqlType::Int | SqlType::Wide, SqlType::Float) => {
-            Term { kind: SqlType::Float, ..term }
-        }
-        (_, SqlType::Int | SqlType::Wide, SqlType::Float) => {
-            let is_nullable = term.is_nullable;
-            Term::new(TermForm::ToFloat(Box::new(term)), SqlType::Float, is_nullable)
-        }
-        _ => term,
-    })
 }

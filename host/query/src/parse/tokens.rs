@@ -1,7 +1,7 @@
 //! From text to syntax, within bounds.
 
 use sqlparser::ast::Query;
-use sqlparser::dialect::Dialect;
+use sqlparser::dialect::{AnsiDialect, Dialect, Precedence};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, Tokenizer};
 
@@ -19,6 +19,14 @@ impl Dialect for ViewDialect {
 
     fn is_identifier_part(&self, character: char) -> bool {
         character.is_ascii_alphanumeric() || character == '_'
+    }
+
+    /// In PostgreSQL, `a = b IN (..)` is `a = (b IN (..))`, and likewise with BETWEEN and LIKE.
+    fn prec_value(&self, precedence: Precedence) -> u8 {
+        match precedence {
+            Precedence::Eq => AnsiDialect {}.prec_value(Precedence::Is) + 1,
+            other => AnsiDialect {}.prec_value(other),
+        }
     }
 
     fn supports_filter_during_aggregation(&self) -> bool {

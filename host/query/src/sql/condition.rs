@@ -1,11 +1,11 @@
 //! Writes conditions. Those that the call decides are left out.
 
-use crate::layout::{ENTITY_ID, POSITION, words_name};
+use crate::dialect::SqlDialect;
+use crate::layout::{ENTITY_ID, POSITION, table_name, words_name};
 use crate::limits::{QUERY_SEARCH_BYTES_MAX, QUERY_SEARCH_WORDS_MAX};
 use crate::sql::writer::SqlWriter;
-use crate::tree::{Comparator, Constant, ListItem, QueryCondition, Term};
+use crate::tree::{Comparator, Constant, ListItem, QueryCondition, SqlEdition, Term};
 use crate::value::{SqlType, SqlValue, after_prefix};
-use crate::words::searched_words;
 use stead_common::Status;
 
 const TRUE: &str = "TRUE";
@@ -39,6 +39,39 @@ impl SqlWriter<'_> {
         condition.map_or(Ok(TRUE.into()), |it| self.condition(it))
     }
 
+    /// For a place where null differs from false.
+    pub fn exact_condition(&mut self, condition: &QueryCondition) -> Result<String, Status> {
+        let before =
+            std::mem::replace(&mut self.keeps_nulls, self.query.edition == SqlEdition::Second);
+        let text = self.condition(condition);
+        self.keeps_nulls = before;
+        text
+    }
+
+    /// What follows FROM in a subquery or in the query itself.
+    pub fn sources(&mut self, subquery: Option<usize>) -> Result<String, Status> {
+        let mut text = String::new();
+        for (at, source) in self.query.sources_of(subquery) {
+            let table = table_name(self.id_of(at), source.schema().field());
+            let left = if source.is_left_joined { " LEFT" } else { "" };
+            text += &match &source.on {
+                None => format!("{table} t{at}"),
+                Some(on) => format!("{left} JOIN {table} t{at} ON {}", self.condition(on)?),
+            };
+        }
+        Ok(text)
+    }
+
+    fn exists(&mut self, subquery: usize) -> Result<String, Status> {
+        let before = std::mem::take(&mut self.keeps_nulls);
+        let from = self.sources(Some(subquery))?;
+        let filter = self.optional_condition(self.query.subqueries[subquery].as_ref())?;
+        self.keeps_nulls = before;
+        // The sign keeps SQLite from making a join of it, for whose rows OFFSET would count.
+        let sign = if self.dialect == SqlDialect::Sqlite { "+" } else { "" };
+        Ok(format!("{sign}EXISTS (SELECT 1 FROM {from} WHERE {filter})"))
+    }
+
     fn condition(&mut self, condition: &QueryCondition) -> Result<String, Status> {
         let mut each = |all: &[QueryCondition]| {
             all.iter().map(|it| self.condition(it)).collect::<Result<_, _>>()
@@ -46,7 +79,7 @@ impl SqlWriter<'_> {
         Ok(match condition {
             QueryCondition::And(all) => all_of(each(all)?),
             QueryCondition::Or(all) => combined(each(all)?, " OR ", FALSE, TRUE),
-            QueryCondition::Not(inner) => match self.condition(inner)?.as_str() {
+            QueryCondition::Not(inner) => match self.exact_condition(inner)?.as_str() {
                 TRUE => FALSE.into(),
                 FALSE => TRUE.into(),
                 inner => format!("(NOT ({inner}))"),
@@ -58,6 +91,7 @@ impl SqlWriter<'_> {
                 Some(value) => truth(Some(value == SqlValue::Null)),
                 None => format!("{} IS NULL", self.term(&term.head())?),
             },
+            QueryCondition::Exists(subquery, _) => self.exists(*subquery)?,
             QueryCondition::In(term, items) => self.is_in(term, items)?,
             QueryCondition::StartsWith(term, prefix) => {
                 let prefix = self.input.value(prefix, SqlType::Text)?;
@@ -106,7 +140,8 @@ impl SqlWriter<'_> {
 
     /// Lets the index of either column serve a join.
     fn equals_id(&mut self, long: &Term, id: &Term) -> Result<String, Status> {
-        let Some([head, rest]) = long.halves() else {
+        let Some([head, rest]) = long.halves().filter(|_| !(self.keeps_nulls && id.is_nullable))
+        else {
             return self.plain(Comparator::Equal, long, id);
         };
         let empty = Term::literal(long.kind.zero(), long.kind);
@@ -124,6 +159,8 @@ impl SqlWriter<'_> {
     }
 
     fn is_in(&mut self, term: &Term, items: &[ListItem]) -> Result<String, Status> {
+        self.has_read_clock |=
+            items.iter().any(|it| matches!(it, ListItem::One(one) if one.is_clock()));
         let (values, known) = (self.input.list(items, term.kind)?, self.known(term)?);
         if values.is_empty() {
             return Ok(FALSE.into());
@@ -154,7 +191,7 @@ impl SqlWriter<'_> {
     ) -> Result<String, Status> {
         let search = self.input.value(search, SqlType::Text)?.into_text().unwrap_or_default();
         let words = if search.len() <= QUERY_SEARCH_BYTES_MAX {
-            searched_words(&search)
+            self.input.outdated.word_rules(source).searched(&search)
         } else {
             Vec::new()
         };

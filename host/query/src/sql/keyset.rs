@@ -13,11 +13,12 @@ pub(super) fn ranges_after(
     let order = &writer.query.order;
     let (mut ranges, mut equal) = (Vec::new(), Vec::new());
     let mut keys = order.iter().zip(after).peekable();
-    while let Some(((term, is_descending), value)) = keys.next() {
+    while let Some((key, value)) = keys.next() {
+        let term = &key.term;
         let first = writer.term(term)?;
         let mut add = |last: String| ranges.push(all_of([&equal[..], &[last]].concat()));
         if *value == SqlValue::Null {
-            if !is_descending {
+            if !key.ends_with_nulls() {
                 add(format!("{first} IS NOT NULL"));
             }
             equal.push(format!("{first} IS NULL"));
@@ -26,17 +27,17 @@ pub(super) fn ranges_after(
         // Keys with the same direction are compared at once, unless a null would follow the value.
         let (mut names, mut values) =
             (vec![first.clone()], vec![writer.value(value.clone(), term.kind)]);
-        while let Some(((term, _), value)) = keys.next_if(|((next, direction), value)| {
-            direction == is_descending
+        while let Some((next, value)) = keys.next_if(|(next, value)| {
+            next.is_descending == key.is_descending
                 && **value != SqlValue::Null
-                && !(*direction && next.is_nullable)
+                && !next.ends_with_nulls()
         }) {
-            names.push(writer.term(term)?);
-            values.push(writer.value(value.clone(), term.kind));
+            names.push(writer.term(&next.term)?);
+            values.push(writer.value(value.clone(), next.term.kind));
         }
-        let sign = if *is_descending { '<' } else { '>' };
+        let sign = if key.is_descending { '<' } else { '>' };
         add(format!("({}) {sign} ({})", names.join(", "), values.join(", ")));
-        if *is_descending && term.is_nullable {
+        if key.ends_with_nulls() {
             add(format!("{first} IS NULL"));
         }
         equal.extend(names.iter().zip(values).map(|(name, value)| format!("{name} = {value}")));

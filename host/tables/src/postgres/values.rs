@@ -6,7 +6,7 @@ use sqlx::postgres::types::Oid;
 use sqlx::postgres::{PgArgumentBuffer, PgArguments, PgHasArrayType, PgRow, PgTypeInfo};
 use sqlx::{Arguments, Encode, Postgres, Row, Type, ValueRef};
 
-use stead_query::{SqlDialect, SqlType, SqlValue};
+use stead_query::{SqlDecimal, SqlDialect, SqlType, SqlValue};
 
 /// PostgreSQL counts microseconds from the year 2000.
 const EPOCH: i64 = 946_684_800_000_000;
@@ -36,7 +36,7 @@ impl Encode<'_, Postgres> for PgTime {
     }
 }
 
-/// An integer beyond 63 bits goes as text, which the statement casts.
+/// A decimal or an integer beyond 63 bits goes as text, which the statement casts.
 pub(super) fn arguments(
     dialect: SqlDialect,
     values: Vec<SqlValue>,
@@ -50,6 +50,7 @@ pub(super) fn arguments(
                 Ok(value) => arguments.add(value),
                 Err(_) => arguments.add(value.to_string()),
             },
+            SqlValue::Decimal(value) => arguments.add(value.to_string()),
             SqlValue::Float(value) => arguments.add(value),
             SqlValue::Text(text) if dialect == SqlDialect::Postgres => arguments.add(text),
             SqlValue::Text(text) => arguments.add(text.into_bytes()),
@@ -106,6 +107,10 @@ pub(super) fn row(row: &PgRow, kinds: &[SqlType]) -> Result<Option<Vec<SqlValue>
                 SqlValue::Int(number)
             }
             SqlType::Int | SqlType::Wide => SqlValue::Int(row.try_get::<i64, _>(at)?.into()),
+            SqlType::Decimal => match decimal(raw.as_bytes().map_err(sqlx::Error::Decode)?) {
+                Some(number) => SqlValue::decimal(number),
+                None => return Ok(None),
+            },
             SqlType::Bool => SqlValue::Bool(row.try_get(at)?),
             SqlType::Float => SqlValue::float(row.try_get(at)?),
             SqlType::Time => {
@@ -127,4 +132,15 @@ fn numeric(bytes: &[u8]) -> Option<i128> {
     let size = places
         .try_fold(0i128, |number, digit| number.checked_mul(10_000)?.checked_add(digit.into()))?;
     Some(if *sign == NEGATIVE { -size } else { size }).filter(|it| *it >= i64::MIN.into())
+}
+
+/// From the form that [`numeric`] reads.
+fn decimal(bytes: &[u8]) -> Option<SqlDecimal> {
+    let words: Vec<i16> =
+        bytes.as_chunks().0.iter().map(|word| i16::from_be_bytes(*word)).collect();
+    let (&[count, weight, sign, scale], digits) = words.split_first_chunk()?;
+    let digits: Vec<String> = digits.iter().map(|digit| format!("{digit:04}")).collect();
+    let sign = if sign as u16 == NEGATIVE { "-" } else { "" };
+    let exponent = 4 * (i32::from(weight) + 1 - i32::from(count));
+    SqlDecimal::parse(&format!("{sign}0{}e{exponent}", digits.concat()))?.rounded(scale)
 }

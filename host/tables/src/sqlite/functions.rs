@@ -17,12 +17,24 @@ use sqlx::sqlite::LockedSqliteHandle;
 
 use crate::error::TableError;
 use crate::sqlite::values::Stored;
-use stead_query::{Arithmetic, SqlValue, TimeUnit};
+use stead_query::{Arithmetic, LetterCase, SqlInterval, SqlType, SqlValue, TimeUnit};
 
 pub(super) const OUT_OF_RANGE: &str = "out of range";
 
 type RowCallback = unsafe extern "C" fn(*mut sqlite3_context, c_int, *mut *mut sqlite3_value);
+type ValueConversion = fn(&Stored) -> Option<SqlValue>;
 type EndCallback = unsafe extern "C" fn(*mut sqlite3_context);
+
+/// The functions of one argument.
+const CONVERSIONS: [(&str, ValueConversion); 4] = [
+    // A double here stands for a sum below 64 bits.
+    ("stead_decimal", |it| {
+        (!matches!(it, Stored::Real(_))).then(|| it.number().converted(SqlType::Decimal))
+    }),
+    ("stead_float", |it| Some(it.number().converted(SqlType::Float))),
+    ("stead_lower", |it| Some(cased(LetterCase::Lower, it))),
+    ("stead_upper", |it| Some(cased(LetterCase::Upper, it))),
+];
 
 pub(super) fn add(handle: &mut LockedSqliteHandle) -> Result<(), TableError> {
     let mut add =
@@ -50,7 +62,13 @@ pub(super) fn add(handle: &mut LockedSqliteHandle) -> Result<(), TableError> {
     for (place, operator) in Arithmetic::ALL.into_iter().enumerate() {
         add(operator.function(), 2, place, arithmetic, None)?;
     }
-    add("stead_sum", 1, 0, add_to_sum, Some(end_sum))?;
+    for (place, (name, _)) in CONVERSIONS.into_iter().enumerate() {
+        add(name, 1, place, convert, None)?;
+    }
+    add("stead_sum", 1, 0, add_to_sum, Some(end_sum::<false>))?;
+    add("stead_decimal_sum", 1, 0, add_to_sum, Some(end_sum::<true>))?;
+    add("stead_round", 2, 0, round, None)?;
+    add("stead_shift", 3, 0, shift, None)?;
     add("date_trunc", 3, 0, date_trunc, None)
 }
 
@@ -67,6 +85,57 @@ unsafe extern "C" fn arithmetic(
     let is_exact = |it: &SqlValue| it.as_int().is_none_or(|it| it >= i64::MIN.into());
     // SAFETY: see the module.
     unsafe { answer(context, result.filter(is_exact)) }
+}
+
+unsafe extern "C" fn convert(
+    context: *mut sqlite3_context,
+    _: c_int,
+    values: *mut *mut sqlite3_value,
+) {
+    // SAFETY: see the module.
+    let (place, [value]) = unsafe { (sqlite3_user_data(context).addr(), arguments(values)) };
+    let result = CONVERSIONS.get(place).and_then(|(_, convert)| convert(&value));
+    // SAFETY: see the module.
+    unsafe { answer(context, result) }
+}
+
+fn cased(case: LetterCase, text: &Stored) -> SqlValue {
+    if let Stored::Text(text) = text { SqlValue::Text(case.apply(text)) } else { SqlValue::Null }
+}
+
+unsafe extern "C" fn round(
+    context: *mut sqlite3_context,
+    _: c_int,
+    values: *mut *mut sqlite3_value,
+) {
+    // SAFETY: see the module.
+    let result = match unsafe { arguments(values) }.map(|it| it.number()) {
+        [SqlValue::Null, _] => Some(SqlValue::Null),
+        [SqlValue::Float(number), _] => Some(SqlValue::float(number.round_ties_even())),
+        [SqlValue::Decimal(number), SqlValue::Int(digits)] => {
+            number.rounded(digits as i16).map(SqlValue::decimal)
+        }
+        _ => None,
+    };
+    // SAFETY: see the module.
+    unsafe { answer(context, result) }
+}
+
+unsafe extern "C" fn shift(
+    context: *mut sqlite3_context,
+    _: c_int,
+    values: *mut *mut sqlite3_value,
+) {
+    // SAFETY: see the module.
+    let result = match unsafe { arguments(values) } {
+        [Stored::Null, _, _] => Some(SqlValue::Null),
+        [Stored::Integer(time), Stored::Integer(months), Stored::Integer(micros)] => {
+            SqlInterval { months: months as i32, micros }.after(time).map(SqlValue::Time)
+        }
+        _ => None,
+    };
+    // SAFETY: see the module.
+    unsafe { answer(context, result) }
 }
 
 unsafe extern "C" fn date_trunc(
@@ -112,12 +181,12 @@ unsafe extern "C" fn add_to_sum(
 }
 
 /// SQLite calls this also for a statement that has failed or was interrupted.
-unsafe extern "C" fn end_sum(context: *mut sqlite3_context) {
+unsafe extern "C" fn end_sum<const IS_DECIMAL: bool>(context: *mut sqlite3_context) {
     // SAFETY: as in `add_to_sum`. The place is null if no row has asked for it.
     unsafe {
         let place = sqlite3_aggregate_context(context, 0).cast::<Sum>();
-        let sum = place.as_mut().and_then(Option::take);
-        answer(context, Some(sum.map_or(SqlValue::Null, |sum| *sum)));
+        let sum = place.as_mut().and_then(Option::take).map_or(SqlValue::Null, |sum| *sum);
+        answer(context, Some(if IS_DECIMAL { sum.converted(SqlType::Decimal) } else { sum }));
     }
 }
 

@@ -14,7 +14,7 @@ use crate::error::TableError;
 use crate::limits::{
     QUERY_CACHE_BYTES, QUERY_LOCK_WAIT_MAX, QUERY_LOG_BYTES, QUERY_STATEMENTS_KEPT,
 };
-use crate::sqlite::{fault, functions};
+use crate::sqlite::{fault, functions, values};
 use stead_common::clock::{self, Instant};
 use stead_journal::sqlite::clearing_vfs;
 
@@ -128,6 +128,7 @@ fn settings(path: &Path) -> SqliteConnectOptions {
     SqliteConnectOptions::new()
         .filename(path)
         .vfs(clearing_vfs())
+        .collation("stead_decimal", values::compare_decimals)
         .foreign_keys(false)
         .busy_timeout(QUERY_LOCK_WAIT_MAX)
         .statement_cache_capacity(QUERY_STATEMENTS_KEPT)

@@ -1,14 +1,15 @@
 //! Values as SQLite stores them. It orders text after all numbers, so text stands for the numbers that it lacks: NaN, and
-//! integers beyond 63 bits.
+//! integers beyond 63 bits. A decimal is text with a point, and has a collation of its own.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 
 use sqlx::error::BoxDynError;
 use sqlx::sqlite::{SqliteArguments, SqliteValueRef};
 use sqlx::{Arguments, Decode, Sqlite, TypeInfo, ValueRef};
 
 use crate::error::{TableError, damaged};
-use stead_query::{SqlType, SqlValue};
+use stead_query::{SqlDecimal, SqlType, SqlValue};
 
 const NAN: &str = "NaN";
 
@@ -30,6 +31,7 @@ impl<'v> Stored<'v> {
             SqlValue::Bytes(bytes) => Self::Blob(bytes),
             SqlValue::Float(number) if number.is_nan() => Self::Text(NAN.into()),
             SqlValue::Float(number) => Self::Real(*number),
+            SqlValue::Decimal(number) => Self::Text(number.to_string().into()),
             SqlValue::Int(number) => match i64::try_from(*number) {
                 Ok(number) => Self::Integer(number),
                 Err(_) if *number > 0 => Self::Text(format!("{number:039}").into()),
@@ -57,6 +59,9 @@ impl<'v> Stored<'v> {
             Self::Integer(number) => SqlValue::Int((*number).into()),
             Self::Real(number) => SqlValue::float(*number),
             Self::Text(text) if text == NAN => SqlValue::Float(f64::NAN),
+            Self::Text(digits) if digits.contains('.') => {
+                SqlDecimal::parse(digits).map_or(SqlValue::Null, SqlValue::decimal)
+            }
             Self::Text(digits) => digits.parse().map_or(SqlValue::Null, SqlValue::Int),
             Self::Null | Self::Blob(_) => SqlValue::Null,
         }
@@ -69,11 +74,26 @@ impl<'v> Stored<'v> {
             (Self::Integer(value), SqlType::Time) => SqlValue::Time(value),
             (Self::Integer(value), SqlType::Float) => SqlValue::Float(value as f64),
             (Self::Real(_), SqlType::Int | SqlType::Wide) => return Err(TableError::OutOfRange),
-            (value, SqlType::Int | SqlType::Wide | SqlType::Float) => value.number(),
+            (value, SqlType::Int | SqlType::Wide | SqlType::Float | SqlType::Decimal) => {
+                value.number()
+            }
             (Self::Text(text), SqlType::Text | SqlType::Json) => SqlValue::Text(text.into()),
             (Self::Blob(bytes), SqlType::Bytes) => SqlValue::Bytes(bytes.to_vec().into()),
             _ => return Err(damaged("a value")),
         })
+    }
+}
+
+/// The collation of decimals, which reads no number.
+pub(super) fn compare_decimals(one: &str, other: &str) -> Ordering {
+    fn size(digits: &str) -> (Option<usize>, &str) {
+        (digits.find('.'), digits.trim_end_matches('0'))
+    }
+    match (one.strip_prefix('-'), other.strip_prefix('-')) {
+        (None, None) => size(one).cmp(&size(other)),
+        (Some(one), Some(other)) => size(other).cmp(&size(one)),
+        (Some(_), None) => Ordering::Less,
+        (None, Some(_)) => Ordering::Greater,
     }
 }
 

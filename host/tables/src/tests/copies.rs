@@ -86,3 +86,48 @@ async fn an_erasure_waits_for_a_copy_or_has_it_begin_again() {
         assert_eq!(new.rows("SELECT entity_id FROM auctions").await, r#"["b"]"#);
     }
 }
+
+#[tokio::test]
+async fn an_interrupted_copy_writes_only_the_rows_that_differ() {
+    for test in TestDatabase::both() {
+        let database = &test.database;
+        let old = TestViews::create(database, AUCTIONS).await;
+        let row = |title, note| json!({"title": title, "tags": [title], "bids": [{"note": note}]});
+        old.put(
+            0,
+            &["changed", "gone", "kept", "reborn", "zero"].map(|id| (id, row("old", "first"))),
+        )
+        .await;
+        let new = TestViews::describe(database, AUCTIONS, 1);
+        let (table, kind) = (&new.tables[0], &new.views[0].row);
+        database.create(table, None).await.unwrap();
+        let interrupted = async |pages| {
+            database.export(&old.tables[0], pages).await.and(Err(TableError::TooLong))
+        };
+        database.fill(table, (kind, 0), interrupted).await.unwrap_err();
+        // A row that is written again loses this mark.
+        test.sql(&format!("UPDATE {} SET c2_text = 'marked'", stead_query::table_name(1, 0))).await;
+        old.put(0, &["gone", "reborn", "zero"].map(|id| (id, Json::Null))).await;
+        let later = [("added", "new"), ("changed", "new"), ("reborn", "old")];
+        old.put(0, &later.map(|(id, title)| (id, row(title, "second")))).await;
+
+        let entry =
+            database.tables().await.unwrap().into_iter().find(|it| it.table.id == 1).unwrap();
+        let TableState::Filling(step) = entry.state else { panic!("{entry:?}") };
+        database
+            .fill(table, (kind, step), |pages| database.export(&old.tables[0], pages))
+            .await
+            .unwrap();
+        for query in [
+            "SELECT entity_id, title FROM auctions",
+            "SELECT entity_id FROM auctions WHERE matches(title, 'old')",
+            "SELECT * FROM auctions_tags",
+            "SELECT * FROM auctions_bids",
+            "SELECT * FROM auctions_bids WHERE matches(note, 'first')",
+        ] {
+            assert_eq!(new.rows(query).await, old.rows(query).await, "{query}");
+        }
+        let kept = new.rows("SELECT entity_id FROM auctions WHERE seller = 'marked'").await;
+        assert_eq!(kept, r#"["kept"] ["reborn"]"#);
+    }
+}

@@ -9,11 +9,12 @@ use stead_sdk::prost_types::Timestamp;
 use stead_sdk::service::{Rows, Service};
 use stead_sdk::{Change, Context, EntityType, EventSourced, Events, Outcome, View};
 
-use api::{Bid, Bids, ListingRows, Lot, LotId, Offered, Row, Withdrawn};
+use api::{Bid, Bids, Label, ListingRows, Lot, LotId, Offered, Row, Shade, Withdrawn};
 
 /// Tests get other versions of this guest by writing names over the dashes in the component, which saves a build for each.
 const VARIANT: &str = "variant=----------------";
 const WIDER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/wider/queries.bin.deflate"));
+const RETYPED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/retyped/queries.bin.deflate"));
 
 fn is(name: &str) -> bool {
     std::hint::black_box(VARIANT).contains(name)
@@ -95,7 +96,10 @@ impl View for Table {
         match event {
             Event::Offered(Offered { title, tags, ends_at_seconds, .. }) => {
                 let ends_at = Some(Timestamp { seconds: ends_at_seconds, nanos: 0 });
-                Change::Update(Row { title, tags, ends_at, ..row })
+                let shade = Shade::Dark.into();
+                let label = Label { caption: title.clone(), memo: "memo".into(), shade, width: 7 };
+                let labels = tags.iter().map(|tag| (tag.clone(), label.clone())).collect();
+                Change::Update(Row { title, tags, ends_at, labels, ..row })
             }
             Event::Bid(bid) if bid.cents == 0 => Change::Keep,
             Event::Bid(bid) => {
@@ -112,7 +116,13 @@ struct Module;
 
 impl stead_sdk::__private::Module for Module {
     fn entity_types() -> Vec<EntityType> {
-        let descriptors = if is("wider") { WIDER } else { ListingRows().descriptors };
+        let descriptors = if is("wider") {
+            WIDER
+        } else if is("retyped") {
+            RETYPED
+        } else {
+            ListingRows().descriptors
+        };
         let lots = EntityType::event_sourced(Service { descriptors, ..Lot::<Recorder>() }, "lot");
         vec![
             if is("trimmed") { lots.keep_events(2) } else { lots },
