@@ -14,7 +14,7 @@ const FILES: &[&str] = &[
     "grpc/reflection/v1/reflection.proto",
     "grpc/reflection/v1alpha/reflection.proto",
 ];
-const PEER_FILE: &str = "stead/peer/v1/peer.proto";
+const UNLISTED_FILES: &[&str] = &["stead/http/v1/http.proto", "stead/peer/v1/peer.proto"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=.");
@@ -28,10 +28,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .build_server(false)
         .bytes(".stead.workflow.v1.StepResult")
         .compile_fds(compiler.file_descriptor_set())?;
-    // Apart from the others, because only nodes use it: clients do not find it by reflection.
+    // Apart from the others, because only nodes and SDKs use them: clients do not find them by reflection.
     let mut compiler = protox::Compiler::new(["."])?;
-    compiler.include_imports(true).include_source_info(true).open_file(PEER_FILE)?;
+    compiler.include_imports(true).include_source_info(true).open_files(UNLISTED_FILES)?;
     tonic_prost_build::configure()
+        .bytes(".stead.http.v1")
         .bytes(".stead.peer.v1")
         .boxed(".stead.peer.v1.PeerMessage.kind.call")
         .compile_fds(compiler.file_descriptor_set())?;

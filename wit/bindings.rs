@@ -1744,6 +1744,14 @@ pub mod stead {
                 /// For a view, `journal` is the journal name of the entity type whose events it reads, and `version`
                 /// (1 to 1000000000, default 1) a number that forces a rebuild when it changes. The host also rebuilds
                 /// the view when its row type, its indexes or the rows that `update` computes have changed.
+                ///
+                /// `http-prefix`, such as `/` or `/api`, makes an action an HTTP handler. The host writes its descriptor, so the
+                /// file descriptor set lacks its service, and may be empty. A handler may also have:
+                ///
+                /// - `body-max-bytes` (default 16 MiB) for a request's body.
+                /// - `timeout-ms` (1 to 600000, default 30000) until the head of the response, and for work after its end.
+                /// - `cross-site-forms` (`true` or `false`), to take forms that pages of other origins post.
+                /// - `needs` and `limit`: the options `stead.needs` and `stead.limit` as JSON.
                 pub settings: _rt::Vec<Setting>,
             }
             impl ::core::fmt::Debug for EntityType {
@@ -2607,6 +2615,8 @@ pub mod stead {
             ///
             /// For modules without WASI, the host itself answers the method `Now` of the service `stead.Host`, with
             /// the milliseconds since 1970 in 8 bytes, the lowest first.
+            ///
+            /// The method `CallAs` of that service makes the call in its `stead.http.v1.UserCall` on behalf of a user.
             #[allow(async_fn_in_trait)]
             pub fn call(target: &Target) -> Result<_rt::Vec<u8>, Rejection> {
                 unsafe {
@@ -2804,7 +2814,8 @@ pub mod stead {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Waits. Ends early if the caller goes away or its deadline passes.
+            /// Waits. Ends early if the caller's deadline passes. A sleep of 2^63 + 1 milliseconds is the signal: it also ends,
+            /// with `cancelled`, when the caller has gone away.
             #[allow(async_fn_in_trait)]
             pub fn sleep(milliseconds: u64) -> Result<(), Gone> {
                 unsafe {
@@ -4115,7 +4126,7 @@ pub mod stead {
             /// neither a timeout nor a task. With a timeout of 0 it returns a task that has finished already.
             ///
             /// The tasks of this interface fail when the caller's deadline passes. An action that still waits a second
-            /// later, or whose caller has gone away, is ended where it waits.
+            /// later is ended where it waits. So is one whose caller leaves during a stream; any other runs to its end.
             #[allow(async_fn_in_trait)]
             pub fn wait(timeout_ms: Option<u32>) -> Option<(Task, Finished)> {
                 unsafe {
@@ -8912,6 +8923,11 @@ pub mod exports {
                     /// `ce-sequence` (the event's number) as metadata. After an error the host tries again later. A method
                     /// whose request is `stead.Deleted`, of stead/deleted.proto, receives each deletion. So does one that takes
                     /// `google.protobuf.Any`; for event-sourced entities, only if the file descriptor set has that file.
+                    ///
+                    /// An HTTP handler gets the method `Handle` with a `HandlerRequest` of stead/http/v1/http.proto. If that has
+                    /// `more`, `calls.receive` returns the rest of the body as plain bytes. The handler replies with a
+                    /// `HandlerResponse`, or sends several. The response ends with the first one without `more`, or with the answer
+                    /// `none`. An error after the first one breaks the response off.
                     #[allow(async_fn_in_trait)]
                     fn handle(service: _rt::String, command: Command) -> Conclusion;
                 }

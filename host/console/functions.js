@@ -31,7 +31,7 @@ function ServiceRow({ service }) {
     </div>
     <ul class="methods">${service.methods.map((method) => html`<li>
       <a href=${to('functions', service.name, method.name)}>${method.name}</a>
-      <span class="quiet">${route(method)}</span>
+      <span class="quiet">${service.httpPrefix || route(method)}</span>
     </li>`)}</ul>
   </li>`;
 }

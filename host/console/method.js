@@ -219,7 +219,7 @@ export function Method({ parts: [serviceName, methodName], query }) {
           aria-current=${other === method ? 'page' : undefined}>${other.name}</a>`)}</nav>
       <//>
       ${comment && html`<p><${Comment} text=${comment} /></p>`}
-      ${method.internal
+      ${service.httpPrefix ? html`<p>It handles HTTP requests under <code>${service.httpPrefix}</code>.</p>` : method.internal
         ? html`<${Empty} title="Only functions can call this method"><p>It is marked <code>(stead.internal)</code>.</p><//>`
         : html`<${CallForm} service=${service} services=${services} method=${method} types=${types} servicesUrl=${servicesUrl} entity=${query.entity} />`}`;
   }}<//>`;

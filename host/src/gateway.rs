@@ -11,9 +11,11 @@ mod unread;
 mod wire;
 
 mod answer_metadata;
+mod asked_headers;
 pub mod backend;
 pub mod body;
 mod call_log;
+mod client_rates;
 mod conversions;
 mod cors;
 mod dispatch;
@@ -24,6 +26,7 @@ mod head;
 mod incoming;
 pub mod pages;
 mod protocol;
+mod remote;
 mod write_tokens;
 
 mod connect;
@@ -31,12 +34,16 @@ mod durable_stream;
 mod grpc;
 mod http_json;
 mod socket;
+mod static_files;
 mod stream;
+mod web;
 
+mod location;
 mod query;
 mod raw_body;
 
 pub mod journal_pages;
+pub mod mounts;
 pub mod route;
 pub mod template;
 

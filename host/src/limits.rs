@@ -126,3 +126,21 @@ pub const BULK_CALLS_MAX: usize = 1_000;
 /// The others are left to a later request, so that the caller learns of progress and can stop.
 pub const BULK_CALLS_BEGIN_WITHIN: Duration = Duration::from_secs(1);
 pub const BULK_REASON_BYTES_MAX: usize = KIB;
+
+// HTTP handlers.
+/// The host reads so much of a body before the handler runs.
+pub const UPLOAD_WHOLE_BYTES_MAX: usize = 256 * KIB;
+/// If the body is larger, or of unknown length, the handler begins after this time at the latest.
+pub const UPLOAD_STREAMED_AFTER: Duration = Duration::from_millis(100);
+/// The host waits so long for a body, and a second more for each so many bytes of it.
+pub const UPLOAD_PATIENCE: Duration = Duration::from_secs(10);
+pub const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 1_024;
+
+// Rates for each caller or address.
+/// The clients that have a count of their own, in all declared rates together.
+pub const CLIENT_COUNTS_MAX: usize = 200_000;
+/// The counts that further clients share, for each declared rate.
+pub const CLIENT_COUNTS_SHARED_MAX: u64 = 16_384;
+/// A count divides its period into so many steps, of 16 bytes each.
+pub const CLIENT_COUNT_STEPS: u64 = 16;
+pub const CLIENT_COUNTS_SWEPT_EVERY_MS: u64 = 10_000;

@@ -62,6 +62,7 @@ impl Gateway for OpenedGateway {
         let services_options = ServerOptions {
             hosts: AllowedHosts::new(is_local, names),
             tls,
+            proxies: config.trusted_proxies.clone(),
             cors: config.cors.clone(),
             tokens,
             traces: true,

@@ -99,10 +99,15 @@ impl Admin {
                 broken_modules.push(api::BrokenModule { digest, name, reason: reason.clone() });
             }
         }
+        let folders = live
+            .modules
+            .iter()
+            .filter_map(|it| Some(it.files.as_ref()?.describe(it.digest, &it.name)));
         Ok(api::ListServicesResponse {
             revision: live.revision.0,
             services: live.services.values().map(|service| self.described(service)).collect(),
             broken_modules,
+            static_folders: folders.collect(),
         })
     }
 

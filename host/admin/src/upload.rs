@@ -109,7 +109,7 @@ impl Uploads {
     /// If the client disconnects, the compilation ends and makes room for others.
     async fn keep(&self, name: &str, bytes: Bytes) -> Result<api::UploadModuleResponse, Status> {
         let started = clock::now();
-        let upload = self.registry.upload(name, bytes).await.map_err(from_deploy)?;
+        let upload = self.registry.upload(name, bytes.clone()).await.map_err(from_deploy)?;
         let (record, took) = (&upload.record, started.elapsed());
         tracing::info!(module = %record.digest.short(), name = record.name, ?took, "module uploaded");
         Ok(api::UploadModuleResponse {
@@ -117,6 +117,7 @@ impl Uploads {
             name: record.name.clone(),
             bytes: record.bytes,
             sdk: upload.sdk,
+            has_static_files: stead_registry::static_folder::has_section(&bytes),
             entity_types: upload
                 .entity_types
                 .iter()

@@ -312,7 +312,7 @@ pub struct ServeArgs {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "JSON: {file, digest, bytes, sdk, services: [{name, kind, journal, module_digest, module_name, snapshot_every, passivate_after_ms, memory_bytes_max, deadline_ms, expire_after_ms, purge_after_ms, keep_events, keep_for_ms, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, methods: [{name, input, output, http: [{method, path, body}]}]}]}"
+    after_help = "JSON: {file, digest, bytes, sdk, services: [{name, kind, journal, module_digest, module_name, http_prefix, snapshot_every, passivate_after_ms, memory_bytes_max, deadline_ms, expire_after_ms, purge_after_ms, keep_events, keep_for_ms, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, methods: [{name, input, output, http: [{method, path, body}]}]}], static_folders: [{prefix, module_digest, module_name, files, bytes, fallback}]}"
 )]
 pub struct CheckArgs {
     /// The component.
@@ -321,7 +321,7 @@ pub struct CheckArgs {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Example:\n  stead services --proto proto && buf generate proto\n\nJSON: {revision, services: [{name, kind, journal, module_digest, module_name, snapshot_every, passivate_after_ms, memory_bytes_max, deadline_ms, expire_after_ms, purge_after_ms, keep_events, keep_for_ms, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, methods: [{name, input, output, http: [{method, path, body}]}]}], broken_modules: [{digest, name, reason}]}; with --proto: {dir, files}"
+    after_help = "Example:\n  stead services --proto proto && buf generate proto\n\nJSON: {revision, services: [{name, kind, journal, module_digest, module_name, http_prefix, snapshot_every, passivate_after_ms, memory_bytes_max, deadline_ms, expire_after_ms, purge_after_ms, keep_events, keep_for_ms, last_crash: {time, what, during, reason, backtrace, consecutive, retry_time}, methods: [{name, input, output, http: [{method, path, body}]}]}], static_folders: [{prefix, module_digest, module_name, files, bytes, fallback}], broken_modules: [{digest, name, reason}]}; with --proto: {dir, files}"
 )]
 pub struct ServicesArgs {
     /// Show the methods of each service and their HTTP paths.

@@ -17,8 +17,9 @@ use crate::module_file::ModuleFile;
 use crate::output::Printer;
 use crate::project::{Language, Project};
 use crate::sdk::{self, Sdks};
-use crate::units;
+use crate::{static_files, units};
 use stead_common::Digest;
+use stead_registry::static_folder;
 
 pub use packages::Packages;
 pub use script::StandbyBuilder;
@@ -97,6 +98,7 @@ pub async fn component(
         Some(out) => out.clone(),
         None => project.private_dir()?.join(format!("{name}.wasm")),
     };
+    script::append(&partial, &static_files::section(project, &out).await?)?;
     create_parent(&out)?;
     let moved = std::fs::rename(&partial, &out).or_else(|_| {
         // Another disk.
@@ -104,6 +106,20 @@ pub async fn component(
     });
     moved.with_context(|| format!("{} cannot be written", out.display()))?;
     Ok(out)
+}
+
+/// Writes a component again, with its code as it is and the project's static files as they are now.
+pub async fn with_new_files(project: &Project, built: &ModuleFile) -> anyhow::Result<PathBuf> {
+    let out = PathBuf::from(&built.path);
+    let files = static_files::section(project, &out).await?;
+    write(&out, &static_folder::without_section(&built.bytes), &files)?;
+    Ok(out)
+}
+
+fn write(out: &Path, code: &[u8], files: &[u8]) -> anyhow::Result<()> {
+    create_parent(out)?;
+    std::fs::write(out, [code, files].concat())
+        .with_context(|| format!("{} cannot be written", out.display()))
 }
 
 /// So a new project, or a fresh clone of one, needs no other command first.

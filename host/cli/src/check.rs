@@ -9,10 +9,10 @@ use crate::failed::Failed;
 use crate::module_file::ModuleFile;
 use crate::output::Printer;
 use crate::units::short;
-use crate::{render, sdk, services, units};
+use crate::{render, sdk, served_paths, services, units};
 use stead_common::Digest;
 use stead_registry::output::OutputLog;
-use stead_registry::{DeployError, LoadedModule, describe_service};
+use stead_registry::{DeployError, LoadedModule, describe_service, static_folder};
 use stead_wasm::Engine;
 use stead_wasm::engine::EngineConfig;
 
@@ -21,12 +21,14 @@ pub async fn run(args: CheckArgs, out: &Printer) -> Result<(), Failed> {
     let digest = Digest::of(&file.bytes);
     let LoadedModule { module, services, .. } = load(&engine(None)?, &file).await?;
     let services: Vec<_> = services.iter().map(|service| describe_service(service)).collect();
+    let folders: Vec<_> = module.files.iter().map(|it| it.describe(digest, &module.name)).collect();
     out.json(&json!({
         "file": file.path,
         "digest": digest.to_string(),
         "bytes": file.bytes.len(),
         "sdk": module.sdk,
         "services": services.iter().map(render::service).collect::<Value>(),
+        "static_folders": served_paths::folders_json(&folders),
     }));
     let sdk = if module.sdk.is_empty() { "unknown SDK" } else { &module.sdk };
     out.say(&format!(
@@ -36,6 +38,7 @@ pub async fn run(args: CheckArgs, out: &Printer) -> Result<(), Failed> {
         units::size(file.bytes.len() as u64),
     ));
     services::print(&services, out);
+    served_paths::print(&services, &folders, out);
     out.text("");
     services::print_methods(&services, out);
     Ok(())
@@ -56,10 +59,11 @@ pub fn caching_engine() -> Result<Engine, Failed> {
 pub async fn load(engine: &Engine, file: &ModuleFile) -> Result<LoadedModule, Failed> {
     let digest = Digest::of(&file.bytes);
     let refused = |error: DeployError| faults(&file.path, &error);
-    let component = engine.load(digest, file.bytes.clone()).await;
-    let component = component.map_err(|error| refused(error.into()))?;
+    let (component, files) =
+        static_folder::load(engine, digest, file.bytes.clone()).await.map_err(refused)?;
     let name = file.name.clone();
-    let describing = move || LoadedModule::of(digest, &name, component, &OutputLog::default());
+    let describing =
+        move || LoadedModule::of(digest, &name, component, files, &OutputLog::default());
     // Describing a guest runs its code, which may take until its deadline.
     tokio::task::spawn_blocking(describing)
         .await

@@ -21,9 +21,12 @@ use crate::module_file::ModuleFile;
 use crate::output::Printer;
 use crate::project::Project;
 use crate::units::short;
-use crate::{canary, render, shadow, stage, status, units, verification};
+use crate::{
+    canary, render, served_paths, shadow, stage, status, units, verification, wasi_handler,
+};
 use stead_common::{Code, Digest, ModuleGrants};
 use stead_registry::compatibility::{Rename, Rule};
+use stead_registry::static_folder;
 
 pub async fn run(args: DeployArgs, out: &Printer) -> Result<(), Failed> {
     if args.status {
@@ -54,7 +57,9 @@ pub async fn staged_modules(
     let paths = if paths.is_empty() { &project[..] } else { paths };
     let grants = stage::of_modules(paths, &terms.staged, out)?;
     terms.allow.iter().filter_map(|it| mistyped_rule(it)).for_each(|text| out.warn(&text));
-    Ok((modules(paths, out).await?, grants))
+    let mut files = modules(paths, out).await?;
+    wasi_handler::declare(&mut files, terms)?;
+    Ok((files, grants))
 }
 
 /// The request for the plan of a deployment.
@@ -139,8 +144,9 @@ async fn deploy(
         answer =
             admin.call(AdminApi::deploy, api::DeployRequest { plan: false, ..request }).await?;
     }
-    let live = admin.services().await?.services;
-    let (added, removed) = (methods_without(&live, before), methods_without(before, &live));
+    let mut live = admin.services().await?;
+    let added = methods_without(&live.services, before);
+    let removed = methods_without(before, &live.services);
     if out.is_json() {
         let modules: Vec<Value> =
             files.iter().zip(&modules).map(|(file, module)| uploaded(file, module)).collect();
@@ -170,12 +176,13 @@ async fn deploy(
         return canary::wait(admin, args, &digests, out).await;
     }
     out.say(&format!("\nrevision {} is live", answer.revision));
-    let changed: Vec<api::Service> = live
-        .into_iter()
-        .filter(|service| answer.changes.iter().any(|change| change.service == service.name))
-        .map(|service| with_new_methods(service, &added))
-        .collect();
     let target = CallTarget::of(admin, &args.port, &args.services).await;
+    live.services
+        .retain(|service| answer.changes.iter().any(|change| change.service == service.name));
+    live.static_folders.retain(|folder| digests.contains(&folder.module_digest));
+    served_paths::sentences(&live, &target.url).iter().for_each(|it| out.say(it));
+    let changed: Vec<api::Service> =
+        live.services.into_iter().map(|service| with_new_methods(service, &added)).collect();
     let calls = examples::calls(admin, &changed, &target, examples::first_call).await;
     if !calls.is_empty() {
         out.say(&format!("try it:\n  {}", calls.join("\n  ")));
@@ -312,7 +319,16 @@ pub async fn upload(
         let failed = admin.failed(status);
         Failed { message: format!("{}: {}", file.path, failed.message), ..failed }
     });
-    Ok(answer?.into_inner())
+    let answer = answer?.into_inner();
+    // A host of an earlier release ignores the section.
+    if !answer.has_static_files && static_folder::has_section(&file.bytes) {
+        let sentence = format!(
+            "{} has static files, which this host cannot serve; update the host",
+            file.path
+        );
+        return Err(Failed::refused(sentence));
+    }
+    Ok(answer)
 }
 
 pub fn print_notes(answer: &api::DeployResponse, out: &Printer) {

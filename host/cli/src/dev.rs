@@ -32,7 +32,7 @@ use crate::project::Project;
 use crate::project_file::{DEV_STAGE, PROJECT_FILE};
 use crate::stage::StageChoice;
 use crate::token_signer::TokenSigner;
-use crate::{check, deploy, examples, stage};
+use crate::{check, deploy, examples, served_paths, stage};
 use stead_common::signals::Signals;
 use stead_common::{ModuleGrants, clock};
 use stead_wasm::Engine;
@@ -62,6 +62,8 @@ pub async fn run(mut args: DevArgs, typed: &ArgMatches, out: &Printer) -> Result
             services: host.services.clone(),
             args: &args,
             engine: check::engine(Some(settings.cache.clone()))?,
+            built: None,
+            paths: Vec::new(),
             live: None,
             reads_stored: true,
             out,
@@ -117,6 +119,10 @@ struct DevSession<'a> {
     settings: &'a DevSettings,
     /// Loads the modules that the host has compiled.
     engine: Engine,
+    /// The last build, and the stamp of its code.
+    built: Option<(ModuleFile, String)>,
+    /// What was last said about handlers and static files.
+    paths: Vec<String>,
     /// The digest of the module that was deployed last, and what it was given.
     live: Option<(String, Vec<String>)>,
     /// Whether that module can read what is stored.
@@ -140,7 +146,7 @@ impl DevSession<'_> {
         loop {
             // Before the attempt, so that a secret that is set meanwhile is not missed.
             let lacked_secrets = self.has_secrets().await == Some(false);
-            let updated = self.update(standby).await;
+            let updated = self.update(&mut standby, source.code_stamp()).await;
             if let Err(failed) = &updated {
                 self.out.fail(failed);
                 self.out.say(match self.live {
@@ -148,7 +154,9 @@ impl DevSession<'_> {
                     None => "waiting for a change",
                 });
             }
-            standby = StandbyBuilder::start(self.project).await;
+            if standby.is_none() {
+                standby = StandbyBuilder::start(self.project).await;
+            }
             let changed = tokio::select! {
                 changed = source.changed() => changed,
                 () = self.until_secrets_are_set(), if lacked_secrets && updated.is_err() => "the secrets".into(),
@@ -178,7 +186,11 @@ impl DevSession<'_> {
     }
 
     /// Builds the project and makes it live.
-    async fn update(&mut self, mut standby: Option<StandbyBuilder>) -> Result<(), Failed> {
+    async fn update(
+        &mut self,
+        standby: &mut Option<StandbyBuilder>,
+        stamp: String,
+    ) -> Result<(), Failed> {
         let (out, name) = (self.out, self.project.name());
         let grants = staged(self.project, self.args)?;
         let mut allow = deploy::allowed(&self.args.allow, &self.args.secret);
@@ -188,12 +200,7 @@ impl DevSession<'_> {
             .install()
             .await?;
         let begin = clock::now();
-        out.say(&format!("building {name}"));
-        let path = match standby.take_if(|standby| standby.can_build(self.project)) {
-            Some(standby) => standby.build(self.project).await?,
-            None => build::component(self.project, &BuildOptions::default(), &|_| ()).await?,
-        };
-        let file = ModuleFile::read(&path)?;
+        let file = self.build(standby, stamp).await?;
         let mut admin = AdminConnection::connect(&self.admin).await?;
         out.say(&format!("deploying {name}"));
         let module = deploy::upload(&mut admin, &file, &ProgressBar::hidden()).await?;
@@ -221,15 +228,39 @@ impl DevSession<'_> {
         let is_changed = |change: &api::Change| {
             matches!(change.action(), api::change::Action::Added | api::change::Action::Removed)
         };
+        let live = admin.services().await?;
+        let paths = served_paths::sentences(&live, &self.services);
+        paths.iter().filter(|it| !self.paths.contains(it)).for_each(|it| out.say(it));
+        self.paths = paths;
         if is_first || changes.iter().any(is_changed) {
-            self.show_calls(&mut admin).await?;
+            self.show_calls(&mut admin, &live.services).await;
         }
         self.reads_stored = stored::check(&self.engine, &file, &mut admin, out).await?;
         Ok(())
     }
 
-    async fn show_calls(&self, admin: &mut AdminConnection) -> Result<(), Failed> {
-        let services = admin.services().await?.services;
+    /// Builds the code only if it has changed.
+    async fn build(
+        &mut self,
+        standby: &mut Option<StandbyBuilder>,
+        stamp: String,
+    ) -> Result<ModuleFile, Failed> {
+        let path = if let Some((built, _)) = self.built.as_ref().filter(|it| it.1 == stamp) {
+            build::with_new_files(self.project, built).await?
+        } else {
+            self.out.say(&format!("building {}", self.project.name()));
+            let ready = standby.take().take_if(|standby| standby.can_build(self.project));
+            match ready {
+                Some(standby) => standby.build(self.project).await?,
+                None => build::component(self.project, &BuildOptions::default(), &|_| ()).await?,
+            }
+        };
+        let file = ModuleFile::read(&path)?;
+        self.built = Some((file.clone(), stamp));
+        Ok(file)
+    }
+
+    async fn show_calls(&self, admin: &mut AdminConnection, services: &[api::Service]) {
         let (tokens, hint) = match TokenSigner::read(&self.settings.token_secret) {
             Some(signer) => (
                 ExampleTokens::Signed(signer),
@@ -238,11 +269,12 @@ impl DevSession<'_> {
             None => (ExampleTokens::ForAll, "set TOKEN to a token of your provider"),
         };
         let target = CallTarget::from_any_shell(&self.services).with_tokens(tokens);
-        let calls = examples::calls(admin, &services, &target, examples::write_and_read).await;
-        self.out.say(&format!("\n  {}\n", calls.join("\n  ")));
-        self.out.say(hint);
+        let calls = examples::calls(admin, services, &target, examples::write_and_read).await;
+        if !calls.is_empty() {
+            self.out.say(&format!("\n  {}\n", calls.join("\n  ")));
+            self.out.say(hint);
+        }
         self.out.say(&format!("the console shows what happens: {}/", self.admin.admin_url));
         self.out.say("waiting for changes; Ctrl-C ends, and `stead dev --reset` forgets the data");
-        Ok(())
     }
 }

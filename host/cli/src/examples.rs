@@ -25,7 +25,7 @@ const USUAL_CA: &str = stead_common::os::TRUSTED_CERTIFICATES;
 
 /// The services port that the commands call.
 pub struct CallTarget {
-    url: String,
+    pub url: String,
     /// The certificates to trust, if they are not those of the machine.
     ca: Option<String>,
     /// Where `stead call` goes without `--url`.

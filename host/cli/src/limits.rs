@@ -20,6 +20,8 @@ pub const CLIENT_UPLOAD_CHUNK_BYTES: usize = 64 * KIB;
 pub const TOP_EVERY_MIN: Duration = Duration::from_millis(100);
 /// How often `stead dev` looks for changed files.
 pub const SOURCE_LOOKED_AT_EVERY: Duration = Duration::from_millis(50);
+/// The pause grows by that time for every so many static files.
+pub const STATIC_FILES_PER_LOOK: usize = 250;
 /// It builds when no further file has changed for this long.
 pub const SOURCE_SETTLES_FOR: Duration = Duration::from_millis(15);
 /// How long `stead dev` waits for its host to end.
@@ -34,6 +36,8 @@ pub const EXPRESSION_INPUT_BYTES_MAX: usize = 64 * MIB;
 pub const EXPRESSION_STACK_BYTES: usize = 64 * MIB;
 /// Names of new projects. The name of the journal has it too.
 pub const PROJECT_NAME_BYTES_MAX: usize = 50;
+/// A static file is also kept compressed if that saves a tenth, and this much.
+pub const STATIC_GZIP_SAVES_BYTES_MIN: usize = 100;
 /// The file in which a project says what it needs.
 pub const PROJECT_FILE_BYTES_MAX: usize = 256 * KIB;
 /// It keeps so much of the end of its log.

@@ -10,6 +10,7 @@ use crate::failed::Failed;
 use crate::limits;
 use crate::units;
 
+#[derive(Clone)]
 pub struct ModuleFile {
     /// As written on the command line.
     pub path: String,

@@ -28,6 +28,12 @@ impl OperatorMethod {
                 false => names::unknown(&what, service, services.iter().map(|it| &*it.name)),
             }));
         };
+        if !service.http_prefix.is_empty() {
+            return Err(Failed::usage(format!(
+                "{} is an HTTP handler; send requests to {} at the services port",
+                service.name, service.http_prefix
+            )));
+        }
         let methods = || service.methods.iter();
         let exact = methods().find(|it| it.name == name);
         let Some(method) =

@@ -1,8 +1,9 @@
-//! `stead.project.toml`: the origins, secrets, topics and settings that a project needs in each stage.
+//! `stead.project.toml`: the origins, secrets, topics and settings that a project needs in each stage, and its static files.
 //!
 //! No error repeats a value of the file, because that may be a secret which was written there by mistake.
 
 mod leaks;
+mod static_section;
 #[cfg(test)]
 mod tests;
 
@@ -14,12 +15,16 @@ use toml::{Table, Value};
 use crate::limits::{GRANTS_MAX, PROJECT_FILE_BYTES_MAX, SETTING_NAME_BYTES_MAX};
 use stead_common::{ModuleGrants, check_secret_name, names, text, text_file};
 
+pub use static_section::StaticSection;
+
 pub const PROJECT_FILE: &str = "stead.project.toml";
 /// The stage of `stead dev`, and that of test hosts.
 pub const DEV_STAGE: &str = "dev";
 pub const TEST_STAGE: &str = "test";
 
 const KEYS: [&str; 5] = ["allow", "secrets", "topics", "settings", "stages"];
+/// Unlike the other keys, it may also be the name of a stage or a setting.
+const STATIC: &str = "static";
 
 #[derive(Debug)]
 pub struct ProjectFile {
@@ -28,6 +33,7 @@ pub struct ProjectFile {
     pub common: ModuleGrants,
     /// Each with what is common.
     pub stages: BTreeMap<String, ModuleGrants>,
+    pub static_files: Option<StaticSection>,
 }
 
 impl ProjectFile {
@@ -41,8 +47,7 @@ impl ProjectFile {
             Err(_) if path.symlink_metadata().is_err() => return check_absent(dir).map(|()| None),
             Err(error) => return Err(format!("{shown} cannot be read: {error}")),
         };
-        let (common, stages) = parse(&text).map_err(|fault| format!("{shown}: {fault}"))?;
-        Ok(Some(Self { path, common, stages }))
+        parse(&path, &text).map(Some).map_err(|fault| format!("{shown}: {fault}"))
     }
 
     /// The names of the settings of all stages.
@@ -61,10 +66,12 @@ fn check_absent(dir: &Path) -> Result<(), String> {
     {
         let path = dir.join(name);
         let text = text_file::read(&path, PROJECT_FILE_BYTES_MAX).unwrap_or_default();
-        if text.parse::<Table>().is_ok_and(|table| KEYS.iter().any(|key| table.contains_key(*key)))
+        if text
+            .parse::<Table>()
+            .is_ok_and(|table| KEYS.iter().chain([&STATIC]).any(|key| table.contains_key(*key)))
         {
             return Err(format!(
-                "{} has grants, settings or stages; they belong in {PROJECT_FILE}",
+                "{} has grants, settings, stages or static files; they belong in {PROJECT_FILE}",
                 path.display()
             ));
         }
@@ -72,7 +79,7 @@ fn check_absent(dir: &Path) -> Result<(), String> {
     Ok(())
 }
 
-fn parse(text: &str) -> Result<(ModuleGrants, BTreeMap<String, ModuleGrants>), String> {
+fn parse(path: &Path, text: &str) -> Result<ProjectFile, String> {
     let mut table: Table = text.parse().map_err(|error: toml::de::Error| {
         let before = text::clip(text, error.span().map_or(0, |span| span.start));
         format!("line {} is not TOML: {}", before.matches('\n').count() + 1, error.message())
@@ -82,7 +89,8 @@ fn parse(text: &str) -> Result<(ModuleGrants, BTreeMap<String, ModuleGrants>), S
         Some(Value::Table(sections)) => sections,
         Some(_) => return Err("each stage is a section, as in [stages.production]".into()),
     };
-    let common = section(&table, "", &KEYS, ModuleGrants::default())?;
+    let static_files = table.remove(STATIC).as_ref().map(StaticSection::parse).transpose()?;
+    let common = section(&table, "", &[&KEYS[..], &[STATIC]].concat(), ModuleGrants::default())?;
     let mut stages = BTreeMap::new();
     for (name, value) in sections {
         let table = value.as_table().filter(|_| name == "topics" || !KEYS.contains(&name.as_str()));
@@ -97,7 +105,7 @@ fn parse(text: &str) -> Result<(ModuleGrants, BTreeMap<String, ModuleGrants>), S
         stages.insert(name, grants);
     }
     check_same_settings(&stages)?;
-    Ok((common, stages))
+    Ok(ProjectFile { path: path.to_owned(), common, stages, static_files })
 }
 
 /// Adds a section to `grants`. `place` is what stands before its keys.
@@ -113,6 +121,7 @@ fn section(
             "secrets" => add_secrets(value, &mut grants),
             "topics" => add_topics(value, &mut grants),
             "settings" => add_settings(value, &mut grants),
+            STATIC => Err("a stage has no files of its own; write one section [static]".into()),
             _ => {
                 let what = format!("there is no key {place}{}", shown(key));
                 return Err(names::unknown(&what, key, keys.iter().copied()));

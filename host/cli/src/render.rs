@@ -96,6 +96,7 @@ pub fn service(service: &api::Service) -> Value {
         "journal": service.journal,
         "module_digest": service.module_digest,
         "module_name": service.module_name,
+        "http_prefix": service.http_prefix,
         "snapshot_every": service.snapshot_every,
         "expire_after_ms": millis(service.expire_after.as_ref()),
         "purge_after_ms": millis(service.purge_after.as_ref()),

@@ -10,8 +10,8 @@ use crate::admin::{AdminConnection, full_name};
 use crate::args::ServicesArgs;
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
-use crate::render;
 use crate::units::short;
+use crate::{render, served_paths};
 
 pub async fn run(args: ServicesArgs, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(&args.port).await?;
@@ -20,6 +20,7 @@ pub async fn run(args: ServicesArgs, out: &Printer) -> Result<(), Failed> {
         let missing = || Failed::refused(format!("the host has no service {typed}"));
         let found = full_name(&answer.services, typed)?.ok_or_else(missing)?.to_owned();
         answer.services.retain(|service| service.name == found);
+        answer.static_folders.clear();
     }
     if let Some(dir) = &args.proto {
         return files::write(&mut admin, &answer.services, dir, &args, out).await;
@@ -27,6 +28,7 @@ pub async fn run(args: ServicesArgs, out: &Printer) -> Result<(), Failed> {
     out.json(&json!({
         "revision": answer.revision,
         "services": answer.services.iter().map(render::service).collect::<Value>(),
+        "static_folders": served_paths::folders_json(&answer.static_folders),
         "broken_modules":
             answer.broken_modules.iter().map(render::broken_module).collect::<Value>(),
     }));
@@ -50,6 +52,7 @@ pub async fn run(args: ServicesArgs, out: &Printer) -> Result<(), Failed> {
     } else {
         print(&answer.services, out);
     }
+    served_paths::print(&answer.services, &answer.static_folders, out);
     Ok(())
 }
 
@@ -66,7 +69,7 @@ pub fn print(services: &[api::Service], out: &Printer) {
 
 /// Prints a table for each service. Names in it omit the package of the service.
 pub fn print_methods(services: &[api::Service], out: &Printer) {
-    for (at, service) in services.iter().enumerate() {
+    for (at, service) in services.iter().filter(|it| it.http_prefix.is_empty()).enumerate() {
         if at > 0 {
             out.text("");
         }

@@ -54,16 +54,22 @@ pub fn gzip(bytes: &[u8]) -> Option<Vec<u8>> {
     encoder.finish().ok().filter(|out| out.len() < bytes.len())
 }
 
+/// What the header says about gzip overrides what it says about `*`.
 pub fn accepts_gzip(header: Option<&str>) -> bool {
-    header.is_some_and(|header| {
-        header.split(',').any(|item| {
-            let mut parts = item.split(';').map(str::trim);
-            let name = parts.next().unwrap_or_default();
-            let refused =
-                parts.any(|part| part.strip_prefix("q=").is_some_and(|q| q.parse() == Ok(0.0_f32)));
-            (name.eq_ignore_ascii_case("gzip") || name == "*") && !refused
-        })
-    })
+    let Some(header) = header else { return false };
+    let mut accepts_any = false;
+    for item in header.split(',') {
+        let mut parts = item.split(';').map(str::trim);
+        let name = parts.next().unwrap_or_default();
+        let refused = parts.any(
+            |part| matches!(part.split_once('='), Some(("q" | "Q", q)) if q.parse() == Ok(0.0_f32)),
+        );
+        if name.eq_ignore_ascii_case("gzip") {
+            return !refused;
+        }
+        accepts_any |= name == "*" && !refused;
+    }
+    accepts_any
 }
 
 /// Undoes the `content-encoding` of a request's body.

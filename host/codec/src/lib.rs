@@ -12,6 +12,7 @@ mod json_read;
 pub mod json_write;
 mod limits;
 pub mod transcode;
+pub mod update_mask;
 
 pub use bad_request::{BAD_REQUEST, bad_request};
 

@@ -9,3 +9,5 @@ pub const JSON_NESTING_MAX: usize = 100;
 pub const VALUE_TOLD_CHARS_MAX: usize = 40;
 /// Unknown fields of a broker's message are ignored down to this depth. Each level reads its text again.
 pub const UNKNOWN_FIELDS_DEPTH_MAX: usize = 32;
+/// The paths that the host derives from the body of a PATCH.
+pub const UPDATE_MASK_BYTES_MAX: usize = 64 * KIB;

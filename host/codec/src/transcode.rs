@@ -32,7 +32,7 @@ pub fn from_json(message: &MessageDescriptor, json: &[u8]) -> Result<DynamicMess
 
 /// A body may be a file as somebody saved it. Plain UTF-8 is not copied.
 #[inline]
-fn text_of(json: &[u8]) -> Result<Cow<'_, str>, Status> {
+pub(crate) fn text_of(json: &[u8]) -> Result<Cow<'_, str>, Status> {
     // Checking the whole text once is faster than checking each string in it.
     if TextEncoding::of(json) == TextEncoding::Utf8
         && let Ok(text) = std::str::from_utf8(json)
@@ -199,6 +199,17 @@ fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
                 wrapper.set_field(&field, from_text(&field.kind(), text)?);
             }
             Some(Value::Message(wrapper))
+        }
+        // In a URL, clients also write a mask with the names of the .proto, which its JSON form forbids.
+        Kind::Message(message)
+            if SpecialForm::of(message) == Some(SpecialForm::FieldMask)
+                && (text == "*" || text.contains('_') && !text.contains(char::is_uppercase)) =>
+        {
+            let mut mask = DynamicMessage::new(message.clone());
+            let paths = text.split(',').map(|path| Value::String(path.into())).collect();
+            mask.try_set_field_by_name("paths", Value::List(paths))
+                .ok()
+                .map(|()| Value::Message(mask))
         }
         Kind::Message(message) => {
             let json = serde_json::Value::String(text.into());

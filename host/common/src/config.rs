@@ -17,6 +17,7 @@
 //! | `--cors-allowed-origins` | `STEAD_CORS_ALLOWED_ORIGINS` | `cors.allowed_origins` |
 //! | `--cors-max-age`         | `STEAD_CORS_MAX_AGE`       | `cors.max_age`         |
 //! | `--allowed-hosts`        | `STEAD_ALLOWED_HOSTS`      | `allowed_hosts`        |
+//! | `--trusted-proxies`      | `STEAD_TRUSTED_PROXIES`    | `trusted_proxies`      |
 //! | `--jwt-keys`             | `STEAD_JWT_KEYS`           | `jwt.keys`             |
 //! | `--jwt-issuer`           | `STEAD_JWT_ISSUER`         | `jwt.issuer`           |
 //! | `--jwt-audience`         | `STEAD_JWT_AUDIENCE`       | `jwt.audience`         |
@@ -65,6 +66,7 @@ mod memory;
 mod origin;
 mod otlp;
 mod oversights;
+mod proxies;
 mod secret;
 mod tls_files;
 mod value;
@@ -84,6 +86,7 @@ pub use jwt::{JwtConfig, KeySource, TokenProvider};
 pub use layers::SETTING_KEYS;
 pub use memory::MemoryLimit;
 pub use otlp::{OtlpBatches, OtlpConfig, OtlpProtocol, OtlpSignal, OtlpTarget};
+pub use proxies::TrustedProxies;
 pub use secret::{Secret, without_passwords};
 pub use tls_files::TlsFiles;
 
@@ -106,6 +109,7 @@ pub struct Config {
     pub cors: CorsConfig,
     /// Names under which clients may call the node, besides those of this machine. `*` stands for all.
     pub allowed_hosts: Vec<String>,
+    pub trusted_proxies: TrustedProxies,
     /// None if the node does not check who calls.
     pub jwt: Option<JwtConfig>,
     /// Whether only methods with `(stead.allow)` need a token, although the node has keys. Only a test host sets it.
@@ -213,6 +217,7 @@ impl Default for Config {
             tls: None,
             cors: CorsConfig { allowed_origins: Vec::new(), max_age_seconds: 600 },
             allowed_hosts: Vec::new(),
+            trusted_proxies: TrustedProxies::default(),
             jwt: None,
             tokens_are_optional: false,
             openapi: true,
@@ -292,6 +297,7 @@ impl Config {
                     .map_or(default.cors.max_age_seconds, whole_seconds),
             },
             allowed_hosts: layers.get("allowed_hosts", origin::hosts)?.unwrap_or_default(),
+            trusted_proxies: layers.get("trusted_proxies", proxies::trusted)?.unwrap_or_default(),
             jwt: jwt::resolve(layers)?,
             openapi: layers.get("openapi", value::switch)?.unwrap_or(default.openapi),
             clears_gaps: layers.get("clear_gaps", value::switch)?.unwrap_or(default.clears_gaps),

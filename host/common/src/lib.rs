@@ -5,6 +5,7 @@ pub mod backoff;
 pub mod broker;
 pub mod budget;
 mod call_chain;
+mod claims;
 pub mod clock;
 pub mod config;
 pub mod failure_rule;
@@ -40,6 +41,7 @@ pub mod url;
 
 pub use backoff::{backoff, jittered};
 pub use call_chain::CallChain;
+pub use claims::{CLAIM, claims_as_metadata};
 pub use failure_rule::Verdict;
 pub use fair_budget::{FairBudget, FairReservation};
 pub use fair_permits::{FairPermit, FairPermits, PoolSizes, has_share};
@@ -56,6 +58,3 @@ pub use settings::{ModuleSettings, SETTING};
 pub use status::{Code, Status};
 pub use task::{essential, spawn, spawn_essential, spawn_supervised, supervise, task_failed};
 pub use throttle::LogThrottle;
-
-/// Metadata with this prefix has the claims of the caller's token. Only the gateway sets it.
-pub const CLAIM: &str = "stead-claim-";

@@ -64,6 +64,12 @@ pub struct EffectLabels {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct HttpLabels {
+    pub prefix: Arc<str>,
+    pub status: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ResultLabels {
     pub result: &'static str,
 }
@@ -190,6 +196,8 @@ metrics! {
     action_tasks: Gauge,
     /// Streamed HTTP responses that the host is receiving for actions.
     action_open_bodies: Gauge,
+    /// Responses of HTTP handlers and static files, by prefix and status.
+    http_responses: Family<HttpLabels, Counter>,
     /// Calls whose answers are streaming.
     streams: Gauge,
     /// Callers of live methods.

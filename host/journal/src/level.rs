@@ -37,6 +37,11 @@ features! {
     LockedFences = 13,
     Tombstones = 13,
     AtomicCommands = 14,
+    HttpHandlers = 15,
+    EdgeOptions = 15,
+    SqlSecondEdition = 15,
+    CellRules = 15,
+    FreshQueries = 15,
 }
 
 impl NodeFeature {

@@ -137,16 +137,48 @@ impl Access {
         self.field_claims().next().is_some()
     }
 
-    /// The comparisons of a claim with a field that clients no longer have to pass under the `new` rule, in words.
+    /// What lets more clients pass the `new` rule, in sentences without their subject. A node may be started with keys or
+    /// without, so both count.
     pub(super) fn lost_in(&self, new: &Self) -> Vec<String> {
-        let is_kept = |claim: &AllowedClaim, field| {
-            new.is_internal
-                || new.is_for_events
-                || new.field_claims().any(|(it, of)| it.name == claim.name && of == field)
+        let has_rule_for_tokens = |it: &Self| it.claims(false).is_some();
+        // The rule of an internal method holds for calls on behalf of users.
+        let lost = if new.is_internal && !(self.is_internal && has_rule_for_tokens(self)) {
+            return Vec::new();
+        } else if self.is_internal && !new.is_internal {
+            "is no longer internal"
+        } else if self.is_for_events && !new.is_for_events {
+            "no longer takes only the host's events"
+        } else if has_rule_for_tokens(self) && !new.has_rule() {
+            "no longer has a (stead.allow)"
+        } else if new.claims(true).is_none() && has_rule_for_tokens(self) {
+            "no longer demands a token"
+        } else if new.is_for_events {
+            return Vec::new();
+        } else if new.claims(true).is_none() && !self.has_rule() {
+            "no longer demands a token on a host with --jwt-keys"
+        } else {
+            return self.lost_claims(new);
         };
-        let lost = self.field_claims().filter(|(claim, field)| !is_kept(claim, *field));
-        lost.map(|(it, _)| format!("the claim {} equals the field {}", it.name, it.equals_field))
-            .collect()
+        vec![lost.into()]
+    }
+
+    fn lost_claims(&self, new: &Self) -> Vec<String> {
+        let [demanded, kept] =
+            [self, new].map(|it| it.claims(true).unwrap_or_default().iter().zip(&it.fields));
+        let lost = demanded.filter_map(|(AllowedClaim { name, values, equals_field }, field)| {
+            let mut same = kept.clone().filter(|(it, _)| it.name == *name);
+            let (is_kept, what) = if !equals_field.is_empty() {
+                (same.any(|(_, of)| of == field), format!("equals the field {equals_field}"))
+            } else if values.is_empty() {
+                (same.next().is_some(), "is there".into())
+            } else {
+                let are_fewer =
+                    |new: &[String]| !new.is_empty() && new.iter().all(|it| values.contains(it));
+                (same.any(|(it, _)| are_fewer(&it.values)), format!("is {}", values.join(" or ")))
+            };
+            (!is_kept).then(|| format!("no longer demands that the claim {name} {what}"))
+        });
+        lost.collect()
     }
 
     /// Why the request of a method cannot be compared with a claim, in a sentence.
@@ -355,6 +387,46 @@ mod tests {
             }
         }
         assert_eq!(Access::faults(&service("", "option (stead.allow) = {};")), [""; 0]);
+    }
+
+    #[test]
+    fn a_rule_is_looser_exactly_if_a_further_client_passes_it() {
+        let allow = |rule| format!("option (stead.allow) = {{{rule}}};");
+        let options = [
+            String::new(),
+            "option (stead.internal) = true;".into(),
+            "option (stead.consume) = {journal: 'j', group: 'g'};".into(),
+            allow("callers: ANYONE"),
+            allow(""),
+            allow("claims: {name: 'r'}"),
+            allow("claims: {name: 'r' values: 'a'}"),
+            allow("claims: {name: 'r' values: ['b', 'a']}"),
+            allow("claims: [{name: 'r' values: 'a'}, {name: 'r' values: 'b'}]"),
+            allow("claims: {name: 's' values: 'a'}"),
+        ];
+        let rules = options.map(|it| Access::of(&service("", &it).methods().next().unwrap()));
+        let claims = [("r", "a"), ("r", "b"), ("r", "c"), ("s", "a"), ("sub", "ada")];
+        // The bits of a client say which claims it has, and whether its host has keys.
+        let passes = |rule: &Access, client: usize| {
+            let has = claims.iter().enumerate().filter(|(bit, _)| client >> bit & 1 == 1);
+            let has: Vec<_> =
+                has.map(|(_, it)| (format!("{CLAIM}{}", it.0), it.1.into())).collect();
+            !rule.is_internal && rule.check("/S/Get", &has, &[], client < 32).is_ok()
+        };
+        for (old, new) in rules.iter().flat_map(|old| rules.iter().map(move |new| (old, new))) {
+            let is_looser = (0..=32).any(|client| passes(new, client) && !passes(old, client));
+            assert_eq!(!old.lost_in(new).is_empty(), is_looser, "{old:?} to {new:?}");
+        }
+    }
+
+    #[test]
+    fn an_internal_method_keeps_its_rule_for_calls_on_behalf_of_users() {
+        let [old, new] = ["option (stead.allow) = {};", ""].map(|rule| {
+            let service = service("option (stead.service_internal) = true;", rule);
+            Access::of(&service.methods().next().unwrap())
+        });
+        assert_eq!(old.lost_in(&new), ["no longer has a (stead.allow)"]);
+        assert!(new.lost_in(&old).is_empty() && old.lost_in(&old).is_empty());
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 mod history;
 mod messages;
+mod reach;
 mod replicated;
 
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
@@ -14,10 +15,10 @@ use crate::key::key_paths;
 use crate::live::Service;
 use crate::modules::LoadedModule;
 pub use crate::rule::{Break, Rule};
-use crate::view_queries;
 
 pub use history::changed_on_return;
 pub use messages::{Rename, Schema, SchemaComparison};
+pub use reach::changed_reach;
 
 impl SchemaComparison {
     /// What `new` breaks that `old` promised to its callers, or has stored. Both have a service or a journal in common.
@@ -33,23 +34,7 @@ impl SchemaComparison {
             };
             for (name, method) in &was.methods {
                 match is.methods.get(name) {
-                    Some(now) => {
-                        self.methods(&method.descriptor, &now.descriptor);
-                        for lost in method.access.lost_in(&now.access) {
-                            let what = format!("{}.{name} no longer demands that {lost}", is.name);
-                            self.broken(Rule::AccessLoosened, what);
-                        }
-                        let kept = view_queries::claims(is, name);
-                        let mut lost = view_queries::claims(was, name);
-                        lost.retain(|claim| !kept.contains(claim) && !now.access.is_internal);
-                        for claim in lost {
-                            let what = format!(
-                                "the query of {}.{name} no longer uses the claim {claim}",
-                                is.name
-                            );
-                            self.broken(Rule::AccessLoosened, what);
-                        }
-                    }
+                    Some(now) => self.methods(&method.descriptor, &now.descriptor),
                     None => self.broken(
                         Rule::MethodRemoved,
                         format!("the method {name} of {} is gone", was.name),

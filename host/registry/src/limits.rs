@@ -177,3 +177,19 @@ pub const WORKFLOW_ERROR_BYTES_MAX: usize = 512;
 pub const WORKFLOW_OPEN_STEPS_MAX: usize = 12_000;
 /// Steps that have ended, and acts of operators.
 pub const WORKFLOW_STEPS_SHOWN_MAX: usize = 100;
+
+// HTTP handlers.
+pub const PATH_PREFIX_BYTES_MAX: usize = 256;
+/// The body of a request, unless the handler sets its own limit, and the most that it may set.
+pub const HANDLER_BODY_BYTES_DEFAULT: u64 = 16 * MIB as u64;
+pub const HANDLER_BODY_BYTES_MAX: u64 = 1 << 40;
+/// The JSON of a handler's needs, and that of its limit.
+pub const HANDLER_OPTION_BYTES_MAX: usize = 64 * KIB;
+
+// Static files of a module. Every node has them in memory.
+pub const STATIC_BYTES_MAX: usize = 64 * MIB;
+pub const STATIC_FILES_MAX: usize = 10_000;
+pub const STATIC_PATH_BYTES_MAX: usize = KIB;
+
+/// The request headers that a method asks for in `(stead.http)`.
+pub const ASKED_HEADERS_MAX: usize = 16;

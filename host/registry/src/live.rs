@@ -12,12 +12,15 @@ use prost_reflect::{DescriptorPool, MethodDescriptor};
 use crate::access::Access;
 use crate::canary::Canary;
 use crate::consume::Consume;
+use crate::edge_options::EdgeOptions;
+use crate::http_handler::HttpHandler;
 use crate::key::KeyReader;
 use crate::lifetime::Lifetime;
 use crate::message_schema::MessageSchema;
 use crate::method_limit::{DeclaredLimit, MethodLimit};
 use crate::output::OutputLog;
 use crate::schedule::Schedule;
+use crate::static_folder::StaticFolder;
 use crate::topics::{Publish, Subscribe};
 use crate::view::ViewSchema;
 use stead_common::broker::BrokerTopic;
@@ -51,8 +54,9 @@ pub struct Module {
     pub name: String,
     pub sdk: String,
     pub component: Component,
+    pub files: Option<Arc<StaticFolder>>,
     pub pool: DescriptorPool,
-    /// The file descriptor set as the guest gave it.
+    /// The file descriptor set as the guest gave it, and the services of its HTTP handlers.
     pub file_descriptor_set: bytes::Bytes,
     /// The same files with nothing but their comments, if the SDK has kept them apart.
     pub comments: OnceLock<Vec<u8>>,
@@ -155,6 +159,8 @@ pub struct Service {
     pub view: Option<ViewSchema>,
     /// Where its journal is published.
     pub publish: Option<Publish>,
+    /// A service of actions with one has a single method, which takes HTTP requests.
+    pub handler: Option<Arc<HttpHandler>>,
     /// Only a service of actions has one.
     pub action_pool: Option<Pool<ActionInstance>>,
     /// Only a service of replicated entities has one.
@@ -272,6 +278,8 @@ pub struct Method {
     pub schedule: Option<Box<Schedule>>,
     /// Its rate and concurrency. Only an action has them.
     pub limit: Option<Box<MethodLimit>>,
+    /// What it asks of the gateway.
+    pub edge: Option<Box<EdgeOptions>>,
     /// The host responds once the workflow has ended.
     pub until_ended: bool,
     pub request: MessageSchema,
@@ -313,6 +321,7 @@ impl Method {
             publish: None,
             schedule: None,
             limit: None,
+            edge: None,
             until_ended: false,
         }
     }

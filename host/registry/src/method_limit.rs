@@ -50,7 +50,7 @@ pub struct CallRate {
 pub struct LimitKey(u64);
 
 #[derive(Clone, PartialEq, Message)]
-struct LimitOption {
+pub(crate) struct LimitOption {
     #[prost(string, repeated, tag = "1")]
     rate: Vec<String>,
     #[prost(uint32, optional, tag = "2")]
@@ -59,6 +59,17 @@ struct LimitOption {
     by: String,
     #[prost(bool, tag = "4")]
     from_start: bool,
+    #[prost(string, repeated, tag = "5")]
+    pub per_caller: Vec<String>,
+    #[prost(string, repeated, tag = "6")]
+    pub per_address: Vec<String>,
+}
+
+impl LimitOption {
+    fn is_only_for_clients(&self) -> bool {
+        let rest = Self { per_caller: Vec::new(), per_address: Vec::new(), ..self.clone() };
+        rest != *self && rest == Self::default()
+    }
 }
 
 impl MethodLimit {
@@ -69,13 +80,15 @@ impl MethodLimit {
         is_document: bool,
     ) -> Result<Option<Self>, String> {
         let service = method.parent_service();
-        let (option, written, name) = match (read(&method.options())?, read(&service.options())?) {
+        let [own, shared] = [read(&method.options())?, read(&service.options())?]
+            .map(|option| option.filter(|it| !it.is_only_for_clients()));
+        let (option, written, name) = match (own, shared) {
             (None, None) => return Ok(None),
             (Some(own), None) => {
                 (own, "(stead.limit)", format!("{}/{}", service.full_name(), method.name()))
             }
             (None, Some(_)) if kind != Kind::Action => {
-                return Err("only actions can have a (stead.service_limit); give each method its own (stead.limit)".into());
+                return Err("only actions can have a (stead.service_limit) with a rate or concurrency; give each method its own (stead.limit)".into());
             }
             (None, Some(shared)) => (shared, "(stead.service_limit)", service.full_name().into()),
             (Some(_), Some(_)) => {
@@ -84,14 +97,17 @@ impl MethodLimit {
         };
         if let Some(which) = uncountable(method, kind, is_document) {
             return Err(format!(
-                "{which} cannot have a (stead.limit); remove it, or declare it on an action that calls the function"
+                "{which} cannot have a (stead.limit) with a rate or concurrency; remove it, or declare it on an action that calls the function"
             ));
         }
         Self::new(method, name, option).map(Some).map_err(|fault| format!("in {written}, {fault}"))
     }
 
     fn new(method: &MethodDescriptor, name: String, option: LimitOption) -> Result<Self, String> {
-        let LimitOption { rate, concurrency, by, from_start } = option;
+        let LimitOption { rate, concurrency, by, from_start, .. } = option;
+        if rate.is_empty() && concurrency.is_none() && !by.is_empty() {
+            return Err("by needs a rate or a concurrency; add one, or leave it out".into());
+        }
         if concurrency == Some(0) {
             return Err("concurrency is 0, so no call could run; raise it, or leave it out".into());
         }
@@ -101,20 +117,7 @@ impl MethodLimit {
         if rate.is_empty() && from_start {
             return Err("from_start needs a rate; add one, or leave it out".into());
         }
-        if rate.len() > RATES_PER_LIMIT_MAX {
-            return Err(format!(
-                "there are {} rates; keep at most {RATES_PER_LIMIT_MAX}",
-                rate.len()
-            ));
-        }
-        let mut rates: Vec<CallRate> = Vec::new();
-        for text in &rate {
-            let rate = CallRate::parse(text)?;
-            if let Some(other) = rates.iter().find(|it| it.period_ms == rate.period_ms) {
-                return Err(format!("the rates {other} and {rate} have the same period; keep one"));
-            }
-            rates.push(rate);
-        }
+        let rates = CallRate::parse_all(&rate)?;
         let field = (!by.is_empty()).then(|| ClaimedField::new(method, &by)).transpose();
         let field = field.map_err(|fault| format!("by cannot be {by:?}, because {fault}"))?;
         let declared = DeclaredLimit { name: name.into(), rates, concurrency, by, from_start };
@@ -143,7 +146,7 @@ fn uncountable(method: &MethodDescriptor, kind: Kind, is_document: bool) -> Opti
     }
 }
 
-fn read(options: &DynamicMessage) -> Result<Option<LimitOption>, String> {
+pub(crate) fn read(options: &DynamicMessage) -> Result<Option<LimitOption>, String> {
     let mut option = None;
     for part in wire::parts(&options.encode_to_vec(), LIMIT_OPTION) {
         let merged = option.get_or_insert_with(LimitOption::default).merge(part);
@@ -153,6 +156,24 @@ fn read(options: &DynamicMessage) -> Result<Option<LimitOption>, String> {
 }
 
 impl CallRate {
+    pub(crate) fn parse_all(written: &[String]) -> Result<Vec<Self>, String> {
+        if written.len() > RATES_PER_LIMIT_MAX {
+            return Err(format!(
+                "there are {} rates; keep at most {RATES_PER_LIMIT_MAX}",
+                written.len()
+            ));
+        }
+        let mut rates: Vec<Self> = Vec::new();
+        for text in written {
+            let rate = Self::parse(text)?;
+            if let Some(other) = rates.iter().find(|it| it.period_ms == rate.period_ms) {
+                return Err(format!("the rates {other} and {rate} have the same period; keep one"));
+            }
+            rates.push(rate);
+        }
+        Ok(rates)
+    }
+
     fn parse(written: &str) -> Result<Self, String> {
         let parsed = written.split_once('/').and_then(|(calls, period)| {
             let (count, unit) = period.split_at(period.find(char::is_alphabetic)?);

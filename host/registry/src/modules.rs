@@ -11,6 +11,7 @@ use tokio::task::spawn_blocking;
 use crate::access::Access;
 use crate::descriptor;
 use crate::error::DeployError;
+use crate::http_handler;
 use crate::limits::{
     FAULTS_TOLD_MAX, IDLE_MODULES_MAX, MODULE_CODE_BYTES_MAX, MODULES_DESCRIBED_AT_ONCE_MAX,
     MODULES_READ_AT_ONCE_MAX,
@@ -18,6 +19,7 @@ use crate::limits::{
 use crate::live::{Module, Service};
 use crate::output::OutputLog;
 use crate::plan::{self, Outline, TypeName};
+use crate::static_folder::{self, StaticFolder};
 use crate::validate::{self, template};
 use stead_common::{Digest, ServiceName};
 use stead_journal::{Journal, ModuleRecord};
@@ -73,16 +75,23 @@ impl LoadedModule {
         digest: Digest,
         name: &str,
         component: Component,
+        files: Option<Arc<StaticFolder>>,
         output: &OutputLog,
     ) -> Result<Self, DeployError> {
-        let description = component.describe().map_err(DeployError::Describe)?;
+        let mut description = component.describe().map_err(DeployError::Describe)?;
+        http_handler::add_descriptors(&mut description).map_err(DeployError::invalid)?;
         let checked = validate::check(&description).map_err(DeployError::Invalid)?;
         let (module, services) =
-            validate::assemble(digest, name, component, &description, checked, output);
+            validate::assemble(digest, name, component, files, &description, checked, output);
         let types = services.iter().map(|service| TypeName::of(service)).collect();
         let groups = services.iter().flat_map(|service| groups_of(service)).collect();
         let routes = services.iter().flat_map(|service| routes_of(service)).collect();
-        let outline = Outline { digest, name: name.to_owned(), types, groups, routes };
+        let handled = services
+            .iter()
+            .filter_map(|it| Some((it.handler.as_ref()?.prefix.clone(), Some(it.name.clone()))));
+        let prefixes =
+            handled.chain(module.files.iter().map(|it| (it.prefix.clone(), None))).collect();
+        let outline = Outline { digest, name: name.to_owned(), types, groups, routes, prefixes };
         DeployError::if_any(plan::shared_claims(&[&outline]))?;
         Ok(Self { module, services, outline })
     }
@@ -152,7 +161,7 @@ impl Modules {
         if let Some(loaded) = self.recent(digest) {
             return Ok(loaded);
         }
-        let component = self.engine.load(digest, bytes.clone()).await?;
+        let (component, files) = static_folder::load(&self.engine, digest, bytes.clone()).await?;
         // The semaphore is never closed.
         let _turn = self.turns.acquire().await.ok();
         // Another caller may have prepared the same module.
@@ -162,7 +171,7 @@ impl Modules {
         let name = name.to_owned();
         let output = self.output.clone();
         let loaded = spawn_blocking(move || {
-            let loaded = LoadedModule::of(digest, &name, component, &output)?;
+            let loaded = LoadedModule::of(digest, &name, component, files, &output)?;
             // A module that was just made has none yet.
             let _ = loaded.module.comments.set(stead_wasm::comments(&bytes));
             Ok(Arc::new(loaded))

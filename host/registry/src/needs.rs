@@ -10,6 +10,7 @@ use crate::error::DeployError;
 use crate::limits::GRANTS_MAX;
 use crate::modules::{LoadedModule, Modules};
 use crate::rule::{Break, Rule};
+use crate::static_folder::without_section;
 use stead_common::text::shell_word;
 use stead_common::{Digest, ModuleGrants, Origin};
 
@@ -119,7 +120,8 @@ pub async fn unmet(
     notes: &mut Vec<String>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Break>, DeployError> {
-    let bytes = async |digest| uploads.read(digest).await.map(|(_, bytes)| bytes);
+    // A name in a static file says nothing about the code.
+    let bytes = async |digest| uploads.read(digest).await.map(|(_, bytes)| without_section(&bytes));
     let (name, component) = (&new.module.name, &new.module.component);
     let declared = Declared::of(new)?;
     let missing = Grant::without(&declared.grants, allow);

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::compatibility::Rename;
-use crate::limits::CONSUMER_GROUPS_MAX;
+use crate::limits::{CONSUMER_GROUPS_MAX, FAULTS_TOLD_MAX};
 use crate::live::{Kind, Service};
+use crate::path_prefix::PathPrefix;
 use stead_common::{Digest, Grants, JournalName, Revision, ServiceName};
 
 /// The changes of a deploy, made or only planned.
@@ -66,6 +67,8 @@ pub struct Outline {
     pub groups: Vec<(String, ServiceName)>,
     /// The HTTP routes of its services, as `GET /carts/*`.
     pub routes: Vec<(String, ServiceName)>,
+    /// Each with its HTTP handler, or with none for the static files.
+    pub prefixes: Vec<(PathPrefix, Option<ServiceName>)>,
 }
 
 /// A journal that its service would lose by the deploy.
@@ -94,6 +97,27 @@ impl Outline {
             }
         }
         None
+    }
+
+    /// Which of its methods would take requests from another module's prefix, as the end of a sentence.
+    fn hiding(&self, prefix: &PathPrefix) -> Option<String> {
+        // Under a longer prefix of this module, the other one gets no requests anyway.
+        let is_in_own_part = |route: &str| {
+            let path = route.split_once(' ').map_or("", |(_, path)| path);
+            self.prefixes
+                .iter()
+                .any(|(own, _)| prefix.strip(own.as_str()).is_some() && own.strip(path).is_some())
+        };
+        let mut routes = self.routes.iter();
+        if let Some((route, service)) =
+            routes.find(|(it, _)| prefix.is_hidden_by(it) && !is_in_own_part(it))
+        {
+            return Some(format!("{service} of {} has the HTTP route {route}", self.title()));
+        }
+        let first = prefix.segments().next()?;
+        let service = &self.types.iter().find(|it| it.service.as_str() == first)?.service;
+        let is_handler = self.prefixes.iter().any(|(_, it)| it.as_ref() == Some(service));
+        (!is_handler).then(|| format!("{service} of {} has its methods", self.title()))
     }
 
     fn title(&self) -> String {
@@ -141,7 +165,34 @@ pub fn shared_claims(modules: &[&Outline]) -> Vec<String> {
              live modules; give methods of a service the same group, or deploy a module without them"
         )
     });
-    groups.chain(routes).chain(too_many).collect()
+    groups.chain(routes).chain(shared_paths(modules)).chain(too_many).collect()
+}
+
+/// One sentence for each prefix that is claimed twice, or under which a method of another module takes requests.
+fn shared_paths(modules: &[&Outline]) -> Vec<String> {
+    let title = |module: &Outline, handler: &Option<ServiceName>| match handler {
+        Some(name) => format!("the HTTP handler {name} of {}", module.title()),
+        None => format!("the static folder of {}", module.title()),
+    };
+    let (mut owners, mut found) = (BTreeMap::new(), Vec::new());
+    for &module in modules {
+        for (prefix, handler) in &module.prefixes {
+            let own = title(module, handler);
+            let (first, its_handler) = *owners.entry(prefix).or_insert((module, handler));
+            let are_two_handlers =
+                handler.is_some() && its_handler.is_some() && handler != its_handler;
+            if first.digest != module.digest || are_two_handlers {
+                let first = title(first, its_handler);
+                found.push(format!("{first} and {own} both claim the path {prefix}; give one of them another prefix"));
+            }
+            let mut others = modules.iter().filter(|other| other.digest != module.digest);
+            found.extend(others.find_map(|other| other.hiding(prefix)).map(|other| {
+                format!("{own} claims the path {prefix}, where {other}; change one of the two, or put both into one module")
+            }));
+        }
+    }
+    found.truncate(FAULTS_TOLD_MAX);
+    found
 }
 
 /// What is claimed by two services, and their names in order.
@@ -229,6 +280,7 @@ mod tests {
             types: types.iter().map(entity_type).collect(),
             groups: Vec::new(),
             routes: Vec::new(),
+            prefixes: Vec::new(),
         }
     }
 

@@ -35,8 +35,10 @@ rules! {
     MethodStreams = "method-streams",
     /// Another field becomes the entity key.
     KeyMoved = "key-moved",
-    /// A method no longer demands that a claim equals a field, or its query no longer uses a claim.
+    /// More clients can call a method or a route, or a query no longer uses a claim.
     AccessLoosened = "access-loosened",
+    /// An HTTP route, the prefix of a handler or a static folder is no longer served.
+    RouteRemoved = "route-removed",
     /// Another service takes over a journal.
     ServiceRenamed = "service-renamed",
     /// Stored entities are left without a service, or their kind changes.

@@ -15,6 +15,7 @@ use crate::access::Access;
 use crate::consume::Consume;
 use crate::descriptor;
 use crate::document_method::{AWARENESS_JOURNAL, DocumentMethod};
+use crate::edge_options::EdgeOptions;
 use crate::key::KeyReader;
 use crate::limits::{
     ENTITY_TYPES_PER_MODULE_MAX, FAULTS_TOLD_MAX, JOURNAL_NAME_BYTES_MAX, METHODS_PER_SERVICE_MAX,
@@ -28,6 +29,7 @@ use crate::method_limit::MethodLimit;
 use crate::output::OutputLog;
 use crate::plan::TypeName;
 use crate::schedule::{SCHEDULES_JOURNAL, Schedule};
+use crate::static_folder::StaticFolder;
 use crate::topics::{Publish, SUBSCRIPTIONS_JOURNAL};
 use crate::validate::settings::Settings;
 use crate::view::ViewSchema;
@@ -110,6 +112,7 @@ pub fn assemble(
     digest: Digest,
     name: &str,
     component: Component,
+    files: Option<Arc<StaticFolder>>,
     description: &Description,
     checked: CheckedDescription,
     output: &OutputLog,
@@ -121,13 +124,15 @@ pub fn assemble(
         name: name.to_owned(),
         sdk: checked.sdk,
         component,
+        files,
         pool: checked.pool,
         file_descriptor_set: description.file_descriptor_set.clone().into(),
         comments: OnceLock::new(),
     });
     let service = |checked: CheckedType| {
         let TypeName { service: name, kind, journal } = checked.name;
-        let Settings { limits, share, history, lifetime, is_durable, .. } = checked.settings;
+        let Settings { limits, share, history, lifetime, is_durable, handler, .. } =
+            checked.settings;
         let component = || module.component.clone();
         let some_method = checked.methods.values().next().filter(|_| kind == Kind::Workflow);
         Arc::new(Service {
@@ -148,6 +153,7 @@ pub fn assemble(
             history,
             lifetime,
             is_durable,
+            handler,
             view: checked.view,
             publish: checked.publish,
             methods: checked.methods,
@@ -404,9 +410,14 @@ fn check_method(
         .unwrap_or_default();
     let limit = MethodLimit::of(&descriptor, kind.unwrap_or(Kind::Action), is_document);
     let limit = limit.map_err(&mut add).unwrap_or_default().map(Box::new);
+    let edge = EdgeOptions::of(&descriptor, kind.unwrap_or(Kind::Action));
+    let edge = edge.map_err(&mut add).unwrap_or_default();
     let until_ended = descriptor::is_until_ended(&descriptor);
     if until_ended && !can_await_end(&descriptor, kind) {
         add("only a unary START or QUERY method of a workflow that is not (stead.cacheable) can be (stead.until_ended)".into());
+    }
+    if crate::view::is_fresh(&descriptor) && kind.is_some_and(|kind| kind != Kind::View) {
+        add("only a method of a view can be (stead.fresh); move the option to the query that this method calls".into());
     }
     let has_query = stead_query::declared_query(&descriptor).is_some();
     if has_query && kind.is_some_and(|kind| kind != Kind::View) {
@@ -443,6 +454,7 @@ fn check_method(
         publish,
         schedule,
         limit,
+        edge,
         until_ended,
         request: schemas.schema(&descriptor.input())?,
         response: schemas.schema(&descriptor.output())?,

@@ -39,6 +39,8 @@ pub struct ViewSchema {
     pub indexes: Vec<IndexedField>,
     /// By method name.
     pub methods: BTreeMap<Arc<str>, ViewMethod>,
+    /// The methods with `(stead.fresh)`.
+    pub fresh: BTreeSet<Arc<str>>,
     pub tables: Arc<ViewTables>,
     pub definition: Arc<ViewDefinition>,
     /// These two follow from the queries of all views in the module.
@@ -134,6 +136,7 @@ impl ViewSchema {
             row,
             indexes,
             methods,
+            fresh: service.methods().filter(is_fresh).map(|it| it.name().into()).collect(),
             tables,
             definition,
             layout,
@@ -165,6 +168,17 @@ impl ViewSchema {
         self.tables.appended().for_each(|field| decoded.clear_field(field));
         Message { type_name: row.type_name.clone(), data: decoded.encode_to_vec().into() }
     }
+}
+
+#[derive(prost::Message)]
+struct FreshOption {
+    #[prost(bool, tag = "50833")]
+    fresh: bool,
+}
+
+/// `(stead.fresh)`
+pub(crate) fn is_fresh(method: &MethodDescriptor) -> bool {
+    FreshOption::decode(&*method.options().encode_to_vec()).is_ok_and(|it| it.fresh)
 }
 
 fn row_of(service: &ServiceDescriptor, faults: &mut Vec<String>) -> Option<MessageDescriptor> {

@@ -1,15 +1,19 @@
 //! Actions: functions without a state of their own. Any instance of a service's pool serves any
-//! call, many at once, in any of the four shapes of a gRPC method.
+//! call, many at once, in any of the four shapes of a gRPC method, or as an HTTP handler.
 //!
 //! Not here: where a call that an action makes goes ([`crate::request::Caller`]), and how a stream
 //! looks on the wire.
 
+mod caller_link;
 mod calls;
 mod effects;
 mod finish;
+mod handler;
 mod host_calls;
+mod response_head;
 mod run;
 pub mod stream;
+mod user_call;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,6 +31,8 @@ use stead_common::telemetry::Metrics;
 use stead_common::{InFlight, InFlightPermit, LogThrottle, Status, has_share, random::Seeds};
 use stead_registry::{InHand, Registry, Service};
 
+pub use handler::HandlerBody;
+pub use response_head::is_kept_from_handlers;
 pub use stream::{Input, Messages, Output, Replies};
 
 /// The actions of this node. Cheap to clone.

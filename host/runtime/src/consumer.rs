@@ -31,6 +31,7 @@ mod live_rows;
 mod query;
 mod rebuild;
 mod record;
+mod row_types;
 mod served;
 mod table_upkeep;
 

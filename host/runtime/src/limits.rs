@@ -41,7 +41,7 @@ pub const LARGE_SNAPSHOT_REST: u32 = 1_000;
 // Actions.
 /// Calls of actions that run or wait for an instance.
 pub const ACTION_CALLS_MAX: usize = 16_384;
-/// How long an action may go on after it learned that its caller is gone.
+/// How long an action may go on after its caller's deadline.
 pub const ACTION_GRACE: Duration = Duration::from_secs(1);
 /// Running effects of actions that no caller waits for.
 pub const STARTED_EFFECTS_MAX: usize = 4_096;
@@ -56,6 +56,22 @@ pub const STREAM_MESSAGES_MAX: usize = 16;
 pub const STREAM_BYTES_MAX: usize = 256 * KIB;
 /// Ends a stream if the client sends nothing that the guest waits for, or reads nothing.
 pub const STREAM_IDLE_MAX: Duration = Duration::from_secs(300);
+/// The claims of a call on behalf of a user, as JSON and as metadata.
+pub const USER_CLAIMS_BYTES_MAX: usize = 8 * KIB;
+pub const USER_METADATA_BYTES_MAX: usize = 32 * KIB;
+
+// HTTP handlers.
+/// The headers of a response.
+pub const HANDLER_HEADERS_MAX: usize = 200;
+pub const HANDLER_HEADER_BYTES_MAX: usize = 64 * KIB;
+/// The part of a handler's instances that streamed bodies may keep, and how long a further one waits.
+pub const HANDLER_STREAMS_PERCENT: usize = 75;
+pub const HANDLER_STREAM_WAIT_MAX: Duration = Duration::from_secs(5);
+pub const HANDLER_STREAM_TRIED_EVERY: Duration = Duration::from_millis(50);
+/// How long a handler may go on after its streamed response has lost the client.
+pub const HANDLER_STREAM_GRACE: Duration = Duration::from_secs(5);
+/// The time in which the last pieces of a failed response can leave.
+pub const HANDLER_BROKEN_OFF_AFTER: Duration = Duration::from_millis(10);
 
 // The reads that load entities.
 /// The statement also reads so many of an entity's newest events.

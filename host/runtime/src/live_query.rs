@@ -120,7 +120,6 @@ impl LiveQueries {
             consistency,
         };
         let has_writes = request.service.kind == Kind::View
-            && request.writes.as_ref().is_some_and(|writes| !writes.is_empty())
             && Box::pin(self.0.views.wait_for_writes(request)).await?;
         let since = has_writes.then(clock::now);
         let mut caller = LiveCaller::new(&self.0, key, seen, connection)?;

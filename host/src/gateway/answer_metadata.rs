@@ -22,6 +22,13 @@ pub fn write_head(slot: &AnswerMetadataSlot, protocol: Protocol, headers: &mut H
     }
 }
 
+/// The first value that the function has added under this name.
+pub fn header(slot: &Slot, name: &HeaderName) -> Option<HeaderValue> {
+    let (_, value) =
+        slot.as_ref()?.get().headers.into_iter().find(|(it, _)| it == name.as_str())?;
+    value.try_into().ok()
+}
+
 /// Empty if the function has added none.
 pub fn trailers(slot: &Slot) -> HeaderMap {
     let mut trailers = HeaderMap::new();

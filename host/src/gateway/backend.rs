@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use http::{Request, Response};
 
 use crate::gateway::body::Body;
+use crate::gateway::client_rates::ClientRates;
 use crate::gateway::connections::ConnectionNumber;
 use crate::gateway::head::Head;
 use crate::gateway::incoming::RequestContent;
@@ -21,7 +22,7 @@ use stead_common::clock::Instant;
 use stead_common::config::AdminRole;
 use stead_common::trace::Trace;
 use stead_registry::DocumentMethod;
-use stead_runtime::action::{Input, Replies};
+use stead_runtime::action::{Actions, Input, Replies};
 use stead_runtime::document::DocumentSession;
 use stead_runtime::entity::RememberedAnswer;
 use stead_runtime::live_query::LiveCaller;
@@ -113,6 +114,15 @@ pub trait Backend: Send + Sync + 'static {
         _context: CallContext,
     ) -> Result<BoxFuture<'static, Result<DocumentSession, Status>>, Status> {
         Err(Status::internal(format!("{} has no document", endpoint.path)))
+    }
+
+    /// They run the HTTP handlers of [`Routes::mounts`].
+    fn actions(&self) -> Option<&Actions> {
+        None
+    }
+
+    fn client_rates(&self) -> Option<&ClientRates> {
+        None
     }
 
     /// The journals behind methods that are durable streams ([`Endpoint::is_durable_stream`]).

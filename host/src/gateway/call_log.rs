@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use http::StatusCode;
+use http::request::Parts;
 use prost_reflect::DynamicMessage;
 use tracing::Level;
 
@@ -10,7 +12,8 @@ use crate::gateway::backend::CallContext;
 use crate::gateway::route::{Callee, Endpoint};
 use stead_admin::AdminMethod;
 use stead_common::clock::{self, Instant};
-use stead_common::{CLAIM, Code, Status};
+use stead_common::trace::Trace;
+use stead_common::{CLAIM, Code, Status, text};
 use stead_otlp::access_log::{self, AccessRecord};
 
 const TARGET: &str = "stead_calls";
@@ -52,9 +55,7 @@ impl LoggedCall {
             Callee::Admin | Callee::Host => return Self(None),
         };
         let access = access_log::is_on().then(|| {
-            let mut metadata = context.metadata.iter();
-            let subject = metadata.find(|(name, _)| name.strip_prefix(CLAIM) == Some("sub"));
-            let user = subject.map_or("", |(_, user)| user);
+            let user = subject(&context.metadata);
             let entity = entity.unwrap_or_default();
             let mut record =
                 AccessRecord::begin(&entity, user, &context.request_id, &context.trace);
@@ -63,6 +64,36 @@ impl LoggedCall {
         });
         let (method, begin) = (endpoint.path.clone(), clock::now());
         Self(Some(Box::new(CallEntry { method, entity_id, begin, access })))
+    }
+
+    /// For an HTTP handler or a static file. The query is left out, because it may have secrets.
+    pub fn of_request(parts: &Parts, request_id: &str, trace: &Trace) -> Self {
+        Self(Self::is_wanted().then(|| {
+            Box::new(CallEntry {
+                method: text::printable(&format!("{} {}", parts.method, parts.uri.path()), 200)
+                    .into(),
+                entity_id: Some(String::new()),
+                begin: clock::now(),
+                access: access_log::is_on().then(|| AccessRecord::begin("", "", request_id, trace)),
+            })
+        }))
+    }
+
+    pub fn name_user(&mut self, metadata: &[(String, String)]) {
+        self.add("user.id", subject(metadata));
+    }
+
+    /// Ends such a request. `reason` is that of the host's own error.
+    pub fn responded(mut self, status: StatusCode, reason: &str) {
+        self.add("http.response.status_code", status.as_str());
+        let code = if status.is_server_error() { Code::Internal } else { Code::Ok };
+        self.log_as(code, status.as_str(), reason);
+    }
+
+    fn add(&mut self, name: &str, value: &str) {
+        if let Some(record) = self.0.as_mut().and_then(|entry| entry.access.as_mut()) {
+            record.text(name, value);
+        }
     }
 
     /// Passes the answer on.
@@ -75,6 +106,12 @@ impl LoggedCall {
     }
 
     fn log(&mut self, code: Code, reason: &str) {
+        if self.0.is_some() {
+            self.log_as(code, code.name(), reason);
+        }
+    }
+
+    fn log_as(&mut self, code: Code, shown: &str, reason: &str) {
         let Some(entry) = self.0.take() else { return };
         let (method, took) = (entry.method.trim_start_matches('/'), entry.begin.elapsed());
         if let Some(record) = entry.access {
@@ -82,8 +119,7 @@ impl LoggedCall {
         }
         if let Some(entity) = entry.entity_id.as_deref() {
             let took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-            let code = code.name();
-            tracing::debug!(target: TARGET, method, entity, took_us, code, reason, "called");
+            tracing::debug!(target: TARGET, method, entity, took_us, code = shown, reason, "called");
         }
     }
 }
@@ -92,6 +128,11 @@ impl Drop for LoggedCall {
     fn drop(&mut self) {
         self.log(Code::Cancelled, "the caller left, or its deadline has passed");
     }
+}
+
+fn subject(metadata: &[(String, String)]) -> &str {
+    let subject = metadata.iter().find(|(name, _)| name.strip_prefix(CLAIM) == Some("sub"));
+    subject.map_or("", |(_, user)| user)
 }
 
 /// The entity type and the id in a request of the admin API, as far as it has them.

@@ -30,6 +30,10 @@ impl Cors {
         })
     }
 
+    pub fn allows_any(&self) -> bool {
+        self.any
+    }
+
     pub fn allows(&self, origin: &[u8]) -> bool {
         self.any || self.origins.iter().any(|allowed| allowed.as_bytes() == origin)
     }

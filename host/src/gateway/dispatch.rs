@@ -15,10 +15,13 @@ use crate::gateway::exchange::Exchange;
 use crate::gateway::head::{self, Head, X_REQUEST_ID};
 use crate::gateway::incoming::RequestContent;
 use crate::gateway::protocol::{Codec, Protocol};
+use crate::gateway::remote::RemoteEnd;
+use crate::gateway::route::Routes;
 use crate::gateway::server::Edge;
 use crate::gateway::stream::format::StreamFormat;
 use crate::gateway::{
-    answer_metadata, connect, error, grpc, http_json, pages, socket, stream, write_tokens,
+    answer_metadata, asked_headers, connect, error, grpc, http_json, pages, socket, stream, web,
+    write_tokens,
 };
 use stead_common::{Status, clock};
 
@@ -29,8 +32,17 @@ use stead_common::{Status, clock};
 pub async fn handle(
     edge: &Edge,
     connection: ConnectionNumber,
+    remote: &RemoteEnd,
     mut request: Request<RequestContent>,
 ) -> Response<Body> {
+    let routes = edge.backend.routes();
+    let is_head = *request.method() == Method::HEAD;
+    if !routes.mounts.is_empty()
+        && let Some(mount) = web::mount_of(edge, &routes, &request)
+    {
+        let response = web::serve(edge, (&routes, mount), (connection, remote), request).await;
+        return if is_head { without_content(response) } else { response };
+    }
     let preflight = |cors: &Cors| cors.preflight(request.method(), request.headers());
     if let Some(response) = edge.cors.as_ref().and_then(preflight) {
         return response;
@@ -45,7 +57,6 @@ pub async fn handle(
     let request_id = head::request_id(request.headers());
     let id_header = HeaderValue::from_str(&request_id);
     let span = tracing::debug_span!("request", id = %request_id, path = request.uri().path());
-    let is_head = *request.method() == Method::HEAD;
     let mut response = 'answer: {
         if edge.backend.wants(request.uri().path()) {
             match edge.backend.intercept(request).instrument(span.clone()).await {
@@ -54,10 +65,15 @@ pub async fn handle(
             }
         }
         let (parts, body) = request.into_parts();
-        pin!(unary(edge, connection, &parts, body, request_id)).instrument(span).await
+        pin!(unary(edge, connection, remote, &routes, &parts, body, request_id))
+            .instrument(span)
+            .await
     };
     if response.status() == StatusCode::UNAUTHORIZED {
-        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        response
+            .headers_mut()
+            .entry(WWW_AUTHENTICATE)
+            .or_insert(HeaderValue::from_static("Bearer"));
     }
     match std::mem::replace(response.body_mut(), Body::empty()).bounded(&edge.answers, connection) {
         Ok(body) => *response.body_mut() = body,
@@ -74,7 +90,9 @@ pub async fn handle(
 
 /// The answer to HEAD says how long the answer to GET is.
 fn without_content(mut response: Response<Body>) -> Response<Body> {
-    if let Some(bytes) = http_body::Body::size_hint(response.body()).exact() {
+    if let Some(bytes) = http_body::Body::size_hint(response.body()).exact()
+        && !matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED)
+    {
         response.headers_mut().entry(CONTENT_LENGTH).or_insert_with(|| bytes.into());
     }
     response.map(|_| Body::empty())
@@ -101,6 +119,8 @@ pub fn refused(content_type: Option<&HeaderValue>, status: &Status) -> Response<
 async fn unary(
     edge: &Edge,
     connection: ConnectionNumber,
+    remote: &RemoteEnd,
+    routes: &Routes,
     parts: &Parts,
     body: RequestContent,
     request_id: std::sync::Arc<str>,
@@ -111,6 +131,7 @@ async fn unary(
         let bearer = socket::bearer(&parts.headers).or(of_editor.as_deref());
         match tokens.claims(&parts.headers, bearer).await {
             Ok(claims) => head.metadata.extend(claims),
+            Err(status) if asked_headers::checks_credentials(routes, parts, &status) => {}
             Err(status) => {
                 let mut response = refused(parts.headers.get(CONTENT_TYPE), &status);
                 response.headers_mut().insert(error::STEAD_ERROR, error::NOT_RUN);
@@ -119,16 +140,16 @@ async fn unary(
         }
     }
     let protocol = Protocol::of(head.content_type);
-    let routes = edge.backend.routes();
     let is_connect = head.connect_version.is_some();
-    let scheme = if edge.options.tls.is_some() { "https" } else { "http" };
+    let scheme = edge.options.scheme();
     let span = match edge.options.traces {
         true => EdgeSpan::begin(parts, scheme, protocol, is_connect, &mut head.metadata),
         false => EdgeSpan::default(),
     };
     let mut exchange = Exchange {
         backend: &*edge.backend,
-        routes: &routes,
+        routes,
+        remote,
         parts,
         scheme,
         connection,

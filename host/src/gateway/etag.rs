@@ -32,17 +32,16 @@ impl AnswerTag {
 
     /// The answer for a client that has it already.
     pub fn not_modified(&self, request: &HeaderMap) -> Option<Response<Body>> {
-        if !request.contains_key(IF_NONE_MATCH) {
+        if !request.contains_key(IF_NONE_MATCH) || !is_known(&self.0, request) {
             return None;
         }
-        let tag = opaque(self.0.to_str().ok()?);
-        if !head::items(request, IF_NONE_MATCH).any(|known| known == "*" || opaque(known) == tag) {
-            return None;
-        }
-        let mut response = Response::new(Body::empty());
-        *response.status_mut() = StatusCode::NOT_MODIFIED;
+        let mut response = unchanged();
         Self(self.0.clone()).describe(response.headers_mut());
         Some(response)
+    }
+
+    pub fn into_value(self) -> HeaderValue {
+        self.0
     }
 
     pub fn describe(self, response: &mut HeaderMap) {
@@ -50,6 +49,18 @@ impl AnswerTag {
         // Caches ask each time whether the answer has changed.
         response.insert(CACHE_CONTROL, const { HeaderValue::from_static("private, no-cache") });
     }
+}
+
+/// Whether the client says that it has the response with this tag.
+pub fn is_known(tag: &HeaderValue, request: &HeaderMap) -> bool {
+    let tag = tag.to_str().ok().map(opaque);
+    head::items(request, IF_NONE_MATCH).any(|known| known == "*" || Some(opaque(known)) == tag)
+}
+
+pub fn unchanged() -> Response<Body> {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NOT_MODIFIED;
+    response
 }
 
 /// Without the mark of weak tags.

@@ -1,5 +1,6 @@
 //! A request that is being answered, and the steps that all protocols share.
 
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +19,15 @@ use crate::gateway::edge_span::EdgeSpan;
 use crate::gateway::head::Head;
 use crate::gateway::incoming::RequestContent;
 use crate::gateway::protocol::Protocol;
+use crate::gateway::remote::RemoteEnd;
 use crate::gateway::route::{Callee, Endpoint, Routes};
-use crate::gateway::{answer_metadata, write_tokens};
+use crate::gateway::{answer_metadata, asked_headers, write_tokens};
 use crate::limits;
 use stead_codec::frame;
 use stead_common::budget::{Budget, Reservation};
 use stead_common::clock::{self, Instant};
 use stead_common::{Code, Status};
+use stead_registry::EdgeOptions;
 use stead_runtime::entity::RememberedAnswer;
 use stead_runtime::request::KnownWrites;
 
@@ -35,6 +38,7 @@ pub struct Exchange<'a> {
     /// `https` if the port has TLS. Requests of HTTP/1.1 do not say that.
     pub scheme: &'static str,
     pub connection: ConnectionNumber,
+    pub remote: &'a RemoteEnd,
     pub head: Head<'a>,
     pub request_id: Arc<str>,
     pub span: EdgeSpan,
@@ -60,6 +64,11 @@ fn changes_revision(endpoint: &Endpoint) -> bool {
 }
 
 impl Exchange<'_> {
+    /// Behind a trusted proxy, it is that of the proxy's client.
+    pub fn client_address(&self) -> IpAddr {
+        self.remote.client_address(&self.parts.headers)
+    }
+
     /// Checks the headers, and returns until when the caller waits.
     pub fn deadline(&mut self) -> Result<Instant, Status> {
         match self.head.fault.take() {
@@ -120,7 +129,9 @@ impl Exchange<'_> {
 
     /// The answer of a cacheable method, if it can be had without a call.
     pub fn remembered(&self, endpoint: &Endpoint, payload: &[u8]) -> Option<Arc<RememberedAnswer>> {
-        let is_plain = endpoint.is_cacheable() && !self.span.trace().is_recorded();
+        let is_plain = endpoint.is_cacheable()
+            && endpoint.edge().is_none_or(|it| it.limits.is_empty())
+            && !self.span.trace().is_recorded();
         let Self { backend, head, routes, arrived, .. } = self;
         is_plain
             .then(|| backend.remembered(endpoint, payload, head, routes.generation, *arrived))?
@@ -141,7 +152,7 @@ impl Exchange<'_> {
         {
             self.answer_metadata = Some(Arc::default());
         }
-        let context = self.context(endpoint, deadline);
+        let context = self.context(endpoint, deadline)?;
         let mut call = self.backend.call(endpoint, payload, context);
         let answer = clock::until(deadline, Pin::new(&mut call)).await;
         drop(call);
@@ -160,7 +171,25 @@ impl Exchange<'_> {
         answer
     }
 
-    pub fn context(&mut self, endpoint: &Endpoint, deadline: Instant) -> CallContext {
+    /// Counts the call for its client, and adds the headers that its method asks for.
+    #[inline(never)]
+    fn admit(&mut self, options: &EdgeOptions) -> Result<(), Status> {
+        let client = self.client_address();
+        if let Some(rates) = self.backend.client_rates() {
+            let admitted = rates.admit(&options.limits, &self.head.metadata, client);
+            admitted.inspect_err(|status| self.span.answered(&Err::<Bytes, _>(status.clone())))?;
+        }
+        asked_headers::add(options, self.parts, client, &mut self.head.metadata);
+        asked_headers::vary(options, self.parts, &mut self.answer_metadata);
+        Ok(())
+    }
+
+    /// Every protocol begins its call here. Fails if the client is beyond a rate of the method.
+    pub fn context(
+        &mut self,
+        endpoint: &Endpoint,
+        deadline: Instant,
+    ) -> Result<CallContext, Status> {
         self.converting = None;
         if self.routes.with_answer_metadata && matches!(endpoint.callee, Callee::Function { .. }) {
             self.answer_metadata = Some(Arc::default());
@@ -169,7 +198,10 @@ impl Exchange<'_> {
             self.writes = Some(write_tokens::read(&self.parts.headers));
         }
         self.span.calls(endpoint, &self.request_id);
-        CallContext {
+        if let Some(options) = endpoint.edge() {
+            self.admit(options)?;
+        }
+        Ok(CallContext {
             trace: self.span.trace(),
             metadata: std::mem::take(&mut self.head.metadata),
             idempotency_key: self.head.idempotency_key.take(),
@@ -181,7 +213,7 @@ impl Exchange<'_> {
             consistency: self.head.consistency,
             connection: self.connection,
             role: self.parts.extensions.get().copied(),
-        }
+        })
     }
 
     /// The only message of a gRPC request, whose frame may be in base64.

@@ -213,7 +213,7 @@ fn is_utf8_charset(content_type: &str) -> bool {
     )
 }
 
-/// Headers of the transport, and credentials: guests never see them.
+/// Headers of the transport, and credentials: a function gets only those that its method asks for.
 fn is_transport(name: &str) -> bool {
     matches!(
         name,

@@ -2,22 +2,24 @@
 //! the reply or one of its fields. `google.api.HttpBody` is a raw body.
 
 use bytes::Bytes;
-use http::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue};
+use http::header::{ALLOW, CONTENT_TYPE, ETAG, HeaderName, HeaderValue, IF_NONE_MATCH, LOCATION};
 use http::request::Parts;
-use http::{Method, Response};
+use http::{Method, Response, StatusCode};
 use prost::Message as _;
 use prost::encoding::string;
 use prost_reflect::{DynamicMessage, MessageDescriptor, Value};
 use stead_proto::google::api::HttpBody;
 
 use crate::gateway::body::Body;
-use crate::gateway::etag::AnswerTag;
+use crate::gateway::etag::{self, AnswerTag};
 use crate::gateway::exchange::Exchange;
 use crate::gateway::incoming::RequestContent;
 use crate::gateway::route::{Binding, Endpoint, RequestBody, is_http_body, is_http_body_field};
-use crate::gateway::{connect, durable_stream, error, query, raw_body, stream, template};
+use crate::gateway::{
+    answer_metadata, connect, durable_stream, error, location, query, raw_body, stream, template,
+};
 use stead_codec::json_write::EnumFormat;
-use stead_codec::{compression, transcode};
+use stead_codec::{compression, transcode, update_mask};
 use stead_common::Status;
 use stead_runtime::entity::RememberedAnswer;
 
@@ -124,8 +126,15 @@ async fn reply(
             let bytes = exchange.read(body, false).await?;
             let bytes =
                 compression::decode(bytes, exchange.head.content_encoding, &mut exchange.held)?;
-            let mut message = from_body(endpoint, body_rule, exchange, bytes)?;
+            let mut message = from_body(endpoint, body_rule, exchange, &bytes)?;
             let enums = add_url(&mut message, exchange.parts, binding, segments)?;
+            if let RequestBody::Field(resource) = body_rule
+                && let Some(mask) = endpoint.edge().and_then(|it| it.update_mask.as_ref())
+                && exchange.parts.method == Method::PATCH
+                && !is_http_body_field(resource)
+            {
+                update_mask::fill(&mut message, mask, resource, &bytes)?;
+            }
             (message.encode_to_vec().into(), enums)
         }
     };
@@ -134,7 +143,10 @@ async fn reply(
     }
     let Some(deadline) = deadline else {
         return match is_http_body(&endpoint.output) {
-            true => Box::pin(stream::raw(exchange, endpoint, payload)).await,
+            true => {
+                let response = Box::pin(stream::raw(exchange, endpoint, payload)).await?;
+                Ok(unless_known(response, exchange))
+            }
             false => Box::pin(stream::http(exchange, endpoint, payload)).await,
         };
     };
@@ -143,16 +155,41 @@ async fn reply(
         Some(answer) => answer.reply.clone(),
         None => exchange.call(endpoint, payload, deadline).await?,
     };
-    let tag = AnswerTag::of(endpoint, &reply).filter(|_| is_read(&exchange.parts.method));
+    let options = endpoint.edge();
+    if options.is_some_and(|it| it.is_raw_response) {
+        return Ok(transfer(raw_body::of_response(reply)?, exchange));
+    }
+    let is_conditional =
+        is_read(&exchange.parts.method) && options.is_none_or(|it| it.status == 200);
+    let tag = AnswerTag::of(endpoint, &reply).filter(|_| is_conditional);
     if let Some(known) = tag.as_ref().and_then(|tag| tag.not_modified(&exchange.parts.headers)) {
         return Ok(known);
     }
-    let encoding = exchange.head.accept_encoding;
-    let mut response = to_response(binding, reply, remembered.as_deref(), enums, encoding)?;
-    if let Some(tag) = tag {
-        tag.describe(response.headers_mut());
+    let location = match options {
+        Some(it) => location::of_reply(it, &endpoint.output, &reply, &exchange.answer_metadata)?,
+        None => None,
+    };
+    let mut response = to_response(exchange, binding, reply, remembered.as_deref(), enums)?;
+    if let Some(location) = location {
+        response.headers_mut().insert(LOCATION, location);
+    }
+    match tag {
+        Some(tag) => tag.describe(response.headers_mut()),
+        None if exchange.answer_metadata.is_some() => response = unless_known(response, exchange),
+        None => {}
     }
     Ok(response)
+}
+
+/// Responds with 304 if the client has the `etag` that the function has set.
+fn unless_known(response: Response<Body>, exchange: &Exchange<'_>) -> Response<Body> {
+    let Parts { method, headers, .. } = exchange.parts;
+    let is_known = is_read(method)
+        && response.status() == StatusCode::OK
+        && headers.contains_key(IF_NONE_MATCH)
+        && answer_metadata::header(&exchange.answer_metadata, &ETAG)
+            .is_some_and(|tag| etag::is_known(&tag, headers));
+    if is_known { etag::unchanged() } else { response }
 }
 
 /// The request of a method whose path and query say all.
@@ -186,7 +223,7 @@ pub fn of_editor(
     let mut message = DynamicMessage::new(binding.endpoint.input.clone());
     let pairs = parts.uri.query().unwrap_or_default().split('&');
     for pair in pairs.filter(|pair| is_field(pair.split('=').next().unwrap_or_default())) {
-        from_query(&mut message, &binding.endpoint, pair, true)?;
+        from_query(&mut message, binding, pair, true)?;
     }
     add_path(&mut message, binding, segments)?;
     Ok(message.encode_to_vec().into())
@@ -203,7 +240,7 @@ fn add_url(
     // The query of a durable stream belongs to its protocol.
     if let Some(query) = parts.uri.query().filter(|_| !binding.endpoint.is_durable_stream()) {
         let free = !matches!(binding.body, RequestBody::Whole);
-        enums = from_query(message, &binding.endpoint, query, free)?;
+        enums = from_query(message, binding, query, free)?;
     }
     add_path(message, binding, segments)?;
     Ok(enums)
@@ -228,7 +265,7 @@ fn from_body(
     endpoint: &Endpoint,
     rule: &RequestBody,
     exchange: &Exchange<'_>,
-    bytes: Bytes,
+    bytes: &[u8],
 ) -> Result<DynamicMessage, Status> {
     // With all of its parameters: a form cannot be read without its boundary.
     let content_type = exchange.parts.headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
@@ -260,10 +297,10 @@ fn from_body(
             }
             match rule {
                 RequestBody::Field(field) => {
-                    transcode::field_from_json(&endpoint.input, field, &bytes)
+                    transcode::field_from_json(&endpoint.input, field, bytes)
                 }
                 RequestBody::Whole | RequestBody::None => {
-                    transcode::from_json(&endpoint.input, &bytes)
+                    transcode::from_json(&endpoint.input, bytes)
                 }
             }
         }
@@ -273,7 +310,7 @@ fn from_body(
 fn raw(
     message: &MessageDescriptor,
     content_type: &str,
-    data: Bytes,
+    data: &[u8],
 ) -> Result<DynamicMessage, Status> {
     let body =
         HttpBody { content_type: content_type.into(), data: data.into(), extensions: Vec::new() };
@@ -283,12 +320,15 @@ fn raw(
 /// Each parameter but `$alt` names a field, perhaps by a dotted path. `free` is false if the body sets all fields.
 fn from_query(
     message: &mut DynamicMessage,
-    endpoint: &Endpoint,
+    binding: &Binding,
     query: &str,
     free: bool,
 ) -> Result<EnumFormat, Status> {
     let mut enums = EnumFormat::Names;
-    for pair in query::pairs(query) {
+    let (endpoint, ignores_unknown) = (&binding.endpoint, ignores_unknown_query(binding));
+    let is_read =
+        |name: &str| !ignores_unknown || name == "$alt" || has_field(&endpoint.input, name);
+    for pair in query::pairs_named(query, is_read) {
         let (name, value) = pair?;
         let fault =
             |fault: &str| Status::invalid_argument(format!("query parameter {name}: {fault}"));
@@ -296,7 +336,9 @@ fn from_query(
             enums = EnumFormat::of_alt(&value).map_err(|text| fault(&text))?;
             continue;
         }
-        if !free {
+        if !free && ignores_unknown {
+            continue;
+        } else if !free {
             return Err(fault("this method takes its fields from the body"));
         }
         let fields = transcode::resolve(&endpoint.input, &name).map_err(|text| fault(&text))?;
@@ -305,15 +347,45 @@ fn from_query(
     Ok(enums)
 }
 
+/// Links to pages carry parameters for others, such as `utm_source`. In an API, an unknown one is more likely a misspelt filter.
+fn ignores_unknown_query(binding: &Binding) -> bool {
+    let options = binding.endpoint.edge();
+    options.and_then(|it| it.ignores_unknown_query).unwrap_or_else(|| {
+        is_http_body(&binding.endpoint.output)
+            || binding.response_body.as_ref().is_some_and(is_http_body_field)
+            || options.is_some_and(|it| it.is_raw_response || it.redirects())
+    })
+}
+
+fn has_field(message: &MessageDescriptor, path: &str) -> bool {
+    let inside = |kind: prost_reflect::Kind, name| {
+        let message = kind.as_message()?;
+        Some(
+            message
+                .get_field_by_name(name)
+                .or_else(|| message.get_field_by_json_name(name))?
+                .kind(),
+        )
+    };
+    path.split('.').try_fold(prost_reflect::Kind::Message(message.clone()), inside).is_some()
+}
+
 fn to_response(
+    exchange: &Exchange<'_>,
     binding: &Binding,
     reply: Bytes,
     remembered: Option<&RememberedAnswer>,
     enums: EnumFormat,
-    accept_encoding: Option<&str>,
 ) -> Result<Response<Body>, Status> {
-    let endpoint = &binding.endpoint;
+    let (endpoint, options) = (&binding.endpoint, binding.endpoint.edge());
+    let status = options.and_then(|it| StatusCode::from_u16(it.status).ok()).unwrap_or_default();
+    let raw_response = |body| {
+        let mut response = raw_body::of_body(body)?;
+        *response.status_mut() = status;
+        Ok(transfer(response, exchange))
+    };
     let json = match &binding.response_body {
+        _ if options.is_some_and(|it| !it.has_content()) => None,
         Some(field) if is_http_body_field(field) => {
             let reply = transcode::decode(&endpoint.output, reply)?;
             let inner = match &*reply.get_field(field) {
@@ -322,21 +394,24 @@ fn to_response(
             };
             return raw_response(inner.into());
         }
-        Some(field) => transcode::field_to_json(&endpoint.output, field, reply, enums)?.into(),
+        Some(field) => {
+            Some(transcode::field_to_json(&endpoint.output, field, reply, enums)?.into())
+        }
         None if is_http_body(&endpoint.output) => return raw_response(reply),
-        None => match remembered.filter(|_| enums == EnumFormat::Names) {
+        None => Some(match remembered.filter(|_| enums == EnumFormat::Names) {
             Some(answer) => answer.json(|reply| endpoint.reply_to_json(reply, enums))?,
             None => endpoint.reply_to_json(reply, enums)?.into(),
-        },
+        }),
     };
-    Ok(connect::ok(json, error::JSON, accept_encoding))
+    let mut response = match json {
+        Some(json) => connect::ok(json, error::JSON, exchange.head.accept_encoding),
+        None => Response::new(Body::empty()),
+    };
+    *response.status_mut() = status;
+    Ok(response)
 }
 
-fn raw_response(reply: Bytes) -> Result<Response<Body>, Status> {
-    let body = HttpBody::decode(reply)
-        .map_err(|_| Status::internal("the reply is not a valid google.api.HttpBody"))?;
-    let content_type = raw_body::content_type(&body);
-    let mut response = Response::new(Body::full(body.data));
-    response.headers_mut().insert(CONTENT_TYPE, content_type);
-    Ok(response)
+fn transfer(response: Response<Bytes>, exchange: &Exchange<'_>) -> Response<Body> {
+    let Exchange { parts, head, answer_metadata, .. } = exchange;
+    raw_body::transfer(response, parts, head.accept_encoding, answer_metadata)
 }

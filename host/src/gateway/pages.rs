@@ -9,16 +9,18 @@
 
 use std::net::IpAddr;
 
-use http::header::{FORWARDED, HOST, HeaderName, ORIGIN, REFERER, SEC_WEBSOCKET_KEY};
+use http::header::{
+    AUTHORIZATION, CONTENT_TYPE, FORWARDED, HOST, HeaderName, ORIGIN, REFERER, SEC_WEBSOCKET_KEY,
+};
 use http::{HeaderMap, Method, Request};
 
 use crate::gateway::cors::Cors;
+use crate::gateway::remote::X_FORWARDED_HOST;
 use stead_common::{Status, text};
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 const SEC_FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
-const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
 /// The names under which a port may be called. A page whose name leads to this machine (DNS rebinding) would otherwise
 /// be of the same origin as the port.
@@ -45,7 +47,7 @@ impl AllowedHosts {
         matches!(self, Self::Local(names) if names.iter().any(|it| it.eq_ignore_ascii_case(name)))
     }
 
-    fn check(&self, host: &str) -> Result<(), Status> {
+    pub fn check(&self, host: &str) -> Result<(), Status> {
         if matches!(self, Self::Any) || self.allows(name_of(host)) {
             return Ok(());
         }
@@ -123,6 +125,53 @@ pub fn check<B>(
         tracing::warn!(reason = sentence, "a WebSocket was refused");
     }
     Err(Status::permission_denied(sentence))
+}
+
+/// The same for an HTTP handler or a static folder. A site may be linked and embedded, and answers preflights itself. That
+/// leaves the requests which change something, and which a browser sends with its cookies without asking.
+pub fn check_for_site<B>(
+    hosts: &AllowedHosts,
+    cors: Option<&Cors>,
+    request: &Request<B>,
+    guards_forms: bool,
+) -> Result<(), Status> {
+    host(request).map_or(Ok(()), |host| hosts.check(host))?;
+    if !guards_forms || request.method() != Method::POST || needs_preflight(request.headers()) {
+        return Ok(());
+    }
+    // `*` has never stood for requests with cookies.
+    check(hosts, cors.filter(|cors| !cors.allows_any()), request).map_err(|_| {
+        Status::permission_denied(
+            "pages of another origin may not post forms to this handler; give the handler the option for cross-site \
+             forms, or name the origin in --cors-allowed-origins",
+        )
+    })
+}
+
+fn needs_preflight(headers: &HeaderMap) -> bool {
+    let begins = |text: &str, word: &str| {
+        text.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
+    };
+    let is_other = |text: Option<&str>, unasked: &[&str]| {
+        text.is_some_and(|text| !text.is_empty() && !unasked.iter().any(|word| begins(text, word)))
+    };
+    // Links with `ping` and reports of a page's policy are sent without asking too.
+    let types = [
+        "application/x-www-form-urlencoded",
+        "multipart/form-data",
+        "text/plain",
+        "text/ping",
+        "application/csp-report",
+    ];
+    let credentials = headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok());
+    headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode == "cors")
+        && (is_other(media_type(headers), &types)
+            || is_other(credentials, &["basic", "digest", "negotiate", "ntlm"]))
+}
+
+/// The content type without its parameters.
+pub fn media_type(headers: &HeaderMap) -> Option<&str> {
+    headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next().map(str::trim)
 }
 
 /// Behind a proxy that replaces the header `host`, the proxy's own pages look like those of any other site.
@@ -250,6 +299,26 @@ mod tests {
             ],
         ] {
             assert_eq!(refused(&[], headers), 0, "{headers:?}");
+        }
+    }
+
+    #[test]
+    fn a_site_is_kept_only_from_what_other_pages_post_without_asking() {
+        let any = Cors::new(&CorsConfig { allowed_origins: vec!["*".into()], max_age_seconds: 1 });
+        for (method, name, value, passes) in [
+            ("GET", "sec-fetch-site", "cross-site", true),
+            ("DELETE", "sec-fetch-site", "cross-site", true),
+            ("POST", "content-type", "application/json", true),
+            ("POST", "authorization", "Token 1", true),
+            ("POST", "sec-fetch-site", "same-origin", true),
+            ("POST", "sec-fetch-site", "cross-site", false),
+            ("POST", "content-type", "Text/Plain; application/json", false),
+            ("POST", "authorization", "Basic 1", false),
+        ] {
+            let request = Request::builder().method(method).header("origin", "http://evil.example");
+            let request = request.header(name, value).body(()).unwrap();
+            let check = |guards| check_for_site(&AllowedHosts::Any, any.as_ref(), &request, guards);
+            assert_eq!((check(true).is_ok(), check(false).is_ok()), (passes, true), "{request:?}");
         }
     }
 

@@ -9,6 +9,7 @@ use prost::Message as _;
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
 
+use crate::gateway::mounts::Mount;
 use crate::gateway::template::{Template, Tree, Variable};
 use crate::limits;
 use stead_codec::json_direct::JsonWriter;
@@ -16,7 +17,7 @@ use stead_codec::json_write::EnumFormat;
 use stead_codec::transcode;
 use stead_common::{Address, Status, names};
 use stead_registry::descriptor::{has_no_side_effects, http_pattern, http_rule};
-use stead_registry::{Kind, Method, Service};
+use stead_registry::{EdgeOptions, Kind, Method, Service};
 use stead_runtime::request::Consistency;
 
 const HTTP_BODY: &str = "google.api.HttpBody";
@@ -61,6 +62,11 @@ impl Endpoint {
     /// stream that was sent as a whole.
     pub fn needs_both_directions(&self) -> bool {
         self.client_streams && matches!(self.callee, Callee::Function { .. })
+    }
+
+    pub fn edge(&self) -> Option<&EdgeOptions> {
+        let Callee::Function { method, .. } = &self.callee else { return None };
+        method.edge.as_deref()
     }
 
     /// Whether clients may keep an answer until it changes.
@@ -133,6 +139,7 @@ impl Endpoint {
 pub struct Routes {
     pub by_path: HashMap<Arc<str>, Arc<Endpoint>, RandomState>,
     pub templates: Tree<Binding>,
+    pub mounts: Vec<Mount>,
     /// The generation of the live modules from which the routes were made.
     pub generation: u64,
     /// Whether any of the functions may add headers to its answers.
@@ -181,6 +188,10 @@ impl Routes {
             routes.by_path.insert(endpoint.path.clone(), endpoint);
         }
         routes
+    }
+
+    pub fn has_service(&self, name: &str) -> bool {
+        self.services.contains_key(name)
     }
 
     /// One sentence for each template that is not served.

@@ -28,6 +28,7 @@ use crate::gateway::conversions::Conversions;
 use crate::gateway::cors::Cors;
 use crate::gateway::incoming::UnreadBody;
 use crate::gateway::pages::AllowedHosts;
+use crate::gateway::remote::RemoteEnd;
 use crate::gateway::self_wake::SelfWakes;
 use crate::gateway::socket::SocketSlot;
 use crate::gateway::unread::UnreadAnswers;
@@ -36,7 +37,7 @@ use crate::limits;
 use stead_common::LogThrottle;
 use stead_common::budget::Budget;
 use stead_common::clock::{self, Instant};
-use stead_common::config::CorsConfig;
+use stead_common::config::{CorsConfig, TrustedProxies};
 use stead_common::telemetry::Metrics;
 use stead_tokens::TokenVerifier;
 
@@ -45,6 +46,7 @@ pub struct ServerOptions {
     pub tls: Option<Arc<rustls::ServerConfig>>,
     pub cors: CorsConfig,
     pub hosts: AllowedHosts,
+    pub proxies: TrustedProxies,
     /// None: credentials of callers are ignored.
     pub tokens: Option<Arc<TokenVerifier>>,
     pub metrics: Metrics,
@@ -71,6 +73,7 @@ impl Default for ServerOptions {
             tls: None,
             cors: CorsConfig::default(),
             hosts: AllowedHosts::default(),
+            proxies: TrustedProxies::default(),
             tokens: None,
             metrics: Metrics::default(),
             traces: false,
@@ -87,6 +90,10 @@ impl Default for ServerOptions {
 }
 
 impl ServerOptions {
+    pub fn scheme(&self) -> &'static str {
+        if self.tls.is_some() { "https" } else { "http" }
+    }
+
     fn is_draining(&self) -> bool {
         // Reading the value would take a lock.
         self.draining.as_ref().is_some_and(|it| it.has_changed().unwrap_or(true))
@@ -139,11 +146,13 @@ pub async fn serve(
             () = shutdown.cancelled() => break,
         };
         match accepted {
-            Ok((stream, _)) if connections.has_room(edge.options.connections_max) => {
+            Ok((stream, from)) if connections.has_room(edge.options.connections_max) => {
                 let activity = Arc::new(Activity::new(clock::now()));
+                let remote = RemoteEnd::new(from.ip(), &edge.options.proxies);
                 let edge = edge.clone();
-                connections
-                    .spawn(activity.clone(), |number| connection(edge, stream, activity, number));
+                connections.spawn(activity.clone(), |number| {
+                    connection(edge, stream, activity, number, remote)
+                });
             }
             Ok((stream, _)) => {
                 edge.options.metrics.connections_refused.inc();
@@ -202,15 +211,16 @@ async fn connection(
     stream: TcpStream,
     activity: Arc<Activity>,
     number: ConnectionNumber,
+    remote: RemoteEnd,
 ) {
     edge.options.metrics.connections.inc();
     let _open = OpenConnection(&edge.options.metrics);
     // A failure only costs speed.
     let _ = stream.set_nodelay(true);
     match &edge.options.tls {
-        None => watch(&edge, stream, activity, number).await,
+        None => watch(&edge, stream, activity, number, remote).await,
         // The state of TLS would make the task of every connection several times as large.
-        Some(tls) => Box::pin(with_tls(&edge, tls, stream, activity, number)).await,
+        Some(tls) => Box::pin(with_tls(&edge, tls, stream, activity, number, remote)).await,
     }
 }
 
@@ -220,6 +230,7 @@ async fn with_tls(
     mut stream: TcpStream,
     activity: Arc<Activity>,
     number: ConnectionNumber,
+    remote: RemoteEnd,
 ) {
     let accepted = async {
         if tls::is_plain_http(&stream).await {
@@ -232,7 +243,7 @@ async fn with_tls(
         () = edge.shutdown.cancelled() => return,
     };
     match accepted {
-        Ok(Ok(Some(stream))) => watch(edge, stream, activity, number).await,
+        Ok(Ok(Some(stream))) => watch(edge, stream, activity, number, remote).await,
         Ok(Ok(None)) => {}
         Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
         Err(_) => tracing::debug!("TLS handshake took too long"),
@@ -240,8 +251,13 @@ async fn with_tls(
 }
 
 /// Serves one connection. Its only timer is set again only when it has run out, or when something is due sooner.
-async fn watch<S>(edge: &Arc<Edge>, stream: S, activity: Arc<Activity>, number: ConnectionNumber)
-where
+async fn watch<S>(
+    edge: &Arc<Edge>,
+    stream: S,
+    activity: Arc<Activity>,
+    number: ConnectionNumber,
+    remote: RemoteEnd,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let options = &edge.options;
@@ -250,7 +266,7 @@ where
     let service = service_fn({
         let activity = activity.clone();
         // One `Arc` for each connection, so that requests do not contend for the port's reference count.
-        let shared = Arc::new((edge.clone(), Arc::new(UnreadBody::default())));
+        let shared = Arc::new((edge.clone(), Arc::new(UnreadBody::default()), remote));
         let sockets = sockets.clone();
         move |mut request: Request<Incoming>| {
             if request.headers().contains_key(UPGRADE) {
@@ -261,8 +277,9 @@ where
             let shared = shared.clone();
             // Hyper moves the future several times, and keeps room for one in each idle connection.
             Box::pin(async move {
-                let (edge, unread) = &*shared;
-                let mut response = dispatch::handle(edge, number, unread.begin(request)).await;
+                let (edge, unread, remote) = &*shared;
+                let mut response =
+                    dispatch::handle(edge, number, remote, unread.begin(request)).await;
                 unread.settle(&mut response, edge.options.body_read_timeout).await;
                 if is_http1 && edge.options.is_draining() {
                     // HTTP/1 has no GOAWAY: closing an idle connection loses a request that is on its way.

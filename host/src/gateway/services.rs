@@ -15,11 +15,13 @@ use tokio::sync::watch;
 use crate::gateway::backend::{Backend, CallContext, Streamed};
 use crate::gateway::body::Body;
 use crate::gateway::call_log::LoggedCall;
+use crate::gateway::client_rates::ClientRates;
 use crate::gateway::head::Head;
 use crate::gateway::health::Health;
 use crate::gateway::host_services::HostServices;
 use crate::gateway::incoming::RequestContent;
 use crate::gateway::journal_pages::JournalPages;
+use crate::gateway::mounts;
 use crate::gateway::openapi::OpenApi;
 use crate::gateway::route::{Callee, Endpoint, Routes};
 use stead_admin::reflection::Reflection;
@@ -45,6 +47,7 @@ pub struct Services {
     /// Turns true once, when the node is about to stop.
     draining: watch::Receiver<bool>,
     journal_pages: JournalPages,
+    client_rates: ClientRates,
     host: HostServices,
     /// The routes of the live revision. The first request after a deployment replaces them.
     routes: ArcSwap<Routes>,
@@ -62,6 +65,7 @@ impl Services {
             reflection: Reflection::live(registry.clone()),
         };
         Self {
+            client_rates: ClientRates::new(node.journal.metrics().clone()),
             journal_pages: JournalPages::new(node.journal.clone(), registry.clone()),
             registry,
             router,
@@ -106,6 +110,13 @@ impl Services {
         let Some((service, method)) = live.method(service, method) else {
             return Err(Status::not_found(format!("{name} is not deployed")));
         };
+        if let Some(handler) = &service.handler {
+            let sentence = format!(
+                "{} is an HTTP handler; send it a request at {}",
+                service.name, handler.prefix
+            );
+            return Err(Status::failed_precondition(sentence));
+        }
         if method.streams() {
             let sentence = format!("{name} streams; an operator can call only unary methods");
             return Err(Status::failed_precondition(sentence));
@@ -130,7 +141,7 @@ impl Services {
         request.chain = CallChain::default().repeated_by(repeater);
         logged.end(match service.kind {
             Kind::View => Box::pin(async move { self.views.call(&request).await }).await,
-            Kind::Action => Box::pin(self.actions.call(request, None)).await,
+            Kind::Action => self.actions.call(request, None).await,
             _ => self.router.call(request).await,
         })
     }
@@ -166,6 +177,7 @@ fn routes_of(live: &Live) -> Routes {
     for fault in routes.faults() {
         tracing::warn!(revision = %live.revision, "not served by HTTP template: {fault}");
     }
+    routes.mounts = mounts::of(live);
     routes.generation = live.generation;
     routes
 }
@@ -229,7 +241,7 @@ impl Backend for Services {
             let request = request(endpoint, service, method, payload, context);
             let answer = match service.kind {
                 Kind::View => Box::pin(async move { self.views.call(&request).await }).await,
-                Kind::Action => Box::pin(self.actions.call(request, None)).await,
+                Kind::Action => self.actions.call(request, None).await,
                 _ => self.router.call(request).await,
             };
             logged.end(answer)
@@ -334,6 +346,14 @@ impl Backend for Services {
             };
             logged.end(answer)
         })
+    }
+
+    fn actions(&self) -> Option<&Actions> {
+        Some(&self.actions)
+    }
+
+    fn client_rates(&self) -> Option<&ClientRates> {
+        Some(&self.client_rates)
     }
 
     fn journal_pages(&self) -> Option<&JournalPages> {

@@ -90,7 +90,7 @@ fn accept(
         return Err(Status::invalid_argument("a WebSocket begins on a connection with HTTP/1.1"));
     };
     let deadline = exchange.stream_deadline()?;
-    let (context, bodies) = (exchange.context(&endpoint, deadline), exchange.bodies.clone());
+    let (context, bodies) = (exchange.context(&endpoint, deadline)?, exchange.bodies.clone());
     let task = match document {
         Some((method, request)) => {
             let session = backend.document(&endpoint, method, request, context)?;

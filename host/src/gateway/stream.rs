@@ -143,7 +143,7 @@ async fn framed(
         let answer = start(exchange, endpoint, format, call, deadline).await?;
         return Ok(FramedReply::Streamed(answer.into_body()));
     }
-    let context = exchange.context(endpoint, deadline);
+    let context = exchange.context(endpoint, deadline)?;
     let reply = exchange.backend.stream(endpoint, call, context).await;
     exchange.span.answered(&reply);
     if let Err(status) = &reply {
@@ -216,7 +216,7 @@ async fn start(
         return start_live(exchange, endpoint, format, call.payload, deadline).await;
     }
     let (replies, opened, answers) = Replies::new();
-    let context = exchange.context(endpoint, deadline);
+    let context = exchange.context(endpoint, deadline)?;
     let call = Streamed { replies: Some(replies), ..call };
     // The call goes on after the head of its answer.
     let mut span = std::mem::take(&mut exchange.span);
@@ -253,7 +253,7 @@ async fn start_live(
 ) -> Result<StreamedAnswer, Status> {
     let seen = exchange.parts.headers.get(LAST_EVENT_ID);
     let seen = seen.and_then(|id| id.to_str().ok()?.parse().ok());
-    let context = exchange.context(endpoint, deadline);
+    let context = exchange.context(endpoint, deadline)?;
     let has_timeout = context.has_timeout;
     let caller = exchange.backend.live(endpoint, payload, context, seen).await;
     let caller = caller.inspect_err(|status| {

@@ -26,7 +26,7 @@ use crate::checked::{CheckedToken, CheckedTokens};
 use crate::key::shown;
 use crate::provider::{Provider, ProviderKeys};
 use stead_common::config::{JwtConfig, KeySource};
-use stead_common::{CLAIM, Status, clock, url};
+use stead_common::{Status, claims_as_metadata, clock, url};
 use stead_outgoing::Outgoing;
 
 const ALGORITHMS: &str = "RS256 to RS512, PS256 to PS512, ES256, ES384, EdDSA and HS256 to HS512";
@@ -97,7 +97,8 @@ impl TokenVerifier {
         let token = match given {
             Some(value) => bearer(value.as_bytes()).ok_or_else(|| {
                 Status::unauthenticated(
-                    "header authorization must be `Bearer` and a token; the host knows no other scheme",
+                    "header authorization must be `Bearer` and a token; the host knows no other scheme, and passes one on only to a \
+                     method for ANYONE that asks for the header in (stead.http)",
                 )
             })?,
             None => match offered {
@@ -158,10 +159,7 @@ impl TokenVerifier {
                 match check_issuer(provider, &known, claims.get("iss")) {
                     Ok(()) => {
                         let ends_at_ms = self.check(&claims).map_err(Status::unauthenticated)?;
-                        let mut metadata = Vec::new();
-                        for (name, value) in claims {
-                            flatten(format!("{CLAIM}{name}"), value, &mut metadata);
-                        }
+                        let metadata = claims_as_metadata(claims);
                         let (provider, keys) = (provider.clone(), known.clone());
                         return Ok(Some(CheckedToken { metadata, ends_at_ms, provider, keys }));
                     }
@@ -235,6 +233,11 @@ fn is_one_of(claim: &Value, wanted: &[String]) -> bool {
     values.iter().any(|value| wanted.iter().any(|wanted| value == wanted))
 }
 
+/// Whether the token was refused although the host may have accepted it earlier.
+pub fn has_expired(refusal: &Status) -> bool {
+    refusal.message == fault(&ErrorKind::ExpiredSignature)
+}
+
 fn fault(kind: &ErrorKind) -> String {
     match kind {
         ErrorKind::ExpiredSignature => "the token has expired".into(),
@@ -269,26 +272,6 @@ fn unreadable(token: &[u8]) -> Status {
 pub fn bearer(value: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = value.split_at_checked("bearer ".len())?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| token.trim_ascii())
-}
-
-/// An object becomes an entry for each of its fields, and a list one for each of its values.
-fn flatten(name: String, value: Value, out: &mut Vec<(String, String)>) {
-    match value {
-        Value::Null => {}
-        Value::String(text) => out.push((name, text)),
-        Value::Object(fields) => {
-            for (field, value) in fields {
-                flatten(format!("{name}.{field}"), value, out);
-            }
-        }
-        Value::Array(values) => {
-            for value in values {
-                let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                out.push((name.clone(), value));
-            }
-        }
-        Value::Bool(_) | Value::Number(_) => out.push((name, value.to_string())),
-    }
 }
 
 #[cfg(test)]

@@ -4,18 +4,26 @@
 //! If the module imports `calls`, `tasks`, `http` or `wasi:http`, its calls may wait, so they run on a
 //! stack of their own (a fiber). Otherwise they are as synchronous as an entity's.
 
+use futures_util::FutureExt;
+use wasmtime_wasi_http::p2::bindings::Proxy;
+
 use crate::bindings::action;
-use crate::component::Component;
-use crate::contract::{Command, Conclusion, HostCalls, InstanceLimits};
+use crate::component::{ActionIndices, Component};
+use crate::contract::{Answer, Command, Conclusion, HostCalls, InstanceLimits};
 use crate::convert;
 use crate::failure::Failure;
 use crate::granted::CallPlace;
 use crate::limits;
 use crate::pool::{Pooled, PooledInstance};
-use crate::store;
+use crate::{store, wasi_handler};
 use stead_common::Status;
 
-pub type ActionInstance = PooledInstance<action::Guest>;
+pub type ActionInstance = PooledInstance<ActionExports>;
+
+pub enum ActionExports {
+    Own(action::Guest),
+    Wasi(Proxy),
+}
 
 impl Pooled for ActionInstance {
     async fn start(
@@ -35,7 +43,14 @@ impl Pooled for ActionInstance {
             true => pre.instantiate_async(&mut store).await,
             false => pre.instantiate(&mut store),
         };
-        let loaded = started.and_then(|instance| indices.load(&mut store, &instance));
+        let loaded = started.and_then(|instance| match indices {
+            ActionIndices::Own(indices) => {
+                indices.load(&mut store, &instance).map(ActionExports::Own)
+            }
+            ActionIndices::Wasi(indices) => {
+                indices.load(&mut store, &instance).map(ActionExports::Wasi)
+            }
+        });
         let guest = store::end(&mut store, loaded)?;
         Ok(Self { store, guest, spent: false })
     }
@@ -73,17 +88,27 @@ impl ActionInstance {
         // Requests that it sends may be larger than its answer.
         let bytes_max = limits::ANSWER_BYTES_MAX.max(limits::HTTP_BODY_BYTES_MAX + limits::MIB);
         store::begin(&mut self.store, bytes_max);
+        let guest = match &self.guest {
+            ActionExports::Own(guest) => guest,
+            // It stays spent: many such components count on a fresh instance for each request.
+            ActionExports::Wasi(proxy) => {
+                let payload = command.payload.clone();
+                let handled = wasi_handler::handle(proxy, &mut self.store, payload).boxed().await;
+                store::end(&mut self.store, handled)?;
+                return Ok(Conclusion { answer: Ok(Answer::None), effects: Vec::new() });
+            }
+        };
         let metadata = convert::lower_metadata(command);
         let lowered = convert::lower_command(command, &metadata);
         let answer = match self.waits() {
             true => {
-                let handle = self.guest.func_handle();
+                let handle = guest.func_handle();
                 let watcher = self.store.data().clock.watcher();
                 let called =
                     watcher.run(handle.call_async(&mut self.store, (service, lowered))).await;
                 called.map(|(conclusion,)| conclusion)
             }
-            false => self.guest.call_handle(&mut self.store, service, lowered),
+            false => guest.call_handle(&mut self.store, service, lowered),
         };
         let answer = store::end(&mut self.store, answer);
         let data = self.store.data_mut();

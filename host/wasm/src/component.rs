@@ -1,9 +1,10 @@
 //! A user's module, compiled and linked: ready to be instantiated.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use wasmtime::Store;
 use wasmtime::component::{Instance, InstancePre};
+use wasmtime_wasi_http::p2::bindings::ProxyIndices;
 
 use crate::bindings::{action, discovery, entity, replicated, view};
 use crate::contract::{Description, InstanceLimits, Interfaces};
@@ -20,6 +21,8 @@ use crate::slow_services::SlowServices;
 use crate::store::{self, StoreData};
 use crate::twins::Twins;
 use crate::validate::ModuleInfo;
+use crate::wasi::Wasi;
+use crate::wasi_handler::options::WasiHandlerOptions;
 use stead_common::ModuleGrants;
 
 /// Cheap to clone.
@@ -35,15 +38,22 @@ struct Inner {
     synchronous: InstancePre<StoreData>,
     /// For actions that may wait, if there are any.
     waiting: Option<InstancePre<StoreData>>,
-    discovery: discovery::GuestIndices,
+    discovery: Option<discovery::GuestIndices>,
+    /// A handler of `wasi:http` has these in place of `discovery`.
+    options: OnceLock<WasiHandlerOptions>,
     entity: Option<entity::GuestIndices>,
-    action: Option<action::GuestIndices>,
+    action: Option<ActionIndices>,
     view: Option<view::GuestIndices>,
     replicated: Option<replicated::GuestIndices>,
     granted: Granted,
     pool_budget: PoolBudget,
     is_strict: bool,
     twins: Twins,
+}
+
+pub(crate) enum ActionIndices {
+    Own(action::GuestIndices),
+    Wasi(ProxyIndices),
 }
 
 type Started<T> = Result<(Store<StoreData>, T), Failure>;
@@ -79,15 +89,23 @@ impl Component {
             image,
             long_calls,
             waiting,
-            discovery: discovery::GuestIndices::new(&pre).map_err(other_types)?,
+            discovery: (!info.is_wasi_handler)
+                .then(|| discovery::GuestIndices::new(&pre))
+                .transpose()
+                .map_err(other_types)?,
+            options: OnceLock::new(),
             entity: entity
                 .then(|| entity::GuestIndices::new(&pre))
                 .transpose()
                 .map_err(other_types)?,
             action: action
-                .then(|| action::GuestIndices::new(&pre))
-                .transpose()
-                .map_err(other_types)?,
+                .then(|| match info.is_wasi_handler {
+                    true => ProxyIndices::new(&pre).map(ActionIndices::Wasi).map_err(invalid),
+                    false => {
+                        action::GuestIndices::new(&pre).map(ActionIndices::Own).map_err(other_types)
+                    }
+                })
+                .transpose()?,
             view: view.then(|| view::GuestIndices::new(&pre)).transpose().map_err(other_types)?,
             replicated: replicated
                 .then(|| replicated::GuestIndices::new(&pre))
@@ -100,6 +118,20 @@ impl Component {
             twins: Twins::default(),
         };
         Ok(Self { inner: Arc::new(inner) })
+    }
+
+    pub(crate) fn with_options_of(self, module: &[u8]) -> Result<Self, ModuleError> {
+        if self.is_wasi_handler() {
+            let reason = "its section stead:handler is damaged; deploy the original file".into();
+            let options = WasiHandlerOptions::of(module).ok_or(ModuleError::Invalid { reason })?;
+            self.inner.options.get_or_init(|| options);
+        }
+        Ok(self)
+    }
+
+    /// Whether its one action is the export `wasi:http/incoming-handler`.
+    pub fn is_wasi_handler(&self) -> bool {
+        self.inner.info.is_wasi_handler
     }
 
     /// Shared by all components of the engine.
@@ -144,7 +176,7 @@ impl Component {
 
     /// Whether its actions may ask for secrets.
     pub fn reads_secrets(&self) -> bool {
-        self.inner.info.imports_secrets
+        self.inner.info.imports_secrets || self.is_wasi_handler()
     }
 
     /// Whether its functions may add headers and trailers to their answers.
@@ -163,10 +195,19 @@ impl Component {
             memory_bytes_max: limits::GUEST_MEMORY_BYTES_DEFAULT,
             deadline: limits::GUEST_DEADLINE_DEFAULT,
         };
+        let Inner { info, discovery, options, action, .. } = &*self.inner;
+        if let (Some(options), Some(ActionIndices::Wasi(indices))) = (options.get(), action) {
+            // Only an instance shows whether the export has the right type. The options may raise its memory.
+            let limits =
+                InstanceLimits { memory_bytes_max: limits::GUEST_MEMORY_BYTES_MAX, ..limits };
+            self.start(limits, "discovery", |store, instance| indices.load(store, instance))?;
+            return Ok(options.description(info.interfaces));
+        }
+        let Some(discovery) = discovery else { return Err(not_exported("discovery")) };
         let (_, described) = self.start(limits, "discovery", |store, instance| {
-            self.inner.discovery.load(&mut *store, instance)?.call_describe(store)
+            discovery.load(&mut *store, instance)?.call_describe(store)
         })?;
-        convert::description(described, self.inner.info.interfaces)
+        convert::description(described, info.interfaces)
     }
 
     pub(crate) fn entity(&self, limits: InstanceLimits, service: &str) -> Started<entity::Guest> {
@@ -177,7 +218,7 @@ impl Component {
     /// The last value says whether calls may wait, and so have to run on a fiber.
     pub(crate) fn action(
         &self,
-    ) -> Result<(&InstancePre<StoreData>, &action::GuestIndices, bool), Failure> {
+    ) -> Result<(&InstancePre<StoreData>, &ActionIndices, bool), Failure> {
         let Some(indices) = &self.inner.action else { return Err(not_exported("action")) };
         Ok(match &self.inner.waiting {
             Some(waiting) => (waiting, indices, true),
@@ -231,6 +272,9 @@ impl Component {
         let mut store = self.store(limits, service);
         let data = store.data_mut();
         let granted = granted.for_instance();
+        if info.is_wasi_handler {
+            data.wasi = Some(Box::new(Wasi::with_environment(&granted.environment())));
+        }
         if info.imports_wasi_http {
             data.http = Some(Box::new(Http::new(granted.clone())));
         }

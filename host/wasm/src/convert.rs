@@ -83,7 +83,7 @@ pub fn outcome(answer: entity::Outcome) -> Result<Outcome, Failure> {
     let events = answer
         .events
         .into_iter()
-        .map(|event| message("event", event, limits::EVENT_BYTES_MAX))
+        .map(|event| stored("event", event))
         .collect::<Result<Vec<_>, _>>()?;
     let events_bytes: usize = events.iter().map(Message::size).sum();
     at_most("bytes in its events", events_bytes, limits::EVENTS_BYTES_PER_COMMAND_MAX)?;
@@ -157,9 +157,7 @@ fn effects(effects: Vec<types::Effect>) -> Result<Vec<Effect>, Failure> {
 pub fn state_change(change: types::StateChange) -> Result<StateChange, Failure> {
     Ok(match change {
         types::StateChange::None => StateChange::None,
-        types::StateChange::Update(state) => {
-            StateChange::Update(message("state", state, limits::EVENT_BYTES_MAX)?)
-        }
+        types::StateChange::Update(state) => StateChange::Update(stored("state", state)?),
         types::StateChange::Delete => StateChange::Delete,
     })
 }
@@ -228,6 +226,14 @@ pub fn call(call: types::Call) -> Result<Call, Failure> {
     })
 }
 
+fn stored(what: &str, data: entity::MessageResult) -> Result<Message, Failure> {
+    let is_oversized = data.data.len() > limits::EVENT_BYTES_MAX && is_type_name(&data.type_name);
+    message(what, data, limits::EVENT_BYTES_MAX).map_err(|failure| match failure {
+        Failure::Malformed { reason } if is_oversized => Failure::Oversized { reason },
+        other => other,
+    })
+}
+
 fn message(
     what: &str,
     message: entity::MessageResult,
@@ -286,7 +292,7 @@ mod tests {
 
     fn reason<T: std::fmt::Debug>(answer: Result<T, Failure>) -> String {
         match answer {
-            Err(Failure::Malformed { reason }) => reason,
+            Err(Failure::Malformed { reason } | Failure::Oversized { reason }) => reason,
             other => panic!("malformed is expected: {other:?}"),
         }
     }

@@ -111,6 +111,10 @@ impl Engine {
     /// Validates and compiles a module, or takes its compiled code from the cache. Dropping the
     /// future ends the work.
     pub async fn load(&self, digest: Digest, module: Bytes) -> Result<Component, ModuleError> {
+        self.load_code(digest, module.clone()).await?.with_options_of(&module)
+    }
+
+    async fn load_code(&self, digest: Digest, module: Bytes) -> Result<Component, ModuleError> {
         validate::check_header(&module)?;
         let (digest, module, image) = self.without_image(digest, module).await?;
         if module.len() > limits::MODULE_CODE_BYTES_MAX {

@@ -24,7 +24,7 @@ pub enum ModuleError {
     #[error("the component is invalid: {reason}")]
     Invalid { reason: String },
     #[error(
-        "the component does not export {missing}; it must implement one of the worlds of stead:function@0.1.0: `function`, `acting`, `viewing` or `functions`"
+        "the component does not export {missing}; it must implement one of the worlds of stead:function@0.1.0: `function`, `acting`, `viewing` or `functions`, or export wasi:http/incoming-handler@0.2.x"
     )]
     WrongWorld { missing: String },
     #[error("the component exports other types than stead:function@0.1.0 has: {reason}")]
@@ -70,12 +70,17 @@ impl ModuleError {
 pub enum Failure {
     #[error("trap: {reason}")]
     Trap { reason: String, backtrace: String },
-    #[error("the call took longer than its deadline of {deadline:?}")]
+    #[error("the call took longer than its deadline of {deadline:?}; see the option deadline_ms")]
     Deadline { deadline: Duration },
-    #[error("the instance wanted more memory than its limit of {max_bytes} bytes")]
+    #[error(
+        "the instance wanted more memory than its limit of {max_bytes} bytes; see the option memory_max_mib"
+    )]
     Memory { max_bytes: usize },
     #[error("malformed answer: {reason}")]
     Malformed { reason: String },
+    /// An event or a state is too large to store. The request may be the cause, so the caller learns the limit.
+    #[error("{reason}")]
+    Oversized { reason: String },
     /// The guest cannot read its own state or events.
     #[error("the module cannot read the stored {what}: {reason}")]
     Refused { what: &'static str, reason: String },
@@ -106,7 +111,7 @@ impl Failure {
             Failure::Trap { .. } => "trap",
             Failure::Deadline { .. } => "deadline",
             Failure::Memory { .. } => "memory",
-            Failure::Malformed { .. } => "malformed",
+            Failure::Malformed { .. } | Failure::Oversized { .. } => "malformed",
             Failure::Refused { .. } => "refused",
             Failure::Diverged { .. } => "diverged",
             Failure::NoRoom { .. } => "no_room",
@@ -121,6 +126,7 @@ impl Failure {
             Failure::Trap { .. }
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
+            | Failure::Oversized { .. }
             | Failure::Diverged { .. }
             | Failure::Refused { .. } => false,
         }
@@ -138,6 +144,9 @@ impl Failure {
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
             | Failure::Refused { .. } => crash(crashed()),
+            Failure::Oversized { .. } => crash(format!(
+                "{self}, so nothing was changed; send less, or have the function divide the data among events or entities"
+            )),
             // Only a strict host fails a command for it.
             Failure::Diverged { .. } => crash(format!("{self}; nothing was changed")),
         }

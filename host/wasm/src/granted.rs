@@ -107,6 +107,14 @@ impl Granted {
         Origin::of(uri).is_some_and(|origin| self.grants.load().origins.contains(&origin))
     }
 
+    /// The settings, and the granted secrets that have a value.
+    pub fn environment(&self) -> Vec<(String, String)> {
+        let grants = self.grants.load();
+        let settings = grants.settings.iter().map(|(name, value)| (name.into(), value.into()));
+        let secret = |name: &String| Some((name.clone(), self.secret(name).ok()?));
+        settings.chain(grants.secrets.iter().filter_map(secret)).collect()
+    }
+
     /// The value of a secret, or a sentence for the operator.
     pub fn secret(&self, name: &str) -> Result<String, String> {
         let grants = self.grants.load();

@@ -53,6 +53,7 @@ pub mod twins;
 mod validate;
 pub mod view;
 mod wasi;
+mod wasi_handler;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod fixtures;
@@ -82,3 +83,4 @@ pub use trail::Trail;
 pub use twins::{TwinRecord, Twins};
 pub use validate::is_http_optional;
 pub use view::ViewInstance;
+pub use wasi_handler::options::WasiHandlerOptions;

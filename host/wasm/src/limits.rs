@@ -125,6 +125,8 @@ pub const DATA_READ_BYTES_MAX: usize = MIB;
 // Outgoing requests and the tasks of actions.
 /// How long the head of a request of `wasi:http` waits to learn whether the request has a body.
 pub const HTTP_BODY_BEGINS_MAX: Duration = Duration::from_secs(1);
+/// The host gathers the writes of a handler of `wasi:http` until they have this size.
+pub const WASI_RESPONSE_GATHERED_BYTES_MAX: usize = 256 * KIB;
 /// The URL of `ctx.fetch`.
 pub const HTTP_URL_BYTES_MAX: usize = 64 * 1_024;
 /// The longest wait for the head of a streamed response, and for each piece. A language model may think for minutes.

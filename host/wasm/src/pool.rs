@@ -191,6 +191,12 @@ where
         &self.inner.account.service
     }
 
+    /// About how many calls can run at once, if other services take little memory.
+    pub fn capacity(&self) -> usize {
+        let Inner { account, start_bytes, at_once_max, .. } = &*self.inner;
+        (account.budget.of_one_service() / start_bytes.load(Relaxed).max(1)).min(*at_once_max)
+    }
+
     /// How many instances wait for a call.
     pub fn idle(&self) -> usize {
         self.inner.idle.lock().len()

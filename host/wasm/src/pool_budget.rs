@@ -39,6 +39,11 @@ impl PoolBudget {
         self.0.get().map_or(0, |limit| limit.bytes.taken())
     }
 
+    /// The most that the rule of shares gives a service.
+    pub(crate) fn of_one_service(&self) -> usize {
+        self.0.get().map_or(usize::MAX, |limit| limit.bytes_max / 4 * 3)
+    }
+
     /// Whether the pools take so little that they may keep instances that nobody needs now.
     pub(crate) fn has_room_for_idle(&self) -> bool {
         let part = limits::IDLE_INSTANCES_MEMORY_PART;

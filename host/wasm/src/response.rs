@@ -15,7 +15,7 @@ const INTERFACE: &str = "stead:function/response@0.1.0";
 
 pub fn add_to_linker(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
     let mut response = linker.instance(INTERFACE)?;
-    response.func_wrap("header", |mut store, (name, value): (String, String)| {
+    response.func_wrap("header", |mut store, (mut name, value): (String, String)| {
         // A workflow sets the clock and the random numbers of its WASI.
         if name == "stead-ambient"
             && let Some((now_ms, seed)) = value.split_once(' ')
@@ -24,11 +24,13 @@ pub fn add_to_linker(linker: &mut Linker<StoreData>) -> wasmtime::Result<()> {
             store.data_mut().set_command(now_ms, seed);
             return Ok((Ok(()),));
         }
+        name.make_ascii_lowercase();
         let metadata = store.data_mut().answer_metadata();
         let added = metadata.check(&name, &value);
         Ok((added.map(|()| metadata.headers.push((name, value))),))
     })?;
-    response.func_wrap("trailer", |mut store, (name, value): (String, String)| {
+    response.func_wrap("trailer", |mut store, (mut name, value): (String, String)| {
+        name.make_ascii_lowercase();
         let metadata = store.data_mut().answer_metadata();
         let added = metadata.check(&name, &value);
         Ok((added.map(|()| metadata.trailers.push((name, value))),))
@@ -43,7 +45,7 @@ impl AnswerMetadata {
         if name.is_empty() || !name.bytes().all(is_name) {
             return Err(format!("the header name {shown:?} must be of a-z, 0-9 and -_."));
         }
-        if is_of_transport(name) {
+        if Self::is_reserved(name) {
             return Err(format!("the header {shown} belongs to the host; choose another name"));
         }
         if !value.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
@@ -69,28 +71,28 @@ impl AnswerMetadata {
         }
         Ok(())
     }
-}
 
-/// Headers that the protocols and the host set.
-fn is_of_transport(name: &str) -> bool {
-    matches!(
-        name,
-        "connection"
-            | "content-encoding"
-            | "content-length"
-            | "content-type"
-            | "date"
-            | "host"
-            | "http2-settings"
-            | "keep-alive"
-            | "te"
-            | "trailer"
-            | "transfer-encoding"
-            | "upgrade"
-            | "x-request-id"
-    ) || ["stead-", "grpc-", "connect-", "trailer-", "proxy-", "access-control-"]
-        .iter()
-        .any(|prefix| name.starts_with(prefix))
+    /// Whether the protocols or the host set this header.
+    pub fn is_reserved(name: &str) -> bool {
+        matches!(
+            name,
+            "connection"
+                | "content-encoding"
+                | "content-length"
+                | "content-type"
+                | "date"
+                | "host"
+                | "http2-settings"
+                | "keep-alive"
+                | "te"
+                | "trailer"
+                | "transfer-encoding"
+                | "upgrade"
+                | "x-request-id"
+        ) || ["stead-", "grpc-", "connect-", "trailer-", "proxy-", "access-control-"]
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+    }
 }
 
 #[cfg(test)]
@@ -105,7 +107,6 @@ mod tests {
         }
         for (name, value, fault) in [
             ("", "", "must be of"),
-            ("X-Cart", "", "must be of"),
             ("x cart", "", "must be of"),
             ("content-length", "1", "belongs to the host"),
             ("grpc-status", "0", "belongs to the host"),

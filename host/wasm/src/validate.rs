@@ -12,6 +12,7 @@ use crate::contract::Interfaces;
 use crate::failure::ModuleError;
 use crate::footprint::footprint_bytes;
 use crate::limits;
+use crate::wasi_handler::options::{WasiHandlerOptions, is_wasi_handler};
 use crate::{http, sdk, wasi};
 use stead_common::text;
 
@@ -54,6 +55,8 @@ pub struct ModuleInfo {
     pub imports_tasks: bool,
     /// Used or not, because an older node cannot link the module either way.
     pub imports_atomic: bool,
+    /// Its one action is the export `wasi:http/incoming-handler`.
+    pub is_wasi_handler: bool,
     /// What each instance takes beside its linear memories and its tables.
     pub footprint_bytes: usize,
 }
@@ -77,6 +80,7 @@ impl ModuleInfo {
             replicated,
             self.imports_tasks,
             self.imports_atomic,
+            self.is_wasi_handler,
         ];
         let flags = flags.into_iter().rev().fold(0, |all, flag| all << 1 | u64::from(flag));
         ((self.footprint_bytes as u64) << 16 | flags).to_le_bytes()
@@ -100,6 +104,7 @@ impl ModuleInfo {
             imports_secrets: flag(8),
             imports_tasks: flag(10),
             imports_atomic: flag(11),
+            is_wasi_handler: flag(12),
             footprint_bytes: (flags >> 16) as usize,
         }
     }
@@ -116,6 +121,10 @@ pub fn check(module: &[u8]) -> Result<ModuleInfo, ModuleError> {
 
 /// Whether the module says that it may do without HTTP requests.
 pub fn is_http_optional(module: &[u8]) -> bool {
+    // Runtimes import all of `wasi:http`, whether the program sends requests or not.
+    if WasiHandlerOptions::of(module).is_some() {
+        return true;
+    }
     let mut payloads = Parser::new(0).parse_all(module).map_while(Result::ok);
     payloads.any(|payload| match payload {
         Payload::CustomSection(section) if section.name() == OPTIONAL => {
@@ -307,7 +316,11 @@ fn check_type(ty: &ComponentType<'_>) -> Result<(), ModuleError> {
     at_most(what, found, limits::COMPONENT_TYPE_FIELDS_MAX)
 }
 
-fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
+fn check_exports(names: &Names) -> Result<ModuleInfo, ModuleError> {
+    if is_wasi_handler(&names.exports) {
+        let interfaces = Interfaces { action: true, ..Interfaces::default() };
+        return Ok(ModuleInfo { interfaces, is_wasi_handler: true, ..ModuleInfo::default() });
+    }
     let missing = |what: String| Err(ModuleError::WrongWorld { missing: what });
     if !exports(names, DISCOVERY)? {
         return missing(format!("{DISCOVERY}{VERSION}"));
@@ -323,7 +336,11 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
             "any of {ENTITY}{VERSION}, {ACTION}{VERSION}, {REPLICATED}{VERSION} and {VIEW}{VERSION}"
         ));
     }
-    let mut info = ModuleInfo { interfaces, ..ModuleInfo::default() };
+    Ok(ModuleInfo { interfaces, ..ModuleInfo::default() })
+}
+
+fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
+    let mut info = check_exports(names)?;
     let is = |import: &str, prefix: &str| {
         import.strip_prefix(prefix).is_some_and(|version| version.starts_with(ACCEPTED))
     };
@@ -412,6 +429,7 @@ mod tests {
         imports_secrets: false,
         imports_tasks: false,
         imports_atomic: false,
+        is_wasi_handler: false,
         footprint_bytes: 0,
     };
 
@@ -448,7 +466,7 @@ mod tests {
 
     #[test]
     fn information_comes_back_as_it_was() {
-        for flags in 0..1_u64 << 10 {
+        for flags in 0..1_u64 << 13 {
             let bytes = ((flags * 12_345) << 16 | flags).to_le_bytes();
             assert_eq!(ModuleInfo::from_bytes(bytes).to_bytes(), bytes);
         }

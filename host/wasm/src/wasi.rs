@@ -106,10 +106,17 @@ pub struct Wasi {
 
 impl Default for Wasi {
     fn default() -> Self {
+        Self::with_environment(&[])
+    }
+}
+
+impl Wasi {
+    /// Only a handler of `wasi:http` has variables, because it has no other way to its settings.
+    pub fn with_environment(variables: &[(String, String)]) -> Self {
         let printed = PrintedText::default();
         let stream = |is_error| PrintStream { printed: printed.clone(), is_error };
         let mut ctx = WasiCtx::builder();
-        ctx.stdout(stream(false)).stderr(stream(true));
+        ctx.stdout(stream(false)).stderr(stream(true)).envs(variables);
         let mut table = ResourceTable::new();
         table.set_max_capacity(limits::GUEST_WASI_RESOURCES_MAX);
         Self {
@@ -126,9 +133,7 @@ impl Default for Wasi {
             printed,
         }
     }
-}
 
-impl Wasi {
     pub fn view(&mut self) -> WasiCtxView<'_> {
         WasiCtxView { ctx: &mut self.ctx, table: &mut self.table }
     }

@@ -18,6 +18,11 @@ pub struct AccessArgs {
     #[arg(long, value_name = "NAME", help_heading = "Browsers and TLS")]
     pub allowed_hosts: Vec<String>,
 
+    /// Addresses or networks of proxies, such as 10.0.0.0/8, whose `x-forwarded-*` headers name the client. Separate
+    /// several by commas, or repeat the flag [env: STEAD_TRUSTED_PROXIES]
+    #[arg(long, value_name = "NETWORK", help_heading = "Browsers and TLS")]
+    pub trusted_proxies: Vec<String>,
+
     /// Keys that sign callers' tokens (JWT): the URL of a JWKS or of a discovery document, or a file with a JWKS,
     /// public keys or a secret. With it, calls need a token, see docs/operate/security.md. Repeat it for further
     /// providers [env: STEAD_JWT_KEYS]

@@ -30,6 +30,7 @@ Examples:
   stead deploy .                                 build the project in this folder first
   stead deploy --stage production                the same, with that stage of stead.project.toml
   stead deploy bridge.wasm --allow https://api.example.com
+  stead deploy proxy.wasm --prefix /api          a component for wasi:http
   stead deploy cart.wasm chat.wasm --plan
   stead deploy cart.wasm --shadow 5m             compare it with the live code first, on live commands
   stead deploy cart.wasm --canary 5%,25%,100% --every 10m
@@ -64,8 +65,23 @@ pub struct DeployTerms {
     #[arg(long, value_name = "[NAME=][CONNECTION/]TOPIC", value_delimiter = ',')]
     pub topic: Vec<String>,
 
+    /// The path under which a component that exports wasi:http/incoming-handler gets requests [default: /]. Such a
+    /// component replaces the one that was deployed under the same file name.
+    #[arg(long, value_name = "PATH")]
+    pub prefix: Option<String>,
+
+    /// An option of such a component, as in `memory-max-mib=256`, `body-max-bytes=1000000` or `timeout-ms=60000`.
+    /// Repeat the flag for several.
+    #[arg(long, value_name = "NAME=VALUE", value_parser = handler_option)]
+    pub handler: Vec<(String, String)>,
+
     #[command(flatten)]
     pub staged: StageArgs,
+}
+
+fn handler_option(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, as in memory-max-mib=256")?;
+    Ok((name.into(), value.into()))
 }
 
 #[derive(Debug, Args)]

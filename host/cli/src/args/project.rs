@@ -145,7 +145,8 @@ pub struct StageArgs {
 
 const BUILD_HELP: &str = "\
 The folder has a Cargo.toml, a package.json or a pyproject.toml. The .proto files of scripts are in proto/; protoc is \
-not needed. Checks the component as `stead check` does, and prints its path. Ends with exit code 1 if the source does not \
+not needed. The static folder that stead.project.toml names becomes a part of the component. \
+Checks the component as `stead check` does, and prints its path. Ends with exit code 1 if the source does not \
 compile, and with 3 if a host would refuse the component.
 
 JSON: {file, bytes, digest}

@@ -13,8 +13,9 @@ use serde_json::Value;
 use wit_component::{ComponentEncoder, DecodedWasm};
 
 use crate::build::tools::{self, ToolMessages, output, require_target, tool};
-use crate::build::{BuildOptions, create_parent};
+use crate::build::{BuildOptions, write};
 use crate::project::Project;
+use crate::static_files;
 
 const TARGET: &str = "wasm32-unknown-unknown";
 /// Its linker produces a component.
@@ -22,6 +23,8 @@ const WASI_TARGET: &str = "wasm32-wasip2";
 
 /// The interfaces that a module has to export. A host knows whether it can run their version.
 const EXPORTS: [&str; 2] = ["stead:function/discovery@", "stead:function/entity@"];
+/// A module may export this one instead.
+const WASI_HANDLER: &str = "wasi:http/incoming-handler@";
 
 /// Overrides the release profile of the package. The names of functions stay in the module, because backtraces
 /// of traps need them.
@@ -56,8 +59,7 @@ pub async fn build(
     };
 
     let out = options.out.clone().unwrap_or_else(|| package.default_out());
-    create_parent(&out)?;
-    fs::write(&out, &component).with_context(|| format!("{} cannot be written", out.display()))?;
+    write(&out, &component, &static_files::section(project, &out).await?)?;
     Ok(out)
 }
 
@@ -175,6 +177,9 @@ fn require_world(component: &[u8]) -> anyhow::Result<()> {
         }
         DecodedWasm::WitPackage(..) => Vec::new(),
     };
+    if exports.iter().any(|export| export.starts_with(WASI_HANDLER)) {
+        return Ok(());
+    }
     for wanted in EXPORTS {
         if !exports.iter().any(|export| export.starts_with(wanted)) {
             bail!(

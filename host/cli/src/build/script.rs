@@ -19,6 +19,7 @@ use tokio::process::{Child, Command};
 use crate::build::packages::{node_manager, uv_root};
 use crate::build::tools::{self, ToolMessages, tool};
 use crate::project::{Language, Project};
+use crate::static_files;
 
 /// In the private folder of the project.
 const DESCRIPTORS: &str = "descriptors.binpb";
@@ -31,7 +32,7 @@ pub async fn generate(project: &Project, messages: ToolMessages) -> anyhow::Resu
 /// Generates the types, and writes the component to `out`.
 pub async fn build(project: &Project, out: &Path, messages: ToolMessages) -> anyhow::Result<()> {
     run(project, "build", Some(out), messages).await?;
-    add_comments(project, out).with_context(|| format!("{} cannot be written", out.display()))
+    add_comments(project, out)
 }
 
 /// A builder for TypeScript that waits for the next change. Starting Node and the SDK is half of a build's time.
@@ -62,6 +63,7 @@ impl StandbyBuilder {
 
     /// Builds the project as it is now, and returns the path of the component.
     pub async fn build(mut self, project: &Project) -> anyhow::Result<PathBuf> {
+        let files = static_files::section(project, &self.out).await?;
         write_descriptors(project)?;
         if let Some(input) = &mut self.process.stdin {
             input.write_all(b"\n").await.context("node was lost")?;
@@ -69,6 +71,7 @@ impl StandbyBuilder {
         let ended = self.process.wait().await.context("node was lost")?;
         ensure!(ended.success(), not_built(project));
         add_comments(project, &self.out)?;
+        append(&self.out, &files)?;
         Ok(self.out)
     }
 }
@@ -79,16 +82,35 @@ fn not_built(project: &Project) -> String {
 
 fn write_descriptors(project: &Project) -> anyhow::Result<()> {
     let file = project.private_dir()?.join(DESCRIPTORS);
-    let described = stead_build::describe(&project.dir.join("proto"))?;
+    let folder = project.dir.join("proto");
+    // A project with only HTTP handlers needs no .proto file.
+    let described =
+        if may_have_proto(&folder) { stead_build::describe(&folder)? } else { Vec::new() };
     std::fs::write(&file, described)
         .with_context(|| format!("{} cannot be written", file.display()))
+}
+
+/// A folder that cannot be read counts, so that the user gets the reason.
+fn may_have_proto(folder: &Path) -> bool {
+    let Ok(entries) = std::fs::read_dir(folder) else { return folder.symlink_metadata().is_ok() };
+    let visible =
+        entries.flatten().filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
+    visible.map(|entry| entry.path()).any(|path| match path.is_dir() {
+        true => may_have_proto(&path),
+        false => path.extension().is_some_and(|ending| ending == "proto"),
+    })
 }
 
 /// The SDKs leave the comments of the .proto files out, because each instance would have them in its memory.
 fn add_comments(project: &Project, component: &Path) -> anyhow::Result<()> {
     let descriptors = std::fs::read(project.private_dir()?.join(DESCRIPTORS))?;
-    let mut file = OpenOptions::new().append(true).open(component)?;
-    Ok(file.write_all(&stead_build::comment_section(&descriptors))?)
+    append(component, &stead_build::comment_section(&descriptors))
+}
+
+pub fn append(component: &Path, section: &[u8]) -> anyhow::Result<()> {
+    let file = OpenOptions::new().append(true).open(component);
+    file.and_then(|mut file| file.write_all(section))
+        .with_context(|| format!("{} cannot be written", component.display()))
 }
 
 /// Whether the SDK's package is installed.
@@ -226,8 +248,8 @@ mod tests {
         fs::write(bin.join("build.js"), script).unwrap();
         fs::write(bin.join("../package.json"), r#"{"type": "module"}"#).unwrap();
         let out = dir.path().join("cart.wasm");
-        let missing = build(&typescript, &out, ToolMessages::Kept).await.unwrap_err().to_string();
-        assert!(missing.contains("proto cannot be read"), "{missing}");
+        build(&typescript, &out, ToolMessages::Kept).await.unwrap();
+        assert_eq!(fs::read(&out).unwrap(), b"", "a project needs no .proto file");
         fs::create_dir(dir.path().join("proto")).unwrap();
         fs::write(dir.path().join("proto/cart.proto"), "syntax = \"proto3\"; message A {}")
             .unwrap();

@@ -38,6 +38,7 @@ pub fn of_call(line: &Value, paint: impl Fn(Tone, &str) -> String) -> Option<Vec
             let took = Duration::from_micros(line["took_us"].as_u64().unwrap_or_default());
             let (tone, result) = match (text("code"), text("reason")) {
                 ("ok", _) => (Tone::Good, "ok".into()),
+                (status, "") if status.starts_with(['2', '3']) => (Tone::Good, status.to_owned()),
                 (code, "") => (Tone::Fail, code.to_owned()),
                 (code, reason) => (Tone::Fail, format!("{code}: {}", printable(reason))),
             };
@@ -55,9 +56,9 @@ pub fn of_call(line: &Value, paint: impl Fn(Tone, &str) -> String) -> Option<Vec
 
 /// `Cart/AddItem  ada  1.2 ms`, in columns.
 fn call(method: &str, entity: &str, took: Duration) -> String {
-    let (service, method) = method.rsplit_once('/').unwrap_or(("", method));
-    let service = service.rsplit('.').next().unwrap_or_default();
-    let method = format!("{service}/{method}");
+    // A request for a handler or a file, such as `GET /app.js`, has no package to leave out.
+    let short = method.rsplit('.').next().filter(|_| !method.contains(' '));
+    let method = printable(short.unwrap_or(method));
     let took = format!("{:.1} ms", took.as_secs_f64() * 1_000.0);
     format!("{method:<28} {:<12} {took:>9}", printable(entity))
 }
@@ -93,6 +94,7 @@ mod tests {
     fn a_call_has_columns() {
         let line = call("com.shop.Cart/AddItem", "ada", Duration::from_micros(1_234));
         assert_eq!(line, format!("{:<28} {:<12} {:>9}", "Cart/AddItem", "ada", "1.2 ms"));
+        assert!(call("GET /v1.2/app.js", "", Duration::ZERO).starts_with("GET /v1.2/app.js "));
     }
 
     #[test]

@@ -20,11 +20,12 @@ use stead_common::log::PANICS_FILE;
 
 /// How the variables begin that the host gets, after `STEAD_`. Others may be meant for another host, and every change of the
 /// source is deployed by force.
-const TAKEN: [&str; 12] = [
+const TAKEN: [&str; 13] = [
     "BROKERS",
     "JWT_",
     "CORS_",
     "ALLOWED_HOSTS",
+    "TRUSTED_PROXIES",
     "OUTGOING_CA",
     "COLLECTOR",
     "OPENAPI",

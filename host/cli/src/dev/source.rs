@@ -1,8 +1,8 @@
 //! Notices when a file changes that the build of a project reads.
 //!
-//! These are its code, its .proto files and its settings, and what those name in quotes: data files, and code outside the
-//! project. Logs, notes and installed packages are not among them. It looks at the files again and again, which works on
-//! every disk and costs little.
+//! These are its code, its .proto files, its settings, its static files, and what the code names in quotes: data files, and
+//! code outside the project. Logs, notes and installed packages are not among them. It looks at the files again and
+//! again, which works on every disk and costs little.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
@@ -10,10 +10,9 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::limits;
-
 use crate::project::{Language, Project};
-use crate::project_file::PROJECT_FILE;
+use crate::project_file::{PROJECT_FILE, ProjectFile};
+use crate::{limits, static_files};
 
 /// Folders that tools write, beside those whose names begin with a dot.
 const NEVER_SOURCE: [&str; 2] = ["node_modules", "__pycache__"];
@@ -29,6 +28,9 @@ pub struct SourceFiles {
     /// The names of files in the strings of Python code, which joins paths from parts.
     file_names: HashSet<String>,
     seen: Versions,
+    /// As the project's file names it.
+    static_folder: Option<PathBuf>,
+    seen_static: Versions,
 }
 
 /// When each file was written, and its size.
@@ -36,23 +38,31 @@ type Versions = BTreeMap<PathBuf, (Option<SystemTime>, u64)>;
 
 impl SourceFiles {
     pub fn of(project: &Project) -> Self {
-        let (named, file_names, seen) = Default::default();
-        let mut source = Self { project: project.clone(), named, file_names, seen };
+        let (named, file_names, seen, static_folder, seen_static) = Default::default();
+        let mut source =
+            Self { project: project.clone(), named, file_names, seen, static_folder, seen_static };
         source.follow_names();
         source
     }
 
     /// Differs once a file has changed.
     pub fn stamp(&self) -> String {
-        format!("{:?}", self.look())
+        format!("{:?}", (self.look(), self.look_at_static()))
+    }
+
+    /// Differs once [`changed`](Self::changed) has found a change of more than static files.
+    pub fn code_stamp(&self) -> String {
+        format!("{:?}", self.seen)
     }
 
     /// Returns a file that was written, created or deleted since the last call, once nothing else changes.
     pub async fn changed(&mut self) -> PathBuf {
         let mut found = None;
         loop {
-            let now = self.look();
-            match difference(&self.seen, &now) {
+            let (now, now_static) = (self.look(), self.look_at_static());
+            match difference(&self.seen, &now)
+                .or_else(|| difference(&self.seen_static, &now_static))
+            {
                 Some(path) => found = Some(path),
                 None => {
                     if let Some(path) = found {
@@ -61,16 +71,29 @@ impl SourceFiles {
                     }
                 }
             }
-            self.seen = now;
+            (self.seen, self.seen_static) = (now, now_static);
+            let looks = 1 + self.seen_static.len() / limits::STATIC_FILES_PER_LOOK;
             let pause = match found {
                 Some(_) => limits::SOURCE_SETTLES_FOR,
-                None => limits::SOURCE_LOOKED_AT_EVERY,
+                None => limits::SOURCE_LOOKED_AT_EVERY * looks as u32,
             };
             tokio::time::sleep(pause).await;
         }
     }
 
+    fn static_root(&self) -> Option<PathBuf> {
+        static_files::root(&self.project.dir, self.static_folder.as_ref()?).ok()
+    }
+
+    /// A folder that cannot be served looks empty, and the build says why.
+    fn look_at_static(&self) -> Versions {
+        let Some(root) = self.static_root() else { return Versions::new() };
+        let files = static_files::list(&root).unwrap_or_default().into_iter();
+        files.map(|(path, (_, it))| (root.join(path), (it.modified().ok(), it.len()))).collect()
+    }
+
     fn look(&self) -> Versions {
+        let static_root = self.static_root();
         let mut versions = Versions::new();
         let mut paths: Vec<_> = self.named.iter().chain([&self.project.dir]).cloned().collect();
         let mut visited = HashSet::new();
@@ -80,7 +103,8 @@ impl SourceFiles {
             if metadata.is_file() {
                 let name = path.file_name().unwrap_or_default().to_string_lossy();
                 let is_named = self.named.contains(&path) || self.file_names.contains(&*name);
-                if (is_named || self.is_code(&path)) && !is_generated(&path) {
+                let is_static = static_root.as_ref().is_some_and(|root| path.starts_with(root));
+                if (is_named || !is_static && self.is_code(&path)) && !is_generated(&path) {
                     versions.insert(path, (metadata.modified().ok(), metadata.len()));
                 }
             // Links may lead in a circle.
@@ -130,6 +154,9 @@ impl SourceFiles {
 
     /// Adds what the source names, and what that names. The build that follows reads these files as they are now.
     fn follow_names(&mut self) {
+        let file = ProjectFile::read(&self.project.dir).ok().flatten();
+        self.static_folder = file.and_then(|file| Some(file.static_files?.folder));
+        self.seen_static = self.look_at_static();
         self.named.clear();
         self.file_names.clear();
         let mut read = HashSet::new();

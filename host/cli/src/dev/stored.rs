@@ -10,12 +10,11 @@ use crate::failed::Failed;
 use crate::limits;
 use crate::module_file::ModuleFile;
 use crate::output::Printer;
-use stead_common::{Digest, Message};
+use stead_common::Message;
 use stead_registry::history;
 use stead_registry::kind::workflow;
-use stead_registry::output::OutputLog;
 use stead_registry::verify_report::by_reason;
-use stead_registry::{Kind, LoadedModule, Service};
+use stead_registry::{Kind, Service};
 use stead_wasm::{Engine, Failure, Instance, SharedInstance};
 
 /// Loads entities with the code that was just deployed, and says what is wrong with it. False if it cannot read some.
@@ -34,11 +33,7 @@ pub async fn check(
         return Ok(true);
     }
     let cannot = |reason: String| Failed::local(format!("cannot check what is stored: {reason}"));
-    let digest = Digest::of(&file.bytes);
-    let component = engine.load(digest, file.bytes.clone()).await;
-    let component = component.map_err(|error| cannot(error.to_string()))?;
-    let module = LoadedModule::of(digest, &file.name, component, &OutputLog::default())
-        .map_err(|error| cannot(error.to_string()))?;
+    let module = crate::check::load(engine, file).await.map_err(|failed| cannot(failed.message))?;
     let (mut unreadable, mut unsteady) = (Vec::new(), Vec::new());
     for entity in entities {
         let mut services = module.services.iter();

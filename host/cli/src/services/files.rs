@@ -46,9 +46,10 @@ pub async fn write(
         ));
     }
     if files.is_empty() {
-        return Err(Failed::refused(
-            "no service is live; deploy a module with `stead deploy FILE`",
-        ));
+        return Err(Failed::refused(match services {
+            [] => "no service is live; deploy a module with `stead deploy FILE`",
+            _ => "an HTTP handler has no .proto file",
+        }));
     }
     for (name, text) in &files {
         check(&dir.join(name), text, args.force)?;

@@ -17,7 +17,7 @@ pub(super) struct RawSetting {
 }
 
 /// The keys of all settings in `stead.toml`. The names of flag and variable follow from the key.
-pub const SETTING_KEYS: [&str; 46] = [
+pub const SETTING_KEYS: [&str; 47] = [
     "data",
     "cache",
     "listen",
@@ -33,6 +33,7 @@ pub const SETTING_KEYS: [&str; 46] = [
     "cors.allowed_origins",
     "cors.max_age",
     "allowed_hosts",
+    "trusted_proxies",
     "jwt.keys",
     "jwt.issuer",
     "jwt.audience",

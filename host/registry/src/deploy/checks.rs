@@ -11,7 +11,7 @@ use crate::error::DeployError;
 use crate::limits::FAULTS_TOLD_MAX;
 use crate::modules::{LoadedModule, Modules};
 use crate::rule::{Allowed, Break, Rule};
-use crate::{needs, plan, schema_history, view_queries};
+use crate::{EdgeOptions, needs, plan, schema_history, view_queries};
 use stead_common::ModuleGrants;
 use stead_journal::{Journal, ModuleRecord};
 
@@ -95,6 +95,8 @@ pub async fn check_deploy(
             .breaks
             .extend(misread.map(|it| Break::new(it.rule, format!("{reader}, {}", it.what))));
     }
+    let after: Vec<_> = staying.iter().map(|it| &***it).chain(modules.iter().copied()).collect();
+    found.breaks.extend(compatibility::changed_reach(&serving(current), &after));
     let stay = staying.iter().map(|it| (&***it, current.grants.of(&it.module.digest)));
     let come = modules.iter().map(|it| (*it, request.granted(&it.module.digest).clone()));
     found.breaks.extend(topics::changed_groups(with_grants(current), stay.chain(come)));
@@ -119,19 +121,21 @@ pub async fn check_deploy(
         notes.extend(before.and_then(|before| view_queries::new_table(before, view)));
     }
     notes.extend(views.flat_map(view_queries::scans));
+    let methods = new.iter().flat_map(|new| &new.services).flat_map(|it| it.methods.values());
+    notes.extend(methods.filter_map(|it| EdgeOptions::unfilled_mask(&it.descriptor)));
     notes.truncate(FAULTS_TOLD_MAX);
     let renames = found.renames.into_iter().take(FAULTS_TOLD_MAX).collect();
     Ok(DeployRemarks { notes, warnings, renames })
 }
 
 /// Earlier code lacks the methods and the values that were added since. That is what a rollback is for, so it is only
-/// refused if that code would misread or delete what is stored.
+/// refused if that code would misread or delete what is stored. Returns warnings of opened methods and lost routes.
 pub async fn check_rollback(
     journal: &Journal,
     current: &LoadedRevision,
     next: &LoadedRevision,
     allowed: &Allowed,
-) -> Result<(), DeployError> {
+) -> Result<Vec<String>, DeployError> {
     let mut found = SchemaComparison::default();
     for old in current.in_use() {
         let is_successor = |new: &&Arc<LoadedModule>| {
@@ -145,7 +149,14 @@ pub async fn check_rollback(
         .breaks
         .extend(endings::breaks(journal, current, next.loaded().collect::<Vec<_>>()).await?);
     found.breaks.extend(topics::changed_groups(with_grants(current), with_grants(next)));
-    allowed.check(found.breaks.into_iter().filter(|it| misreads(it.rule)))
+    allowed.check(found.breaks.into_iter().filter(|it| misreads(it.rule)))?;
+    let changed = compatibility::changed_reach(&serving(current), &serving(next));
+    Ok(changed.iter().take(FAULTS_TOLD_MAX).map(Break::to_string).collect())
+}
+
+/// The modules whose routes and rules hold. Those of a canary do only after its last step.
+fn serving(revision: &LoadedRevision) -> Vec<&LoadedModule> {
+    revision.loaded().map(|it| &**it).collect()
 }
 
 fn with_grants(revision: &LoadedRevision) -> impl Iterator<Item = (&LoadedModule, ModuleGrants)> {
@@ -156,10 +167,6 @@ fn with_grants(revision: &LoadedRevision) -> impl Iterator<Item = (&LoadedModule
 fn misreads(rule: Rule) -> bool {
     !matches!(
         rule,
-        Rule::EnumValueRemoved
-            | Rule::MethodRemoved
-            | Rule::MethodStreams
-            | Rule::KeyMoved
-            | Rule::AccessLoosened
+        Rule::EnumValueRemoved | Rule::MethodRemoved | Rule::MethodStreams | Rule::KeyMoved
     )
 }

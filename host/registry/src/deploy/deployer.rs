@@ -328,12 +328,12 @@ impl Deployer {
             modules.push(self.current.load_module(&self.modules, digest).await?);
         }
         let next = LoadedRevision::of(modules, record.grants);
-        checks::check_rollback(&self.journal, &self.current, &next, allowed).await?;
+        let warnings = checks::check_rollback(&self.journal, &self.current, &next, allowed).await?;
         // Entities of the services that a canary adds do not exist yet.
         let allowed = if reason.is_some() { Allowed::ALL } else { allowed.clone() };
         let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
         let note = format!("rollback to revision {}{reason}", record.revision);
-        let planned = self.plan(&next, &allowed).await?;
+        let planned = DeployPlan { warnings, ..self.plan(&next, &allowed).await? };
         self.take_over(next, planned, false, note).await
     }
 

@@ -166,6 +166,8 @@ pub async fn beside_older_nodes(
             || view.methods.values().any(|it| matches!(it, ViewMethod::Query(_)))
             || service.is_some_and(|it| stead_query::TableOption::of(&it).is_some())
     };
+    let mut of_views =
+        new.services.iter().flat_map(|it| &it.view).flat_map(|it| it.methods.values());
     let needs = [
         (
             new.services.iter().flat_map(|it| &it.view).any(has_tables),
@@ -204,6 +206,27 @@ pub async fn beside_older_nodes(
             new.module.component.imports_atomic(),
             NodeFeature::AtomicCommands,
             "was built with an SDK for atomic commands",
+        ),
+        (
+            new.services.iter().any(|it| it.handler.is_some()),
+            NodeFeature::HttpHandlers,
+            "has an HTTP handler",
+        ),
+        (new.module.files.is_some(), NodeFeature::HttpHandlers, "has static files"),
+        (
+            of_views.any(|it| it.query().is_some_and(|it| it.needs_second_edition())),
+            NodeFeature::SqlSecondEdition,
+            "has a query with newer SQL, such as OFFSET, EXISTS or CASE",
+        ),
+        (
+            new.services.iter().flat_map(|it| &it.view).any(|it| !it.fresh.is_empty()),
+            NodeFeature::FreshQueries,
+            "has a (stead.fresh)",
+        ),
+        (
+            methods().any(|it| it.edge.is_some()),
+            NodeFeature::EdgeOptions,
+            "has a (stead.http), a rate for each client or a PATCH with an update_mask",
         ),
         (!granted.settings.is_empty(), NodeFeature::Settings, "has settings"),
         (bytes > OLDER_MODULE_BYTES_MAX, NodeFeature::LargeModules, "is larger than 32 MiB"),

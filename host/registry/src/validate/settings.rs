@@ -1,16 +1,21 @@
 //! Checks the settings of an entity type that only some kinds have.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Faults;
+use crate::http_handler::{HttpHandler, LIMIT, NEEDS, PREFIX};
 use crate::lifetime::{Keep, Lifetime};
 use crate::limits::{
-    GUEST_DEADLINE_DEFAULT, GUEST_DEADLINE_MAX, GUEST_MEMORY_BYTES_DEFAULT, GUEST_MEMORY_BYTES_MAX,
-    HISTORY_DEFAULT, HISTORY_MAX, KEEP_EVENTS_MAX, MIB, RETENTION_MAX, SHARE_MAX, VIEW_VERSION_MAX,
+    CALL_DEADLINE_DEFAULT, CALL_DEADLINE_MAX, GUEST_DEADLINE_DEFAULT, GUEST_DEADLINE_MAX,
+    GUEST_MEMORY_BYTES_DEFAULT, GUEST_MEMORY_BYTES_MAX, HANDLER_BODY_BYTES_DEFAULT,
+    HANDLER_BODY_BYTES_MAX, HISTORY_DEFAULT, HISTORY_MAX, KEEP_EVENTS_MAX, MIB, RETENTION_MAX,
+    SHARE_MAX, VIEW_VERSION_MAX,
 };
 use crate::live::Kind;
-use stead_common::JournalName;
+use crate::path_prefix::PathPrefix;
+use stead_common::{InFlight, JournalName};
 use stead_wasm::{EntityType, InstanceLimits, Setting};
 
 const MEMORY_MAX_MIB: &str = "memory-max-mib";
@@ -34,6 +39,10 @@ const JOURNAL: &str = "journal";
 /// What older modules call [`JOURNAL`].
 const SOURCE: &str = "source";
 const VERSION: &str = "version";
+/// For HTTP handlers.
+const BODY_MAX_BYTES: &str = "body-max-bytes";
+const TIMEOUT_MS: &str = "timeout-ms";
+const CROSS_SITE_FORMS: &str = "cross-site-forms";
 
 pub(super) struct Settings {
     pub(super) limits: InstanceLimits,
@@ -45,6 +54,7 @@ pub(super) struct Settings {
     /// The journal that a view reads.
     pub(super) journal: Option<JournalName>,
     pub(super) version: u32,
+    pub(super) handler: Option<Arc<HttpHandler>>,
 }
 
 /// If `kind` is none, the host does not know the kind, and every setting is allowed.
@@ -63,6 +73,10 @@ pub(super) fn settings(
     let mut is_durable = true;
     let mut journal = None;
     let mut version = 1;
+    let (mut prefix, mut takes_cross_site_forms) = (None, false);
+    let (mut body_bytes_max, mut timeout) = (HANDLER_BODY_BYTES_DEFAULT, CALL_DEADLINE_DEFAULT);
+    let is_handler = kind.is_none_or(|kind| kind == Kind::Action)
+        && entity_type.settings.iter().any(|setting| setting.name == PREFIX);
     let is_view = kind.is_none_or(|kind| kind == Kind::View);
     let service = &entity_type.service;
     let mut seen = Vec::new();
@@ -133,12 +147,28 @@ pub(super) fn settings(
                 number(setting, 1..=VIEW_VERSION_MAX.into()).map(|number| version = number as u32)
             }
             JOURNAL | VERSION => Err(format!("the setting {name} is for views alone")),
+            PREFIX | BODY_MAX_BYTES | TIMEOUT_MS | CROSS_SITE_FORMS | NEEDS | LIMIT
+                if !is_handler =>
+            {
+                Err(format!("the setting {name} is for HTTP handlers alone: actions with {PREFIX}"))
+            }
+            PREFIX => PathPrefix::parse(&setting.value).map(|parsed| prefix = Some(parsed)),
+            BODY_MAX_BYTES => {
+                number(setting, 0..=HANDLER_BODY_BYTES_MAX).map(|bytes| body_bytes_max = bytes)
+            }
+            TIMEOUT_MS => number(setting, 1..=CALL_DEADLINE_MAX.as_millis() as u64)
+                .map(|ms| timeout = Duration::from_millis(ms)),
+            CROSS_SITE_FORMS => (setting.value.parse().map(|takes| takes_cross_site_forms = takes))
+                .map_err(|_| format!("the setting {name} must be true or false")),
+            // The handler's descriptor has them as options.
+            NEEDS | LIMIT => Ok(()),
             unknown => {
                 faults.unknown.get_or_insert_with(|| format!("has the setting {unknown:?}"));
                 Err(format!(
                     "this host has no setting {unknown:?}; those it knows: {MEMORY_MAX_MIB}, \
                      {DEADLINE_MS}, {SHARE}, {HISTORY}, {DURABILITY}, {JOURNAL}, {VERSION}, \
-                     {EXPIRE_AFTER_MS}, {PURGE_AFTER_MS}, {KEEP_EVENTS}, {KEEP_FOR_MS}"
+                     {EXPIRE_AFTER_MS}, {PURGE_AFTER_MS}, {KEEP_EVENTS}, {KEEP_FOR_MS}, {PREFIX}, \
+                     {BODY_MAX_BYTES}, {TIMEOUT_MS}, {CROSS_SITE_FORMS}, {NEEDS}, {LIMIT}"
                 ))
             }
         };
@@ -152,7 +182,11 @@ pub(super) fn settings(
             "{service}: a view needs the setting {JOURNAL}, the name of the journal that it reads"
         ));
     }
-    Settings { limits, share, history, lifetime, is_durable, journal, version }
+    let handler = prefix.map(|prefix| {
+        let streams = InFlight::default();
+        Arc::new(HttpHandler { prefix, body_bytes_max, timeout, takes_cross_site_forms, streams })
+    });
+    Settings { limits, share, history, lifetime, is_durable, journal, version, handler }
 }
 
 fn duration(setting: &Setting, least_ms: u64) -> Result<Duration, String> {

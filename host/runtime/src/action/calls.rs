@@ -5,9 +5,9 @@ use bytes::Bytes;
 use crate::action::Inner;
 use crate::entity::key_owner::KeyOwner;
 use crate::limits;
-use crate::request::Request;
+use crate::request::{KnownWrites, Request, WRITE_TOKEN, WriteToken};
 use stead_common::{Status, clock};
-use stead_registry::kind::call::{IdempotencyKey, KEY, TIMEOUT};
+use stead_registry::kind::call::{ATTRIBUTE, IdempotencyKey, KEY, TIMEOUT};
 use stead_wasm::Call;
 
 impl Inner {
@@ -19,7 +19,8 @@ impl Inner {
         has_acted: bool,
     ) -> Result<Bytes, Status> {
         let result = if self.registry.live().method(&call.service, &call.method).is_some() {
-            self.out(request, call, true).await
+            async { self.send(self.request_for(request, call, true, request.deadline)?).await }
+                .await
         } else {
             let path = &request.method.path;
             let route = format!("{path} -> /{}/{}", call.service, call.method);
@@ -34,16 +35,6 @@ impl Inner {
             is_wait: status.is_wait && !has_acted,
             ..status
         })
-    }
-
-    /// Calls another function within the caller's deadline.
-    pub(super) async fn out(
-        &self,
-        request: &Request,
-        call: Call,
-        is_forward: bool,
-    ) -> Result<Bytes, Status> {
-        self.send(self.request_for(request, call, is_forward, request.deadline)?).await
     }
 
     pub(super) async fn send(&self, request: Request) -> Result<Bytes, Status> {
@@ -61,7 +52,12 @@ impl Inner {
         until: clock::Instant,
     ) -> Result<Request, Status> {
         let Call { service, method, payload, metadata: own } = call;
-        let mut timeout = limits::CALL_DEADLINE_MAX;
+        // A handler's own deadline is that of a stream.
+        let mut timeout = match &request.service.handler {
+            Some(handler) => handler.timeout.max(limits::CALL_DEADLINE_DEFAULT),
+            None => limits::CALL_DEADLINE_MAX,
+        };
+        let mut writes = request.writes.clone();
         let mut chosen = None;
         let mut metadata = if is_forward { request.metadata.clone() } else { Vec::new() };
         for (name, value) in own {
@@ -71,6 +67,13 @@ impl Inner {
                     timeout = timeout.min(std::time::Duration::from_millis(ms));
                 }
                 KEY => chosen = Some(value),
+                WRITE_TOKEN => {
+                    // A given token must not replace a newer one of the same entity. That of all writes covers both.
+                    if !KnownWrites::new(value).tokens()?.is_empty() {
+                        writes.get_or_insert_default().add(WriteToken::of_all());
+                    }
+                }
+                name if !may_pass_on(request, name) => {}
                 _ => {
                     metadata.retain(|(other, _)| *other != name);
                     metadata.push((name, value));
@@ -94,8 +97,13 @@ impl Inner {
             chain: request.chain.through(&request.method.path),
             consistency: request.consistency,
             has_timeout: request.has_timeout,
-            writes: request.writes.clone(),
+            writes,
             ..target
         })
     }
+}
+
+/// A handler may copy its client's headers into a call, and only the host may tell a consumer of an event.
+pub(super) fn may_pass_on(request: &Request, name: &str) -> bool {
+    request.service.handler.is_none() || !name.starts_with(ATTRIBUTE)
 }

@@ -12,6 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{timeout, timeout_at};
 
 use crate::action::Inner;
+use crate::action::calls::may_pass_on;
 use crate::entity::WeakEntities;
 use crate::entity::key_owner::KeyOwner;
 use crate::limits::{
@@ -242,7 +243,7 @@ fn stored(live: &Live, request: &Request, mut call: Call) -> StoredCall {
     let timeout_ms = option(TIMEOUT).and_then(|(_, ms)| ms.parse().ok()).unwrap_or(longest_ms);
     let key = option(KEY);
     let owner = key.as_ref().and_then(|(_, key)| KeyOwner::metadata_for(request, key));
-    call.metadata.retain(|(name, _)| !name.starts_with(RESERVED));
+    call.metadata.retain(|(name, _)| !name.starts_with(RESERVED) && may_pass_on(request, name));
     call.metadata.extend(key.into_iter().chain(owner));
     request.trace.name_in(&mut call.metadata);
     let chain = request.chain.through(&request.method.path);

@@ -9,6 +9,8 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::sync::Semaphore;
 
+use crate::action::caller_link::CallerLink;
+use crate::action::user_call::UserClaims;
 use crate::action::{Inner, Input, Output};
 use crate::limits;
 use crate::request::Request;
@@ -17,6 +19,9 @@ use stead_registry::Kind;
 use stead_wasm::{
     Answer, AnswerMetadata, Call, CallerGone, Effect, HostCalls, TaskGauges, take_turn,
 };
+
+/// A sleep of this length is the signal: it ends when the caller has gone. To older hosts it is endless.
+const UNTIL_GONE_MS: u64 = (1 << 63) + 1;
 
 /// The host as one call sees it.
 pub(super) struct ActionCalls {
@@ -33,8 +38,7 @@ pub(super) struct RunningCall {
     pub(super) request: Arc<Request>,
     pub(super) input: tokio::sync::Mutex<Option<Input>>,
     pub(super) output: Option<Arc<Output>>,
-    /// Why the stream cannot go on, for the caller; the guest learns only that it is gone.
-    pub(super) broken: Arc<parking_lot::Mutex<Option<Status>>>,
+    pub(super) link: Arc<CallerLink>,
 }
 
 impl ActionCalls {
@@ -78,18 +82,29 @@ impl HostCalls for ActionCalls {
     }
 
     fn call(&mut self, target: Call) -> BoxFuture<'static, Result<Bytes, Status>> {
+        let (target, user) = match UserClaims::of(target) {
+            Ok(meant) => meant,
+            Err(status) => return std::future::ready(Err(status)).boxed(),
+        };
         let turn = OptionFuture::from(self.lane(&target).map(take_turn));
         let call = self.call.clone();
         async move {
             let _turn = turn.await;
-            call.actions.out(&call.request, target, false).await
+            call.call(target, user).await
         }
         .boxed()
     }
 
-    /// If the caller goes away, the call is dropped where it waits.
     fn sleep(&mut self, duration: Duration) -> BoxFuture<'static, Result<(), CallerGone>> {
         let deadline = self.call.request.deadline;
+        if duration == Duration::from_millis(UNTIL_GONE_MS) {
+            let link = self.call.link.clone();
+            return Box::pin(async move {
+                _ = tokio::time::timeout_at(deadline, link.gone()).await;
+                let is_late = clock::now() >= deadline;
+                Err(if is_late { CallerGone::DeadlineExceeded } else { CallerGone::Cancelled })
+            });
+        }
         let until = clock::now().checked_add(duration).filter(|until| *until < deadline);
         async move {
             // Timers are exact to a millisecond, so even nothing would take one.
@@ -119,20 +134,46 @@ impl HostCalls for ActionCalls {
 }
 
 impl RunningCall {
+    async fn call(&self, target: Call, user: Option<UserClaims>) -> Result<Bytes, Status> {
+        let Self { actions, request, link, .. } = self;
+        let mut target = actions.request_for(request, target, false, request.deadline)?;
+        if let Some(user) = user {
+            user.apply(&mut target)?;
+        }
+        target.answer_metadata = request.answer_metadata.as_ref().map(|_| Arc::default());
+        let added = target.answer_metadata.clone();
+        let reply = actions.send(target).await;
+        if let (Err(status), Some(added)) = (&reply, added)
+            && let Some(header) = added.get().headers.into_iter().rfind(|it| it.0 == "retry-after")
+        {
+            *link.retry_after.lock() = Some((status.code, header));
+        }
+        reply
+    }
+
     async fn receive(self: Arc<Self>) -> Result<Option<Bytes>, CallerGone> {
         let mut input = self.input.lock().await;
-        let Some(messages) = &mut *input else { return Ok(None) };
+        let Some(messages) = &mut *input else {
+            // A second read must not take a broken body for a whole one.
+            let is_broken =
+                self.request.service.handler.is_some() && self.link.broken.lock().is_some();
+            return if is_broken { Err(CallerGone::Cancelled) } else { Ok(None) };
+        };
         let idle = clock::now() + limits::STREAM_IDLE_MAX;
         let until = idle.min(self.request.deadline);
         let end = match tokio::time::timeout_at(until, messages.next()).await {
             Ok(Some(Ok(message))) => {
                 self.actions.metrics.stream_messages_in.inc();
+                *self.link.received_at.lock() = Some(clock::now());
                 return Ok(Some(message));
             }
             Err(_) if clock::now() >= self.request.deadline => {
                 return Err(CallerGone::DeadlineExceeded);
             }
-            Ok(None) => Ok(None),
+            Ok(None) => {
+                self.link.let_finish();
+                Ok(None)
+            }
             Ok(Some(Err(status))) => Err(self.gone(status)),
             Err(_) => Err(self.gone(idle_for("sent nothing"))),
         };
@@ -183,7 +224,8 @@ impl RunningCall {
             Code::DeadlineExceeded => CallerGone::DeadlineExceeded,
             _ => CallerGone::Cancelled,
         };
-        self.broken.lock().get_or_insert(status);
+        self.link.broken.lock().get_or_insert(status);
+        self.link.signal();
         gone
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
 
+use crate::action::caller_link::{CallerLink, LastingCall};
 use crate::action::host_calls::{ActionCalls, RunningCall};
 use crate::action::{Actions, Inner, Input, Output};
 use crate::entity::CrashReport;
@@ -19,24 +19,36 @@ use stead_common::telemetry::{CrashLabels, Gauged};
 use stead_common::trace::SpanKind;
 use stead_common::{Code, Status, clock};
 use stead_wasm::{
-    ActionInstance, Answer, CallStart, Conclusion, Failure, HostCalls, Pool, PoolError,
+    ActionInstance, Answer, AnswerMetadata, CallStart, Conclusion, Failure, HostCalls, Pool,
+    PoolError,
 };
 
 impl Actions {
-    /// A call with one answer; the request streams if there is an input. Dropping the future ends
-    /// the guest where it waits; effects that were started go on.
-    pub async fn call(&self, request: Request, input: Option<Input>) -> Result<Bytes, Status> {
-        let _permit = match request.method.limit {
-            Some(_) => self.permit(&request).await?,
-            None => None,
-        };
-        let started = clock::now();
-        let (service, method) = (request.service.clone(), request.method.clone());
-        let result = self.inner.run(request, input, None).await;
-        let result = result.map(|reply| reply.unwrap_or_default());
-        let metrics = method.metrics_of(&service.name, &self.inner.metrics);
-        metrics.answered(Code::of(&result), clock::now() - started);
-        result
+    /// A call with one answer; the request streams if there is an input. If the future is dropped, a guest that has
+    /// its whole request runs to its end.
+    pub fn call(
+        &self,
+        request: Request,
+        input: Option<Input>,
+    ) -> impl Future<Output = Result<Bytes, Status>> + Send + use<> {
+        let (actions, link) = (self.clone(), Arc::new(CallerLink::default()));
+        // Work that the host repeats ends where it waits, or else it could overtake its next attempt.
+        let lasts = request.sent_by == SentBy::Client || request.chain.repeater().is_none();
+        let kept = lasts.then(|| link.clone());
+        let running = Box::pin(async move {
+            let _permit = match request.method.limit {
+                Some(_) => actions.permit(&request).await?,
+                None => None,
+            };
+            let started = clock::now();
+            let (service, method) = (request.service.clone(), request.method.clone());
+            let result = actions.inner.run(request, input, None, &link).await;
+            let result = result.map(|reply| reply.unwrap_or_default());
+            let metrics = method.metrics_of(&service.name, &actions.inner.metrics);
+            metrics.answered(Code::of(&result), clock::now() - started);
+            result
+        });
+        LastingCall { running: Some(running), link: kept }
     }
 
     /// A call whose answer streams into `output`. It has ended when this returns; dropping the
@@ -53,14 +65,14 @@ impl Actions {
         };
         let open = Gauged::new(&self.inner.metrics.streams);
         let (service, method) = (request.service.clone(), request.method.clone());
-        let result = self.inner.run(request, input, Some(output)).await;
+        let result = self.inner.run(request, input, Some(output), &Arc::default()).await;
         drop(open);
         method.metrics_of(&service.name, &self.inner.metrics).ended(Code::of(&result));
         result.map(drop)
     }
 
     /// A call that the limit turns away has not run, so the method's metrics leave it out.
-    fn permit<'a>(
+    pub(super) fn permit<'a>(
         &'a self,
         request: &'a Request,
     ) -> BoxFuture<'a, Result<Option<LimitPermit>, Status>> {
@@ -75,15 +87,16 @@ impl Actions {
 }
 
 impl Inner {
-    async fn run(
+    pub(super) async fn run(
         self: &Arc<Self>,
         mut request: Request,
         input: Option<Input>,
         output: Option<Output>,
+        link: &Arc<CallerLink>,
     ) -> Result<Option<Bytes>, Status> {
         let mut span = request.span(SpanKind::Internal, "run ");
         request.trace = span.trace();
-        let result = self.run_within(request, input, output).await;
+        let result = self.run_within(request, input, output, link).await;
         span.answered(&result);
         result
     }
@@ -93,6 +106,7 @@ impl Inner {
         request: Request,
         input: Option<Input>,
         output: Option<Output>,
+        link: &Arc<CallerLink>,
     ) -> Result<Option<Bytes>, Status> {
         let _in_hand = self.admit(&request.service)?;
         let Some(pool) = &request.service.action_pool else {
@@ -104,7 +118,7 @@ impl Inner {
         let streams = output.is_some();
         tokio::select! {
             biased;
-            ended = tokio::time::timeout_at(until, self.serve(&pool, request, input, output)) => {
+            ended = tokio::time::timeout_at(until, self.serve(&pool, request, input, output, link)) => {
                 ended.unwrap_or_else(|_| Err(late()))
             }
             () = self.stop.cancelled() => Err(cut_off(streams)),
@@ -117,6 +131,7 @@ impl Inner {
         mut request: Request,
         input: Option<Input>,
         output: Option<Output>,
+        link: &Arc<CallerLink>,
     ) -> Result<Option<Bytes>, Status> {
         let patience = (clock::now() + limits::CALL_DEADLINE_DEFAULT).min(request.deadline);
         let (mut instance, place) = match pool.take(patience).await {
@@ -132,14 +147,17 @@ impl Inner {
         request.writes.get_or_insert_default();
         let request = Arc::new(request);
         let output = output.map(Arc::new);
-        let broken = Arc::new(Mutex::new(None));
+        let is_handler = request.service.handler.is_some();
+        if input.is_none() || is_handler {
+            link.let_finish();
+        }
         let host_calls: Option<Box<dyn HostCalls>> = match instance.waits() {
             true => Some(Box::new(ActionCalls::new(RunningCall {
                 actions: self.clone(),
                 request: request.clone(),
                 input: input.into(),
                 output: output.clone(),
-                broken: broken.clone(),
+                link: link.clone(),
             }))),
             false => None,
         };
@@ -160,6 +178,13 @@ impl Inner {
             .await
         };
         request.method.metrics_of(&request.service.name, &self.metrics).ran(running, 0);
+        // The action passes a failure on. A header of its own comes later, and so counts.
+        if let Ok(Conclusion { answer: Err(rejection), .. }) = &handled
+            && let Some((_, header)) = link.retry_after.lock().take_if(|it| it.0 == rejection.code)
+        {
+            let metadata = AnswerMetadata { headers: vec![header], trailers: Vec::new() };
+            request.add_answer_metadata(Some(Box::new(metadata)));
+        }
         request.add_answer_metadata(instance.take_answer_metadata());
         request.add_output("", instance.take_output());
         let Conclusion { answer, effects } = match handled {
@@ -170,10 +195,13 @@ impl Inner {
         let has_acted = !effects.is_empty() || instance.has_reached_out();
         place.keep(instance);
         self.perform(&request, effects).await?;
-        if let Some(status) = broken.lock().take() {
+        if let Some(status) = link.broken.lock().clone() {
             return Err(status);
         }
-        self.conclude(&request, answer?, has_acted, output.as_deref()).await
+        match answer? {
+            Answer::Reply(last_piece) if is_handler => Ok(Some(last_piece)),
+            answer => self.conclude(&request, answer, has_acted, output.as_deref()).await,
+        }
     }
 
     /// What the guest's answer means for the caller.
@@ -230,8 +258,9 @@ impl Inner {
         if crashes.len() < limits::CRASH_REPORTS_MAX || crashes.contains_key(&service) {
             crashes.insert(service, report);
         }
-        failure.to_status(|| {
-            format!("the {what} crashed while it handled {method}; the node's log shows why")
+        failure.to_status(|| match &request.service.handler {
+            Some(it) => format!("the handler of {} crashed; `stead logs` shows why", it.prefix),
+            None => format!("the {what} crashed while it handled {method}; `stead logs` shows why"),
         })
     }
 }

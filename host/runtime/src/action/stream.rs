@@ -81,6 +81,11 @@ impl Output {
 }
 
 impl Answers {
+    /// A message that is there already.
+    pub(super) fn take_sent(&mut self) -> Option<Bytes> {
+        self.messages.try_recv().ok().map(|(message, _)| message)
+    }
+
     /// None when nothing more will be sent.
     pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
         self.messages.poll_recv(cx).map(|sent| sent.map(|(message, _)| message))

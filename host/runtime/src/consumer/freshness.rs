@@ -4,12 +4,16 @@
 //! so that a retry waits for the same one, and it remembers that a view has reached it, so that later queries with the
 //! token read nothing. Queries that wait at the same time share their reads.
 //!
+//! A fresh method waits for the ends of all feeds. The calls that arrive before these are read share one whole wait.
+//!
 //! An atomic command is acknowledged before its participants' events are in their feeds. So an end counts only once the
 //! writes that were pending at first sight are stored.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
 
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared, WeakShared, try_join_all};
 use parking_lot::Mutex;
 
 use crate::consumer::shard_position::{FEED_START, is_recovered};
@@ -24,6 +28,9 @@ use stead_tables::ViewTable;
 
 type FeedOffsets = HashMap<Shard, u64>;
 
+/// Ends when a table has all writes from before its beginning.
+type FreshWait = BoxFuture<'static, Result<(), StoreError>>;
+
 /// Cheap to clone.
 #[derive(Clone)]
 pub struct Freshness(Arc<Inner>);
@@ -34,28 +41,42 @@ struct Inner {
     /// Of the tables for which queries wait.
     positions: Mutex<HashMap<u64, Weak<SharedRead<u64>>>>,
     known: Mutex<KnownTokens>,
+    /// By table, the wait that has not read its ends yet.
+    next_waits: Mutex<HashMap<u64, WeakShared<FreshWait>>>,
+    /// Calls collect in the next waits while one holds this to read the ends.
+    turn: tokio::sync::Mutex<()>,
 }
 
 impl Freshness {
     pub fn new(stores: GroupStores) -> Self {
         let known = KnownTokens { new: HashMap::new(), old: HashMap::new(), since: clock::now() };
-        let (ends, positions) = (SharedRead::default(), Mutex::default());
-        Self(Arc::new(Inner { stores, ends, positions, known: known.into() }))
+        let (ends, positions, next_waits, turn) = Default::default();
+        Self(Arc::new(Inner { stores, ends, positions, known: known.into(), next_waits, turn }))
     }
 
-    /// Returns once each table has stored the writes that the request knows of.
-    /// Returns whether there are any in these journals.
+    /// Returns once each table has stored the writes that the request knows of, or if `is_fresh` all that are acknowledged.
+    /// Returns whether there may be any in these journals.
     ///
     /// # Errors
     ///
     /// UNAVAILABLE before the request's deadline, INVALID_ARGUMENT for a malformed token.
-    pub async fn wait(&self, request: &Request, tables: &[Arc<ViewTable>]) -> Result<bool, Status> {
-        let Some(writes) = &request.writes else { return Ok(false) };
-        let (tokens, arrived) = (writes.tokens()?, clock::now());
+    pub async fn wait(
+        &self,
+        request: &Request,
+        tables: &[Arc<ViewTable>],
+        is_fresh: bool,
+    ) -> Result<bool, Status> {
+        let tokens = request.writes.as_ref().map(|writes| writes.tokens()).transpose()?;
+        let (tokens, arrived) = (tokens.unwrap_or_default(), clock::now());
         // The error has to reach the caller in time.
         let patience = request.deadline.saturating_duration_since(arrived) * 3 / 4;
         let until = arrived + patience.min(limits::WRITE_TOKEN_WAIT_MAX);
-        let mut has_writes = false;
+        if is_fresh {
+            let waits: Vec<_> =
+                tables.iter().map(|table| self.wait_for_all(table, until)).collect();
+            try_join_all(waits).await?;
+        }
+        let mut has_writes = is_fresh;
         for table in tables {
             let ViewTable { id, group, journal, .. } = &**table;
             let mut tokens = tokens.clone();
@@ -81,6 +102,30 @@ impl Freshness {
         }
         Ok(has_writes)
     }
+
+    async fn wait_for_all(&self, table: &Arc<ViewTable>, until: Instant) -> Result<(), Status> {
+        let reason = match tokio::time::timeout_at(until, self.next_wait(table)).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => format!("its progress cannot be read: {error}"),
+            Err(_) => "it has not caught up in time".to_owned(),
+        };
+        Err(Status::unavailable(format!(
+            "the method is (stead.fresh), but {} may lack acknowledged writes, because {reason}; a retry is safe, and \
+             `stead consumers list` shows the progress",
+            table.group
+        )))
+    }
+
+    /// Its callers drive it, and it ends with the last of them.
+    fn next_wait(&self, table: &Arc<ViewTable>) -> Shared<FreshWait> {
+        let mut waits = self.0.next_waits.lock();
+        if let Some(wait) = waits.get(&table.id).and_then(WeakShared::upgrade) {
+            return wait;
+        }
+        let wait = self.0.clone().reach_all(table.clone()).boxed().shared();
+        waits.extend(wait.downgrade().map(|it| (table.id, it)));
+        wait
+    }
 }
 
 impl Inner {
@@ -91,10 +136,30 @@ impl Inner {
         tokens: &[WriteToken],
         arrived: Instant,
     ) -> Result<bool, StoreError> {
-        let (id, name) = (table.id, table.group.as_str());
+        self.reach_goal(table, self.goal(table.id, tokens, arrived).await?).await?;
+        // After the positions: a step stores both, so an entity that one has passed over is listed by now.
+        if self.has_laggard(table, tokens).await? {
+            return Ok(false);
+        }
+        let mut known = self.known.lock();
+        tokens.iter().for_each(|token| known.set(table.id, *token, TokenState::Reached));
+        Ok(true)
+    }
+
+    async fn reach_all(self: Arc<Self>, table: Arc<ViewTable>) -> Result<(), StoreError> {
+        let turn = self.turn.lock().await;
+        // A call that comes later may know of a write behind these ends.
+        self.next_waits.lock().remove(&table.id);
+        let feeds = (0..self.stores.journal.feeds()).map(Shard).collect();
+        let ends = self.ends_after(clock::now(), feeds).await?;
+        drop(turn);
+        self.reach_goal(&table, self.complete_ends(ends).await?).await
+    }
+
+    async fn reach_goal(&self, table: &ViewTable, mut goal: FeedOffsets) -> Result<(), StoreError> {
+        let name = table.group.as_str();
         let steps = self.stores.journal.change_watchers().watch(Address::new(name, ""));
-        let positions = self.positions_of(id);
-        let mut goal = self.goal(id, tokens, arrived).await?;
+        let positions = self.positions_of(table.id);
         loop {
             let (began, count) = (clock::now(), steps.count());
             let read = |feeds: Vec<Shard>| async move {
@@ -104,7 +169,7 @@ impl Inner {
             let at = positions.after(began, goal.keys().copied().collect(), read).await?;
             goal.retain(|shard, end| at.get(shard).copied().unwrap_or(FEED_START) < *end);
             if goal.is_empty() {
-                break;
+                return Ok(());
             }
             for shard in goal.keys() {
                 self.stores.journal.feed_notifier().urge(&table.journal, *shard);
@@ -119,13 +184,6 @@ impl Inner {
             }
             tokio::time::sleep_until(began + limits::WRITE_TOKEN_LOOK_PAUSE).await;
         }
-        // After the positions: a step stores both, so an entity that one has passed over is listed by now.
-        if self.has_laggard(table, tokens).await? {
-            return Ok(false);
-        }
-        let mut known = self.known.lock();
-        tokens.iter().for_each(|token| known.set(id, *token, TokenState::Reached));
-        Ok(true)
     }
 
     /// The offset that the group has to reach in each feed.
@@ -153,7 +211,7 @@ impl Inner {
                 (None, _) => feeds.extend((0..self.stores.journal.feeds()).map(Shard)),
             }
         }
-        let ends = self.complete_ends(arrived, feeds).await?;
+        let ends = self.complete_ends(self.ends_after(arrived, feeds).await?).await?;
         for (token, feed) in new {
             let end = ends.get(&feed).copied().unwrap_or(FEED_START);
             self.known.lock().set(id, token, TokenState::Before(end));
@@ -164,10 +222,8 @@ impl Inner {
 
     async fn complete_ends(
         &self,
-        arrived: Instant,
-        feeds: BTreeSet<Shard>,
+        mut ends: HashMap<Shard, FeedEnd>,
     ) -> Result<FeedOffsets, StoreError> {
-        let mut ends = self.ends_after(arrived, feeds).await?;
         for looks in 1.. {
             let open: BTreeSet<Shard> =
                 ends.values().filter(|end| !end.pending.is_empty()).map(|end| end.shard).collect();

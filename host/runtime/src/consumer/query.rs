@@ -15,7 +15,9 @@ use crate::limits;
 use crate::request::Request;
 use stead_common::{EntityId, Status, clock};
 use stead_journal::Journal;
-use stead_query::{AdHocPage, AdHocQuery, PageRead, QueryMethod, SelectQuery, TableIndex};
+use stead_query::{
+    AdHocPage, AdHocQuery, PageRead, QueryMethod, SelectQuery, TableIndex, ViewLayout,
+};
 use stead_registry::{Live, Method, Service, ViewMethod, ViewSchema};
 use stead_tables::{QueryDatabase, ReadKind, ViewTable};
 
@@ -63,11 +65,13 @@ impl Views {
     }
 
     /// Calls a method of a view. Events that were acknowledged a moment ago may not be in its rows
-    /// yet, unless the request has their write tokens.
+    /// yet, unless the request has their write tokens or the method is fresh.
     pub async fn call(&self, request: &Request) -> Result<Bytes, Status> {
         let answer = async {
-            let call = self.prepare(request).await?;
-            self.freshness.wait(request, &call.tables).await?;
+            let call = match Self::may_wait(request) {
+                true => Box::pin(self.caught_up(request)).await?.0,
+                false => self.prepare(request).await?,
+            };
             self.answer(&call).await
         };
         let late =
@@ -75,9 +79,26 @@ impl Views {
         tokio::time::timeout_at(request.deadline, answer).await.unwrap_or_else(|_| Err(late()))
     }
 
-    /// Returns once the rows have the writes that the request knows of, and whether there are any.
+    /// Returns once the rows have the writes that the request must see, and whether there may be any.
     pub async fn wait_for_writes(&self, request: &Request) -> Result<bool, Status> {
-        self.freshness.wait(request, &self.prepare(request).await?.tables).await
+        Ok(Self::may_wait(request) && self.caught_up(request).await?.1)
+    }
+
+    fn may_wait(request: &Request) -> bool {
+        is_fresh(request) || request.writes.as_ref().is_some_and(|writes| !writes.is_empty())
+    }
+
+    async fn caught_up<'r>(&self, request: &'r Request) -> Result<(ViewCall<'r>, bool), Status> {
+        loop {
+            let call = self.prepare(request).await?;
+            let has_writes = tokio::select! {
+                biased;
+                waited = self.freshness.wait(request, &call.tables, is_fresh(request)) => waited?,
+                // Nothing moves a table on once another has taken its place.
+                () = self.served.replaced(&call.tables) => continue,
+            };
+            return Ok((call, has_writes));
+        }
     }
 
     /// Whether the answers of a method depend on the caller's claims. If not, live callers with different tokens share them.
@@ -98,7 +119,7 @@ impl Views {
         let read = tokio::task::spawn_blocking(move || {
             AdHocQuery::new(&text, &tables, page_size, &page_token)
         });
-        let query = read.await.map_err(|error| Status::internal(error.to_string()))??;
+        let mut query = read.await.map_err(|error| Status::internal(error.to_string()))??;
         let mut wanted: Vec<WantedView> = Vec::new();
         for name in query.read.query().services() {
             let Some((service, view)) = views().find(|(it, _)| it.name.as_str() == &**name) else {
@@ -112,6 +133,7 @@ impl Views {
             wanted.push((name, service.module.digest, &view.definition));
         }
         let tables = self.served.tables(&wanted, Some(query.read.query())).await?;
+        query.read.adapt_to(&layouts(&tables));
         let rows = self.stores.database.query(ReadKind::AdHoc, &query.read, &ids(&tables)).await?;
         let page = query.page(rows)?;
         Ok((query.columns, page))
@@ -158,7 +180,9 @@ impl Views {
                 Ok(answer)
             }
             ViewMethod::Query(declared) => {
-                let read = declared.query.read(declared.query.decode(payload)?, metadata, None)?;
+                let mut read =
+                    declared.query.read(declared.query.decode(payload)?, metadata, None)?;
+                read.adapt_to(&layouts(&call.tables));
                 Ok(self.run(&declared.query, &declared.readers, &read, call).await?.0)
             }
         }
@@ -240,6 +264,14 @@ impl ViewCall<'_> {
     pub fn uses_clock(&self) -> bool {
         self.method.query().is_some_and(QueryMethod::uses_clock)
     }
+}
+
+fn is_fresh(request: &Request) -> bool {
+    request.service.view.as_ref().is_some_and(|view| view.fresh.contains(&request.method.name))
+}
+
+fn layouts(tables: &[Arc<ViewTable>]) -> Vec<&ViewLayout> {
+    tables.iter().map(|table| &table.layout).collect()
 }
 
 fn ids(tables: &[Arc<ViewTable>]) -> Vec<u64> {

@@ -24,6 +24,7 @@ use crate::limits;
 use stead_common::Shard;
 use stead_common::clock::{self, Instant};
 use stead_journal::{NodeFeature, StoreError};
+use stead_query::ViewLayout;
 use stead_registry::{DeployError, Kind, Live, Registry, Service};
 use stead_tables::TableState;
 
@@ -145,8 +146,15 @@ impl Rebuild {
         let is_empty = stored.record.served.is_none()
             && self.stores.journal.count_entities(&view.journal, 1).await? == 0;
         // After the record: a table that it calls created is among these, or lost.
-        let states: TableStates =
-            self.stores.database.tables().await?.iter().map(|it| (it.table.id, it.state)).collect();
+        let entries = self.stores.database.tables().await?;
+        let states: TableStates = entries.iter().map(|it| (it.table.id, it.state)).collect();
+        // A node of 69c1b509 that was shut out may still store the record, without the fields that it does not know.
+        let ViewRecord { served, building, retired, .. } = &mut stored.record;
+        for rows in served.iter_mut().chain(building).chain(retired) {
+            if let Some(entry) = entries.iter().find(|it| it.table.id == rows.table_id) {
+                rows.layout.word_rules = entry.table.layout.word_rules;
+            }
+        }
         if self.marks_lost(&stored.record, &states, progress).await? {
             return Ok(true);
         }
@@ -196,7 +204,8 @@ impl Rebuild {
                 Some(false) => record.rebuild(name, definition, module),
                 None => {}
             }
-            record.lay_out(name, (definition, &view.layout), module);
+            let layout = self.possible_layout(record, &view.layout).await?;
+            record.lay_out(name, (definition, &layout), module);
             let has_all =
                 is_empty && record.building.as_ref().is_some_and(|it| it.modules.len() == 1);
             if has_all || self.is_complete(record, service, &states, progress).await? {
@@ -211,7 +220,12 @@ impl Rebuild {
         log_changes(&before, &record);
         self.delete(&record, progress);
         let served = record.served.as_ref().filter(|rows| is_ready(rows, &states));
-        self.served.serve(name, served.and_then(|rows| ServedView::of(rows, service, view)));
+        let author = match served.filter(|rows| !rows.definition.can_be_read_as(definition)) {
+            Some(rows) => self.author(service, rows).await,
+            None => None,
+        };
+        self.served
+            .serve(name, served.and_then(|rows| ServedView::of(rows, service, author.as_deref())));
         self.run_groups(service, live, &record, &states).await;
         let upkeep = ViewUpkeep {
             stores: &self.stores,
@@ -222,7 +236,10 @@ impl Rebuild {
         };
         let in_use = || record.served.iter().chain(&record.building);
         progress.tables.retain(|id, _| in_use().any(|rows| rows.table_id == *id));
-        let mut is_busy = record.newest().is_some_and(|rows| rows.modules.len() > 1);
+        // No deploy announces a copy that waits for older nodes, and every node must follow it at once.
+        let mut is_busy = record
+            .newest()
+            .is_some_and(|rows| rows.modules.len() > 1 || !rows.layout.covers(&view.layout));
         for rows in in_use() {
             let (table, state) =
                 (progress.tables.entry(rows.table_id).or_default(), states.get(&rows.table_id));
@@ -236,6 +253,21 @@ impl Rebuild {
             }
         }
         Ok(is_busy || record.building.is_some() || !record.retired.is_empty())
+    }
+
+    /// The layout for a new table, which all nodes must be able to write.
+    async fn possible_layout(
+        &self,
+        record: &ViewRecord,
+        wanted: &ViewLayout,
+    ) -> Result<ViewLayout, StoreError> {
+        let (older, journal) = (wanted.for_older_nodes(), &self.stores.journal);
+        // The store's format goes first, because it gives older nodes that have lost their leases the time to come back.
+        let is_possible = older == *wanted
+            || record.newest().is_some_and(|rows| rows.layout.covers(wanted))
+            || !journal.serves_older_nodes().await?
+                && journal.outdated_nodes(NodeFeature::CellRules).await?.is_empty();
+        Ok(if is_possible { wanted.clone() } else { older })
     }
 
     /// Some work is done by only one node of a cluster.
@@ -302,7 +334,21 @@ impl Rebuild {
             progress.building.insert(building).check(now, &ends, &positions, served.as_ref());
         let shards: Vec<Shard> = ends.iter().map(|end| end.shard).collect();
         let laggards = self.stores.database.laggards(&table, &shards, limits::LAGGARDS_MAX).await?;
-        let reason = if let Some(laggard) = laggards.iter().find(|it| !is_recovered(it)) {
+        // An entity that is blocked at the same event of the served rows loses nothing by their copy.
+        let source = old.filter(|old| old.group == rows.copy_of && !laggards.is_empty());
+        let blocked = match source {
+            Some(old) => self.stores.database.laggards(&old, &shards, limits::LAGGARDS_MAX).await?,
+            None => Vec::new(),
+        };
+        let blocked: HashMap<_, _> = blocked
+            .iter()
+            .filter(|it| !is_recovered(it))
+            .map(|it| (&it.address, it.next))
+            .collect();
+        let behind = laggards
+            .iter()
+            .find(|it| !is_recovered(it) && blocked.get(&it.address) != Some(&it.next));
+        let reason = if let Some(laggard) = behind {
             let (id, seq) = (&laggard.address.id, laggard.next);
             format!("it has not got past event {seq} of {id}; deploy a fix, or skip the event")
         } else if let Some(unread) = unread {

@@ -204,13 +204,21 @@ impl ViewRecord {
     }
 
     /// Decides on the tables of new rows, and of those of an earlier release. Served rows that are right, but lack a column
-    /// or its words, are copied into a new table.
+    /// or have outdated words or JSON, are copied into a new table.
     pub fn lay_out(
         &mut self,
         service: &str,
         (definition, layout): (&ViewDefinition, &ViewLayout),
         module: Digest,
     ) {
+        for rows in self.served.iter_mut().chain(&mut self.building) {
+            // From now on the names are mixed, and a rollback does not undo that.
+            if rows.digests().next_back() == Some(module)
+                && rows.layout.json_names != layout.json_names
+            {
+                rows.layout.json_names = 0;
+            }
+        }
         let is_outgrown =
             |it: &&RowSet| it.is_created && it.is_only_of(module) && !it.layout.covers(layout);
         if let Some(served) =
@@ -229,6 +237,9 @@ impl ViewRecord {
             }
             if rows.layout.tables.is_empty() {
                 rows.layout = layout.clone();
+                if rows.digests().any(|other| other != module) {
+                    rows.layout.json_names = 0;
+                }
                 rows.layout
                     .tables
                     .retain(|it| !it.is_appended || rows.definition.appended.contains(&it.field));
@@ -380,6 +391,24 @@ mod tests {
         }
         assert_eq!(groups(&record), (Some("view:V@1"), None));
         assert!(record.newest().unwrap().digests().eq([1, 7, 8, 9].map(module)));
+    }
+
+    #[test]
+    fn rows_that_were_written_with_other_names_are_copied_also_after_a_rollback() {
+        let mut record = serving();
+        let lay_out = |record: &mut ViewRecord, number: u8| {
+            let tables = vec![Default::default()];
+            let layout = ViewLayout { tables, json_names: number.into(), ..ViewLayout::default() };
+            deploy(record, 1, number);
+            record.lay_out("V", (&version(1), &layout), module(number));
+            record.served.as_ref().unwrap().layout.json_names
+        };
+        assert_eq!([1, 2, 1].map(|number| lay_out(&mut record, number)), [1, 0, 0]);
+        record.served.as_mut().unwrap().is_created = true;
+        record.confirm();
+        lay_out(&mut record, 1);
+        let copy = record.building.unwrap();
+        assert_eq!((&*copy.copy_of, copy.layout.json_names), ("view:V@1", 1));
     }
 
     #[test]

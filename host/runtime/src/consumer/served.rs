@@ -7,11 +7,12 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use crate::consumer::record::RowSet;
+use crate::consumer::row_types;
 use crate::limits;
 use stead_common::{Digest, Status};
 use stead_query::SelectQuery;
+use stead_registry::Service;
 use stead_registry::view_definition::ViewDefinition;
-use stead_registry::{Service, ViewSchema};
 use stead_tables::ViewTable;
 
 #[derive(Default)]
@@ -30,13 +31,20 @@ pub struct ServedView {
     table: Arc<ViewTable>,
     /// A module that is known to find all that it reads.
     complete_for: Option<Digest>,
+    /// A module whose types differ from those of the rows, but keep their values.
+    widened_by: Option<Digest>,
 }
 
 impl ServedView {
-    pub fn of(rows: &RowSet, live: &Service, view: &ViewSchema) -> Option<Self> {
-        let mut served = Self { rows: rows.clone(), table: rows.table()?, complete_for: None };
+    /// `author` is the view in the module that began the rows.
+    pub fn of(rows: &RowSet, live: &Service, author: Option<&Service>) -> Option<Self> {
+        let (view, old) = (live.view.as_ref()?, author.and_then(|it| it.view.as_ref()));
+        let is_wider = old.is_some_and(|old| row_types::can_be_read_as(&old.row, &view.row));
+        let widened_by = is_wider.then_some(live.module.digest);
+        let mut served =
+            Self { rows: rows.clone(), table: rows.table()?, complete_for: None, widened_by };
         if served.means_the_same(live.module.digest, &view.definition)
-            && rows.layout.covers(&view.layout)
+            && rows.layout.has_columns_of(&view.layout)
         {
             served.complete_for = Some(live.module.digest);
         }
@@ -46,6 +54,7 @@ impl ServedView {
     /// Whether the rows would not answer wrongly for this code.
     fn means_the_same(&self, module: Digest, definition: &ViewDefinition) -> bool {
         self.rows.digests().next_back() == Some(module)
+            || self.widened_by == Some(module)
             || self.rows.definition.can_be_read_as(definition)
     }
 }
@@ -67,6 +76,15 @@ impl ServedViews {
 
     pub fn is_serving(&self, group: &str) -> bool {
         self.all.borrow().values().any(|view| view.rows.group == group)
+    }
+
+    /// Returns once one of these tables is no longer served.
+    pub async fn replaced(&self, tables: &[Arc<ViewTable>]) {
+        let mut all = self.all.subscribe();
+        let replaced = all.wait_for(|all| {
+            tables.iter().any(|table| all.values().all(|view| view.table.id != table.id))
+        });
+        _ = replaced.await.is_ok();
     }
 
     pub fn watch(&self) -> watch::Receiver<HashMap<String, ServedView>> {

@@ -108,6 +108,10 @@ impl TableUpkeep {
                 view.served.look_again.notify_one();
                 return Ok(true);
             }
+            // A node that is behind would compute the columns with other types.
+            Some(TableState::Filling(_)) if view.record.revision > view.live.revision.0 => {
+                return Ok(true);
+            }
             Some(TableState::Filling(step)) if self.may_copy(step, &stores.journal) => {
                 let source = view.record.all().find(|it| it.group == rows.copy_of).cloned();
                 (None, copy(stores, service, table, step, source).boxed())

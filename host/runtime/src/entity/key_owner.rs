@@ -8,7 +8,7 @@ use crate::entity::keys;
 use crate::request::{Request, SentBy};
 use stead_common::CLAIM;
 use stead_journal::ReceiptOwner;
-use stead_registry::kind::call::{HOST_KEY, KEY_OF, KeyKind};
+use stead_registry::kind::call::{HOST_KEY, IdempotencyKey, KEY_OF, KeyKind};
 
 const HASH_BYTES: usize = keys::CALLER_BYTES;
 const NOBODY: CallerHash = [0; HASH_BYTES];
@@ -66,6 +66,12 @@ impl KeyOwner {
         lasting.sort_unstable();
         let likely = hash(lasting.into_iter().flat_map(|(name, value)| [name, value]));
         Self(ReceiptOwner { scope: hash(["issuer", issuer]), likely })
+    }
+
+    /// The user is part of the key, so older nodes and the calls that follow keep users apart too.
+    pub(crate) fn key_of_user(claims: &[(String, String)], key: &str) -> IdempotencyKey {
+        let Self(ReceiptOwner { scope, likely }) = Self::of_claims(claims);
+        IdempotencyKey::of_user([scope, likely].as_flattened(), key)
     }
 
     /// Names the caller of `request` in a call whose key a function has chosen, if it has made that of the caller's key.

@@ -17,7 +17,7 @@ use crate::limits::{
 };
 use stead_codec::json_write::SpecialForm;
 use stead_codec::transcode;
-use stead_registry::Kind as FunctionKind;
+use stead_registry::{EdgeOptions, Kind as FunctionKind};
 
 /// The HTTP methods that OpenAPI knows, of which a custom one may be any.
 const ANY: [&str; 5] = ["get", "put", "post", "delete", "patch"];
@@ -150,6 +150,7 @@ impl Described<'_> {
             None if is_http_body(&self.endpoint.output) => raw_content(),
             None => self.whole_answer(schemas),
         };
+        let responses = self.responses(answer, self.endpoint.edge());
         let verb = route.method.to_ascii_lowercase();
         let verbs = match (route.method, KNOWN.iter().find(|known| **known == verb)) {
             ("*", _) => ANY.to_vec(),
@@ -160,7 +161,7 @@ impl Described<'_> {
         let operation = |verb: &'static str| {
             let ending = if is_any { format!("{ending}_{verb}") } else { ending.clone() };
             let writes = !matches!(verb, "get" | "head" | "options" | "trace");
-            let text = self.text(&ending, writes, &parameters, body.as_ref(), &answer);
+            let text = self.text(&ending, writes, &parameters, body.as_ref(), &responses);
             Operation { path: path.clone(), verb, text }
         };
         verbs.into_iter().map(operation).collect()
@@ -169,7 +170,7 @@ impl Described<'_> {
     pub fn by_name(&self, schemas: &mut Schemas) -> Operation {
         let (body, answer) = (self.whole_body(&[], schemas), self.whole_answer(schemas));
         let writes = !self.endpoint.no_side_effects;
-        let text = self.text("_rpc", writes, &[], Some(&body), &answer);
+        let text = self.text("_rpc", writes, &[], Some(&body), &self.responses(answer, None));
         let text = text.with("x-stead-repeatable", self.is_repeatable());
         Operation { path: self.endpoint.path.to_string(), verb: "post", text }
     }
@@ -196,7 +197,7 @@ impl Described<'_> {
         writes: bool,
         parameters: &[ObjectText],
         body: Option<&ObjectText>,
-        answer: &ObjectText,
+        responses: &ObjectText,
     ) -> ObjectText {
         let Self { endpoint, module, service, checks_tokens } = self;
         let method = &endpoint.descriptor;
@@ -226,22 +227,45 @@ impl Described<'_> {
             all.push(header("Consistency"));
         }
         all.push(header("Timeout"));
+        // OpenAPI describes the others in other ways, or a client cannot set them.
+        let is_parameter = |name: &&String| {
+            name.starts_with("if-") || ["accept-language", "range"].contains(&name.as_str())
+        };
+        for name in endpoint.edge().iter().flat_map(|it| &it.headers).filter(is_parameter) {
+            all.push(
+                parameter(name, "header", "")
+                    .with("schema", json!({ "type": "string" }))
+                    .to_string(),
+            );
+        }
         operation.set("parameters", list(all));
         if let Some(body) = body {
             operation.set("requestBody", ObjectText::new().with("content", body));
         }
-        let success = ObjectText::new()
-            .with_text(
-                "description",
-                if endpoint.server_streams { "The replies." } else { "The reply." },
-            )
-            .with("content", answer);
-        let error = r##"{"$ref":"#/components/responses/Error"}"##;
-        operation.set("responses", ObjectText::new().with("200", success).with("default", error));
+        operation.set("responses", responses);
         match claims {
             Some(_) => operation.with("security", json!([{ "token": [] }])),
             None => operation.with("security", "[]"),
         }
+    }
+
+    /// The `options` apply only to routes.
+    fn responses(&self, answer: ObjectText, options: Option<&EdgeOptions>) -> ObjectText {
+        let said = if self.endpoint.server_streams { "The replies." } else { "The reply." };
+        let mut success = ObjectText::new().with_text("description", said);
+        if options.is_some_and(|it| it.is_raw_response) {
+            success.set("content", raw_content());
+            return ObjectText::new().with("2XX", &success).with("default", &success);
+        }
+        if options.is_some_and(|it| it.redirects() || !it.location.is_empty()) {
+            success.set("headers", json!({ "Location": { "schema": { "type": "string" } } }));
+        }
+        if options.is_none_or(EdgeOptions::has_content) {
+            success.set("content", answer);
+        }
+        let status = options.map_or(200, |it| it.status).to_string();
+        let error = r##"{"$ref":"#/components/responses/Error"}"##;
+        ObjectText::new().with(&status, success).with("default", error)
     }
 
     /// The example leaves out what the path sets.

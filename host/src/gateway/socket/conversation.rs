@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -22,7 +23,7 @@ use crate::gateway::stream::source::{AnswerSource, SentMessage};
 use crate::limits;
 use stead_codec::transcode;
 use stead_common::budget::Budget;
-use stead_common::{Status, clock};
+use stead_common::{Code, Status, clock};
 use stead_runtime::action::Messages;
 
 pub struct Conversation {
@@ -91,7 +92,9 @@ impl Conversation {
         }
         let codec = codec.unwrap_or(Codec::Json);
         let (to_function, input) = mpsc::channel(1);
-        let input = endpoint.client_streams.then(|| Box::new(SocketInput(input)) as _);
+        let is_whole = Arc::new(AtomicBool::new(!may_send));
+        let input = SocketInput { messages: input, is_whole: is_whole.clone() };
+        let input = endpoint.client_streams.then(|| Box::new(input) as _);
         let payload = request.unwrap_or_default();
         let until = context.has_timeout.then_some(context.deadline);
         let mut source =
@@ -127,7 +130,10 @@ impl Conversation {
                     let sentence = format!("{} takes no further message", endpoint.path);
                     return Err(Broken::Wrong(Status::invalid_argument(sentence)));
                 }
-                Next::Frame(Frame::End) => sender = None,
+                Next::Frame(Frame::End) => {
+                    is_whole.store(true, SeqCst);
+                    sender = None;
+                }
                 Next::Ping => {
                     if !is_full && arriving.heard_at.elapsed() > limits::SOCKET_SILENT_MAX {
                         return Err(Broken::Gone);
@@ -169,10 +175,21 @@ impl SocketMessages {
 }
 
 /// Messages for the function. The stream ends with the sender.
-struct SocketInput(mpsc::Receiver<Bytes>);
+struct SocketInput {
+    messages: mpsc::Receiver<Bytes>,
+    /// The client has ended its request. An action must not run on with a part of one.
+    is_whole: Arc<AtomicBool>,
+}
 
 impl Messages for SocketInput {
     fn next(&mut self) -> BoxFuture<'_, Option<Result<Bytes, Status>>> {
-        Box::pin(async { self.0.recv().await.map(Ok) })
+        Box::pin(async {
+            match self.messages.recv().await {
+                None if !self.is_whole.load(SeqCst) => {
+                    Some(Err(Status::new(Code::Cancelled, "the client cancelled the request")))
+                }
+                message => message.map(Ok),
+            }
+        })
     }
 }

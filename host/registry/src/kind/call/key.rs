@@ -42,6 +42,11 @@ impl IdempotencyKey {
         }
     }
 
+    /// An action's key for a call on behalf of a user. No text has the first byte, so no other key has the same hash.
+    pub fn of_user(user: &[u8], key: &str) -> Self {
+        format!("{HOST_KEY}a{}", Digest::of(&[&[0xff], user, key.as_bytes()].concat())).into()
+    }
+
     pub fn own(source: &Address, key: &str) -> Self {
         format!("{HOST_KEY}k{}", hash(source, key)).into()
     }

@@ -1,0 +1,335 @@
+//! One request of an HTTP handler, from the pool to the end of its response.
+//!
+//! The guest runs on a task of its own, because it may outlast its client and its response.
+
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream};
+use http::header::CONTENT_LENGTH;
+use http::{Response, StatusCode};
+use prost::Message as _;
+use stead_proto::http::v1::HandlerResponse;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use crate::action::caller_link::CallerLink;
+use crate::action::stream::{Answers, Input, Output, channel};
+use crate::action::{Actions, response_head};
+use crate::limits;
+use crate::request::Request;
+use stead_common::telemetry::Gauged;
+use stead_common::{Code, InFlightPermit, Status, clock};
+use stead_registry::HttpHandler;
+use stead_wasm::Failure;
+
+pub enum HandlerBody {
+    Whole(Bytes),
+    /// After an error the response must not look complete.
+    Streamed(BoxStream<'static, Result<Bytes, Status>>),
+}
+
+/// The handler's last piece, if it has concluded with one.
+type HandlerEnd = Result<Option<Bytes>, Status>;
+
+/// Nobody waits for the handler any more.
+struct HandlerRelease {
+    time_left: Duration,
+    /// While this is kept, the guest can end its response without an error.
+    _pieces: Option<Answers>,
+    _place: Option<InFlightPermit>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ResponseStage {
+    Awaited,
+    Streaming,
+    /// The response to HEAD has left, and the guest still sends a body.
+    Unwanted,
+    Complete,
+}
+
+struct HandlerCall {
+    actions: Actions,
+    /// Without payload and metadata. It names the call in reports.
+    request: Arc<Request>,
+    handler: Arc<HttpHandler>,
+    link: Arc<CallerLink>,
+    pieces: Option<Answers>,
+    running: Option<JoinHandle<HandlerEnd>>,
+    ended: HandlerEnd,
+    release: Option<oneshot::Sender<HandlerRelease>>,
+    /// Its place among the handler's streams.
+    place: Option<InFlightPermit>,
+    stage: ResponseStage,
+    /// The bytes that a streamed body still has to bring, by its `content-length`.
+    owed: Option<u64>,
+}
+
+impl Actions {
+    /// Returns with the head of the response. `input` is the part of the body that the payload lacks.
+    pub fn handle(
+        &self,
+        handler: Arc<HttpHandler>,
+        request: Request,
+        input: Option<Input>,
+        is_head: bool,
+    ) -> BoxFuture<'_, Result<Response<HandlerBody>, Status>> {
+        let named = Arc::new(Request {
+            request_id: request.request_id.clone(),
+            ..Request::new(request.service.clone(), request.method.clone(), Bytes::new())
+        });
+        let call = HandlerCall {
+            actions: self.clone(),
+            request: named.clone(),
+            handler,
+            link: Arc::default(),
+            pieces: None,
+            running: None,
+            ended: Ok(None),
+            release: None,
+            place: None,
+            stage: ResponseStage::Awaited,
+            owed: None,
+        };
+        Box::pin(async move {
+            let started = clock::now();
+            let response = call.respond(request, input, is_head).await;
+            let code = match &response {
+                Ok(response) if response.status().is_server_error() => Code::Internal,
+                other => Code::of(other),
+            };
+            let metrics = named.method.metrics_of(&named.service.name, &self.inner.metrics);
+            metrics.answered(code, clock::now() - started);
+            response
+        })
+    }
+}
+
+impl HandlerCall {
+    async fn respond(
+        mut self,
+        request: Request,
+        input: Option<Input>,
+        is_head: bool,
+    ) -> Result<Response<HandlerBody>, Status> {
+        if input.is_some() {
+            self.take_place().await?;
+        }
+        let (output, pieces) = channel();
+        self.pieces = Some(pieces);
+        self.start(request, input, output);
+        let first = self.first_piece().await?;
+        let mut head = response_head::read(&first).map_err(|reason| self.malformed(reason))?;
+        let length = response_head::take_length(head.headers_mut());
+        let has_no_body = matches!(
+            head.status(),
+            StatusCode::NO_CONTENT | StatusCode::RESET_CONTENT | StatusCode::NOT_MODIFIED
+        );
+        if has_no_body {
+            self.stage = ResponseStage::Complete;
+            return Ok(head.map(|()| HandlerBody::Whole(Bytes::new())));
+        }
+        let is_whole = !first.more || length == Some(first.body.len() as u64);
+        self.stage = match (is_whole, is_head) {
+            (true, _) => ResponseStage::Complete,
+            (false, true) => ResponseStage::Unwanted,
+            (false, false) => ResponseStage::Streaming,
+        };
+        // An empty body of HEAD says nothing of the length that GET would have.
+        if is_whole && !(is_head && first.body.is_empty()) {
+            return Ok(head.map(|()| HandlerBody::Whole(first.body)));
+        }
+        head.headers_mut().extend(length.map(|length| (CONTENT_LENGTH, length.into())));
+        if self.stage != ResponseStage::Complete {
+            self.take_place().await?;
+        }
+        if is_head {
+            return Ok(head.map(|()| HandlerBody::Streamed(Box::pin(stream::empty()))));
+        }
+        self.owed = length;
+        let first = self.counted(first)?;
+        Ok(head.map(|()| HandlerBody::Streamed(self.into_body(first))))
+    }
+
+    fn start(&mut self, request: Request, input: Option<Input>, output: Output) {
+        let (actions, link, named) =
+            (self.actions.clone(), self.link.clone(), self.request.clone());
+        let (release, released) = oneshot::channel::<HandlerRelease>();
+        self.release = Some(release);
+        self.running = Some(stead_common::spawn(async move {
+            let work = async {
+                let _permit = match request.method.limit {
+                    Some(_) => actions.permit(&request).await?,
+                    None => None,
+                };
+                actions.inner.run(request, input, Some(output), &link).await
+            };
+            let overdue = async {
+                if let Some(release) = released.await.ok().filter(|_| link.must_finish()) {
+                    let time = release.time_left;
+                    tokio::time::sleep(time).await;
+                    let text = format!(
+                        "the host has ended the handler, which still ran {time:?} after its request was over\n"
+                    );
+                    named.add_output("", Some(text));
+                }
+            };
+            tokio::select! {
+                biased;
+                () = overdue => Ok(None),
+                ended = work => ended,
+            }
+        }));
+    }
+
+    /// Streams get only a part of the pool, so that slow clients leave instances to the others. A short response needs no
+    /// place, because its handler ends without the client.
+    async fn take_place(&mut self) -> Result<(), Status> {
+        let until = clock::now() + limits::HANDLER_STREAM_WAIT_MAX;
+        let capacity = self.request.service.action_pool.as_ref().map_or(0, |it| it.capacity());
+        let most = (capacity * limits::HANDLER_STREAMS_PERCENT / 100).max(1);
+        while self.place.is_none() && !self.has_ended() {
+            let streams = &self.handler.streams;
+            self.place = Some(streams.enter()).filter(|_| streams.count() <= most);
+            if self.place.is_some() {
+                break;
+            }
+            if clock::now() >= until {
+                let prefix = &self.handler.prefix;
+                let sentence = format!(
+                    "the handler of {prefix} streams {most} bodies on this node, and has no room for more; try again later"
+                );
+                return Err(
+                    Status::unavailable(sentence).with_retry_after(limits::HANDLER_STREAM_WAIT_MAX)
+                );
+            }
+            tokio::time::sleep(limits::HANDLER_STREAM_TRIED_EVERY).await;
+        }
+        Ok(())
+    }
+
+    fn has_ended(&self) -> bool {
+        self.release.as_ref().is_some_and(oneshot::Sender::is_closed)
+    }
+
+    async fn first_piece(&mut self) -> Result<HandlerResponse, Status> {
+        let (timeout, mut since) = (self.handler.timeout, clock::now());
+        loop {
+            let piece = clock::until(since + timeout, pin!(self.next_piece())).await;
+            if let Some(piece) = piece {
+                return piece?.ok_or_else(|| {
+                    self.malformed("the handler has ended without a response".into())
+                });
+            }
+            let received_at = *self.link.received_at.lock();
+            since = received_at.filter(|at| *at > since).ok_or_else(|| {
+                Status::deadline_exceeded(format!(
+                    "the handler has not responded within its timeout of {timeout:?}"
+                ))
+            })?;
+        }
+    }
+
+    /// None at the handler's end. What it makes of a broken request does not count.
+    async fn next_piece(&mut self) -> Result<Option<HandlerResponse>, Status> {
+        let link = self.link.clone();
+        let piece = tokio::select! {
+            biased;
+            piece = poll_fn(|cx| self.poll_piece(cx)) => piece,
+            () = link.gone() => Ok(None),
+        };
+        if let Some(status) = link.broken.lock().clone() {
+            return Err(status);
+        }
+        let decoded = piece?.map(HandlerResponse::decode).transpose();
+        decoded
+            .map_err(|_| self.malformed("the response is no stead.http.v1.HandlerResponse".into()))
+    }
+
+    fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<HandlerEnd> {
+        let Some(pieces) = &mut self.pieces else { return Poll::Ready(Ok(None)) };
+        if let Some(running) = &mut self.running {
+            if let Poll::Ready(Some(piece)) = pieces.poll_next(cx) {
+                return Poll::Ready(Ok(Some(piece)));
+            }
+            self.ended = std::task::ready!(Pin::new(running).poll(cx)).unwrap_or_else(|_| {
+                Err(Status::internal("the host failed while it ran the handler"))
+            });
+            (self.running, self.place) = (None, None);
+        }
+        Poll::Ready(match pieces.take_sent() {
+            Some(piece) => Ok(Some(piece)),
+            None => std::mem::replace(&mut self.ended, Ok(None)),
+        })
+    }
+
+    /// Holds a piece of a streamed body against the length that the head has announced.
+    fn counted(&mut self, piece: HandlerResponse) -> Result<Bytes, Status> {
+        if let Some(owed) = self.owed {
+            self.owed = owed.checked_sub(piece.body.len() as u64);
+            if self.owed.is_none_or(|owed| owed > 0 && !piece.more) {
+                let is = if self.owed.is_none() { "longer" } else { "shorter" };
+                return Err(self.malformed(format!(
+                    "the body of the response is {is} than its content-length"
+                )));
+            }
+        }
+        if !piece.more || self.owed == Some(0) {
+            self.stage = ResponseStage::Complete;
+        }
+        Ok(piece.body)
+    }
+
+    fn into_body(self, first: Bytes) -> BoxStream<'static, Result<Bytes, Status>> {
+        let open = Gauged::new(&self.actions.inner.metrics.streams);
+        Box::pin(stream::try_unfold(
+            (self, first, open),
+            |(mut call, mut bytes, open)| async move {
+                while bytes.is_empty() {
+                    if call.stage == ResponseStage::Complete {
+                        return Ok(None);
+                    }
+                    let piece = call.next_piece().await;
+                    match piece.and_then(|piece| call.counted(piece.unwrap_or_default())) {
+                        Ok(next) => bytes = next,
+                        Err(status) => {
+                            let text = format!("the response was broken off: {}\n", status.message);
+                            call.request.add_output("", Some(text));
+                            // HTTP drops what it has not written when it gets an error.
+                            tokio::time::sleep(limits::HANDLER_BROKEN_OFF_AFTER).await;
+                            return Err(status);
+                        }
+                    }
+                }
+                Ok(Some((bytes, (call, Bytes::new(), open))))
+            },
+        ))
+    }
+
+    fn malformed(&self, reason: String) -> Status {
+        self.actions.inner.crashed(&self.request, "", &Failure::Malformed { reason })
+    }
+}
+
+impl Drop for HandlerCall {
+    fn drop(&mut self) {
+        use ResponseStage::{Awaited, Complete, Streaming, Unwanted};
+        if self.stage != Complete {
+            self.link.signal();
+        }
+        let time_left = match self.stage {
+            Awaited | Complete => self.handler.timeout,
+            Streaming | Unwanted => limits::HANDLER_STREAM_GRACE,
+        };
+        let _pieces = self.pieces.take().filter(|_| matches!(self.stage, Unwanted | Complete));
+        if let Some(release) = self.release.take() {
+            _ = release.send(HandlerRelease { time_left, _pieces, _place: self.place.take() });
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! Counts the calls of each caller and address in this node's memory, so a flood costs the store nothing.
+//!
+//! No count is dropped before its period ends, or a flood of new clients could reset it. Once the table is full, further clients
+//! share a fixed number of counts. They may then be refused too early, but never too late.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::limits::{
+    CLIENT_COUNT_STEPS, CLIENT_COUNTS_MAX, CLIENT_COUNTS_SHARED_MAX, CLIENT_COUNTS_SWEPT_EVERY_MS,
+};
+use stead_common::telemetry::{LimitLabels, Metrics};
+use stead_common::{CLAIM, Status, clock};
+use stead_registry::{CallRate, ClientKind, ClientLimit};
+
+pub struct ClientRates {
+    metrics: Metrics,
+    counts: Mutex<ClientCounts>,
+}
+
+#[derive(Default)]
+struct ClientCounts {
+    /// Its key is secret, so no client can choose whose count it shares.
+    hasher: RandomState,
+    own: HashMap<u64, CountedCalls, foldhash::fast::RandomState>,
+    shared: HashMap<u64, CountedCalls, foldhash::fast::RandomState>,
+    swept_ms: u64,
+}
+
+/// Groups of calls, the oldest first: until when they count, and how many they are.
+#[derive(Clone, Default)]
+struct CountedCalls(Vec<(u64, u32)>);
+
+impl ClientRates {
+    pub fn new(metrics: Metrics) -> Self {
+        Self { metrics, counts: Mutex::default() }
+    }
+
+    /// Counts a call for all of the limits, or refuses it and counts nothing. `metadata` has the claims of the caller.
+    pub fn admit(
+        &self,
+        limits: &[ClientLimit],
+        metadata: &[(String, String)],
+        address: IpAddr,
+    ) -> Result<(), Status> {
+        if limits.is_empty() {
+            return Ok(());
+        }
+        let claim = |wanted| {
+            let found = metadata.iter().find(|(name, _)| name.strip_prefix(CLAIM) == Some(wanted));
+            found.map(|(_, value)| value.as_str())
+        };
+        let caller = claim("sub").map(|subject| (claim("iss").unwrap_or_default(), subject));
+        let refusal = self.counts.lock().count(limits, caller, address, clock::unix_ms());
+        let Some((ClientLimit { name, per, rate }, wait_ms)) = refusal else { return Ok(()) };
+        self.metrics.limit_deferred.get_or_create(&LimitLabels { limit: name.clone() }).inc();
+        let (per, seconds) = (per.name(), wait_ms.div_ceil(1_000));
+        let sentence = format!(
+            "{name} is at its limit ({rate} for each {per}), and has not run; try again in {seconds} s"
+        );
+        Err(Status::wait(sentence, Duration::from_millis(wait_ms)))
+    }
+}
+
+impl ClientCounts {
+    /// Returns the limit that refuses the call for the longest, with that time.
+    fn count<'a>(
+        &mut self,
+        limits: &'a [ClientLimit],
+        caller: Option<(&str, &str)>,
+        address: IpAddr,
+        now_ms: u64,
+    ) -> Option<(&'a ClientLimit, u64)> {
+        self.sweep(now_ms);
+        let keyed: Vec<_> = limits.iter().map(|it| (it, self.keys(it, caller, address))).collect();
+        let waits = keyed.iter().filter_map(|(limit, [own, shared])| {
+            let calls = self.own.get_mut(own).or(self.shared.get_mut(shared))?;
+            Some((*limit, calls.wait_ms(limit.rate, now_ms)?))
+        });
+        if let Some(refusal) = waits.max_by_key(|(_, wait_ms)| *wait_ms) {
+            return Some(refusal);
+        }
+        for (limit, [own, shared]) in keyed {
+            let calls = if self.own.len() < CLIENT_COUNTS_MAX || self.own.contains_key(&own) {
+                // The client's earlier calls may be in the shared count.
+                let earlier = || self.shared.get(&shared).cloned().unwrap_or_default();
+                self.own.entry(own).or_insert_with(earlier)
+            } else {
+                self.shared.entry(shared).or_default()
+            };
+            calls.add(limit.rate, now_ms);
+        }
+        None
+    }
+
+    /// The keys of the client's own count, and of the one that it shares. A deploy that changes only the number of calls keeps them.
+    fn keys(&self, limit: &ClientLimit, caller: Option<(&str, &str)>, address: IpAddr) -> [u64; 2] {
+        let hasher = &self.hasher;
+        let [client, group] = match (limit.per, caller, address.to_canonical()) {
+            (ClientKind::Caller, Some(caller), _) => [hasher.hash_one(caller); 2],
+            (_, _, IpAddr::V4(address)) => [hasher.hash_one(address); 2],
+            // A machine can use any address of its /64, and a site any of its /48.
+            (_, _, IpAddr::V6(address)) => {
+                [64, 48].map(|bits| hasher.hash_one(address.to_bits() >> (128 - bits)))
+            }
+        };
+        [client, group % CLIENT_COUNTS_SHARED_MAX]
+            .map(|it| hasher.hash_one((&limit.name, limit.per, limit.rate.period_ms, it)))
+    }
+
+    fn sweep(&mut self, now_ms: u64) {
+        if now_ms.abs_diff(self.swept_ms) < CLIENT_COUNTS_SWEPT_EVERY_MS {
+            return;
+        }
+        self.swept_ms = now_ms;
+        for counts in [&mut self.own, &mut self.shared] {
+            counts
+                .retain(|_, calls| calls.0.last().is_some_and(|(until_ms, _)| *until_ms > now_ms));
+            counts.shrink_to(2 * counts.len());
+        }
+    }
+}
+
+impl CountedCalls {
+    /// None if the rate has room for a call.
+    fn wait_ms(&mut self, rate: CallRate, now_ms: u64) -> Option<u64> {
+        self.0.retain_mut(|(until_ms, _)| {
+            // The clock may have been set back.
+            *until_ms = (*until_ms).min(now_ms + rate.period_ms);
+            *until_ms > now_ms
+        });
+        let mut room = rate.calls;
+        self.0.iter().rev().find_map(|(until_ms, calls)| {
+            room = room.saturating_sub(*calls);
+            (room == 0).then(|| until_ms - now_ms)
+        })
+    }
+
+    /// The calls of one step count for as long as the last of them.
+    fn add(&mut self, rate: CallRate, now_ms: u64) {
+        let (until_ms, step_ms) =
+            (now_ms + rate.period_ms, rate.period_ms.div_ceil(CLIENT_COUNT_STEPS));
+        match self.0.last_mut() {
+            Some(last) if last.0 / step_ms == until_ms / step_ms => *last = (until_ms, last.1 + 1),
+            _ => {
+                self.0.reserve_exact(1);
+                self.0.push((until_ms, 1));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv6Addr;
+
+    use super::*;
+
+    /// Returns the wait of a call that two a minute do not allow.
+    fn call(counts: &mut ClientCounts, address: IpAddr, now_ms: u64) -> Option<u64> {
+        let rate = CallRate { calls: 2, period_ms: 60_000 };
+        let limits = [ClientLimit { name: "S/M".into(), per: ClientKind::Address, rate }];
+        counts.count(&limits, None, address, now_ms).map(|(_, wait_ms)| wait_ms)
+    }
+
+    #[test]
+    fn no_period_has_more_calls_than_the_rate_and_refused_ones_do_not_count() {
+        let (mut counts, ada) = (ClientCounts::default(), IpAddr::from([192, 0, 2, 1]));
+        let waits =
+            [0, 50_000, 59_999, 60_000, 61_000, 110_000, 5].map(|ms| call(&mut counts, ada, ms));
+        assert_eq!(waits, [None, None, Some(1), None, Some(49_000), None, Some(60_000)]);
+    }
+
+    #[test]
+    fn a_flood_of_new_clients_is_bounded_and_resets_nobody() {
+        let mut counts = ClientCounts::default();
+        let (ada, bob) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        assert_eq!([0; 2].map(|ms| call(&mut counts, ada, ms)), [None; 2]);
+        counts.own.extend(
+            (1..CLIENT_COUNTS_MAX as u64).map(|key| (key, CountedCalls(vec![(30_000, 1)]))),
+        );
+        assert_eq!([0; 3].map(|ms| call(&mut counts, bob, ms)), [None, None, Some(60_000)]);
+        let site = (0..1_000).map(|network| Ipv6Addr::new(0x2001, 0xdb8, 1, network, 0, 0, 0, 1));
+        assert!(site.filter(|it| call(&mut counts, (*it).into(), 0).is_none()).count() <= 2);
+        assert!(counts.own.len() == CLIENT_COUNTS_MAX && counts.shared.len() <= 2);
+        assert_eq!([ada, bob].map(|it| call(&mut counts, it, 40_000)), [Some(20_000); 2]);
+        assert_eq!(call(&mut counts, bob, 60_000), None);
+        assert_eq!((counts.own.len(), counts.shared.len()), (1, 0));
+    }
+}

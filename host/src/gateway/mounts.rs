@@ -1,0 +1,45 @@
+//! The prefixes of HTTP handlers and static folders.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stead_registry::static_folder::StaticFolder;
+use stead_registry::{HttpHandler, Live, Method, Module, PathPrefix, Service};
+
+/// What one module serves under a prefix.
+pub struct Mount {
+    pub prefix: PathPrefix,
+    pub module: Arc<Module>,
+    pub files: Option<Arc<StaticFolder>>,
+    pub handler: Option<MountedHandler>,
+}
+
+pub struct MountedHandler {
+    pub settings: Arc<HttpHandler>,
+    pub service: Arc<Service>,
+    pub method: Arc<Method>,
+}
+
+/// A prefix comes before the shorter ones under which it lies.
+pub fn of(live: &Live) -> Vec<Mount> {
+    let empty = |prefix: &PathPrefix, module: &Arc<Module>| Mount {
+        prefix: prefix.clone(),
+        module: module.clone(),
+        files: None,
+        handler: None,
+    };
+    let mut mounts = BTreeMap::new();
+    for service in live.services.values() {
+        let module = &service.module;
+        if let Some(files) = &module.files {
+            let mount = mounts.entry(&files.prefix).or_insert_with(|| empty(&files.prefix, module));
+            mount.files = Some(files.clone());
+        }
+        if let (Some(it), Some(method)) = (&service.handler, service.methods.values().next()) {
+            let mount = mounts.entry(&it.prefix).or_insert_with(|| empty(&it.prefix, module));
+            let (settings, service, method) = (it.clone(), service.clone(), method.clone());
+            mount.handler = Some(MountedHandler { settings, service, method });
+        }
+    }
+    mounts.into_values().rev().collect()
+}
