@@ -174,7 +174,8 @@ impl<E: 'static> Context<E> {
     }
 
     /// The caller's name (`sub`) in the token that the host has checked. None if there was no token, or if a
-    /// function calls by an effect or a call of its own. A forward keeps the caller.
+    /// function calls by an effect or a call of its own. A forward keeps the caller, and
+    /// [`call_as`](Self::call_as) names one.
     pub fn caller(&self) -> Option<&str> {
         self.claims("sub").next()
     }
@@ -198,7 +199,7 @@ impl<E: 'static> Context<E> {
             .map(|(_, value)| value)
     }
 
-    /// Adds a header to the answer, even if the call is rejected: a name in lower case, and printable
+    /// Adds a header to the answer, even if the call is rejected: a name in any case, and printable
     /// ASCII, or base64 if the name ends in `-bin`. The headers of a streamed answer leave with its first
     /// message.
     ///
@@ -486,7 +487,7 @@ impl<A: Action> Context<A> {
     ///
     /// # Errors
     ///
-    /// The caller went away, or its deadline has passed. Return it with `?`.
+    /// The caller's deadline has passed, or the caller of a stream went away. Return it with `?`.
     pub fn sleep(&mut self, duration: Duration) -> Result<(), Gone> {
         host::sleep(whole_ms(duration))
     }
@@ -494,6 +495,13 @@ impl<A: Action> Context<A> {
     /// Starts what [`sleep`](Self::sleep) waits for.
     pub fn start_sleep(&mut self, duration: Duration) -> Task<()> {
         Task::new(host::start_sleep(whole_ms(duration)), |_| Ok(()))
+    }
+
+    /// A task that fails with CANCELLED when the client has gone, or with DEADLINE_EXCEEDED. A unary
+    /// action or an HTTP handler runs on without its client. To stop early, [race](Task::race) the
+    /// work against this task, or ask whether it [is finished](Task::is_finished).
+    pub fn signal(&mut self) -> Task<()> {
+        Task::new(host::start_sleep(host::UNTIL_GONE), |_| Ok(()))
     }
 
     /// Answers with the empty message.

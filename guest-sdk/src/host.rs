@@ -7,6 +7,9 @@ pub(crate) use imports::*;
 #[cfg(not(target_arch = "wasm32"))]
 pub(crate) use native::*;
 
+/// A sleep of this length fails when the client has gone.
+pub(crate) const UNTIL_GONE: u64 = (1 << 63) + 1;
+
 #[cfg(target_arch = "wasm32")]
 mod imports {
     use std::cell::Cell;
@@ -99,6 +102,10 @@ mod imports {
         let_clock_run();
         tasks::wait(None).map(|(task, finished)| (task, finished.into()))
     }
+
+    pub(crate) fn poll() -> Option<(u32, Finished)> {
+        tasks::wait(Some(0)).map(|(task, finished)| (task, finished.into()))
+    }
 }
 
 #[cfg(not(target_arch = "wasm32"))]
@@ -124,6 +131,7 @@ mod native {
         fn call_delay(&mut self, call: &UntypedCall) -> u64;
         fn fetch_delay(&mut self, request: &HttpRequest) -> u64;
         fn piece_bytes(&self) -> usize;
+        fn is_client_gone(&self) -> bool;
     }
 
     /// A stand-in answers when its task is started, and the result arrives when its time has come.
@@ -133,6 +141,8 @@ mod native {
         /// By time and number.
         arriving: BTreeMap<(u64, u32), Finished>,
         bodies: BTreeMap<u32, VecDeque<Vec<u8>>>,
+        /// These wait until the client has gone.
+        signals: Vec<u32>,
     }
 
     /// The headers and trailers that the code under test has added to its answer.
@@ -242,7 +252,14 @@ mod native {
     }
 
     pub(crate) fn start_sleep(milliseconds: u64) -> Result<u32, Rejection> {
-        Ok(start(milliseconds, Ok(Yield::Nothing)))
+        if milliseconds != crate::host::UNTIL_GONE {
+            return Ok(start(milliseconds, Ok(Yield::Nothing)));
+        }
+        TASKS.with_borrow_mut(|tasks| {
+            tasks.last += 1;
+            tasks.signals.push(tasks.last);
+            Ok(tasks.last)
+        })
     }
 
     pub(crate) fn start_fetch(request: HttpRequest) -> Result<u32, Rejection> {
@@ -273,10 +290,27 @@ mod native {
 
     pub(crate) fn cancel(task: u32) {
         TASKS.with_borrow_mut(|tasks| tasks.arriving.retain(|(_, other), _| *other != task));
+        TASKS.with_borrow_mut(|tasks| tasks.signals.retain(|other| *other != task));
     }
 
     pub(crate) fn wait() -> Option<(u32, Finished)> {
-        let ((at, task), finished) = TASKS.with_borrow_mut(|tasks| tasks.arriving.pop_first())?;
+        let signal = || TASKS.with_borrow_mut(|tasks| tasks.signals.pop());
+        next_until(u64::MAX).or_else(|| Some((signal()?, Err(Gone::DeadlineExceeded.into()))))
+    }
+
+    pub(crate) fn poll() -> Option<(u32, Finished)> {
+        next_until(SLEPT_MS.get())
+    }
+
+    fn next_until(ms: u64) -> Option<(u32, Finished)> {
+        if current().is_some_and(|host| host.borrow().is_client_gone())
+            && let Some(signal) = TASKS.with_borrow_mut(|tasks| tasks.signals.pop())
+        {
+            return Some((signal, Err(Gone::Cancelled.into())));
+        }
+        let ((at, task), finished) = TASKS.with_borrow_mut(|tasks| {
+            Some(tasks.arriving.first_entry().filter(|first| first.key().0 <= ms)?.remove_entry())
+        })?;
         SLEPT_MS.set(SLEPT_MS.get().max(at));
         Some((task, finished))
     }

@@ -3,7 +3,7 @@
 //! A function consists of a .proto, a struct, an implementation of the service's trait, and one
 //! line of macro. `examples/shopping-cart` is a complete one. README.md beside this crate explains
 //! the contract and the other kinds: [`EventSourced`], [`Value`] and [`Replicated`] entities, a
-//! [`Workflow`], an [`Action`], a [`View`].
+//! [`Workflow`], an [`Action`], a [`View`], an [HTTP handler](web).
 //!
 //! A command handler takes `&self`, so it cannot change the state. It [emits](Context::emit)
 //! events; the host stores them; and only [`EventSourced::apply`] changes the state, now and at
@@ -16,6 +16,7 @@ mod action;
 mod ambient;
 mod appended;
 mod call;
+mod claims;
 mod context;
 #[cfg(target_arch = "wasm32")]
 mod contract;
@@ -28,6 +29,7 @@ mod event;
 mod host;
 mod http;
 mod instance;
+mod json;
 mod lifetime;
 mod message;
 mod module;
@@ -43,6 +45,7 @@ pub mod testing;
 mod timer;
 mod value;
 mod view;
+pub mod web;
 pub mod workflow;
 
 #[cfg(target_arch = "wasm32")]
@@ -56,6 +59,7 @@ mod allocator;
 
 pub use action::{Action, Requests, Responses};
 pub use call::{Call, Metadata};
+pub use claims::Claims;
 pub use context::{Context, Outcome, Reply};
 pub use deletion::{Deletion, DeletionReason};
 pub use entity::EventSourced;
@@ -128,11 +132,12 @@ macro_rules! reject {
 ///     replicated Article: Articles, journal = "article", durability = "memory";
 ///     workflow Purchase: Checkout, journal = "checkout";
 ///     action Mailer: Mail;
+///     http Site, prefix = "/api";
 ///     view Popular: PopularItemsRows, journal = "item", version = 2;
 /// }
 /// ```
 ///
-/// Further settings are the methods of [`EntityType`].
+/// Further settings are the methods of [`EntityType`], or for `http` those of [`web::HandlerType`].
 #[macro_export]
 macro_rules! export {
     ($($declarations:tt)+) => {
@@ -179,6 +184,13 @@ macro_rules! __declare {
         $(, $key:ident = $value:expr)* $(,)? $(; $($rest:tt)*)?) => {
         let declared = $crate::EntityType::action($($service)::+::<$action>());
         $types.push(declared$(.$key($value))*);
+        $crate::__declare!($types; $($($rest)*)?);
+    };
+    ($types:ident; http $handler:ident, prefix = $prefix:expr
+        $(, $key:ident = $value:expr)* $(,)? $(; $($rest:tt)*)?) => {
+        let name = concat!(env!("CARGO_CRATE_NAME"), ".", stringify!($handler));
+        let declared = $crate::web::HandlerType::new::<$handler>(name, $prefix);
+        $types.push($crate::EntityType::from(declared$(.$key($value))*));
         $crate::__declare!($types; $($($rest)*)?);
     };
     ($types:ident; view $view:ty : $($service:ident)::+, journal = $journal:expr

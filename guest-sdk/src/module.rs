@@ -146,7 +146,7 @@ impl EntityType {
         Self { event_types: <V::Event as crate::Events>::types, ..new }.setting("journal", journal)
     }
 
-    fn setting(mut self, name: &'static str, value: impl ToString) -> Self {
+    pub(crate) fn setting(mut self, name: &'static str, value: impl ToString) -> Self {
         self.settings.push((name, value.to_string()));
         self
     }

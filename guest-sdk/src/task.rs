@@ -102,6 +102,13 @@ impl<T: 'static> Task<T> {
         (self.read)(arrived.ok_or_else(ended)?.1?)
     }
 
+    /// Whether [`wait`](Self::wait) would return at once.
+    pub fn is_finished(&self) -> bool {
+        let Ok(Started(task)) = self.started else { return true };
+        while !has_arrived(task) && host::poll().map(arrive).is_some() {}
+        has_arrived(task)
+    }
+
     /// Waits at most so long. None if the time has passed; the task is then cancelled.
     ///
     /// # Errors
@@ -178,12 +185,15 @@ fn has_arrived(task: u32) -> bool {
 
 /// None if the host has no task.
 fn next_arrival() -> Option<u32> {
-    let (task, finished) = host::wait()?;
+    host::wait().map(arrive)
+}
+
+fn arrive((task, finished): (u32, Finished)) -> u32 {
     ARRIVED.with_borrow_mut(|arrived| {
         arrived.count += 1;
         arrived.results.insert(task, (arrived.count, finished));
     });
-    Some(task)
+    task
 }
 
 fn ended() -> Rejection {

@@ -16,7 +16,7 @@
 //! exports them.
 //!
 //! [`Scenario`] is for event-sourced entities, [`ValueScenario`] for value entities,
-//! [`ReplicatedScenario`] for replicated ones, [`ActionScenario`] for actions, [`WorkflowScenario`] for workflows, and [`fold_view`] for views.
+//! [`ReplicatedScenario`] for replicated ones, [`ActionScenario`] for actions and HTTP handlers, [`WorkflowScenario`] for workflows, and [`fold_view`] for views.
 //!
 //! [`TestHost`] runs the real component instead.
 
@@ -33,6 +33,7 @@ mod text_file;
 mod together;
 mod value;
 mod view;
+mod web;
 mod workflow;
 
 use std::fmt::Debug;
@@ -226,7 +227,8 @@ impl<S, R: PartialEq + Debug> Then<S, R> {
 
 #[track_caller]
 fn has(entries: &[(String, String)], what: &str, name: &str, value: &str) {
-    let found = entries.iter().any(|(other, theirs)| other == name && theirs == value);
+    let found =
+        entries.iter().any(|(other, theirs)| other.eq_ignore_ascii_case(name) && theirs == value);
     assert!(found, "the answer has no {name}: {value} among its {what}: {entries:?}");
 }
 

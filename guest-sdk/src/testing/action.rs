@@ -13,6 +13,7 @@ use super::together::ONLY_COMMANDS;
 use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
 use crate::action::{Action, Requests, Responses};
 use crate::call::{Call, UntypedCall};
+use crate::claims::{CALL_AS, Claims};
 use crate::context::{Context, Invocation, NO_ENTITY, NO_TIMERS, Outcome, Reply};
 use crate::host::{self, Host};
 use crate::http::{HttpRequest, HttpResponse};
@@ -20,6 +21,7 @@ use crate::message::decode;
 use crate::outcome::{Answer, Effect, Handled, whole_ms};
 use crate::rejection::{Code, Gone, Rejection};
 use crate::service::{Handler, Streaming};
+use crate::web::messages::UserCall;
 
 /// An action, with stand-ins for the functions that it calls.
 pub struct ActionScenario<A> {
@@ -103,7 +105,8 @@ impl<A: Action> ActionScenario<A> {
         self
     }
 
-    /// The caller goes away after this many messages of the answer.
+    /// The caller goes away after this many messages of the answer, of which the head of a streamed
+    /// HTTP response is one. With 0, the [signal](Context::signal) comes at once.
     pub fn gone_after(self, messages: usize) -> Self {
         self.host.borrow_mut().patience = Some(messages);
         self
@@ -171,8 +174,20 @@ impl<A: Action> ActionScenario<A> {
         C: Message,
         R: Message + Default + 'static,
     {
-        let requests = requests.into_iter().map(|request| request.encode_to_vec());
-        self.host.borrow_mut().requests = requests.collect();
+        self.run_on(requests.into_iter().map(|request| request.encode_to_vec()).collect(), f)
+    }
+
+    pub(super) fn pieces_of(&self, body: &[u8]) -> VecDeque<Vec<u8>> {
+        body.chunks(self.host.borrow().piece_bytes()).map(Vec::from).collect()
+    }
+
+    pub(super) fn run_on<R: Message + Default + 'static>(
+        self,
+        requests: VecDeque<Vec<u8>>,
+        f: impl FnOnce(&A, &mut Context<A>) -> Outcome<A, R>,
+    ) -> Then<Self, R> {
+        self.host.borrow_mut().requests = requests;
+        self.host.borrow_mut().users.clear();
         let mut ctx = Context::new(self.invocation.clone());
         let result = host::with(self.host.clone(), || f(&self.action, &mut ctx));
         let result = result.map(|reply| reencoded_reply(reply.answer(&self.action)));
@@ -191,6 +206,15 @@ impl<A: Action> ActionScenario<A> {
 }
 
 impl<A: Action, R: PartialEq + Debug> Then<ActionScenario<A>, R> {
+    /// The action has used [`call_as`](Context::call_as), and only for this user.
+    #[track_caller]
+    pub fn then_called_as(self, user: impl Into<Claims>) -> Self {
+        let mut users = self.scenario.host.borrow().users.clone();
+        users.dedup();
+        assert_eq!(users, [user.into().to_json()], "the action has called as other users");
+        self
+    }
+
     /// The streamed answer has these messages, and ends without an error.
     #[track_caller]
     pub fn then_sent(self, messages: impl IntoIterator<Item = R>) -> Self {
@@ -236,6 +260,19 @@ struct FakeHost {
     call_delays: BTreeMap<String, u64>,
     piece_bytes: Option<usize>,
     secrets: BTreeMap<String, String>,
+    /// The claims of each call on behalf of a user.
+    users: Vec<String>,
+}
+
+/// The call as its target gets it, and the claims of its user.
+fn unwrapped(mut call: UntypedCall) -> (UntypedCall, Option<String>) {
+    if (&*call.service, &*call.method) != CALL_AS {
+        return (call, None);
+    }
+    let UserCall { service, method, payload, claims } =
+        UserCall::decode(&*call.payload).expect("a call decodes after it was encoded");
+    (call.service, call.method, call.payload) = (service.into(), method.into(), payload);
+    (call, Some(claims))
 }
 
 impl Host for FakeHost {
@@ -270,7 +307,7 @@ impl Host for FakeHost {
     }
 
     fn call_delay(&mut self, call: &UntypedCall) -> u64 {
-        self.call_delays.get(&target(call)).copied().unwrap_or_default()
+        self.call_delays.get(&target(&unwrapped(call.clone()).0)).copied().unwrap_or_default()
     }
 
     fn fetch_delay(&mut self, request: &HttpRequest) -> u64 {
@@ -281,11 +318,17 @@ impl Host for FakeHost {
         self.piece_bytes.unwrap_or(64 * 1_024)
     }
 
+    fn is_client_gone(&self) -> bool {
+        self.patience == Some(0)
+    }
+
     fn secret(&mut self, name: &str) -> Result<String, String> {
         self.secrets.get(name).cloned().ok_or_else(|| format!("there is no secret {name}"))
     }
 
     fn call(&mut self, call: UntypedCall) -> Result<Vec<u8>, Rejection> {
+        let (call, user) = unwrapped(call);
+        self.users.extend(user);
         self.fakes.call(&call).unwrap_or_else(|| {
             let text = format!("nothing answers {}", target(&call));
             Err(Rejection::new(Code::Unimplemented, text))

@@ -1,6 +1,7 @@
 //! Tests against the real component, on a host of their own.
 
 mod grpc_web;
+mod plain_http;
 mod process;
 
 use std::marker::PhantomData;
@@ -13,6 +14,7 @@ use prost::Message;
 use serde_json::{Map, Value, json};
 
 use crate::call::{Call, IDEMPOTENCY_KEY, Metadata, TIMEOUT_MS};
+use crate::http::{HttpRequest, HttpResponse};
 use crate::outcome::whole_ms;
 use crate::rejection::Rejection;
 use grpc_web::Exchange;
@@ -126,6 +128,13 @@ impl TestHost {
     #[track_caller]
     pub fn stream<R: Message + Default>(&self, call: impl Into<StreamedCall<R>>) -> Replies<R> {
         TestCaller { host: self, token: None }.stream(call)
+    }
+
+    /// Sends an HTTP request, whose URL is a path: `host.fetch("/index.html")`. It follows no redirect, and keeps no
+    /// cookie.
+    #[track_caller]
+    pub fn fetch(&self, request: impl Into<HttpRequest>) -> HttpResponse {
+        plain_http::fetch(&self.url, &request.into()).expect("the test host responds")
     }
 
     /// A caller whose token has these claims: `[("sub", "ada")]`. A name that is repeated makes a list.

@@ -2,16 +2,25 @@
 
 import { type Answer, type Command, type Conclusion, NONE } from "./contract.js";
 import { ActionContext, CommandContext } from "./context.js";
-import { type Loop, loop, type Steps } from "./loop.js";
+import { Loop, loop, type Steps, watchRaces } from "./loop.js";
 import { Task } from "./loop/task.js";
 import type { MessageType, Method } from "./protobuf/types.js";
 import { Code, decodeRequest, Rejection, toRecord } from "./rejection.js";
 import { answerOf } from "./reply.js";
 
+/** The engine reaches these only through an action's type, so a module without actions contains no event loop. */
+export const RUNNER = { Loop, handleCall, watchRaces };
+
 export interface ActionType {
+  runner: typeof RUNNER;
   service: string;
   make: new () => object;
   methods: ReadonlyMap<string, Method>;
+  /** An HTTP handler has this in place of methods. */
+  handler?: {
+    contextOf(command: Command): ActionContext;
+    respond(context: ActionContext, command: Command, running: Loop): Promise<Answer>;
+  };
 }
 
 /** The messages of a streamed request, in the order in which they were sent. */
@@ -33,10 +42,12 @@ const CAUSES_MAX = 8;
 
 /** Handles one call. Throws only if the code crashes. The driver closes the loop afterwards. */
 export function* handleCall(running: Loop, type: ActionType, handlers: any, command: Command): Steps<Conclusion> {
-  const context = ActionContext.of(command);
+  const { handler } = type;
+  const context = handler ? handler.contextOf(command) : ActionContext.of(command);
   let answer: Conclusion["answer"] | undefined;
   let crash: { error: unknown } | undefined;
-  answered(type, handlers, context, command, running).then(
+  const ended = handler ? handler.respond(context, command, running) : answered(type, handlers, context, command, running);
+  ended.then(
     (val) => (answer = { tag: "ok", val }),
     (error: unknown) => {
       const rejection = rejectionOf(error, running);
@@ -58,7 +69,7 @@ function withHint(error: unknown, { unawaited }: Loop): unknown {
   return error;
 }
 
-/** A request of the global `fetch` that fails rejects the call as one of `ctx.fetch` does, though packages wrap its error. */
+/** A failed request of the global `fetch`, or the reason of `ctx.signal`, rejects the call even if a package has wrapped the error. */
 function rejectionOf(error: unknown, running: Loop): Rejection | undefined {
   if (error instanceof Rejection) return error;
   for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth++) {

@@ -1,7 +1,7 @@
 // What a handler learns about its command, and asks for.
 
 import { CLAIM, type Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf, withCalendar } from "./call.js";
-import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, TimerChange } from "./contract.js";
+import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, Target, TimerChange } from "./contract.js";
 import { NO_BYTES, NONE } from "./contract.js";
 import { host, orRejected } from "./host.js";
 import { type FetchOptions, FetchResponse, inflated, nameOf, toRequest } from "./http.js";
@@ -15,6 +15,7 @@ import { Random } from "./random.js";
 import { Code, Rejection } from "./rejection.js";
 import { Forward, NOTHING, type Nothing } from "./reply.js";
 import { settingOf } from "./setting.js";
+import { asUser, type Claims } from "./user-call.js";
 
 /** A command keeps so many of the copies of a value's state, to see whether it has changed them in vain. */
 const COPIES_MAX = 8;
@@ -63,7 +64,7 @@ export abstract class CommandContext {
 
   /**
    * The caller's name (`sub`) in the token that the host has checked. Undefined if there was no token, or if a function calls
-   * by an effect or a call of its own. A forward keeps the caller.
+   * by an effect or a call of its own. A forward keeps the caller, and `callAs` names one.
    */
   get caller(): string | undefined {
     return this.claims("sub")[0];
@@ -89,7 +90,7 @@ export abstract class CommandContext {
   }
 
   /**
-   * Adds a header to the answer, even if the call is rejected: a name in lower case, and printable ASCII, or base64 if the
+   * Adds a header to the answer, even if the call is rejected. The value is printable ASCII, or base64 if the
    * name ends in `-bin`. The headers of a streamed answer leave with its first message.
    */
   header(name: string, value: string): void {
@@ -460,17 +461,23 @@ export class ActionContext extends CommandContext {
    * they were started.
    */
   call<R extends object>(call: Call<R>): Promise<R> {
-    return started(() => {
-      const [running, target, name] = [loop("ctx.call"), targetOf(call), `${call.service}/${call.method}`];
-      const decode = (reply: Uint8Array): R => {
-        try {
-          return call.response.decode(reply);
-        } catch (error) {
-          throw new Rejection(Code.Internal, `the reply of ${name} cannot be read: ${(error as Error).message}`);
-        }
-      };
-      return running.perform(`the call of ${name}`, () => running.host.startCall(target), decode);
-    });
+    return started(() => called(call, targetOf(call)));
+  }
+
+  /**
+   * The same as `call`, on behalf of a user whom this code has signed in: `ctx.callAs({ sub: "ada" }, call)`. The other function
+   * has these claims as its caller's, and the host checks its `(stead.allow)`. `{}` is a visitor who has not signed in.
+   */
+  callAs<R extends object>(claims: Claims, call: Call<R>): Promise<R> {
+    return started(() => called(call, asUser(claims, call)));
+  }
+
+  /**
+   * Is aborted when the client has gone away, or its deadline has passed. A unary action runs on without its client, so pass this
+   * to work that only the client needs: `fetch(url, { signal: ctx.signal })`.
+   */
+  get signal(): AbortSignal {
+    return loop("ctx.signal").signal;
   }
 
   /**
@@ -495,7 +502,7 @@ export class ActionContext extends CommandContext {
     return orRejected(Code.Internal, () => host().readSecret(name));
   }
 
-  /** Waits. Throws a rejection if the caller goes away or its deadline passes. */
+  /** Waits. Throws a rejection if the caller's deadline passes. */
   sleep(milliseconds: number): Promise<void> {
     return started(() => loop("ctx.sleep").sleep(Number(whole(milliseconds))));
   }
@@ -527,4 +534,17 @@ function started<T>(start: () => Promise<T>): Promise<T> {
   } catch (error) {
     return Promise.reject(error);
   }
+}
+
+function called<R extends object>(call: Call<R>, target: Target): Promise<R> {
+  const running = loop("ctx.call");
+  const name = `${call.service}/${call.method}`;
+  const decode = (reply: Uint8Array): R => {
+    try {
+      return call.response.decode(reply);
+    } catch (error) {
+      throw new Rejection(Code.Internal, `the reply of ${name} cannot be read: ${(error as Error).message}`);
+    }
+  };
+  return running.perform(`the call of ${name}`, () => running.host.startCall(target), decode);
 }

@@ -1,7 +1,7 @@
 // The functions of a module: what `export default` of its entry lists.
 
 import { prepare } from "#codec";
-import type { ActionType } from "./action.js";
+import { type ActionType, RUNNER } from "./action.js";
 import { appendedFields } from "./appended.js";
 import type { EntityType, Entry } from "./contract.js";
 import { type ActionContext, Context, type ReplicatedContext, type ValueContext } from "./context.js";
@@ -217,7 +217,7 @@ export function workflow<S extends Service, R extends MessageType<any>>(
  */
 export function action<S extends Service>(code: new () => ActionHandlers<S>, options: Settings & { service: S }): Registered {
   const { service } = options;
-  const type = { service: service.$type, make: code, methods: byName(service, code, true) };
+  const type = { runner: RUNNER, service: service.$type, make: code, methods: byName(service, code, true) };
   return register({ description: described("action", service, options), service, code, types: [], action: type });
 }
 
@@ -263,7 +263,7 @@ export function view<
 const SHARE_DEFAULT = 64;
 const JOURNAL = /^[A-Za-z0-9._-]{1,128}$/;
 
-function described(
+export function described(
   kind: string,
   service: Service,
   options: Settings & Partial<EntitySettings> & Expiry & Retention & Trimming & { snapshotEvery?: number },

@@ -25,5 +25,6 @@ export { Any, dateOf, Duration, pack, Timestamp, timestampOf, unpack } from "./p
 export type { Events, Init, MessageType, Method, Service } from "./protobuf/types.js";
 export { Code, Rejection } from "./rejection.js";
 export type { ActionReply, Forward, Reply } from "./reply.js";
+export type { Claims } from "./user-call.js";
 export { type Progress, type StepOptions, type Workflow, WorkflowContext } from "./workflow/ctx.js";
 export { State, Status } from "./workflow/messages.js";

@@ -15,6 +15,8 @@ export const STUCK = -1;
 
 /** The host ends this sleep at the caller's deadline. */
 const FOREVER = 2n ** 63n;
+/** It ends this one also when the client goes away. */
+export const UNTIL_GONE = FOREVER + 1n;
 const WAIT_MS_MAX = 2 ** 31;
 /** Further calls and requests of the context wait here, far below the limit of the host, which runs fewer at once anyway. */
 const HANDED_OVER_MAX = 1024;
@@ -29,7 +31,7 @@ export function loop(what: string): Loop {
 export class Loop {
   readonly alarms = new Alarms();
   readonly immediates = new Set<() => void>();
-  /** The failures of streamed requests. They reject the call even as the cause of another error. */
+  /** The failures of streamed requests, and that of the signal. They reject the call even as the cause of another error. */
   readonly failures = new WeakSet<object>();
   /** All that have not ended, sleeps included. */
   private readonly tasks = new Set<Task>();
@@ -43,6 +45,7 @@ export class Loop {
   private isAside = false;
   private deadline: Task | undefined;
   private gone: unknown;
+  private watch: { task: Task; signal: AbortSignal } | undefined;
   /** The host's wait has shown that the time is at least this. */
   private floor = 0;
   private isClosed = false;
@@ -65,6 +68,10 @@ export class Loop {
     if (this.last?.isDropped) this.dropped = this.last;
     this.last = task;
     if (!this.add(task)) return task;
+    if (!this.dropped && this.queued.size === 0 && this.byNumber.size < HANDED_OVER_MAX) {
+      this.begin(task, begin);
+      return task;
+    }
     const queue = (): void => void this.queued.add(() => this.begin(task, begin));
     if (this.dropped && this.tasks.has(this.dropped)) (this.dropped.followers ??= []).push(queue);
     else queue();
@@ -73,6 +80,7 @@ export class Loop {
   }
 
   private handOver(): void {
+    if (this.queued.size === 0) return;
     for (const begin of this.queued) {
       if (this.byNumber.size >= HANDED_OVER_MAX) return;
       this.queued.delete(begin);
@@ -101,6 +109,18 @@ export class Loop {
     }
     task.isAwaited = false;
     return task.watched(task.promise);
+  }
+
+  /** The host watches the client from the first use on. The build provides the two globals if any code reads a `signal`. */
+  get signal(): AbortSignal {
+    if (this.watch) return this.watch.signal;
+    const controller = new AbortController();
+    const task = this.start(new Task("never"), () => this.host.startSleep(UNTIL_GONE));
+    task.promise.catch((cause: Rejection) => {
+      this.failures.add(cause);
+      controller.abort(Object.assign(new DOMException(cause.message, cause.code === Code.Cancelled ? "AbortError" : "TimeoutError"), { cause }));
+    });
+    return (this.watch = { task, signal: controller.signal }).signal;
   }
 
   cancel(task: Task, reason: unknown): void {
@@ -133,6 +153,7 @@ export class Loop {
     const goesOn = (): boolean => {
       const now = state();
       if (now === "running" || now === "crashed") return now === "running";
+      if (!this.isBusy) return false;
       lastTurns ??= new Set([...this.immediates, ...this.alarms.sorted.filter((alarm) => alarm.isShort)]);
       for (const turn of lastTurns) {
         if (this.immediates.has(turn as () => void) || this.alarms.sorted.includes(turn as Alarm)) return true;
@@ -155,6 +176,7 @@ export class Loop {
       // Only what is there now, so that neither timers nor immediates keep the host's tasks waiting.
       const due = first === undefined ? [] : this.alarms.sorted.slice(0, this.alarms.after(this.now()));
       yield;
+      if (this.immediates.size + due.length === 0) continue;
       for (const immediate of [...this.immediates]) {
         if (!goesOn()) return;
         if (!this.immediates.delete(immediate)) continue;
@@ -189,7 +211,7 @@ export class Loop {
   close(rejects = true): string[] {
     this.isClosed = true;
     if (this.tasks.size === 0) return [];
-    const left = [...this.tasks].filter((task) => task !== this.deadline && !this.sleeps.has(task));
+    const left = [...this.tasks].filter((task) => task !== this.deadline && task !== this.watch?.task && !this.sleeps.has(task));
     for (const task of rejects ? left : []) task.reject(new Rejection(Code.Cancelled, "the action has ended"));
     this.tasks.clear();
     const sleeps = [...this.sleeps.keys()].some(({ isAwaited, hasRaced }) => isAwaited && !hasRaced);
@@ -225,7 +247,7 @@ export class Loop {
     this.byNumber.delete(task.number);
     if ("error" in finished) task.reject(failureOf(finished.error));
     else task.resolve(finished.value);
-    for (const follower of task.followers ?? []) follower();
+    if (task.followers) for (const follower of task.followers) follower();
   }
 
   private endSleeps(error: unknown): void {

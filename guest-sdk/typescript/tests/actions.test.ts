@@ -111,3 +111,21 @@ test("the clock does not jump to a timeout while Node's crypto works", async () 
   });
   (await scenario.when("run")).thenReply({ text: "derived" });
 });
+
+test("an action runs on when its client leaves, and its signal ends only what was given it", async () => {
+  const patient = scenarioOf(async (ctx) => {
+    const before = ctx.signal.aborted;
+    await ctx.sleep(1000);
+    return [before, ctx.signal.reason.name];
+  });
+  (await patient.leavingAfter(500).when("run")).thenReply({ text: "false,AbortError" });
+  const fetching = scenarioOf(({ signal }) => fetch(URL, { signal })).fetching(() => ({ delay: 1000 }));
+  (await fetching.leavingAfter(500).when("run")).thenRejected(Code.Cancelled);
+});
+
+test("a stub gets the claims of callAs, which must be an object", async () => {
+  const calling = (claims: unknown) =>
+    scenarioOf(async (ctx) => (await ctx.callAs(claims as never, Other.fast({ text: "tea" }))).text).answering(Other.fast, ({ text }, user) => ({ text: `${text} for ${user.sub}` }));
+  (await calling({ sub: "ada" }).when("run")).thenReply({ text: "tea for ada" });
+  for (const wrong of ["ada", undefined, Promise.resolve({})]) await expect(calling(wrong).when("run")).rejects.toThrow("ctx.callAs takes claims");
+});

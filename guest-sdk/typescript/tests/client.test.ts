@@ -1,6 +1,7 @@
 // The client against a scripted server. tests/clients/typed_client.mjs runs it with a real host and in a browser.
 
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import { constants, createServer as createHttp2Server, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { createElement } from "react";
 import { createRoot } from "react-dom/client";
@@ -8,6 +9,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 // From dist, where "#connection" leads.
 import { type Client, type ClientOptions, Code, createClient } from "../dist/client/index.js";
 import { type Live, useLive } from "../dist/client/react.js";
+import { service } from "../dist/protobuf/service.js";
 
 type Respond = (response: ServerResponse, request: IncomingMessage) => void;
 
@@ -107,6 +109,98 @@ test("a host that has just come back is still asked for the document", async () 
   const { client, attempts } = await serve(inTurn(badGateway, streams), inTurn(badGateway, badGateway, saysRepeatable(false)), {}, inTurn(badGateway, ok));
   await expect(client.watch(CALL).next()).rejects.toMatchObject({ code: Code.Unavailable });
   expect(attempts).toHaveLength(1);
+});
+
+const page = (status: number): Respond => (response) => response.writeHead(status, { "content-type": "text/html" }).end("<p>Not now");
+const echoesType: Respond = (response, { headers }) => response.writeHead(404, { "content-type": headers["content-type"] ?? "" }).end();
+const FOREIGN = [...[200, 204, 302, 400, 401, 403, 404, 415, 429, 500].map(page), json(200, { paths: {} }), json(404, { code: "not_found" }), echoesType];
+
+test("no response of a proxy ends a call or a subscription, or counts as the document", async () => {
+  const check = async (foreign: Respond): Promise<void> => {
+    const { client } = await serve(inTurn(foreign, ok, foreign, streams), inTurn(foreign, saysRepeatable(true)), {}, foreign);
+    expect(await client.call(CALL)).toEqual({ done: true });
+    expect((await client.watch(CALL).next()).value).toEqual({ done: true });
+    const action = await serve(foreign, saysRepeatable(false));
+    await expect(action.client.call(CALL)).rejects.toMatchObject({ code: Code.Unknown, rawMessage: expect.stringContaining("not from a Stead host") as unknown });
+    expect(action.attempts).toHaveLength(1);
+  };
+  await Promise.all(FOREIGN.map(check));
+});
+
+test("a subscription reconnects through a proxy that passes on nothing but its method", async () => {
+  const { client } = await serve(inTurn(badGateway, streams), page(404), {}, page(404));
+  expect((await client.watch(CALL).next()).value).toEqual({ done: true });
+});
+
+test("an error without the mark counts only if the host marks none", async () => {
+  const absent = { code: "not_found", message: "no service stead.Absent is deployed" };
+  const health = inTurn(json(404, absent), json(404, absent, { "stead-error": "other" }));
+  const { client } = await serve(json(409, { code: "already_exists" }), saysRepeatable(false), {}, health);
+  await expect(client.call(CALL)).rejects.toMatchObject({ code: Code.AlreadyExists });
+  await expect(client.call(CALL)).rejects.toMatchObject({ code: Code.Unknown });
+});
+
+test("a gateway that refuses the token causes one refresh", async () => {
+  let refreshes = 0;
+  const { client, attempts } = await serve(inTurn(page(401), page(401), ok), saysRepeatable(true), { token: ({ refresh }) => `t${(refreshes += Number(refresh))}` });
+  await client.call(CALL);
+  expect(attempts.map(({ headers }) => headers.authorization)).toEqual(["Bearer t0", "Bearer t1", "Bearer t1"]);
+});
+
+test("an action is sent again only if HTTP/2 says that it has not run", async () => {
+  type Step = (stream: ServerHttp2Stream) => void;
+  const passes: Step = (stream) => stream.respond({ ":status": 200, "content-type": "application/proto" }, { endStream: true });
+  const resets = (code: number): Step => (stream) => stream.close(code);
+  const leaves = (code: number, back: number): Step => (stream) => stream.session?.goaway(code, (stream.id ?? 0) - back);
+  const { NGHTTP2_REFUSED_STREAM: REFUSED, NGHTTP2_INTERNAL_ERROR: BROKEN } = constants;
+  let script: Step[] = [];
+  const server = createHttp2Server().on("stream", (stream) => {
+    stream.on("error", () => {}).resume();
+    script.shift()?.(stream);
+  });
+  await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
+  onTestFinished(() => void server.close());
+  const cases: [Step[], boolean][] = [
+    [Array<Step>(5).fill(resets(REFUSED)), true],
+    [[leaves(0, 2)], true],
+    [[leaves(BROKEN, 2)], true],
+    [[leaves(REFUSED, 0)], false],
+    [[resets(BROKEN)], false],
+  ];
+  for (const [steps, isSentAgain] of cases) {
+    script = [passes, ...steps, passes];
+    const client = createClient({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, repeatable: () => false });
+    await client.call(CALL);
+    expect(await client.call(CALL).catch((error: unknown) => error)).toMatchObject(isSentAgain ? { done: true } : { code: Code.Unknown });
+    client.close();
+  }
+});
+
+const KEYED = { encode: ({ id }: { id: number }) => Uint8Array.of(8, id), decode: (bytes: Uint8Array) => ({ id: bytes[1] }) } as never;
+const Notes = service("shop.Notes", { put: ["Put", KEYED, KEYED, "", "", "id"], get: ["Get", KEYED, KEYED, "", "", "id", "unordered"] });
+const named = (method: string, id: number, name: string) => (Notes[method] as Exclude<(typeof Notes)[string], string>)({ id }).withMetadata("name", name);
+
+test("commands to one entity keep their order, and delay neither reads nor other entities", async () => {
+  let fail: (() => void) | undefined;
+  const hangs: Respond = (...both) => (fail = () => badGateway(...both));
+  const { client, attempts } = await serve(inTurn(hangs, ok), badGateway, { repeatable: () => true });
+  const first = client.call(named("put", 1, "first"));
+  const hasty = client.call(named("put", 1, "hasty").withTimeout(1));
+  const later = ["second", "third"].map((name) => client.call(named("put", 1, name)));
+  await expect(hasty).rejects.toMatchObject({ code: Code.DeadlineExceeded });
+  await expect(client.call(named("put", 1, "cancelled"), { signal: AbortSignal.abort() })).rejects.toMatchObject({ code: Code.Canceled });
+  await expect.poll(() => fail, { timeout: 120_000 }).toBeDefined();
+  await client.call(named("put", 2, "other"));
+  await client.call(named("get", 1, "read"));
+  fail?.();
+  await Promise.all([first, ...later]);
+  expect(attempts.map(({ headers }) => headers.name)).toEqual(["first", "other", "read", "first", "second", "third"]);
+});
+
+test.each([{ repeatable: () => false }, { repeatable: () => true, ordered: false }])("calls with the same key overlap with %o", async (options) => {
+  const { client } = await serve(inTurn(() => {}, ok), badGateway, options);
+  const both = ["one", "other"].map((name) => client.call(named("put", 1, name)));
+  await expect(Promise.race(both)).resolves.toEqual({});
 });
 
 /** Mounts a component that draws nothing, so that it needs next to no DOM. */

@@ -51,7 +51,7 @@ export function buildOnce(files: Record<string, string>): { stderr: string; comp
 }
 
 function buildIn(dir: string, files: Record<string, string>): Built {
-  const all = { "package.json": '{ "type": "module" }', ...files };
+  const all = { "package.json": '{ "type": "module" }', descriptors: descriptors(), ...files };
   for (const [name, text] of Object.entries(all)) {
     mkdirSync(dirname(join(dir, name)), { recursive: true });
     writeFileSync(join(dir, name), text);
@@ -59,7 +59,6 @@ function buildIn(dir: string, files: Record<string, string>): Built {
   mkdirSync(join(dir, "node_modules/@stead"), { recursive: true });
   symlinkSync(SDK, join(dir, "node_modules/@stead/sdk"));
   symlinkSync(join(SDK, "node_modules/typescript"), join(dir, "node_modules/typescript"));
-  writeFileSync(join(dir, "descriptors"), descriptors());
   const tool = "node_modules/@stead/sdk/bin/build.js";
   const { status, stderr } = spawnSync(process.execPath, [tool, "build", "--descriptors", "descriptors", "--out", "out.wasm"], {
     cwd: dir,

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { mayExportApp } from "../src/build/apps.js";
 import { references } from "../src/build/references.js";
 import { treeOf } from "../src/build/syntax.js";
 import { build, entity } from "./project.js";
@@ -55,4 +56,19 @@ test("the build warns of a global that functions lack, with the package that ref
   });
   expect(stderr).toBe("warning: the package sockets refers to WebSocket, which a function does not have: using it throws a ReferenceError\n");
   expect(status).toBe(0);
+});
+
+test("the signal of an action is a value, and that of a workflow is not", () => {
+  const codes = ["ctx.signal.aborted", "ctx.signal.throwIfAborted()", "({ signal }) => signal", "ctx.signal(approve)"];
+  expect(codes.map((code) => found(code).values.has("signal"))).toEqual([true, true, true, false]);
+});
+
+test.each([
+  ["var all = { fetch() {} }", true],
+  ["ctx.fetch(); var app = new Hono(), all = [value(), app]", true],
+  ["ctx.fetch(); var some = [view(), action2()], all = [...some, value()]", false],
+  ["var all = made()", false],
+])("after %s, it is %s that a module needs the code for handlers", (start, needs) => {
+  const code = `${start}; serve(all)`;
+  expect(mayExportApp(treeOf(code), found(code))).toBe(needs);
 });

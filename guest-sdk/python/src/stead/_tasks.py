@@ -21,6 +21,8 @@ ONLY_ACTIONS = (
     "ctx.step, ctx.sleep, ctx.gather and ctx.first"
 )
 WAIT_MS_MAX = 0xFFFF_FFFF
+#: A sleep of this length ends when the caller has gone.
+UNTIL_GONE_MS = (1 << 63) + 1
 #: The most bytes that the instructions of a call take.
 CALL_BYTES = 16
 #: The instruction that drops a value, here the third. To import `opcode` would take memory.
@@ -63,6 +65,11 @@ def dispatch(timeout: float | None) -> bool:
     return True
 
 
+def refuse_discarded() -> None:
+    if discarded:
+        raise RuntimeError(f"{discarded[0]} was never awaited, so it did not run: write `await` before it")
+
+
 def end_call(has_succeeded: bool) -> None:
     """Leaves nothing to the next call."""
     has_left_work = False
@@ -70,8 +77,8 @@ def end_call(has_succeeded: bool) -> None:
         # Code that cleans up may run further loops.
         for loop in loops:
             has_left_work |= loop.settle()
-        if discarded and has_succeeded:
-            raise RuntimeError(f"{discarded[0]} was never awaited, so it did not run: write `await` before it")
+        if has_succeeded:
+            refuse_discarded()
     finally:
         for pending in list(unfinished.values()):
             pending.cancel()
@@ -117,6 +124,15 @@ class Pending:
         while not self.is_done and dispatch(None if timeout is None else end - time.monotonic()):
             pass
         return self.is_done
+
+    def poll(self) -> bool:
+        """Whether it is done by now."""
+        while not self.is_done and dispatch(0):
+            pass
+        return self.is_done
+
+    async def done(self) -> None:
+        await self.future(_loop())
 
     def future(self, loop: Any) -> Any:
         """It is done when the task is. To cancel it leaves the task alone."""

@@ -44,7 +44,7 @@ def _handlers() -> Any:
     return import_module(f"{__package__}._aio.handlers")
 
 
-class _Received(_tasks.Reader):
+class Received(_tasks.Reader):
     __slots__ = ()
 
     def _start(self) -> int:
@@ -56,7 +56,7 @@ class Requests(Iterator[M], AsyncIterator[M]):
 
     def __init__(self, method: Method) -> None:
         self._method = method
-        self._received: _Received | None = None
+        self._received: Received | None = None
 
     def __next__(self) -> M:
         _tasks.note_blocking()
@@ -66,7 +66,7 @@ class Requests(Iterator[M], AsyncIterator[M]):
         return cast(M, self._method.read(payload))
 
     async def __anext__(self) -> M:
-        self._received = self._received or _Received()
+        self._received = self._received or Received()
         payload = await self._received.aread()
         if payload is None:
             raise StopAsyncIteration
@@ -91,7 +91,7 @@ class ActionInstance:
         except Rejected as rejected:
             answer = rejected
         except ExceptionGroup as group:
-            answer = _first_rejection(group)
+            answer = first_rejection(group)
             if answer is None:
                 raise
         finally:
@@ -112,11 +112,11 @@ class ActionInstance:
         return method.answer(reply)
 
 
-def _first_rejection(error: BaseException) -> Rejected | None:
+def first_rejection(error: BaseException) -> Rejected | None:
     """A `TaskGroup` wraps the errors of its tasks. None if one of them is no rejection."""
     if not isinstance(error, ExceptionGroup):
         return error if isinstance(error, Rejected) else None
-    found = [_first_rejection(each) for each in error.exceptions]
+    found = [first_rejection(each) for each in error.exceptions]
     return None if None in found else found[0]
 
 

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Generic, TypeVar, cast
 
 from stead._contract import Entry, Target
-from stead.message import Message, decode, encode
+from stead.message import Message, decode, encode, field
 from stead.rejection import Code, Rejected
 
 R = TypeVar("R")
 
 #: A time span: a `timedelta`, or seconds.
 Duration = timedelta | float
+#: What a token would say about a user, such as `{"sub": "ada", "roles": ["staff"]}`.
+Claims = Mapping[str, object]
 
+#: The host's own method that takes a `UserCall`.
+CALL_AS = "stead.Host", "CallAs"
 TIMEOUT_MS = "stead-timeout-ms"
 IDEMPOTENCY_KEY = "stead-idempotency-key"
 RESULT_TO = "stead-result-to"
@@ -31,6 +35,13 @@ def whole_ms(duration: Duration) -> int:
     if isinstance(duration, timedelta):
         duration = duration.total_seconds()
     return max(0, round(duration * 1000))
+
+
+class UserCall(Message, name="stead.http.v1.UserCall"):
+    service: str = field(1, "string")
+    method: str = field(2, "string")
+    payload: bytes = field(3, "bytes")
+    claims: str = field(4, "string")
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -63,6 +74,16 @@ class Call(Generic[R]):
     def _target(self) -> Target:
         payload = b"" if self.request is None else encode(self.request)
         return Target(self.service, self.method, payload, [Entry(name, value) for name, value in self.metadata])
+
+    def _target_as(self, claims: Claims) -> Target:
+        # At the top, it would take memory in every interpreter.
+        import json
+
+        if not isinstance(claims, Mapping):
+            raise TypeError(f'call_as takes claims such as {{"sub": "ada"}}, not a {type(claims).__name__}')
+        target, text = self._target(), json.dumps(dict(claims), allow_nan=False)
+        call = UserCall(service=self.service, method=self.method, payload=target.payload, claims=text)
+        return Target(*CALL_AS, encode(call), target.metadata)
 
     def _answer(self, reply: bytes) -> R:
         if self.reply is None:

@@ -16,6 +16,7 @@ from stead.call import (
     TIMEOUT_MS,
     TIMER,
     Call,
+    Claims,
     Duration,
     Metadata,
     whole_ms,
@@ -125,7 +126,7 @@ class AnyContext:
         return self.metadata.all(CLAIM + name)
 
     def header(self, name: str, value: str) -> None:
-        """Adds a header to the answer, even if the call is rejected: a name in lower case, and printable ASCII, or
+        """Adds a header to the answer, even if the call is rejected: a name in any case, and printable ASCII, or
         base64 if the name ends in `-bin`. The headers of a streamed answer leave with its first message."""
         _or_rejected(_host.current.header, name, value)
 
@@ -340,6 +341,19 @@ class ReplicatedContext(AnyContext):
 class AnyActionContext(AnyContext):
     """What `ActionContext` and `AsyncActionContext` have in common."""
 
+    _watch: _tasks.Pending | None = None
+
+    def _signal(self) -> _tasks.Pending:
+        if self._watch is None:
+            self._watch = _tasks.Pending(_tasks.host().start_sleep(_tasks.UNTIL_GONE_MS))
+        return self._watch
+
+    @property
+    def is_gone(self) -> bool:
+        """Whether the caller has gone away, or its deadline has passed. A unary action runs on without its caller, and may
+        stop early by this."""
+        return self._signal().poll()
+
     @property
     def now_ms(self) -> int:
         """The time in milliseconds since 1970-01-01T00:00:00Z."""
@@ -391,6 +405,14 @@ class ActionContext(AnyActionContext):
         _tasks.note_blocking()
         return _reply(call, _host.current.call(call._target()))
 
+    def call_as(self, claims: Claims, call: Call[R]) -> R:
+        """Calls on behalf of a user whom this action has signed in: `ctx.call_as({"sub": name}, call)`. The other function
+        sees these claims as its caller's, and its `(stead.allow)` applies. `{}` is a visitor who has not signed in."""
+        if _tasks.must_await():
+            return cast(R, self.aio.call_as(claims, call))
+        _tasks.note_blocking()
+        return _reply(call, _host.current.call(call._target_as(claims)))
+
     def fetch(
         self,
         url: str,
@@ -413,7 +435,7 @@ class ActionContext(AnyActionContext):
         return _host.current.fetch(_request(url, method, headers, body, timeout))
 
     def sleep(self, duration: Duration) -> None:
-        """Waits. Raises `Gone` if the caller goes away or its deadline passes."""
+        """Waits. Raises `Gone` if the caller's deadline passes, or if the caller of a stream goes away."""
         if _tasks.must_await():
             return cast(None, self.aio.sleep(duration))
         _tasks.note_blocking()
@@ -427,6 +449,14 @@ class AsyncActionContext(AnyActionContext):
     def call(self, call: Call[R]) -> Coroutine[Any, Any, R]:
         """Calls another function. If it is cancelled, the other function may have run all the same."""
         return _tasks.Awaited("ctx.call", _called(call, call._target()))
+
+    def call_as(self, claims: Claims, call: Call[R]) -> Coroutine[Any, Any, R]:
+        """Calls another function on behalf of a user."""
+        return _tasks.Awaited("ctx.call_as", _called(call, call._target_as(claims)))
+
+    def gone(self) -> Coroutine[Any, Any, None]:
+        """Waits until `is_gone`."""
+        return _tasks.Awaited("ctx.gone", self._signal().done())
 
     def fetch(
         self,

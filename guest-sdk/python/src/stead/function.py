@@ -127,6 +127,8 @@ def _takes_context_and_request(handler: Any) -> bool:
 
 #: The functions of this module, by their services.
 FUNCTIONS: dict[str, type[Function]] = {}
+#: The build sets the name of the project here.
+project = ""
 
 
 def declare(

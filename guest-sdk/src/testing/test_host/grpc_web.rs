@@ -1,21 +1,20 @@
-//! Calls of a test host. In gRPC-Web, single and streamed messages look alike, and in HTTP/1.0 a body has no chunks.
+//! Calls of a test host. In gRPC-Web, single and streamed messages look alike.
 
 use std::collections::HashMap;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufReader, Read};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use prost::Message;
 
+use super::plain_http::{self, field};
 use super::process::percent_decoded;
+use crate::http::HttpRequest;
 use crate::message::EncodedMessage;
 use crate::rejection::{Code, Rejection};
 
 const TRAILERS: u8 = 0x80;
-/// A test that waits for a message that never comes fails after this time.
-const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// `google.rpc.Status`
 #[derive(Clone, PartialEq, Message)]
@@ -38,31 +37,16 @@ impl Exchange {
         headers: &[(&str, String)],
         payloads: &[Vec<u8>],
     ) -> io::Result<Self> {
-        let address = url.trim_start_matches("http://");
         let mut body = Vec::new();
         for payload in payloads {
             body.push(0);
             body.extend(u32::try_from(payload.len()).map_err(io::Error::other)?.to_be_bytes());
             body.extend(payload);
         }
-        let mut head = format!(
-            "POST {path} HTTP/1.0\r\nhost: {address}\r\ncontent-length: {}\r\n",
-            body.len()
-        );
-        for (name, value) in headers {
-            if name.contains(char::is_control) || value.contains(char::is_control) {
-                return Err(io::Error::other(format!(
-                    "the metadata {name:?} has a control character"
-                )));
-            }
-            head.push_str(&format!("{name}: {value}\r\n"));
-        }
-        head.push_str("content-type: application/grpc-web+proto\r\n\r\n");
-        let mut stream = TcpStream::connect(address)?;
-        stream.set_read_timeout(Some(WAIT_MAX))?;
-        // A host that refuses a request need not read all of it, and its response says why.
-        let _ = stream.write_all(&[head.as_bytes(), &body].concat());
-        Ok(Self { response: BufReader::new(stream), fields: None, has_ended: false })
+        let mut request =
+            HttpRequest::post(path, body).header("content-type", "application/grpc-web+proto");
+        headers.iter().for_each(|(name, value)| request.headers.push(name, value));
+        Ok(Self { response: plain_http::send(url, &request)?, fields: None, has_ended: false })
     }
 
     /// None after the last one.
@@ -91,18 +75,12 @@ impl Exchange {
 }
 
 fn read_head(response: &mut BufReader<TcpStream>) -> io::Result<HashMap<String, String>> {
-    let lines = response.lines().take_while(|line| !line.as_ref().is_ok_and(String::is_empty));
-    let lines = lines.collect::<io::Result<Vec<_>>>()?;
-    let fields: HashMap<_, _> = lines.iter().filter_map(|line| field(line)).collect();
-    match fields.get("content-type").is_some_and(|kind| kind.starts_with("application/grpc")) {
-        true => Ok(fields),
-        false => Err(io::Error::other(format!("the response is no gRPC: {lines:?}"))),
+    let head = plain_http::read_head(response)?;
+    match head.headers.get("content-type").is_some_and(|kind| kind.starts_with("application/grpc"))
+    {
+        true => Ok(head.headers.iter().map(|(name, value)| (name.into(), value.into())).collect()),
+        false => Err(io::Error::other(format!("the response is no gRPC: {head:?}"))),
     }
-}
-
-fn field(line: &str) -> Option<(String, String)> {
-    let (name, value) = line.split_once(':')?;
-    Some((name.to_ascii_lowercase(), value.trim().to_owned()))
 }
 
 fn rejection(fields: &HashMap<String, String>) -> Option<Rejection> {

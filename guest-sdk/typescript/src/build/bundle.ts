@@ -5,9 +5,11 @@ import type { BuildFailure, Message, Plugin } from "esbuild";
 import type { Positions } from "../guest/stack.js";
 import type { Provided } from "../platform/provided.js";
 import { absenceWarnings } from "./absent.js";
+import { mayExportApp } from "./apps.js";
 import { builtins, environmentWarnings } from "./builtins.js";
 import { classNames, withInsertions } from "./class-names.js";
 import { Failure } from "./failure.js";
+import { passwords } from "./passwords.js";
 import { isNeeded, PLATFORM_MODULE, platform, readParts, warnings } from "./platform.js";
 import type { Project } from "./project.js";
 import { references } from "./references.js";
@@ -31,19 +33,23 @@ export class Bundler {
   /** By project and entry. */
   private readonly builders = new Map<string, ScriptBuilder>();
   private last: Parsed | undefined;
+  private servesApps = false;
 
   async bundle(project: Project): Promise<Bundle> {
     const parts = await readParts();
     for (;;) {
-      const { code, tree, sources, said, found, isComplete } = await this.pass(project, parts, entryOf(project));
-      if (isComplete) {
+      const { code, tree, sources, said, found, isComplete } = await this.pass(project, parts, entryOf(project, this.servesApps));
+      if (!this.servesApps && mayExportApp(tree, found)) {
+        this.servesApps = true;
+      } else if (isComplete) {
         this.last = { code, tree };
         const names = classNames(tree, sources);
         const all = [...said, ...environmentWarnings(tree, sources), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
         return { code: withInsertions(code, names), tree, sources, positions: sources.positions(names), warnings: all };
       }
       // Parts refer to further ones. To find those needs none of the project's packages, which may be megabytes.
-      while (!(await this.pass(project, parts, `import "${PLATFORM_MODULE}";`)).isComplete);
+      const platformOnly = `import "${PLATFORM_MODULE}";${this.servesApps ? `${IMPORT_APPS} functionsOf();` : ""}`;
+      while (!(await this.pass(project, parts, platformOnly)).isComplete);
     }
   }
 
@@ -65,12 +71,14 @@ export class Bundler {
   }
 }
 
-function entryOf(project: Project): string {
+const IMPORT_APPS = 'import { functionsOf } from "@stead/sdk/guest/http";';
+
+function entryOf(project: Project, servesApps: boolean): string {
   return `import "@stead/sdk/guest/prelude";
 import "${PLATFORM_MODULE}";
 import { serve } from "@stead/sdk/guest";
 import * as entry from ${JSON.stringify(`./${project.entry}`)};
-serve(entry.default);`;
+${servesApps ? `${IMPORT_APPS} serve(functionsOf(entry.default));` : "serve(entry.default);"}`;
 }
 
 function builderOf(project: Project, contents: string, platform: Plugin): ScriptBuilder {
@@ -78,6 +86,7 @@ function builderOf(project: Project, contents: string, platform: Plugin): Script
     stdin: { contents, resolveDir: project.dir, sourcefile: "stead:entry" },
     absWorkingDir: project.dir,
     bundle: true,
+    define: { $project: JSON.stringify(project.name) },
     outdir: "out",
     target: "es2023",
     minifySyntax: true,
@@ -87,7 +96,7 @@ function builderOf(project: Project, contents: string, platform: Plugin): Script
     sourcemap: "external",
     sourcesContent: false,
     logLevel: "silent",
-    plugins: [platform, scripts(project), builtins()],
+    plugins: [platform, scripts(project), builtins(), passwords()],
   });
 }
 

@@ -32,6 +32,7 @@ for (const name of GOOGLE) SDK_MODULES[name] = "@stead/sdk/google";
 /** Files that come with `stead`. They are imported for their options, and get code only if a message of theirs is used. */
 const BUNDLED = /^(google\/(api|protobuf)|cloudstate)\/|^stead\/options$/;
 
+const NO_SIDE_EFFECTS: DescMethod["idempotency"] = 1;
 const ROLES = ["", "start", "signal", "query", "cancel"] as const;
 
 /** Of `stead.ChildTable`. */
@@ -202,6 +203,7 @@ class FileWriter {
     refuseTwins(service.typeName, service.methods);
     const [js, types]: [string[], string[]] = [[], []];
     const streamedCommand = this.registry.getExtension("stead.streamed_command");
+    const untilEnded = this.registry.getExtension("stead.until_ended");
     service.methods.forEach((method, index) => {
       const role = roles[index];
       // Each turn of a streamed command is handled as a unary call is.
@@ -209,7 +211,8 @@ class FileWriter {
       const streams = { unary: "", client_streaming: "in", server_streaming: "out", bidi_streaming: "both" }[kind];
       const [input, output] = [this.refer(method.input), this.refer(method.output)];
       const key = keyPaths(method.input).join(" ");
-      const more = key ? `, "${streams}", "${role ?? ""}", "${key}"` : role ? `, "", "${role}"` : streams && `, "${streams}"`;
+      const isUnordered = role === "query" || method.idempotency === NO_SIDE_EFFECTS || (untilEnded && getOption(method, untilEnded));
+      const more = key ? `, "${streams}", "${role ?? ""}", "${key}"${isUnordered ? ', "unordered"' : ""}` : role ? `, "", "${role}"` : streams && `, "${streams}"`;
       js.push(`  ${property(method.localName)}: ["${method.name}", ${input}, ${output}${more}],\n`);
       const traits = [
         ...(streams === "in" || streams === "both" ? ["readonly streamsRequest: true"] : []),

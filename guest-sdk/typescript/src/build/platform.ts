@@ -22,6 +22,7 @@ export async function readParts(): Promise<Provided[]> {
 export function isNeeded(part: Provided, found: References): boolean {
   const { globals = [], members = [], words = [] } = part;
   if (part.constructions && [...found.constructions].some((one) => part.constructions!.test(one))) return true;
+  if (part.values?.some((name) => found.values.has(name))) return true;
   const isGlobal = (name: string): boolean => found.globals.has(name) || found.possibleGlobals.has(name);
   return globals.some(isGlobal) || members.some((name) => found.members.has(name)) || words.some((word) => found.words.has(word));
 }

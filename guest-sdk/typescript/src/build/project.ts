@@ -1,12 +1,14 @@
 // What a project says about itself.
 
 import { existsSync } from "node:fs";
-import { dirname, join, relative } from "node:path";
+import { basename, dirname, join, relative } from "node:path";
 import { readText } from "../text-file.js";
 import { Failure } from "./failure.js";
 
 export interface Project {
   dir: string;
+  /** That of the package, or else of its folder, as a name in protobuf. */
+  name: string;
   /** The file whose default export lists the functions, relative to `dir`. */
   entry: string;
   /** The folder for generated code, relative to `dir`: beside the entry. */
@@ -18,8 +20,11 @@ const ENTRIES = ["src/index.ts", "src/index.js", "index.ts", "index.js"];
 export function readProject(dir: string): Project {
   const file = join(dir, "package.json");
   let said: unknown;
+  let name: string;
   try {
-    said = JSON.parse(readText(file)).stead?.entry;
+    const fields = JSON.parse(readText(file));
+    said = fields.stead?.entry;
+    name = String(fields.name || basename(dir)).replace(/^@/, "").replace(/\W|^(?=\d)/g, "_");
   } catch (error) {
     throw new Failure(`package.json cannot be read: ${(error as Error).message}`);
   }
@@ -28,5 +33,5 @@ export function readProject(dir: string): Project {
     throw new Failure(`there is no ${ENTRIES[0]}; create it, or name another file in package.json: "stead": { "entry": "lib/cart.ts" }`);
   }
   if (!existsSync(join(dir, entry))) throw new Failure(`${entry}, which package.json names as "stead": { "entry" }, does not exist`);
-  return { dir, entry, generated: relative(dir, join(dir, dirname(entry), "gen")) };
+  return { dir, name, entry, generated: relative(dir, join(dir, dirname(entry), "gen")) };
 }

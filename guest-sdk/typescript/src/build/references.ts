@@ -12,6 +12,8 @@ export interface References {
   /** Properties and strings of owners that pass the global object around, so any of them may be a global. */
   possibleGlobals: Set<string>;
   members: Set<string>;
+  /** Properties that code outside the platform reads without calling them. */
+  values: Set<string>;
   /** Names and strings outside the platform. */
   words: Set<string>;
   /** Each `new` with its first argument: `Map()`, `TextDecoder("utf-8")`, or `TextDecoder(?)` if that is no literal. */
@@ -25,12 +27,13 @@ interface Owner {
 
 /** `ownerOf` names the package or the file of a node, or nothing if it does not count. */
 export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | undefined): References {
-  const found: References = { globals: new Map(), possibleGlobals: new Set(), members: new Set(), words: new Set(), constructions: new Set() };
+  const found: References = { globals: new Map(), possibleGlobals: new Set(), members: new Set(), values: new Set(), words: new Set(), constructions: new Set() };
   const owners = new Map<string, Owner>();
   const declared = new Set<string>();
   const variables: [name: string, owner: string][] = [];
   /** Identifiers that a parent, which is visited before them, has dealt with. */
   const taken = new Set<AnyNode | null | undefined>();
+  const callees = new Set<AnyNode>();
   const add = (name: string, owner: string): void => void (found.globals.has(name) || found.globals.set(name, owner));
 
   for (const node of within(tree)) {
@@ -39,6 +42,7 @@ export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | u
       if (owner !== undefined && owner !== PLATFORM_OWNER) found.words.add(keyOf(node, false)!);
     }
     if (node.type === "NewExpression") found.constructions.add(constructionOf(node));
+    if (node.type === "CallExpression" && node.callee.type === "MemberExpression") callees.add(node.callee);
     if (taken.delete(node)) continue;
     for (const pattern of declaredBy(node)) for (const name of namesIn(pattern)) declared.add(name);
     for (const label of labelsOf(node)) taken.add(label);
@@ -51,6 +55,7 @@ export function references(tree: AnyNode, ownerOf: (node: AnyNode) => string | u
 
     for (const key of keys) {
       found.members.add(key);
+      if (!callees.delete(node) && name !== PLATFORM_OWNER) found.values.add(key);
       owner.words.add(key);
     }
     if (object?.type === "Identifier" && GLOBAL_OBJECTS.has(object.name)) {

@@ -32,11 +32,13 @@ if($ended.length)throw $ended[0]}`,
 
 /** Bundles one entry, as often as it is asked. It parses only the files that have changed. */
 export class ScriptBuilder {
+  private readonly options: BuildOptions;
   private context: Promise<BuildContext<{ write: false }>>;
   private awaits = false;
 
-  constructor(private readonly options: BuildOptions) {
-    this.context = context({ ...options, ...RESOLUTION, format: "iife", write: false });
+  constructor(options: BuildOptions) {
+    this.options = { ...options, ...RESOLUTION, define: { ...options.define, ...RESOLUTION.define } };
+    this.context = context({ ...this.options, format: "iife", write: false });
   }
 
   async build(): Promise<BuildResult<{ write: false }>> {
@@ -46,7 +48,7 @@ export class ScriptBuilder {
       if (this.awaits || !(error as Partial<BuildFailure>).errors?.some(({ text }) => text.startsWith("Top-level await"))) throw error;
       await this.end();
       this.awaits = true;
-      this.context = context({ ...this.options, ...RESOLUTION, ...AWAITING, write: false });
+      this.context = context({ ...this.options, ...AWAITING, write: false });
       return this.build();
     }
   }

@@ -5,8 +5,9 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { type Call, IDEMPOTENCY_KEY, TIMEOUT_MS } from "../call.js";
 import type { MessageType } from "../protobuf/types.js";
 import { decodeDelay, RETRY_INFO } from "../retry-info.js";
-import { type Connection, markOf, NoResponse } from "./connection.js";
+import { type Connection, ForeignResponse, markOf, NoResponse } from "./connection.js";
 import { Heartbeat } from "./heartbeat.js";
+import { CommandOrder } from "./order.js";
 import { Backoff, RepeatableMethods } from "./retries.js";
 import { linked, until, within } from "./signals.js";
 import { callerOf, Tokens, type TokenSource } from "./tokens.js";
@@ -24,6 +25,8 @@ export interface ClientOptions {
   http2?: boolean | undefined;
   /** Whether a call may be sent again. For undefined, the client asks the host. */
   repeatable?: ((call: Pick<Call, "service" | "method">) => boolean | undefined) | undefined;
+  /** Set it to false to send several commands to one entity at once. They may then take effect in any order. */
+  ordered?: boolean | undefined;
 }
 
 export interface CallOptions {
@@ -63,6 +66,7 @@ export class Client {
   private readonly methods: RepeatableMethods;
   private readonly timeoutMs: number;
   private readonly writes = new WriteTokens();
+  private readonly order = new CommandOrder((call, signal) => this.isRepeatable(call, signal));
   private readonly closing = new AbortController();
   private readonly running = new Set<AbortController>();
 
@@ -78,13 +82,16 @@ export class Client {
 
   /** Calls a unary method with a new idempotency key, unless the call has one. Retries what is safe to repeat. */
   async call<R extends object>(call: Call<R>, options: CallOptions = {}): Promise<R> {
-    const { headers, timeoutMs = this.timeoutMs } = readMetadata(call);
+    const { headers, timeoutMs: ownMs } = readMetadata(call);
+    const [calledAt, timeoutMs] = [Date.now(), ownMs ?? this.timeoutMs];
+    // A long line of commands is no reason to give up while it moves.
+    const deadline = (movedAt: number): number => (ownMs === undefined ? Math.max(calledAt, movedAt) : calledAt) + timeoutMs;
     if (!headers.has("idempotency-key")) headers.set("idempotency-key", newKey());
     const late = (): ConnectError => new ConnectError(`there was no response within ${timeoutMs} ms`, Code.DeadlineExceeded);
     const scope = this.begin(options.signal);
     try {
-      const attempts = (signal: AbortSignal): Promise<Uint8Array> => this.attempts(call, headers, Date.now() + timeoutMs, signal, options);
-      return decode(call, await within(scope.signal, timeoutMs, late, attempts));
+      const send = (end: number): Promise<Uint8Array> => within(scope.signal, Math.max(end - Date.now(), 1), late, (signal) => this.attempts(call, headers, end, signal, options));
+      return decode(call, await (this.options.ordered === false ? send(deadline(0)) : this.order.run(call, scope.signal, deadline, send)));
     } finally {
       scope.abort();
     }
@@ -94,7 +101,7 @@ export class Client {
     const backoff = new Backoff();
     let failure: ConnectError | undefined;
     let caller: string | undefined;
-    let [isInDoubt, hasRefreshed, mayPassAttempts] = [false, false, 0];
+    let [isInDoubt, hasRefreshed, isChallenged, mayPassAttempts] = [false, false, false, 0];
     let received: Headers | undefined;
     let payload: Uint8Array | undefined;
     try {
@@ -116,6 +123,7 @@ export class Client {
           const hasNotRun = error instanceof NoResponse ? !error.isSent : markOf(error) === "not-run";
           failure = asConnectError(error, hasNotRun ? Code.Unavailable : Code.Unknown);
           isInDoubt ||= IN_DOUBT.has(failure.code);
+          isChallenged ||= this.noteChallenge(error, token);
           if (failure.code === Code.Unauthenticated) {
             this.tokens.refuse(token);
             if (hasRefreshed || !this.tokens.canRefresh) throw failure;
@@ -146,7 +154,7 @@ export class Client {
     if (call.metadata.length > 0) throw new TypeError("a subscription has no metadata, key or timeout; end it with a signal");
     const scope = this.begin(options.signal);
     let backoff = new Backoff();
-    let [wasRefused, isRepeatable] = [false, false];
+    let [wasRefused, isChallenged, isRepeatable] = [false, false, false];
     try {
       for (;;) {
         const attempt = linked(scope.signal);
@@ -168,6 +176,7 @@ export class Client {
         } catch (error) {
           scope.signal.throwIfAborted();
           failure = asConnectError(signal.aborted ? signal.reason : error, Code.Unavailable);
+          isChallenged = liveSince === undefined && (isChallenged || this.noteChallenge(error, token));
         } finally {
           attempt.abort();
         }
@@ -186,8 +195,9 @@ export class Client {
         if (liveSince !== undefined && Date.now() - liveSince > STABLE_AFTER_MS) backoff = new Backoff();
         await backoff.wait(scope.signal);
         // An action that streams would run again. If the host does not say, the choice of `watch` counts.
-        isRepeatable ||= (await this.isRepeatable(call, scope.signal)) ?? true;
-        if (!isRepeatable) throw failure;
+        const said: boolean | undefined = isRepeatable || (await this.isRepeatable(call, scope.signal, false));
+        if (said === false) throw failure;
+        isRepeatable = said === true;
       }
     } catch (error) {
       if (!scope.signal.aborted) throw error;
@@ -213,6 +223,7 @@ export class Client {
     } catch (error) {
       const failure = signal.aborted ? cancellation(signal) : asConnectError(error, Code.Unknown);
       if (failure.code === Code.Unauthenticated) this.tokens.refuse(token);
+      this.noteChallenge(error, token);
       throw failure;
     } finally {
       clearTimeout(timer);
@@ -240,8 +251,15 @@ export class Client {
     return scope;
   }
 
-  private async isRepeatable(call: Pick<Call, "service" | "method">, signal: AbortSignal): Promise<boolean | undefined> {
-    return this.options.repeatable?.(call) ?? this.methods.has(call.service, call.method, signal);
+  /** A gateway may check tokens too. Its refusal ends nothing, but is worth one refresh. */
+  private noteChallenge(error: unknown, token: string | undefined): boolean {
+    const isChallenge = error instanceof ForeignResponse && error.said.code === Code.Unauthenticated;
+    if (isChallenge) this.tokens.refuse(token);
+    return isChallenge;
+  }
+
+  private async isRepeatable(call: Pick<Call, "service" | "method">, signal: AbortSignal, hasDeadline = true): Promise<boolean | undefined> {
+    return this.options.repeatable?.(call) ?? this.methods.has(call.service, call.method, signal, hasDeadline);
   }
 }
 
@@ -257,7 +275,8 @@ function delayOf({ details }: ConnectError): number {
 
 function asConnectError(error: unknown, withoutResponse: Code): ConnectError {
   if (!(error instanceof NoResponse)) return ConnectError.from(error, Code.Internal);
-  return new ConnectError(`the connection failed: ${error.message}`, withoutResponse, {}, [], error.cause);
+  const message = error instanceof ForeignResponse ? error.message : `the connection failed: ${error.message}`;
+  return new ConnectError(message, withoutResponse, {}, [], error.cause);
 }
 
 const cancellation = (signal: AbortSignal): ConnectError => ConnectError.from(signal.reason, Code.Canceled);

@@ -5,6 +5,8 @@ import { type Empty, EmptySchema } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { WRITE_TOKEN, type WriteTokens } from "./write-tokens.js";
 
+export const HEALTH = { service: "grpc.health.v1.Health", method: "Check", payload: new Uint8Array() };
+
 export interface Attempt {
   readonly target: { readonly service: string; readonly method: string; readonly payload: Uint8Array };
   readonly signal: AbortSignal;
@@ -44,11 +46,27 @@ export class NoResponse extends Error {
   }
 }
 
-export async function unary(transport: Transport, attempt: Attempt): Promise<Uint8Array> {
+/** Something else has responded, such as a proxy. Whatever it says, the request may have reached the host. */
+export class ForeignResponse extends NoResponse {
+  constructor(readonly said: ConnectError) {
+    super(`the response is not from a Stead host: ${said.rawMessage || Code[said.code]}`, true, said);
+  }
+}
+
+/** Whether a proxy has refused a request, rather than failed to reach the host. It may never pass that path on. */
+export function isRefusedByProxy(error: unknown): boolean {
+  return error instanceof ForeignResponse && error.said.code !== Code.Unavailable;
+}
+
+function send(transport: Transport, attempt: Attempt): Promise<{ header: Headers; message: Empty }> {
   const method = methodOf(attempt, "unary") as DescMethodUnary<typeof EmptySchema, typeof EmptySchema>;
-  const response = await transport
-    .unary(method, attempt.signal, undefined, headersOf(attempt), carrier(attempt.target.payload))
-    .catch((error: unknown) => rethrow(error, attempt));
+  return transport.unary(method, attempt.signal, undefined, headersOf(attempt), carrier(attempt.target.payload));
+}
+
+export async function unary(transport: Transport, attempt: Attempt): Promise<Uint8Array> {
+  const response = await send(transport, attempt).catch(async (error: unknown) => {
+    throw await failureOf(error, transport, attempt);
+  });
   attempt.writes?.keep(response.header);
   attempt.onHeader?.(response.header);
   return toBinary(EmptySchema, response.message);
@@ -59,9 +77,10 @@ export async function* stream(transport: Transport, attempt: Attempt): AsyncGene
   const request = (async function* (): AsyncGenerator<Empty> {
     yield carrier(attempt.target.payload);
   })();
-  const response = await transport.stream(method, attempt.signal, undefined, headersOf(attempt), request).catch((error: unknown) => {
+  const response = await transport.stream(method, attempt.signal, undefined, headersOf(attempt), request).catch(async (error: unknown) => {
+    const failure = await failureOf(error, transport, attempt);
     // Connect does not read this refusal, and calls it unknown.
-    if (ConnectError.from(error).rawMessage !== "HTTP 415") rethrow(error, attempt);
+    if (failure instanceof NoResponse || failure.rawMessage !== "HTTP 415") throw failure;
     throw new ConnectError(`${method.parent.typeName}.${method.name} does not stream; use client.call`, Code.InvalidArgument);
   });
   attempt.writes?.keep(response.header);
@@ -69,8 +88,12 @@ export async function* stream(transport: Transport, attempt: Attempt): AsyncGene
   try {
     for await (const message of response.message) yield toBinary(EmptySchema, message);
     attempt.writes?.keep(response.trailer);
-  } catch (error) {
-    rethrow(error, attempt);
+  } catch (reason) {
+    const error = ConnectError.from(reason);
+    // Only the error in the last message of a stream has the headers.
+    if (!error.metadata.has("content-type")) throw new NoResponse(error.rawMessage, true, error);
+    attempt.writes?.keep(error.metadata);
+    throw error;
   }
 }
 
@@ -101,14 +124,25 @@ export function markOf(error: unknown): string | null {
 
 const NOT_CONNECTED = new Set<unknown>(["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN"]);
 
-/** Connect gives broken connections and a proxy's 502 codes by which the host promises that nothing was stored. */
-function rethrow(reason: unknown, { writes }: Attempt): never {
+/** Connect gives broken connections and a proxy's statuses the codes by which the host promises that nothing was stored. */
+async function failureOf(reason: unknown, transport: Transport, attempt: Attempt): Promise<ConnectError | NoResponse> {
   const error = ConnectError.from(reason);
   const { metadata, code, cause } = error;
+  if (metadata.keys().next().done) return new NoResponse(error.rawMessage, !NOT_CONNECTED.has((cause as { code?: unknown } | undefined)?.code), error);
+  const isSimilar = code !== Code.Unavailable && metadata.get("content-type") === "application/json" && metadata.has("x-request-id");
+  if (markOf(error) === null && !(isSimilar && (await lacksMarks(transport, attempt)))) return new ForeignResponse(error);
   // A call may fail after some of its commands.
-  writes?.keep(metadata);
-  const isOfHost = markOf(error) !== null || metadata.get("content-type")?.startsWith("application/connect+");
-  const hasResponse = !metadata.keys().next().done;
-  if (isOfHost || (hasResponse && code !== Code.Unavailable)) throw error;
-  throw new NoResponse(error.rawMessage, !NOT_CONNECTED.has((cause as { code?: unknown } | undefined)?.code), error);
+  attempt.writes?.keep(metadata);
+  return error;
+}
+
+/** Hosts before 69c1b509 do not mark their errors, and a proxy may drop the mark. So this asks for an error that only a host gives. */
+function lacksMarks(transport: Transport, { signal, token }: Attempt): Promise<boolean> {
+  const service = "stead.Absent";
+  // The name is the first field of the request.
+  const payload = Uint8Array.of(10, service.length, ...new TextEncoder().encode(service));
+  return send(transport, { target: { ...HEALTH, payload }, signal, token }).then(
+    () => false,
+    (error: unknown) => markOf(error) === null && ConnectError.from(error).rawMessage === `no service ${service} is deployed`,
+  );
 }

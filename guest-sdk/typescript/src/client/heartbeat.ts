@@ -1,9 +1,7 @@
 // Finds out that a connection is dead. A subscription cannot tell: it is silent as long as its result stays the same.
 
-import { type Connection, NoResponse } from "./connection.js";
+import { type Connection, HEALTH, isRefusedByProxy, NoResponse } from "./connection.js";
 import { until, within } from "./signals.js";
-
-export const HEALTH = { service: "grpc.health.v1.Health", method: "Check", payload: new Uint8Array() };
 
 export class Heartbeat {
   private readonly guarded = new Set<AbortController>();
@@ -41,7 +39,7 @@ export class Heartbeat {
     // Any response will do, also a refusal.
     const isDead = await within(check.signal, this.everyMs, silent, health).then(
       () => false,
-      (error: unknown) => error instanceof NoResponse,
+      (error: unknown) => error instanceof NoResponse && !isRefusedByProxy(error),
     );
     if (check.signal.aborted) return;
     if (isDead) for (const attempt of [...this.guarded]) attempt.abort(silent());

@@ -1,7 +1,6 @@
 // What may be sent again, and when.
 
-import { type Connection, markOf } from "./connection.js";
-import { HEALTH } from "./heartbeat.js";
+import { type Connection, HEALTH, isRefusedByProxy, markOf } from "./connection.js";
 import { sleep, until, within } from "./signals.js";
 
 const BACKOFF_FIRST_MS = 200;
@@ -32,6 +31,7 @@ type Paths = Record<string, { post?: { "x-stead-repeatable"?: unknown } } | unde
  */
 export class RepeatableMethods {
   private document: { paths: Promise<Paths>; askedAt: number } | undefined;
+  private health: Promise<unknown> | undefined;
 
   constructor(
     private readonly url: string,
@@ -39,8 +39,11 @@ export class RepeatableMethods {
     private readonly closed: AbortSignal,
   ) {}
 
-  /** Waits until the host responds. Undefined if it does not say, or if a proxy does not pass its document on. */
-  async has(service: string, method: string, signal: AbortSignal): Promise<boolean | undefined> {
+  /**
+   * Waits until the host responds. Undefined if it does not say, or if a proxy does not pass its document on. A proxy may refuse
+   * the health check for good too, so only a caller with a deadline waits for that to end.
+   */
+  async has(service: string, method: string, signal: AbortSignal, hasDeadline: boolean): Promise<boolean | undefined> {
     let failures = 0;
     for (const backoff = new Backoff(); ; await backoff.wait(signal)) {
       signal.throwIfAborted();
@@ -49,17 +52,23 @@ export class RepeatableMethods {
         const said = paths[`/${service}/${method}`]?.post?.["x-stead-repeatable"];
         return typeof said === "boolean" ? said : undefined;
       }
-      failures = (await this.hostResponds(signal)) ? failures + 1 : 0;
+      const error = await until(signal, (this.health ??= this.checkHealth()));
+      failures = error === undefined || markOf(error) !== null || (!hasDeadline && isRefusedByProxy(error)) ? failures + 1 : 0;
       if (failures === DOCUMENT_FAILURES_MAX) return undefined;
     }
   }
 
-  private hostResponds(parent: AbortSignal): Promise<boolean> {
-    const health = (signal: AbortSignal): Promise<Uint8Array> => until(signal, this.connection.unary({ target: HEALTH, signal }));
-    return within(parent, DOCUMENT_TIMEOUT_MS, timedOut, health).then(
-      () => true,
-      (error: unknown) => markOf(error) !== null,
-    );
+  /** Resolves with the error, if there is one. */
+  private async checkHealth(): Promise<unknown> {
+    const check = (signal: AbortSignal): Promise<Uint8Array> => until(signal, this.connection.unary({ target: HEALTH, signal }));
+    try {
+      await within(this.closed, DOCUMENT_TIMEOUT_MS, timedOut, check);
+      return undefined;
+    } catch (error) {
+      return error;
+    } finally {
+      this.health = undefined;
+    }
   }
 
   private paths(): Promise<Paths> {
@@ -73,13 +82,9 @@ export class RepeatableMethods {
 
   private async fetch(signal: AbortSignal): Promise<Paths> {
     const response = await fetch(`${this.url}/openapi.json`, { signal, cache: "no-cache" });
-    if (response.status >= 500 || response.status === 429) throw new Error(`HTTP ${response.status}`);
     const text = await response.text();
-    try {
-      return (JSON.parse(text) as { paths?: Paths }).paths ?? {};
-    } catch {
-      // Something else has this path.
-      return {};
-    }
+    if (response.headers.has("stead-error") && response.status < 500 && response.status !== 429) return {};
+    if (!response.ok || !text.includes('"x-stead-repeatable"')) throw new Error("this is not the host's document");
+    return (JSON.parse(text) as { paths?: Paths }).paths ?? {};
   }
 }

@@ -53,7 +53,8 @@ export async function* overSocket({ url, heartbeatMs }: Settings, { target, toke
 }
 
 function hasEndedWell({ code, reason }: CloseEvent): true {
-  if (code === CLOSED_WELL) return true;
+  // The host gives no reason then.
+  if (code === CLOSED_WELL && !reason) return true;
   if (Code[code - CLOSED_WITH_ERROR]) throw new ConnectError(reason, code - CLOSED_WITH_ERROR);
   throw new NoResponse(`the WebSocket closed with ${code}`);
 }

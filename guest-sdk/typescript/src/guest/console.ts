@@ -1,6 +1,6 @@
 // The `console`, which QuickJS has not. The host shows what it prints.
 
-import { describe, type Positions } from "./stack.js";
+import { framesOf, type Positions } from "./stack.js";
 
 const DEPTH_MAX = 4;
 
@@ -36,6 +36,14 @@ export function createConsole(print: (text: string) => void, printError: (text: 
     // As in Node when its output is no terminal.
     clear() {},
   };
+}
+
+/** Whatever was thrown, with its causes and the lines of the user's source. */
+export function describe(error: unknown, positions: Positions): string {
+  if (!(error instanceof Error)) return `Uncaught ${typeof error === "string" ? error : inspect(error, 0, [])}`;
+  const text = error.message ? `${error.name}: ${error.message}` : error.name;
+  const cause = error.cause === undefined ? "" : `\ncaused by ${describe(error.cause, positions)}`;
+  return text + framesOf(error.stack ?? "", positions).join("") + cause;
 }
 
 /** The first value may have places for the others, such as `%s`. */

@@ -1,7 +1,7 @@
 // Connects the registered functions to the engine. The build evaluates the bundle that this is a part of, and each instance
 // begins with the memory that results.
 
-import { type ActionType, handleCall } from "../action.js";
+import type { ActionType } from "../action.js";
 import type { Command, Conclusion } from "../contract.js";
 import { withEventTypes } from "../event-types.js";
 import { prepareMessages, type Registered } from "../functions.js";
@@ -9,11 +9,11 @@ import { type Host, useHost } from "../host.js";
 import type { Entity } from "../instance/entity.js";
 import { EventSourcedEntity } from "../instance/event-sourced.js";
 import { runLate } from "../instance/late.js";
-import { Loop, STUCK, watchRaces } from "../loop.js";
+import { STUCK } from "../loop.js";
 import { Rejection, toRecord } from "../rejection.js";
 import { updateRow } from "../view.js";
+import { describe } from "./console.js";
 import { built, engine } from "./engine.js";
-import { describe } from "./stack.js";
 
 /** The code may replace `Date.now`. The entry of a bundle imports this file before it. */
 const NOW = Date.now;
@@ -21,7 +21,7 @@ const NOW = Date.now;
 export function serve(functions: Registered | readonly Registered[]): void {
   const list = [functions].flat() as Registered[];
   if (list.length === 0 || list.some((entry) => !entry?.description)) {
-    throw new TypeError("the entry's default export has to be a function or a list: export default eventSourced(Cart, { .. })");
+    throw new TypeError("the entry's default export has to be a function or a list: export default eventSourced(Cart, { .. }). An object with a method fetch is an HTTP handler");
   }
   const byService = new Map(list.map((entry) => [entry.description.service, entry]));
   list.forEach(prepareMessages);
@@ -55,7 +55,7 @@ export function serve(functions: Registered | readonly Registered[]): void {
       const type = byService.get(service)!.action!;
       let handlers = actions.get(service);
       // An instance that has run an action runs nothing else.
-      if (actions.size === 0) watchRaces(() => host.loop);
+      if (actions.size === 0) type.runner.watchRaces(() => host.loop);
       if (!handlers) actions.set(service, (handlers = new type.make()));
       return act(host, type, handlers, command);
     },
@@ -101,8 +101,8 @@ function unhandled(reason: unknown): void {
 
 /** Drives the event loop of one call. After a crash the instance is not used again. */
 function act(host: Host, type: ActionType, handlers: object, command: Command): Conclusion {
-  const running = (host.loop = new Loop(host));
-  const steps = handleCall(running, type, handlers, command);
+  const running = (host.loop = new type.runner.Loop(host));
+  const steps = type.runner.handleCall(running, type, handlers, command);
   let step = steps.next();
   while (!step.done) {
     const timeout = step.value;

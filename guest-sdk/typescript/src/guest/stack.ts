@@ -9,31 +9,27 @@ export interface Positions {
   readonly entries: readonly (readonly [number, number, number, number])[];
 }
 
-const FRAME = /^\s*at (.*?) ?\(?<input>:(\d+):(\d+)\)?$/;
+const IN_BUNDLE = /\(?<input>:(\d+):(\d+)\)?$/gm;
+const IN_SOURCE = /^ {4}at .*\(.+:\d+\)$/;
 
-export function describe(error: unknown, positions: Positions): string {
-  if (!(error instanceof Error)) return `Uncaught ${String(error)}`;
-  const text = error.message ? `${error.name}: ${error.message}` : error.name;
-  const cause = error.cause === undefined ? "" : `\ncaused by ${describe(error.cause, positions)}`;
-  return text + framesOf(error.stack ?? "", positions).join("") + cause;
+/** A stack trace with the lines of the user's files in place of those of the bundle. */
+export function withPlaces(stack: string, positions: Positions): string {
+  return stack.replace(IN_BUNDLE, (_, line, column) => `(${placeOf(positions, Number(line), Number(column)) ?? "a package"})`);
 }
 
 /** The lines of a stack trace that are in the user's own files. */
 export function framesOf(stack: string, positions: Positions): string[] {
-  return stack.split("\n").flatMap((line) => {
-    const frame = FRAME.exec(line);
-    const place = frame && placeOf(positions, Number(frame[2]), Number(frame[3]));
-    if (!place) return [];
-    const name = frame[1] && frame[1] !== "<anonymous>" ? ` ${frame[1]}` : "";
-    return [`\n    at${name} (${place})`];
-  });
+  return withPlaces(stack, positions).split("\n").flatMap((line) => (IN_SOURCE.test(line) ? [`\n${line.replace(" <anonymous>", "")}`] : []));
 }
 
 function placeOf({ files, entries }: Positions, line: number, column: number): string | undefined {
-  let found: (typeof entries)[number] | undefined;
-  for (const entry of entries) {
-    if (entry[0] > line || (entry[0] === line && entry[1] >= column)) break;
-    found = entry;
+  let [low, high] = [0, entries.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const entry = entries[middle]!;
+    if (entry[0] > line || (entry[0] === line && entry[1] >= column)) high = middle;
+    else low = middle + 1;
   }
+  const found = entries[low - 1];
   return found && found[0] === line && found[3] > 0 ? `${files[found[2]]}:${found[3]}` : undefined;
 }

@@ -8,6 +8,8 @@ export interface Provided {
   readonly globals?: readonly string[];
   /** Properties, of any object, that it adds or replaces when it is loaded. */
   readonly members?: readonly string[];
+  /** Properties that code outside the platform reads without calling them. */
+  readonly values?: readonly string[];
   /** Keys, properties or strings in code outside the platform, such as the name of an option. */
   readonly words?: readonly string[];
   /** It is loaded if one of `References.constructions` matches. */

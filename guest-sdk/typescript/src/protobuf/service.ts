@@ -3,13 +3,28 @@
 import { Call } from "../call.js";
 import type { Init, MessageType, Method, Role, Service } from "./types.js";
 
-/** Name in the .proto, request, response, what streams (`in`, `out` or `both`), the role in a workflow, and the entity key. */
-export type MethodDeclaration = readonly [string, MessageType<any>, MessageType<any>, ("in" | "out" | "both" | "")?, (Role | "")?, string?];
+/**
+ * Name in the .proto, request, response, what streams (`in`, `out` or `both`), the role in a workflow, the entity key, and
+ * `unordered` if the method only reads, or waits for later commands.
+ */
+export type MethodDeclaration = readonly [string, MessageType<any>, MessageType<any>, ("in" | "out" | "both" | "")?, (Role | "")?, string?, "unordered"?];
+
+/** The methods whose calls a client sends to each entity in order, by `service/method`. */
+export const orderedMethods = new Map<string, Method>();
+
+/** The fields of a request's entity key, each with its part of the id. */
+export function keyOf({ entityKey, request }: Method, payload: Uint8Array): [field: string, part: string][] {
+  const message = request.decode(payload);
+  return (entityKey?.split(" ") ?? []).map((path) => {
+    const value = path.split(".").reduce((owner, name) => owner?.[name], message) ?? "";
+    return [path, String(typeof value === "boolean" ? Number(value) : value)];
+  });
+}
 
 /** Declares a service, by the names of its methods in TypeScript. */
 export function service<S extends Service>(name: S["$type"], methods: Record<string, MethodDeclaration>): S {
   const made: Record<string, unknown> = { $type: name };
-  for (const [key, [method, request, response, streams, role, entityKey]] of Object.entries(methods)) {
+  for (const [key, [method, request, response, streams, role, entityKey, unordered]] of Object.entries(methods)) {
     const call = (message: Init<object>) => new Call(name, method, request.encode(message), response);
     made[key] = Object.assign(call, {
       service: name,
@@ -22,6 +37,7 @@ export function service<S extends Service>(name: S["$type"], methods: Record<str
       ...(role && { role }),
       ...(entityKey && { entityKey }),
     }) satisfies Method;
+    if (entityKey && !unordered) orderedMethods.set(`${name}/${method}`, made[key] as Method);
   }
   return made as S;
 }

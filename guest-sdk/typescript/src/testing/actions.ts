@@ -1,14 +1,14 @@
 // Actions under test.
 
 import { deepStrictEqual } from "node:assert";
-import { handleCall } from "../action.js";
+import { type ActionType, handleCall } from "../action.js";
 import { useAmbient } from "../ambient.js";
-import type { Answer } from "../contract.js";
+import type { Answer, Conclusion } from "../contract.js";
 import { Loop } from "../loop.js";
-import type { Init, Method } from "../protobuf/types.js";
+import type { Method } from "../protobuf/types.js";
 import { fromRecord } from "../rejection.js";
 import { type Class, find } from "./entities.js";
-import { FakeHost, Invocation, type Web } from "./fakes.js";
+import { FakeHost, Invocation, type Stub, type Web } from "./fakes.js";
 import { type Happened, Outcome } from "./outcome.js";
 
 /** An action, with stand-ins for the functions that it calls. */
@@ -16,21 +16,17 @@ export function actionScenario<C extends Class>(action: C): ActionScenario<C> {
   return new ActionScenario(action);
 }
 
-export class ActionScenario<C extends Class> {
-  private readonly invocation = new Invocation();
-  private readonly host = new FakeHost();
-  private readonly handlers: object;
-
-  constructor(private readonly code: C) {
-    this.handlers = new code();
-  }
+/** What the scenarios of actions and of HTTP handlers share. */
+export abstract class StubbedScenario {
+  protected readonly invocation = new Invocation();
+  protected readonly host = new FakeHost();
 
   /**
    * Answers the calls of a method: `answering(Stock.reserve, (request) => ({ .. }))`. Throw a Rejection to reject a call. Calls of
    * all other methods fail with UNIMPLEMENTED. With `{ delay: 500 }`, a call takes so many milliseconds on the action's clock.
    * As on a host, a call of an entity begins when the earlier calls of that entity have ended.
    */
-  answering<I extends object, O extends object>(method: Method<I, O>, answer: (request: I) => Init<O> | void | Promise<Init<O> | void>, { delay = 0 }: { delay?: number } = {}): this {
+  answering<I extends object, O extends object>(method: Method<I, O>, answer: Stub<I, O>, { delay = 0 }: { delay?: number } = {}): this {
     this.host.fakes.add(method, answer);
     this.host.delays.set(`${method.service}/${method.method}`, delay);
     return this;
@@ -72,16 +68,18 @@ export class ActionScenario<C extends Class> {
     return this;
   }
 
-  /** Runs a method: `await actionScenario(Checker).when("score", { .. })`. A streamed request is an array of messages. */
-  async when(handler: keyof InstanceType<C> & string, request: object | readonly object[] = {}): Promise<ActionOutcome<C>> {
-    const [{ action }, found] = find(this.code, "action", handler);
-    const method = found!;
+  /** The client goes away so many milliseconds after each call has begun, on the action's clock. That aborts `ctx.signal`. */
+  leavingAfter(milliseconds: number): this {
+    this.host.leavesAtMs = milliseconds;
+    return this;
+  }
+
+  /** Runs one call to its end. The result has all of its effects. */
+  protected async run(type: ActionType, handlers: object, method: string, payload: Uint8Array, requests: Uint8Array[]): Promise<Conclusion> {
     const { host, invocation } = this;
-    Object.assign(host, { headers: [], trailers: [], sent: [], effects: [] });
+    Object.assign(host, { headers: [], trailers: [], sent: [], effects: [], requests });
     host.tasks.elapsedMs = 0;
-    host.requests = Array.isArray(request) ? request.map((message) => method.request.encode(message)) : [];
-    const payload = method.streamsRequest ? new Uint8Array() : method.request.encode(request);
-    const command = invocation.command(method.method, payload);
+    const command = invocation.command(method, payload);
     Object.defineProperty(command, "nowMs", { get: () => BigInt(invocation.nowMs + host.now()) });
     const { now } = Date;
     const previous = useAmbient({
@@ -90,14 +88,33 @@ export class ActionScenario<C extends Class> {
       },
     });
     const running = (host.loop = new Loop(host));
-    const handled = host.tasks.drive(host, handleCall(running, action!, this.handlers, command));
+    const handled = host.tasks.drive(host, handleCall(running, type, handlers, command));
     const { answer, effects } = await handled.finally(() => {
       useAmbient(previous);
-      for (const what of running.close(false)) console.error(`${method.method} has ended, so ${what} was cancelled: await it, or use ctx.effect`);
+      for (const what of running.close(false)) console.error(`${method} has ended, so ${what} was cancelled: await it, or use ctx.effect`);
     });
+    return { answer, effects: [...host.effects, ...effects] };
+  }
+}
+
+export class ActionScenario<C extends Class> extends StubbedScenario {
+  private readonly handlers: object;
+
+  constructor(private readonly code: C) {
+    super();
+    this.handlers = new code();
+  }
+
+  /** Runs a method: `await actionScenario(Checker).when("score", { .. })`. A streamed request is an array of messages. */
+  async when(handler: keyof InstanceType<C> & string, request: object | readonly object[] = {}): Promise<ActionOutcome<C>> {
+    const [{ action }, found] = find(this.code, "action", handler);
+    const method = found!;
+    const requests = Array.isArray(request) ? request.map((message) => method.request.encode(message)) : [];
+    const payload = method.streamsRequest ? new Uint8Array() : method.request.encode(request);
+    const { answer, effects } = await this.run(action!, this.handlers, method.method, payload, requests);
     const result = answer.tag === "ok" ? answer.val : fromRecord(answer.val);
-    const { headers, trailers, sent } = host;
-    const happened = { method, result, effects: [...host.effects, ...effects], timers: [], nowMs: invocation.nowMs, host: { headers, trailers } };
+    const { headers, trailers, sent } = this.host;
+    const happened = { method, result, effects, timers: [], nowMs: this.invocation.nowMs, host: { headers, trailers } };
     return new ActionOutcome(this, happened, sent);
   }
 }

@@ -6,10 +6,12 @@ import { SETTING } from "../call.js";
 import type { Answer, Effect, HttpAnswer, HttpRequest, Target } from "../contract.js";
 import { descriptionOf } from "../functions.js";
 import { type Host, useHost } from "../host.js";
-import type { Loop } from "../loop.js";
+import { type Loop, UNTIL_GONE } from "../loop.js";
 import { readPrivateFieldsWith } from "../picture.js";
+import { keyOf } from "../protobuf/service.js";
 import type { Init, Method } from "../protobuf/types.js";
 import { Code, Rejection } from "../rejection.js";
+import { type Claims, HOST, UserCall } from "../user-call.js";
 import { installInNode } from "./ambient.js";
 import { FakeData } from "./data.js";
 import { installGlobals } from "./globals.js";
@@ -20,26 +22,24 @@ installAmbientWith(installInNode);
 readPrivateFieldsWith(privateFieldsInNode);
 installGlobals();
 
-type Fake = (payload: Uint8Array) => Promise<Uint8Array>;
+/** Stands in for a method. It gets the claims of `ctx.callAs`, and none for other calls. */
+export type Stub<I, O> = (request: I, claims?: Claims) => Init<O> | void | Promise<Init<O> | void>;
 
-/** The fields of a request's entity key, each with its part of the id. */
-export function keyOf({ entityKey, request }: Method, payload: Uint8Array): [field: string, part: string][] {
-  const message = request.decode(payload);
-  return (entityKey?.split(" ") ?? []).map((path) => {
-    const value = path.split(".").reduce((owner, name) => owner?.[name], message) ?? "";
-    return [path, String(typeof value === "boolean" ? Number(value) : value)];
-  });
-}
+type Fake = (payload: Uint8Array, claims?: Claims) => Promise<Uint8Array>;
+
+export { keyOf };
 
 /** By service and method; the newest one counts. */
 export class Fakes {
   private readonly byTarget = new Map<string, Fake>();
   private readonly methods = new Map<string, Method>();
 
-  add<I extends object, O extends object>(method: Method<I, O>, answer: (request: I) => Init<O> | void | Promise<Init<O> | void>): void {
+  add<I extends object, O extends object>(method: Method<I, O>, answer: Stub<I, O>): void {
     this.methods.set(`${method.service}/${method.method}`, method);
-    this.byTarget.set(`${method.service}/${method.method}`, async (payload) => {
-      const reply = await answer(method.request.decode(payload));
+    this.byTarget.set(`${method.service}/${method.method}`, async (payload, claims) => {
+      const request = method.request.decode(payload);
+      // A mock would notice a second argument that is undefined.
+      const reply = await (claims ? answer(request, claims) : answer(request));
       return method.response.encode((reply ?? {}) as Init<O>);
     });
   }
@@ -58,8 +58,8 @@ export class Fakes {
   }
 
   /** Undefined if nothing stands in for the method. */
-  call({ service, method, payload }: Target): Promise<Uint8Array> | undefined {
-    return this.byTarget.get(`${service}/${method}`)?.(payload);
+  call({ service, method, payload }: Target, claims?: Claims): Promise<Uint8Array> | undefined {
+    return this.byTarget.get(`${service}/${method}`)?.(payload, claims);
   }
 }
 
@@ -86,6 +86,10 @@ async function* piecesOf(body: WebAnswer["body"] = []): AsyncGenerator<Uint8Arra
 /** Answers the HTTP requests of an action under test. */
 export type Web = (url: string, request: HttpRequest) => WebAnswer | Promise<WebAnswer>;
 
+function leave(): never {
+  throw new Rejection(Code.Cancelled, "the caller went away");
+}
+
 /** The host of a test. */
 export class FakeHost implements Host {
   readonly fakes = new Fakes();
@@ -98,6 +102,8 @@ export class FakeHost implements Host {
   effects: Effect[] = [];
   /** How many more messages the caller receives before it goes away. */
   patience = Infinity;
+  /** When it goes away, on the action's clock. */
+  leavesAtMs = Infinity;
   loop: Loop | undefined;
   readonly tasks = new FakeTasks();
   /** The milliseconds that calls take on the action's clock, by service and method. */
@@ -119,20 +125,23 @@ export class FakeHost implements Host {
   startSend({ answer, effects }: { answer: Answer; effects: readonly Effect[] }): number {
     return this.tasks.start(() => {
       this.effects.push(...effects);
-      if (this.patience-- <= 0) throw new Rejection(Code.Cancelled, "the caller went away");
+      if (this.patience-- <= 0 || this.now() >= this.leavesAtMs) leave();
       this.sent.push(answer);
     });
   }
 
-  startCall(target: Target): number {
+  startCall(given: Target): number {
+    const ofUser = given.service === HOST ? UserCall.decode(given.payload) : undefined;
+    const target = { ...given, ...ofUser };
     const name = `${target.service}/${target.method}`;
-    const call = () => this.fakes.call(target) ?? Promise.reject(new Rejection(Code.Unimplemented, `nothing answers ${name}`));
+    const call = () => this.fakes.call(target, ofUser && JSON.parse(ofUser.claims)) ?? Promise.reject(new Rejection(Code.Unimplemented, `nothing answers ${name}`));
     return this.tasks.start(call, () => this.delays.get(name) ?? 0, this.fakes.entityOf(target));
   }
 
-  /** The loop sleeps in the host only to learn of the deadline, and a test has none. */
-  startSleep(): number {
-    return this.tasks.idle();
+  /** The loop sleeps in the host only to learn that the client has gone, or of the deadline. A test has no deadline. */
+  startSleep(milliseconds: bigint): number {
+    const left = this.leavesAtMs - this.now();
+    return milliseconds === UNTIL_GONE && left < Infinity ? this.tasks.start(leave, () => left) : this.tasks.idle();
   }
 
   startFetch(request: HttpRequest): number {
@@ -187,11 +196,11 @@ export class FakeHost implements Host {
   }
 
   addHeader(name: string, value: string): void {
-    this.headers.push([name, value]);
+    this.headers.push([name.toLowerCase(), value]);
   }
 
   addTrailer(name: string, value: string): void {
-    this.trailers.push([name, value]);
+    this.trailers.push([name.toLowerCase(), value]);
   }
 
   /** Stands in while `run` runs. */

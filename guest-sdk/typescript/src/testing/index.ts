@@ -7,6 +7,7 @@ export { type ActionScenario, actionScenario } from "./actions.js";
 export type { Web, WebAnswer } from "./fakes.js";
 export { type Scenario, scenario, type ValueScenario, valueScenario } from "./entities.js";
 export { fixtures } from "./fixtures.js";
+export { type HttpScenario, httpScenario } from "./http.js";
 export { type CallOptions, type Client, type HostOptions, startHost, type TestHost } from "./test-host.js";
 export { effect, effectSync, noTimer, timer } from "./expected.js";
 export { type ReplicatedScenario, replicatedScenario } from "./replicated.js";

@@ -80,13 +80,13 @@ export class Outcome<S> {
 
   /** The answer has this header, perhaps among others. */
   thenHeader(name: string, value: string): this {
-    has(this.happened.host.headers, name, value);
+    has(this.happened.host.headers, name.toLowerCase(), value);
     return this;
   }
 
   /** The answer has this trailer, perhaps among others. */
   thenTrailer(name: string, value: string): this {
-    has(this.happened.host.trailers, name, value);
+    has(this.happened.host.trailers, name.toLowerCase(), value);
     return this;
   }
 

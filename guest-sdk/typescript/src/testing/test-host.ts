@@ -112,6 +112,13 @@ export class TestHost {
     return Object.fromEntries(methods);
   }
 
+  /** Requests a path of a handler, a route or a static file: `await host.fetch("/api/tags")`. It follows no redirect by default. */
+  fetch(path: string, init: RequestInit = {}): Promise<Response> {
+    this.showLogAtFailure();
+    if (!path.startsWith("/")) throw new TypeError(`host.fetch takes a path that begins with /, not ${path}`);
+    return fetch(this.url + path, { redirect: "manual", ...init });
+  }
+
   /** All replies of a method with the option `(stead.streamed_command)`, whose type does not show that it streams. */
   stream<I extends object, O extends object>(method: Method<I, O>, request: Init<I>, options: CallOptions = {}): AsyncGenerator<O, void> {
     return this.replies(method, request, options);

@@ -3,6 +3,7 @@
 import Anthropic from "@anthropic-ai/sdk";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex, randomBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import * as argon2 from "argon2";
 import { AwsClient } from "aws4fetch";
 import axios from "axios";
 import bcrypt from "bcryptjs";
@@ -39,7 +40,28 @@ export const cases = {
   nanoid: () => [/^[\w-]{21}$/.test(nanoid()), nanoid() === nanoid(), /^[abc]{8}$/.test(customAlphabet("abc", 8)())],
   ulid: () => [decodeTime(ulid(1_700_000_000_000)), ulid() === ulid()],
   "@noble/hashes": () => [bytesToHex(sha256(utf8ToBytes("grüße"))), randomBytes(16).length],
-  bcryptjs: () => [bcrypt.hashSync("pässword", "$2b$04$abcdefghijklmnopqrstuu"), bcrypt.compareSync("a", bcrypt.hashSync("a", 4))],
+  async bcryptjs() {
+    const passwords = ["", "pässword", "a\0b", "🔑\ud800", "x".repeat(71), "x".repeat(72), `x${"ü".repeat(150)}`];
+    const stored = await bcrypt.hash("a", 4);
+    return [
+      ["", "a", "b", "y"].map((minor) => passwords.map((password) => bcrypt.hashSync(password, `$2${minor}$04$abcdefghijklmnopqrstuu`))),
+      [bcrypt.compareSync("a", stored), await bcrypt.compare("b", stored), await bcrypt.compare("a", "short")],
+      await bcrypt.hash("a", "$2b$03$abcdefghijklmnopqrstuu").catch(String),
+    ];
+  },
+  // In Node.js, this package runs the reference implementation.
+  async argon2() {
+    const small = { memoryCost: 70, timeCost: 2, salt: Buffer.from("somesalt") };
+    const keyed = { secret: Buffer.from("pepper"), associatedData: Buffer.from("ada") };
+    const others = [{}, { type: argon2.argon2d }, { type: argon2.argon2i, version: 16 }, { parallelism: 1, hashLength: 100 }, keyed];
+    const wrong = [{ timeCost: 0 }, { memoryCost: 8 }, { hashLength: 3 }, { salt: Buffer.from("short") }, { type: 7 }];
+    const stored = await argon2.hash("a", { memoryCost: 64 });
+    return [
+      await Promise.all(others.map((options) => argon2.hash("pässword", { ...small, ...options }))),
+      await Promise.all(wrong.map((options) => argon2.hash("a", { ...small, ...options }).catch(() => "refused"))),
+      [await argon2.verify(stored, "a"), await argon2.verify(stored, "b"), argon2.needsRehash(stored)],
+    ];
+  },
   async jose() {
     const claims = () => new jose.SignJWT({ sub: "ada" }).setIssuedAt(1);
     const { publicKey, privateKey } = await jose.generateKeyPair("ES256");

@@ -31,16 +31,16 @@ async def _answer(method: Method, ctx: AnyContext, reply: Any) -> Answer:
         return method.answer(reply)
     if not isinstance(reply, AsyncIterable):
         for each in reply or ():
-            await _send(method.answer(each), ctx)
+            await send(method.answer(each), ctx)
         return NO_ANSWER
     try:
         async for each in reply:
-            await _send(method.answer(each), ctx)
+            await send(method.answer(each), ctx)
     finally:
         if hasattr(reply, "aclose"):
             await reply.aclose()
     return NO_ANSWER
 
 
-async def _send(answer: Answer, ctx: AnyContext) -> None:
+async def send(answer: Answer, ctx: AnyContext) -> None:
     await _tasks.outcome(lambda host: host.start_send(answer, ctx._take_effects()))

@@ -48,6 +48,9 @@ class Loop(Base):  # type: ignore[misc]
         self._peers: weakref.WeakKeyDictionary[socket.socket, Any] = weakref.WeakKeyDictionary()
         self._busy_turns = 0
         self._has_blocked = False
+        self._kept: set[asyncio.Task[Any]] = set()
+        #: Whether this call is a request to an ASGI application. Its plain endpoints are meant to block the executor.
+        self.runs_asgi = False
         self.transports: set[Transport] = set()
         self.is_in_executor = False
         #: How often no task had anything to do.
@@ -77,7 +80,7 @@ class Loop(Base):  # type: ignore[misc]
             while _tasks.unfinished and _tasks.dispatch(0):
                 pass
         elif timeout is None:
-            places = "; ".join(sorted({_waits_at(task) for task in asyncio.all_tasks(self)}))
+            places = "; ".join(sorted({_waits_at(task) for task in self._tasks_of_call()}))
             raise RuntimeError(f"the action would wait for ever, since no call, request or timer is left: {places}")
 
     def _process_events(self, events: None) -> None:
@@ -94,8 +97,19 @@ class Loop(Base):  # type: ignore[misc]
         self._made.add(task)
         return task
 
+    def keep(self, task: asyncio.Task[Any]) -> None:
+        """Lets a waiting task outlive the call, with the generators that are open now: it may be within them."""
+        task._log_destroy_pending = False  # type: ignore[attr-defined]
+        self._kept.add(task)
+        self._asyncgens.clear()
+
+    def _tasks_of_call(self) -> set[asyncio.Task[Any]]:
+        return asyncio.all_tasks(self) - self._kept
+
     def note_blocking(self) -> None:
-        if self._has_blocked or len(asyncio.all_tasks(self)) <= 1 - self.is_in_executor:
+        if self.is_in_executor and self.runs_asgi:
+            return
+        if self._has_blocked or len(self._tasks_of_call()) <= 1 - self.is_in_executor:
             return
         self._has_blocked = True
         frame: Any = sys._getframe()
@@ -110,7 +124,7 @@ class Loop(Base):  # type: ignore[misc]
         if self.is_closed():
             return False
         has_cut_off = False
-        if self._ready or self._asyncgens or self.transports or asyncio.all_tasks(self):
+        if self._ready or self._asyncgens or self.transports or self._tasks_of_call():
             has_cut_off = self._end_tasks()
         self._report_failures()
         for handle in self._scheduled:
@@ -120,7 +134,7 @@ class Loop(Base):  # type: ignore[misc]
         self._scheduled.clear()
         self._ready.clear()
         self._timer_cancelled_count = 0
-        self._has_blocked = self._asyncgens_shutdown_called = False
+        self._has_blocked = self.runs_asgi = self._asyncgens_shutdown_called = False
         return has_cut_off
 
     def _end_tasks(self) -> bool:
@@ -128,7 +142,7 @@ class Loop(Base):  # type: ignore[misc]
         end = self.time() + CLEAN_UP_SECONDS_MAX
         # A task that ends may start others.
         while (left := end - self.time()) > CLOCK_RESOLUTION:
-            tasks = asyncio.all_tasks(self)
+            tasks = self._tasks_of_call()
             for task in tasks:
                 # The others close generators.
                 if hasattr(task.get_coro(), "cr_code") and not task.cancelling():
@@ -145,7 +159,7 @@ class Loop(Base):  # type: ignore[misc]
                     return has_cut_off
                 tasks = {self.create_task(self.shutdown_asyncgens())}
             self.run_until_complete(asyncio.wait(tasks, timeout=left))
-        for task in asyncio.all_tasks(self):
+        for task in self._tasks_of_call():
             self._report(f"a task has not ended {CLEAN_UP_SECONDS_MAX} s after it was cancelled ({_waits_at(task)})")
             task._log_destroy_pending = False  # type: ignore[attr-defined]
             with suppress(Exception):

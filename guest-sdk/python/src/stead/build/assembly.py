@@ -26,6 +26,7 @@ def component(project: Project, descriptors: bytes) -> bytes:
     setup = Setup(project)
     binary, tree, cache = setup.binary, setup.tree, setup.cache
     session = Session(setup)
+    session.told["project"] = project.name.encode()
     imported, held, consumed = session.run("import", project.entry, f"{project.entry} cannot be imported")
     shipping = Shipping(tree, cache, project, imported)
     for folder in shipping.incomplete_folders():

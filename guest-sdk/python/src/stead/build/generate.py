@@ -155,6 +155,8 @@ class Generator:
 
     def write(self, folder: Path) -> None:
         """Writes the package in this folder."""
+        if not self.files and not folder.is_dir():
+            return
         wanted = [name for name in self.files if not name.startswith(ON_DEMAND)]
         for name in wanted:
             source = Source(self, self.files[name], ())

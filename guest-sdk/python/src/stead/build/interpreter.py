@@ -36,7 +36,7 @@ LEFT_OUT = ("build", "testing", "__pycache__")
 KDF, DECODER = "_stead_kdf", "_stead_decoder"
 #: The SDK's own extension modules: the folder of each in `native`, and what happens without it.
 OWN = {
-    KDF: ("kdf", "pbkdf2_hmac and scrypt of hashlib are left out"),
+    KDF: ("kdf", "PBKDF2, scrypt, bcrypt and Argon2 are left out"),
     DECODER: ("decoder", "messages are decoded more slowly"),
 }
 

@@ -13,12 +13,13 @@ from stead.build.distributions import Distributions, canonical
 from stead.build.fault import BuildError
 from stead.build.project import SETTINGS, Project
 from stead.build.references import References
-from stead.build.system import ADJUSTED, SDK, ZONES
+from stead.build.system import ADJUSTED, REPLACED, SDK, ZONES
 from stead.build.tree import FOLDER, Tree
 
-#: Imports of the standard library that no source shows: parts in C make them, or their names are computed. `*` is each module
+#: Imports that no source shows: parts in C make them, or their names are computed. `*` is each module
 #: of a package.
 UNSEEN = {
+    "anyio": ("anyio._backends._asyncio",),
     "builtins": ("encodings.*", "_pylong", "_strptime"),
     "dbm": ("dbm.dumb",),
     "decimal": ("numbers",),
@@ -26,7 +27,7 @@ UNSEEN = {
     "sysconfig": ("_sysconfigdata__wasi_wasm32-wasi",),
     "xml.dom": ("xml.dom.*",),
     "xml.sax": ("xml.sax.*",),
-    **{name: (f"stead.build.system.{adjuster}",) for name, adjuster in ADJUSTED.items()},
+    **{name: (f"stead.build.system.{adjuster}",) for name, adjuster in (ADJUSTED | REPLACED).items()},
 }
 #: The standard library imports these late only for a person at a terminal, or for what cannot work in a function.
 NOT_FOLLOWED = {

@@ -34,6 +34,7 @@ from stead.testing.started_host import StartedHost, start_host
 from stead.testing.then import Then
 from stead.testing.values import ValueScenario
 from stead.testing.views import fold_view
+from stead.testing.web import HttpScenario, http_scenario
 from stead.testing.workflows import WorkflowScenario
 from stead.value import Value
 from stead.workflow import Workflow
@@ -41,6 +42,7 @@ from stead.workflow import Workflow
 __all__ = [
     "ActionScenario",
     "EntityScenario",
+    "HttpScenario",
     "ReplicatedScenario",
     "StartedHost",
     "Then",
@@ -49,6 +51,7 @@ __all__ = [
     "effect",
     "fixtures",
     "fold_view",
+    "http_scenario",
     "no_timer",
     "scenario",
     "start_host",

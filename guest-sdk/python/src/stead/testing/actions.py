@@ -11,7 +11,7 @@ from typing import Any, Generic, Self, TypeVar
 from stead import _tasks
 from stead._ambient import Ambient
 from stead.action import Action, ActionInstance
-from stead.call import Call, whole_ms
+from stead.call import Call, Duration, whole_ms
 from stead.http import HttpRequest, HttpResponse
 from stead.message import encode
 from stead.testing.entities import Scenario
@@ -68,6 +68,16 @@ class ActionScenario(Scenario, Generic[A]):
         instead end the action where it waits, so that no `finally` runs and no effect is made."""
         self._host.patience = messages
         return self
+
+    def leaving_after(self, duration: Duration) -> Self:
+        """The caller goes away so long after the beginning of each next call, which `ctx.is_gone` then says."""
+        self._host.leaves_ms = whole_ms(duration)
+        return self
+
+    @property
+    def claims(self) -> dict[str, Any] | None:
+        """The claims of the action's last call, which its stand-in can read too; None unless that was a `call_as`."""
+        return self._host.claims
 
     @property
     def elapsed(self) -> timedelta:

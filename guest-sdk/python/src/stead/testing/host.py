@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import deque
 from collections.abc import AsyncIterable, Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -10,7 +11,7 @@ from typing import Any
 
 from stead import _ambient, _host
 from stead._contract import Answer, Effect, Target
-from stead.call import Call
+from stead.call import CALL_AS, Call, UserCall
 from stead.function import named_types
 from stead.http import HttpRequest, HttpResponse
 from stead.message import decode, encode
@@ -68,17 +69,25 @@ class FakeHost:
         self.effects: list[Effect] = []
         #: How many more messages the caller receives before it goes away; None means it stays.
         self.patience: int | None = None
+        #: So long after the beginning of a call, the caller goes away.
+        self.leaves_ms: int | None = None
+        #: Of the last call, if it was on behalf of a user.
+        self.claims: dict[str, Any] | None = None
         self.web: Web | None = None
         self.tasks: _host.HostTasks | None = None
         self.secrets: dict[str, str] = {}
         #: When the action began, and how long it has slept since.
         self.began_ms = self.slept_ms = 0
 
+    @property
+    def gone_ms(self) -> int | None:
+        return 0 if self.patience == 0 else self.leaves_ms
+
     def header(self, name: str, value: str) -> None:
-        self.headers.append((name, value))
+        self.headers.append((name.lower(), value))
 
     def trailer(self, name: str, value: str) -> None:
-        self.trailers.append((name, value))
+        self.trailers.append((name.lower(), value))
 
     def together(self, target: Target) -> None:
         self.together_calls.append(target)
@@ -88,13 +97,17 @@ class FakeHost:
 
     def send(self, answer: Answer, effects: list[Effect]) -> None:
         self.effects += effects
+        if self.gone_ms is not None and self.gone_ms <= self.slept_ms:
+            raise Gone(Code.CANCELLED)
         if self.patience is not None:
-            if self.patience == 0:
-                raise Gone(Code.CANCELLED)
             self.patience -= 1
         self.sent.append(answer)
 
     def call(self, target: Target) -> bytes:
+        self.claims = None
+        if (target.service, target.method) == CALL_AS:
+            call = decode(UserCall, target.payload)
+            self.claims, target = json.loads(call.claims), Target(call.service, call.method, call.payload, [])
         fake = self.fakes.find(target)
         if fake is None:
             raise Rejected(Code.UNIMPLEMENTED, f"nothing answers {target.service}/{target.method}")

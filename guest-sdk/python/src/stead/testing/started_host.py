@@ -8,18 +8,19 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack, overload
 
-from stead.call import IDEMPOTENCY_KEY, TIMEOUT_MS, Call, Duration
+from stead.call import IDEMPOTENCY_KEY, TIMEOUT_MS, Call, Claims, Duration
 from stead.context import EPOCH
+from stead.http import HttpResponse
 from stead.message import Message, decode, encode
 from stead.service import Rpc
+from stead.testing import web
 
 if TYPE_CHECKING:
     from stead.testing.host_process import HostProcess
 
 R = TypeVar("R")
-Claims = Mapping[str, object]
 #: The request of a method, or all messages of a streamed one.
 Sent = Message | Iterable[Message] | None
 
@@ -95,6 +96,13 @@ class StartedHost:
         target = call._target()
         replies = list(self._replies(call.service, call.method, [target.payload], dict(call.metadata), claims))
         return call._answer(replies[0])
+
+    def fetch(self, path: str, **sending: Unpack[web.Sending]) -> HttpResponse:
+        """Sends an HTTP request: `host.fetch("/login", form={..})`. It follows no redirect and keeps no cookie."""
+        try:
+            return web.fetch(self.url, path, sending)
+        finally:
+            self._show_log()
 
     @overload
     def stream(

@@ -6,18 +6,21 @@ import asyncio
 import itertools
 import math
 import ssl
+import sys
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from importlib import import_module
 from typing import Any
 
 from stead import _tasks
+from stead._aio import threads
 from stead._aio.loop import Loop, no_running_loop
 from stead._aio.tls import wrap_bio
 from stead._contract import Answer, Effect, Target
 from stead.call import TIMEOUT_MS
 from stead.http import HttpRequest, HttpResponse
-from stead.rejection import Code, Rejected
+from stead.rejection import Code, Gone, Rejected
 from stead.testing.host import FakeHost
 
 #: As in a host, no two calls have the same.
@@ -53,6 +56,8 @@ class FakeTasks:
         self._tasks: dict[int, Task] = {}
         #: The pieces of each open body, and when its time is over.
         self._bodies: dict[int, tuple[Iterator[bytes], float]] = {}
+        #: The task that waits until the caller has gone.
+        self._watch: int | None = None
         self._loop: StandInLoop | None = None
 
     def _start(self, run: Callable[[], object], limit_ms: float = math.inf) -> int:
@@ -68,6 +73,9 @@ class FakeTasks:
         return self._start(lambda: self._host.call(target), self._limit_ms(timeout_ms))
 
     def start_sleep(self, milliseconds: int) -> int:
+        if milliseconds == _tasks.UNTIL_GONE_MS:
+            self._watch = next(NUMBERS)
+            return self._watch
         return self._start(lambda: self._host.sleep(milliseconds))
 
     def start_receive(self) -> int:
@@ -104,6 +112,8 @@ class FakeTasks:
     def wait(self, timeout_ms: int | None) -> tuple[int, object] | None:
         for task in list(self._tasks.values()):
             self._run(task)
+        if self._watch is not None and (gone_ms := self._host.gone_ms) is not None:
+            self._tasks[self._watch], self._watch = Task(gone_ms, None, math.inf, Gone(Code.CANCELLED)), None
         until_ms = self._limit_ms(timeout_ms)
         number = min(self._tasks, key=lambda number: self._tasks[number].at_ms, default=None)
         if number is None or self._tasks[number].at_ms > until_ms:
@@ -140,13 +150,15 @@ class FakeTasks:
 
     @contextmanager
     def standing_in(self) -> Iterator[None]:
-        """Also adjusts asyncio and ssl, as a component does."""
+        """Also adjusts asyncio, anyio and ssl, as a component does."""
         replaced: list[tuple[Any, str, Any]] = [
             (self._host, "tasks", self),
             (asyncio, "new_event_loop", Loop),
             (asyncio.events, "new_event_loop", Loop),
             (ssl.SSLContext, "wrap_bio", wrap_bio),
         ]
+        if "anyio" in sys.modules:
+            replaced += threads.replacements(import_module(threads.BACKEND))
         originals = [(owner, name, getattr(owner, name)) for owner, name, _ in replaced]
         try:
             for owner, name, value in replaced:

@@ -93,6 +93,27 @@ def check_hashes():
         hashlib.pbkdf2_hmac("sha1", "text", b"salt", 1)
 
 
+def check_the_cores_of_bcrypt_and_argon2():
+    from stead.build.system import argon2, hashes
+
+    # libxcrypt and the reference implementation of Argon2 have made these.
+    salt, key = bytes.fromhex("71d79f8218a39259a7a29aabb2dbafc3"), bytearray(23)
+    assert hashes.library().derive("bcrypt", "pässword\0".encode(), salt, key, 4, 0, 0)
+    assert key.hex() == "a37f7a80782a565d85268bf0c201dc53961f83a47dc892"
+    stored = b"$argon2id$v=19$m=64,t=2,p=2$c29tZXNhbHQ$5Z5oQ7APj5MjtYEf44Cp6Q"
+    codes = [argon2.lib.argon2_verify(stored, each.encode(), 0, 2) for each in ("pässword", "password")]
+    assert codes == [argon2.OK, argon2.MISMATCH]
+
+
+def check_a_spooled_file_stays_in_memory():
+    import tempfile
+
+    with tempfile.SpooledTemporaryFile(max_size=1) as file:
+        file.write(b"more than that")
+        file.seek(0)
+        assert file.read() == b"more than that"
+
+
 def check_package_data():
     import pkgutil
     from importlib.resources import as_file, files

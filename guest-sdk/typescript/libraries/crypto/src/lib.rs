@@ -6,6 +6,7 @@ mod ciphers;
 mod curves;
 mod hashes;
 mod keys;
+mod passwords;
 mod rsa_keys;
 
 use std::str::{self, FromStr};
@@ -39,6 +40,12 @@ fn handle(operation: &str, arguments: &[&[u8]]) -> Result {
             let mut key = output(length)?;
             scrypt::scrypt(password, salt, &cost, &mut key).map_err(said)?;
             Ok(key)
+        }
+        ("bcrypt", [key, salt, cost]) => passwords::bcrypt(key, salt, number(cost)?),
+        ("argon2", [variant, password, salt, secret, data, version, m, t, p, length]) => {
+            let numbers = [number(version)?, number(m)?, number(t)?, number(p)?];
+            let inputs = [*password, *salt, *secret, *data];
+            passwords::argon2(text(variant), inputs, numbers, output(length)?)
         }
 
         ("ecb-encrypt", [key, data]) => ciphers::ecb(key, data, true),

@@ -1,8 +1,11 @@
 // In V8 a stack begins with the name and the message of its error, so code logs only `error.stack`. In QuickJS it has only the frames.
 
+import { built } from "../../guest/engine.js";
+import { withPlaces } from "../../guest/stack.js";
+
 function withHead(error: object, stack: unknown): unknown {
   if (typeof stack !== "string" || !(stack === "" || stack.startsWith("    at "))) return stack;
-  return `${Error.prototype.toString.call(error)}\n${stack}`.trimEnd();
+  return `${Error.prototype.toString.call(error)}\n${withPlaces(stack, built.positions)}`.trimEnd();
 }
 
 const { get } = Object.getOwnPropertyDescriptor(Error.prototype, "stack")!;

@@ -14,6 +14,10 @@ import { lenientText, withoutMark } from "./utf8.js";
 
 type Stream = ReadableStream<Uint8Array>;
 
+const TEXT = "text/plain;charset=UTF-8";
+/** The bytes of the streams that were made of them. Middleware copies a response as `new Response(response.body, response)`. */
+const BYTES = new WeakMap<Stream, Uint8Array>();
+
 /** Bytes become a stream only if somebody asks for one. */
 export class Content {
   #stream: Stream | undefined;
@@ -29,6 +33,7 @@ export class Content {
   get stream(): Stream {
     if (this.#stream) return this.#stream;
     this.#stream = streamOf(() => this.bytes!.slice());
+    BYTES.set(this.#stream, this.bytes!);
     if (this.#isTaken) void this.#stream.getReader().cancel();
     return this.#stream;
   }
@@ -39,6 +44,12 @@ export class Content {
 
   mustBeUsable(): void {
     if (this.isUsed || this.#stream?.locked) throw new TypeError("Body is unusable: Body has already been read");
+  }
+
+  /** What there is to send: the bytes, if they are known. */
+  source(): Uint8Array | Stream {
+    this.mustBeUsable();
+    return this.bytes ?? BYTES.get(this.#stream!) ?? this.#stream!;
   }
 
   copy(): Content {
@@ -90,11 +101,15 @@ function sourceOf(body: unknown): [Uint8Array | Stream, string?] {
   if (body instanceof FormData) return toMultipart(body);
   if (body instanceof URLSearchParams) return [utf8(body.toString()), "application/x-www-form-urlencoded;charset=UTF-8"];
   if (isObject(body) && Symbol.asyncIterator in body) return [streamFrom(body as AsyncIterable<unknown>)];
-  return [utf8(`${body}`), "text/plain;charset=UTF-8"];
+  return [utf8(`${body}`), TEXT];
 }
 
 /** Adds the content type to the headers, unless they have one. */
 export function extract(body: unknown, headers: Headers): Content {
+  if (typeof body === "string") {
+    if (!headers.has("content-type")) headers.set("content-type", TEXT);
+    return new Content(utf8(body));
+  }
   const [source, type] = sourceOf(body);
   const content = new Content(source);
   content.mustBeUsable();

@@ -2,6 +2,7 @@
 
 import { type OpenRequest, openRequest } from "../../requests.js";
 import { readDataUrl } from "./data-url.js";
+import { DECODED } from "./decoded.js";
 import { joined } from "./idl.js";
 import { headersOf, referrerFor } from "./request-headers.js";
 import { NULL_BODY, PHRASES, REDIRECTS } from "./statuses.js";
@@ -103,8 +104,10 @@ function decoded(body: ReadableStream<Uint8Array>, headers: Headers): ReadableSt
     return new TransformStream({ start: (controller) => controller.error(new TypeError(`fetch cannot decode a body with the content-encoding ${coding}`)) });
   };
   // As in Node, an unknown coding leaves the body as it is.
-  if (!codings.every((coding) => /^((x-)?gzip|deflate|br|zstd)$/.test(coding))) return body;
-  return codings.reduceRight((stream, coding) => stream.pipeThrough(stepOf(coding) as ReadableWritablePair), body);
+  if (codings.length === 0 || !codings.every((coding) => /^((x-)?gzip|deflate|br|zstd)$/.test(coding))) return body;
+  const plain = codings.reduceRight((stream, coding) => stream.pipeThrough(stepOf(coding) as ReadableWritablePair), body);
+  DECODED.add(plain);
+  return plain;
 }
 
 /** A request of the host that ends when a signal is aborted. */

@@ -12,13 +12,20 @@ import { fromCodes, lenientText } from "./utf8.js";
 const withCrLf = (text: string) => text.replace(/\r\n?|\n/g, "\r\n");
 const quoted = (name: string) => `"${name.replace(/[\r\n"]/g, encodeURIComponent)}"`;
 
-function holds(bytes: Uint8Array, wanted: Uint8Array): boolean {
-  for (let at = bytes.indexOf(wanted[0]!); at >= 0; at = bytes.indexOf(wanted[0]!, at + 1)) {
-    let same = 1;
-    while (same < wanted.length && bytes[at + same] === wanted[same]) same++;
-    if (same === wanted.length) return true;
-  }
-  return false;
+/** Makes a search for these bytes, which gives -1 if it finds none. It is Horspool's, so it skips most bytes of a large file. */
+function searchFor(text: string): (bytes: Uint8Array, from: number) => number {
+  const wanted = Uint8Array.from(text, (character) => character.charCodeAt(0));
+  const last = wanted.length - 1;
+  const skips = new Uint32Array(256).fill(wanted.length);
+  for (let at = 0; at < last; at++) skips[wanted[at]!] = last - at;
+  return (bytes, from) => {
+    for (let at = from, end = bytes.length - last; at < end; at += skips[bytes[at + last]!]!) {
+      let same = 0;
+      while (same <= last && bytes[at + same] === wanted[same]) same++;
+      if (same > last) return at;
+    }
+    return -1;
+  };
 }
 
 /** The body, and its content type. */
@@ -31,7 +38,7 @@ export function toMultipart(form: FormData): [Uint8Array, string] {
   // Math.random can be predicted, so a value could hold the boundary on purpose.
   let boundary: string;
   do boundary = `stead-form-${Math.random().toFixed(16).slice(2)}`;
-  while (parts.some(([, contents]) => holds(contents, utf8(boundary))));
+  while (parts.some(([, contents]) => searchFor(boundary)(contents, 0) >= 0));
   const [opening, lineEnd] = [utf8(`--${boundary}\r\n`), utf8("\r\n")];
   const body = joined([...parts.flatMap((part) => [opening, ...part, lineEnd]), utf8(`--${boundary}--\r\n`)]);
   return [body, `multipart/form-data; boundary=${boundary}`];
@@ -43,15 +50,15 @@ function malformed(reason: string): never {
 
 export function fromMultipart(bytes: Uint8Array, boundary: string | undefined): FormData {
   if (!boundary) malformed("its content type has no boundary");
-  // A character for each byte, to search in.
-  const text = fromCodes(bytes);
+  const [nextBoundary, nextEmptyLine] = [searchFor(`\r\n--${boundary}`), searchFor("\r\n\r\n")];
+  const pairAt = (at: number) => fromCodes(bytes.subarray(at, at + 2));
   const form = new FormData();
-  const first = text.indexOf(`--${boundary}`);
+  const first = searchFor(`--${boundary}`)(bytes, 0);
   if (first < 0) malformed("the boundary does not occur");
-  for (let at = first + boundary.length + 2; !text.startsWith("--", at); ) {
-    const end = text.indexOf(`\r\n--${boundary}`, at);
-    const headEnd = text.indexOf("\r\n\r\n", at);
-    if (!text.startsWith("\r\n", at) || headEnd < 0 || end < headEnd + 2) malformed("a part is cut off");
+  for (let at = first + boundary.length + 2; pairAt(at) !== "--"; ) {
+    const end = nextBoundary(bytes, at);
+    const headEnd = nextEmptyLine(bytes, at);
+    if (pairAt(at) !== "\r\n" || headEnd < 0 || end < headEnd + 2) malformed("a part is cut off");
     addPart(form, lenientText(bytes.subarray(at + 2, headEnd)), bytes.subarray(headEnd + 4, end));
     at = end + boundary.length + 4;
   }

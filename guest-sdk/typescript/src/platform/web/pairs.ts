@@ -7,6 +7,7 @@ export type Pair<V = string> = readonly [string, V];
 /** The pairs of an iterable, or else the enumerable properties of an object. */
 export function pairsOf(init: object, what: string): (readonly unknown[])[] {
   if ((init as Partial<Iterable<unknown>>)[Symbol.iterator] == null) {
+    if (Object.getOwnPropertySymbols(init).length === 0) return Object.entries(init);
     const keys = Reflect.ownKeys(init).filter((key) => Object.prototype.propertyIsEnumerable.call(init, key));
     return keys.map((key) => [key, Reflect.get(init, key)]);
   }

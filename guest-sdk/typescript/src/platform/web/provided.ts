@@ -13,7 +13,7 @@ export const PROVIDED: readonly Provided[] = [
   { module: "web/event.js", globals: ["Event", "EventTarget"] },
   { module: "web/event-kinds.js", globals: ["CustomEvent", "ErrorEvent", "MessageEvent", "PromiseRejectionEvent"] },
   { module: "web/report.js", globals: ["reportError"] },
-  { module: "web/abort.js", globals: ["AbortController", "AbortSignal"] },
+  { module: "web/abort.js", globals: ["AbortController", "AbortSignal"], values: ["signal"] },
   { module: "web/channel.js", globals: ["MessageChannel", "MessagePort"] },
   {
     module: "web/streams.js",

@@ -1,7 +1,7 @@
 import { AbortSignal } from "./abort.js";
 import { Body, extract, type Message } from "./body.js";
 import { copyOf, Headers } from "./headers.js";
-import { dictionary, expose, INSPECT, isObject, oneOf, required } from "./idl.js";
+import { dictionary, expose, INSPECT, INTERNAL, isObject, oneOf, required } from "./idl.js";
 import { TOKEN } from "./mime.js";
 
 /** The options with a fixed choice of values. The first is the default. Only `redirect` matters outside a browser. */
@@ -26,7 +26,7 @@ const CHOICES = {
 };
 type Choice = keyof typeof CHOICES;
 
-const DEFAULTS = {
+export const DEFAULTS = {
   ...(Object.fromEntries(Object.entries(CHOICES).map(([name, [first]]) => [name, first])) as Record<Choice, string>),
   method: "GET",
   referrer: "about:client",
@@ -57,12 +57,15 @@ function methodOf(value: unknown): string {
   return /^(DELETE|GET|HEAD|OPTIONS|POST|PUT)$/i.test(method) ? method.toUpperCase() : method;
 }
 
+/** The state of a handler's request inherits some of its fields. */
+const fieldsOf = (state: State): State => ({ ...state, redirect: state.redirect, followed: state.followed });
+
 function stateFrom(input: unknown, init: Partial<RequestInit & Record<Choice, unknown>>): State {
   const source = input instanceof Request ? stateOf(input) : undefined;
   const url = source ? undefined : urlOf(input);
   if (url?.username || url?.password) throw new TypeError("a Request cannot have a URL with credentials: send the header authorization");
   const { body = null, headers, method, signal, referrer, integrity, keepalive } = init;
-  const state: State = { ...DEFAULTS, url: url?.href ?? "", followed: null, content: null, ...source, headers: new Headers(headers === undefined ? source?.headers : headers) };
+  const state: State = { ...DEFAULTS, url: url?.href ?? "", followed: null, content: null, ...(source && fieldsOf(source)), headers: new Headers(headers === undefined ? source?.headers : headers) };
   if (source && Object.values(init).some((value) => value !== undefined)) Object.assign(state, { referrer: DEFAULTS.referrer, referrerPolicy: "" });
   for (const name of Object.keys(CHOICES) as Choice[]) {
     if (init[name] !== undefined) state[name] = oneOf(init[name], CHOICES[name], `the option ${name}`);
@@ -103,7 +106,7 @@ export class Request extends Body {
 
   constructor(input: unknown, init: RequestInit | undefined = undefined) {
     required(arguments.length, 1, "Request");
-    const state = stateFrom(input, dictionary(init, "the options of a Request"));
+    const state = input === INTERNAL ? (init as unknown as State) : stateFrom(input, dictionary(init, "the options of a Request"));
     super(state);
     this.#state = state;
   }
@@ -118,7 +121,7 @@ export class Request extends Body {
   clone(): Request {
     const { url, headers, content } = this.#state;
     const copy = new Request(url);
-    Object.assign(copy.#state, this.#state, { headers: copyOf(headers), content: content?.copy() ?? null });
+    Object.assign(copy.#state, fieldsOf(this.#state), { headers: copyOf(headers), content: content?.copy() ?? null });
     return copy;
   }
 

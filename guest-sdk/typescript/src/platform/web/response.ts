@@ -14,11 +14,17 @@ interface State extends Message {
 
 /** A response that its constructor would not make. */
 export let responseWith: (state: Partial<State>) => Response;
+export let stateOf: (response: Response) => State;
+
+function mustAllowBody(status: number): void {
+  if (NULL_BODY.includes(status)) throw new TypeError(`a Response with the status ${status} cannot have a body`);
+}
 
 export class Response extends Body {
   readonly #state: State;
 
   static {
+    stateOf = (response) => response.#state;
     responseWith = (state) => {
       const response = new Response();
       Object.assign(response.#state, state);
@@ -30,9 +36,9 @@ export class Response extends Body {
     const { headers, status = 200, statusText = "" } = dictionary(init, "the options of a Response");
     const state: State = { type: "default", url: "", redirected: false, status: status & 0xffff, statusText: `${statusText}`, headers: new Headers(headers), content: null };
     if (state.status < 200 || state.status > 599) throw new RangeError(`the status of a Response must be 200 to 599, not ${status}`);
-    if (!/^[\t -~\x80-\xff]*$/.test(state.statusText)) throw new TypeError("the statusText of a Response has a character that HTTP forbids");
+    if (state.statusText && !/^[\t -~\x80-\xff]*$/.test(state.statusText)) throw new TypeError("the statusText of a Response has a character that HTTP forbids");
     if (body !== null) {
-      if (NULL_BODY.includes(state.status)) throw new TypeError(`a Response with the status ${state.status} cannot have a body`);
+      mustAllowBody(state.status);
       state.content = extract(body, state.headers);
     }
     super(state);
@@ -53,7 +59,8 @@ export class Response extends Body {
   static json(data: unknown, init: ResponseInit | undefined = undefined): Response {
     const text = JSON.stringify(data) as string | undefined;
     if (text === undefined) throw new TypeError("Value is not JSON serializable");
-    const response = new Response(new Uint8Array(), init);
+    const response = new Response(null, init);
+    mustAllowBody(response.status);
     response.#state.content = new Content(utf8(text));
     if (!response.headers.has("content-type")) response.headers.set("content-type", "application/json");
     return response;

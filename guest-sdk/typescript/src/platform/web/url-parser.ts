@@ -40,8 +40,16 @@ function trimmed(text: string): string {
   return text.slice(begin, end);
 }
 
+/** The URL of most requests: nothing in it has to be encoded or resolved, unless a segment is dots. */
+const PLAIN = /^(https?):\/\/([\w.-]+)(?::(\d+))?\/([\w!$&()*+,./:;=@~-]*)(?:\?([\w!$%&()*+,./:;=?@~-]*))?$/;
+
 /** Undefined if it is invalid. The input must be well formed. */
 export function parse(input: string, given?: Parts): Parts | undefined {
+  const plain = PLAIN.exec(input);
+  if (plain && !input.includes("/.")) {
+    const url: Parts = { scheme: plain[1]!, username: "", password: "", host: null, port: "", path: plain[4]!.split("/"), query: plain[5] ?? null, fragment: null };
+    return setHost(url, plain[2]!) && (!plain[3] || setPort(url, plain[3])) ? url : undefined;
+  }
   const [beforeFragment, fragment] = cut(withoutBreaks(trimmed(input)), "#");
   const [beforeQuery, query] = cut(beforeFragment, "?");
   const written = /^[a-z][a-z\d+.-]*(?=:)/i.exec(beforeQuery)?.[0].toLowerCase();

@@ -89,6 +89,7 @@ def _import(entry: str) -> None:
     """Imports the module with the functions, and whatever it needs."""
     if (package := entry.partition(".")[0]) in sys.modules:
         raise ImportError(f"Python or the SDK has a module {package} too; give the project's package another name")
+    sys.modules["stead.function"].project = (_ask("project") or b"").decode() or package
     _ambient.drawn = set()
     try:
         importlib.import_module(entry)
@@ -113,7 +114,10 @@ def _prepared(kind: type[Message]) -> list[type[Message]]:
 def _check() -> None:
     """Reads what the declarations say, so that a fault in them shows now."""
     if not FUNCTIONS:
-        raise TypeError("the module has no functions: import or define a class that inherits from a kind and a service")
+        raise TypeError(
+            "the module has no functions: import or define a class that inherits from a kind and a service, or give a web "
+            "application to stead.asgi.serve"
+        )
     for function in FUNCTIONS.values():
         match function._kind:
             case "event-sourced":

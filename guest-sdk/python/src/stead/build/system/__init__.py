@@ -4,8 +4,11 @@
 #: folder of the project is `/`.
 LIBRARY, SDK, PACKAGES, ZONES = "/python", "/0/stead", "/site-packages", "/usr/share/zoneinfo"
 
-#: By a module of the standard library: the module of this package that runs before it, and whose `adjust` gets it afterwards.
+#: By a module of the standard library or of an installed package: the module of this package that runs before it, and whose
+#: `adjust` gets it afterwards.
 ADJUSTED = {
+    "anyio._backends._asyncio": "frameworks",
+    "argon2._utils": "argon2",
     "asyncio": "events",
     "bz2": "bzip2",
     "concurrent.interpreters": "interpreters",
@@ -13,10 +16,14 @@ ADJUSTED = {
     "locale": "locales",
     "socket": "sockets",
     "ssl": "tls",
+    "starlette.responses": "frameworks",
     "subprocess": "processes",
+    "tempfile": "spools",
     "threading": "processes",
     "urllib.request": "urls",
 }
+#: By an extension module of an installed package: the module of this package that takes its place.
+REPLACED = {"_argon2_cffi_bindings._ffi": "argon2", "bcrypt._bcrypt": "bcrypt"}
 
 #: The build hands over files in parts of this size, so that no copy of a large one is ever made.
 PART_BYTES = 1 << 18

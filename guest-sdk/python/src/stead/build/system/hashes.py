@@ -16,10 +16,10 @@ MEMORY_BYTES_DEFAULT, INT_MAX = 32 << 20, (1 << 31) - 1
 
 
 @cache
-def _library() -> Any:
+def library() -> Any:
     if KDF not in imports.linked:
         raise RuntimeError(
-            "pbkdf2_hmac and scrypt are missing, because the SDK's interpreter was made without Rust: get Rust from "
+            "hashes of passwords are missing, because the SDK's interpreter was made without Rust: get Rust from "
             "https://rustup.rs, run `rustup target add wasm32-wasip2`, and build the module again"
         )
     return imports.extension(KDF)
@@ -41,7 +41,7 @@ def pbkdf2_hmac(hash_name: str, password: Any, salt: Any, iterations: int, dklen
     digest = import_module("hashlib").new(hash_name)
     key = bytearray(digest.digest_size if dklen is None else _positive(dklen, "key length"))
     cost = _positive(iterations, "iteration value")
-    if not _library().derive(digest.name, _bytes(password), _bytes(salt), key, cost, 0, 0):
+    if not library().derive(digest.name, _bytes(password), _bytes(salt), key, cost, 0, 0):
         raise ValueError(f"unsupported hash type {hash_name}")
     return bytes(key)
 
@@ -56,7 +56,7 @@ def scrypt(password: Any, *, salt: Any, n: int, r: int, p: int, maxmem: int = 0,
         raise ValueError(f"dklen must be greater than 0 and smaller than {INT_MAX}")
     key, cost = bytearray(dklen), n.bit_length() - 1
     fits = r > 0 and p > 0 and cost < 16 * r and 128 * r * (n + p + 2) <= (maxmem or MEMORY_BYTES_DEFAULT)
-    if not (fits and _library().derive("scrypt", _bytes(password), _bytes(salt), key, cost, r, p)):
+    if not (fits and library().derive("scrypt", _bytes(password), _bytes(salt), key, cost, r, p)):
         raise ValueError("Invalid parameter combination for n, r, p, maxmem.")
     return bytes(key)
 

@@ -12,7 +12,7 @@ from types import CodeType, ModuleType
 from typing import Any
 
 from stead import _ambient
-from stead.build.system import ADJUSTED, LIBRARY, PACKAGES, SDK, files
+from stead.build.system import ADJUSTED, LIBRARY, PACKAGES, REPLACED, SDK, files
 
 MISSING = {
     "_ctypes": "machine code does not run in WebAssembly",
@@ -50,7 +50,7 @@ class Loader(SourceFileLoader):
         # Only the first call that needs a module runs it, so it must not draw from the numbers of a workflow or a replay.
         ambient, _ambient.current = _ambient.current, None
         try:
-            adjusting = ADJUSTED.get(self.name) if self.path.startswith(LIBRARY) else None
+            adjusting = ADJUSTED.get(self.name) if self.path.startswith((LIBRARY, PACKAGES)) else None
             adjuster = None if adjusting is None else import_module(f"{__package__}.{adjusting}")
             super().exec_module(module)
             if adjuster is not None:
@@ -74,6 +74,10 @@ class MachineCode(SourceFileLoader):
     """An installed extension module. The library that the build has made of its source takes its place."""
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
+        if spec.name in REPLACED:
+            module = ModuleType(spec.name)
+            vars(module)["__getattr__"] = import_module(f"{__package__}.{REPLACED[spec.name]}").__getattribute__
+            return module
         if spec.name not in linked:
             name = os.path.basename(self.path)
             reason = f"{name} is machine code, which does not run in WebAssembly: use a package in pure Python"

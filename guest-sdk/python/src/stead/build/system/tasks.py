@@ -15,10 +15,11 @@ from typing import Any
 from stead import _host
 from stead.build.system import files, imports, times, waiting
 
-#: By a client of HTTP: what it imports at its first request. Each instance would pay for that during a call.
+#: By a client or a framework of HTTP: what it imports at its first request. Each instance would pay for that during a call.
 IMPORTED_LATE = {
     "httpx": ("httpcore", "certifi"),
     "anyio": ("anyio._backends._asyncio",),
+    "fastapi": ("fastapi.telemetry._runtime",),
     "requests": ("netrc",),
 }
 

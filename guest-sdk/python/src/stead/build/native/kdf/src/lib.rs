@@ -1,4 +1,4 @@
-//! The extension module `_stead_kdf`. `stead.build.system.hashes` checks the arguments.
+//! The extension module `_stead_kdf`. Its callers in `stead.build.system` check the arguments.
 //!
 //! It is part of every Python module, so it does without PyO3 and the standard library, and uses CPython's stable ABI.
 
@@ -9,6 +9,7 @@ use core::ffi::{CStr, c_char, c_int, c_void};
 use core::ptr::{null, null_mut};
 use core::slice;
 
+use argon2::{Algorithm, Argon2};
 use hmac::{Hmac, SimpleHmac};
 use pbkdf2::pbkdf2;
 
@@ -68,14 +69,14 @@ extern "C" fn PyInit__stead_kdf() -> Object {
     unsafe { PyModuleDef_Init(&raw mut MODULE) }
 }
 
-/// `derive(algorithm: str, password: bytes, salt: bytes, key: bytearray, cost: int, r: int, p: int) -> bool`
+/// `derive(algorithm: str, password: bytes, salt: bytes, key: bytearray, cost: int, r: int, p: int, version: int = 0) -> bool`
 unsafe extern "C" fn derive(_module: Object, arguments: Object) -> Object {
     let mut algorithm: *const c_char = null();
     let [mut password, mut salt, mut key]: [Object; 3] = [null_mut(); 3];
-    let [mut cost, mut r, mut p] = [0_u32; 3];
+    let [mut cost, mut r, mut p, mut version] = [0_u32; 4];
     // SAFETY: the format fits the variables, and has the types checked. The arguments outlive the call.
     unsafe {
-        let format = c"sSSYIII".as_ptr();
+        let format = c"sSSYIII|I".as_ptr();
         let parsed = PyArg_ParseTuple(
             arguments,
             format,
@@ -86,6 +87,7 @@ unsafe extern "C" fn derive(_module: Object, arguments: Object) -> Object {
             &raw mut cost,
             &raw mut r,
             &raw mut p,
+            &raw mut version,
         );
         if parsed == 0 {
             return null_mut();
@@ -94,19 +96,34 @@ unsafe extern "C" fn derive(_module: Object, arguments: Object) -> Object {
         let key =
             slice::from_raw_parts_mut(PyByteArray_AsString(key), PyByteArray_Size(key) as usize);
         let algorithm = CStr::from_ptr(algorithm).to_bytes();
-        PyBool_FromLong(fill(algorithm, bytes(password), bytes(salt), [cost, r, p], key).into())
+        let numbers = [cost, r, p, version];
+        PyBool_FromLong(fill(algorithm, bytes(password), bytes(salt), numbers, key).into())
     }
 }
 
-/// `cost` is the number of iterations, or for scrypt the logarithm of `n`. False if the algorithm does not take this.
+/// `cost` is the number of iterations, or its logarithm for scrypt and bcrypt. Argon2 takes its KiB of memory in `r`.
+/// False if the algorithm does not take this, or if Argon2 does not get its memory.
 fn fill(
     algorithm: &[u8],
     password: &[u8],
     salt: &[u8],
-    [cost, r, p]: [u32; 3],
+    [cost, r, p, version]: [u32; 4],
     key: &mut [u8],
 ) -> bool {
+    let mut argon2 = |variant| {
+        let parameters = argon2::Params::new(r, cost, p, None)?;
+        let hasher = Argon2::new(variant, version.try_into()?, parameters);
+        hasher.hash_password_into(password, salt, key)
+    };
     let derive = match algorithm {
+        b"argon2d" => return argon2(Algorithm::Argon2d).is_ok(),
+        b"argon2i" => return argon2(Algorithm::Argon2i).is_ok(),
+        b"argon2id" => return argon2(Algorithm::Argon2id).is_ok(),
+        b"bcrypt" => {
+            let Ok(salt) = salt.try_into() else { return false };
+            key.copy_from_slice(&bcrypt::bcrypt(cost, salt, password)[..key.len()]);
+            return true;
+        }
         b"scrypt" => {
             let parameters = scrypt::Params::new(cost as u8, r, p);
             return parameters.is_ok_and(|it| scrypt::scrypt(password, salt, &it, key).is_ok());

@@ -1,0 +1,116 @@
+"""HTTP handlers: an ASGI application, such as one of FastAPI or Starlette, serves the requests under a path.
+
+app = FastAPI()
+asgi.serve(app, prefix="/api")
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from stead import _tasks, function
+from stead._aio.exchange import App, Exchange
+from stead._aio.lifespan import Lifespan
+from stead._aio.messages import HandlerRequest, HandlerResponse
+from stead._contract import Entry
+from stead.action import Action
+from stead.context import ActionContext, AsyncActionContext
+from stead.service import Service, rpc
+
+__all__ = ["context", "serve", "sync_context"]
+
+NO_REQUEST = (
+    "there is no context outside of a request, and top-level code runs during the build: ask for it in an endpoint, a "
+    "dependency, a middleware or the lifespan; in a test, send requests with stead.testing.http_scenario"
+)
+
+# An instance serves one request at a time. These stand for each in turn, so the lifespan may keep them.
+_async = AsyncActionContext.__new__(AsyncActionContext)
+_sync = ActionContext.__new__(ActionContext)
+
+
+def context() -> AsyncActionContext:
+    """The context of the present request, for `async def` code: `await context().call(..)`."""
+    _must_be_serving()
+    return _async
+
+
+def sync_context() -> ActionContext:
+    """The same for a plain `def` endpoint, dependency or background task: `sync_context().call(..)`."""
+    _must_be_serving()
+    return _sync
+
+
+def _must_be_serving() -> None:
+    if not any(loop.runs_asgi for loop in _tasks.loops):
+        raise RuntimeError(NO_REQUEST)
+
+
+def serve(
+    app: App,
+    *,
+    prefix: str = "/",
+    root_path: str | None = None,
+    name: str | None = None,
+    body_max_bytes: int | None = None,
+    timeout_ms: int | None = None,
+    cross_site_forms: bool = False,
+    needs: Mapping[str, object] | None = None,
+    limit: Mapping[str, object] | None = None,
+    memory_max_mib: int | None = None,
+    deadline_ms: int | None = None,
+) -> None:
+    """Makes the application a function of the module. Call it at the top level.
+
+    Its routes are relative to `root_path`, which is the prefix by default; give "" if they begin with the prefix. The
+    default `name` is `PROJECT.Web`. `needs` and `limit` have the fields of the options `(stead.needs)` and `(stead.limit)`.
+    """
+    package = re.sub(r"\W|^(?=\d)", "_", function.project or "test", flags=re.ASCII)
+    name = name or f"{package}.Web"
+    if name in function.FUNCTIONS:
+        raise TypeError(f'two functions have the name {name}; write serve(app, name="{package}.Other") for one')
+    root_path = (prefix if root_path is None else root_path).rstrip("/")
+    if not f"{prefix}/".startswith(f"{root_path}/"):
+        raise ValueError(f"root_path is {root_path!r}, but must be empty or a beginning of the prefix {prefix!r}")
+    settings = {
+        "http-prefix": prefix,
+        "body-max-bytes": body_max_bytes,
+        "timeout-ms": timeout_ms,
+        "cross-site-forms": "true" if cross_site_forms is True else cross_site_forms or None,
+        "needs": None if needs is None else json.dumps(dict(needs)),
+        "limit": None if limit is None else json.dumps(dict(limit)),
+        "memory-max-mib": memory_max_mib,
+        "deadline-ms": deadline_ms,
+    }
+    given = [Entry(key, str(value)) for key, value in settings.items() if value is not None]
+    _handler(app, name, root_path)._declared.settings.extend(given)
+
+
+def _handler(app: App, name: str, root_path: str) -> type[Action]:
+    """To the rest of the SDK, a handler is an action with one method."""
+    code = getattr(app, "__code__", None) or getattr(type(app).__call__, "__code__", None)
+    if not callable(app) or (code is not None and "start_response" in code.co_varnames[: code.co_argcount]):
+        raise TypeError(
+            f"{app!r} is no ASGI application: use FastAPI, Starlette or `async def app(scope, receive, send)`"
+        )
+
+    class Handles(Service, name=name):
+        @rpc("Handle", HandlerRequest, HandlerResponse)
+        def handle(self, ctx: Any, request: HandlerRequest) -> Any:
+            raise NotImplementedError
+
+    class Handler(Action, Handles):
+        _app = staticmethod(app)
+
+        def __init__(self) -> None:
+            self._lifespan = Lifespan(app)
+
+        async def handle(self, ctx: AsyncActionContext, request: HandlerRequest) -> None:
+            _async.__dict__ = _sync.__dict__ = ctx.__dict__
+            _tasks.running.runs_asgi = True
+            await Exchange(ctx, request).run(app, root_path, await self._lifespan.state())
+
+    return Handler

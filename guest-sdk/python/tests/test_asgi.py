@@ -1,0 +1,253 @@
+"""ASGI applications without a framework. `long/test_web.py` has FastAPI, and a real host."""
+
+import asyncio
+import json
+from contextlib import asynccontextmanager
+
+import pytest
+from stead import Call, Code, Gone, Message, Rejected, asgi
+from stead._aio.messages import HandlerResponse
+from stead.function import FUNCTIONS
+from stead.message import decode, field
+from stead.testing import effect, http_scenario
+
+
+class Note(Message, name="web.Note"):
+    text: str = field(1, "string")
+
+
+def store(request: Note) -> Call[Note]:
+    return Call("web.Notes", "Store", request, Note)
+
+
+def start(status=200, length=None):
+    headers = [] if length is None else [(b"content-length", b"%d" % length)]
+    return {"type": "http.response.start", "status": status, "headers": headers}
+
+
+def piece(body=b"", more=False):
+    return {"type": "http.response.body", "body": body, "more_body": more}
+
+
+async def respond(send, body=b"", status=200):
+    await send(start(status, len(body)))
+    await send(piece(body))
+
+
+def served(handle):
+    async def app(scope, receive, send):
+        assert scope["type"] == "http"
+        await handle(receive, send)
+
+    return http_scenario(app).answering(store, lambda note: note)
+
+
+def sending(*events):
+    async def handle(receive, send):
+        for event in events:
+            await send(event)
+
+    return served(handle)
+
+
+def pieces(web):
+    return [(len(it.body), it.more) for it in (decode(HandlerResponse, each.value) for each in web._host.sent)]
+
+
+@pytest.fixture(autouse=True)
+def project_name(monkeypatch):
+    monkeypatch.setattr("stead.function.project", "2-go")
+    yield
+    FUNCTIONS.pop("_2_go.Web", None)
+
+
+def test_the_scope_has_the_request_and_the_host_gets_the_options():
+    seen = {}
+
+    async def app(scope, receive, send):
+        seen.update(scope)
+        await send({**start(201), "headers": iter([[b"Set-Cookie", b"a=1"], [b"set-cookie", b"b=\xe4"]])})
+        await send(piece())
+
+    asgi.serve(app, prefix="/api/", cross_site_forms=True, body_max_bytes=0, needs={"secrets": ["KEY"]})
+    assert {each.name: each.value for each in FUNCTIONS["_2_go.Web"]._declared.settings} == {
+        "http-prefix": "/api/",
+        "cross-site-forms": "true",
+        "body-max-bytes": "0",
+        "needs": json.dumps({"secrets": ["KEY"]}),
+    }
+    response = http_scenario(app).fetch("/api/a%2Fü+%FF?q=%20?", method="PATCH", headers={"Cookie": "c=\xe4"})
+    assert (response.status, response.headers.all("set-cookie")) == (201, ["a=1", "b=\xe4"])
+    assert (seen["method"], seen["root_path"], seen["path"]) == ("PATCH", "/api", "/api/a/ü+\ufffd")
+    assert (seen["raw_path"], seen["query_string"]) == (b"/api/a%2F%C3%BC+%FF", b"q=%20?")
+    assert seen["headers"] == [(b"cookie", b"c=\xe4"), (b"host", b"localhost")]
+    with pytest.raises(TypeError, match="two functions have the name"):
+        asgi.serve(app, prefix="/other")
+
+
+def test_wrong_uses_say_what_to_do():
+    for app in ("main:app", lambda environ, start_response: []):
+        with pytest.raises(TypeError, match="is no ASGI application"):
+            asgi.serve(app)
+    with pytest.raises(ValueError, match="a beginning of the prefix"):
+        asgi.serve(respond, prefix="/api", root_path="/ap")
+    with pytest.raises(RuntimeError, match="no context outside of a request"):
+        asgi.context()
+    with pytest.raises(TypeError, match="call_as takes claims"):
+        served(lambda *_: asgi.context().call_as("ada", store(Note()))).fetch("/")
+    with pytest.raises(TypeError, match="fetch has no data"):
+        sending().fetch("/", data="a")
+
+
+@pytest.mark.parametrize(
+    ("events", "wanted"),
+    [
+        ([start(200, 2), piece(b"ab"), piece(b"ignored")], [(2, False)]),
+        ([start(200, 2), piece(b"ab", True), piece()], [(2, False)]),
+        ([start(204), piece()], [(0, False)]),
+        ([start(), piece(b"a", True), piece(b"", True), piece()], [(0, True), (1, True), (0, False)]),
+        ([start(200, 5 << 18), piece(bytes(5 << 18))], [(1 << 18, True)] * 4 + [(1 << 18, False)]),
+    ],
+)
+def test_a_response_leaves_in_few_pieces_that_the_host_takes(events, wanted):
+    web = sending(*events)
+    web.fetch("/")
+    assert pieces(web) == wanted
+
+
+@pytest.mark.parametrize(
+    ("events", "error"),
+    [
+        ([], "before its response was complete"),
+        ([start(), piece(b"a", True)], "before its response was complete"),
+        ([piece()], "in place of 'http.response.start'"),
+        ([start(), start()], "in place of 'http.response.body'"),
+        ([start(200, 1), piece(b"a", True), piece(b"b")], "longer than its content-length"),
+    ],
+)
+def test_a_broken_response_is_a_crash(events, error):
+    with pytest.raises(RuntimeError, match=error):
+        sending(*events).fetch("/")
+
+
+def test_bodies_stream_in_both_directions_and_a_disconnect_follows():
+    async def echo(receive, send):
+        await send(start())
+        while (event := await receive())["more_body"]:
+            await send(piece(event["body"].upper(), True))
+        after = asyncio.create_task(receive())
+        await asyncio.sleep(60)
+        assert not after.done()
+        await send(piece())
+        assert await after == await receive() == {"type": "http.disconnect"}
+
+    assert served(echo).fetch("/", body=[b"a", b"b", b"c"]).body == b"ABC"
+
+
+def test_a_broken_body_never_looks_complete():
+    seen = []
+
+    def broken():
+        raise Gone(Code.CANCELLED)
+
+    async def read(receive, send):
+        seen.extend([(await receive())["more_body"], await receive()])
+
+    web = served(read)
+    web._host.receive = broken
+    with pytest.raises(Gone):
+        web.fetch("/", body=[b"a", b"b"])
+    assert seen == [True, {"type": "http.disconnect"}]
+
+
+def test_a_handler_sees_its_client_go_and_runs_to_its_end():
+    async def handle(receive, send):
+        assert not asgi.context().is_gone
+        await asgi.context().gone()
+        assert asgi.context().is_gone
+        assert await receive() == {"type": "http.disconnect"}
+        await respond(send, b"late")
+        await asyncio.to_thread(asgi.sync_context().call_as, {"sub": "ada"}, store(Note()))
+
+    web = served(handle).leaving_after(3)
+    with pytest.raises(Gone):
+        web.fetch("/")
+    assert (web.elapsed.seconds, web.claims) == (3, {"sub": "ada"})
+
+
+@pytest.mark.parametrize("pause", [1, 3600])
+def test_a_stream_without_a_client_cleans_up_before_the_host_ends_it(pause):
+    async def ticks(receive, send):
+        await send(start())
+        try:
+            while True:
+                await send(piece(b".", True))
+                await asyncio.sleep(pause)
+        finally:
+            await asgi.context().call_as({}, store(Note()))
+
+    web = served(ticks).leaving_after(0.5)
+    assert (web.fetch("/").body, web.claims) == (b".", {})
+    assert web.elapsed.seconds < 5
+
+
+@pytest.mark.parametrize("raises_again", [True, False])
+def test_a_rejection_replaces_the_error_page_of_a_framework(raises_again):
+    async def handle(receive, send):
+        try:
+            raise Rejected(Code.NOT_FOUND, "no such note")
+        except Rejected:
+            await respond(send, b"oops", 500)
+            if raises_again:
+                raise
+
+    web = served(handle)
+    if raises_again:
+        with pytest.raises(Rejected, match="no such note"):
+            web.fetch("/")
+        assert pieces(web) == []
+    else:
+        assert web.fetch("/").body == b"oops"
+
+
+def test_a_call_without_await_fails_before_the_response():
+    async def handle(receive, send):
+        asgi.context().call_as({}, store(Note()))
+        await respond(send)
+
+    web = served(handle)
+    with pytest.raises(RuntimeError, match="never awaited"):
+        web.fetch("/")
+    assert pieces(web) == []
+
+
+def test_the_lifespan_starts_once_and_outlives_requests(caplog):
+    steps = []
+
+    @asynccontextmanager
+    async def resource():
+        steps.append("open")
+        try:
+            yield asgi.context()
+        finally:
+            steps.append("close")
+
+    async def app(scope, receive, send):
+        if scope["type"] == "http":
+            scope["state"].pop("ctx").effect(store(Note(text=scope["path"])))
+            return await respond(send)
+        await receive()
+        async with resource() as scope["state"]["ctx"]:
+            await send({"type": "lifespan.startup.complete"})
+            await receive()
+
+    web = http_scenario(app)
+    for path in ("/a", "/b"):
+        web.fetch(path)
+        assert web.effects == [effect(store(Note(text=path)))]
+    assert (steps, caplog.text) == (["open"], "")
+
+
+def test_a_failed_startup_fails_the_request():
+    with pytest.raises(RuntimeError, match="startup has failed:\nno key"):
+        http_scenario(lambda _, __, send: send({"type": "lifespan.startup.failed", "message": "no key"})).fetch("/")

@@ -1,0 +1,37 @@
+// Finds out whether a module may have HTTP handlers, so that other modules do not get the code that serves them.
+
+import type { AnyNode } from "acorn";
+import type { References } from "./references.js";
+import { assignedBy, ofType } from "./syntax.js";
+
+/** The bundler numbers names that occur twice. */
+const OTHER_KINDS = /^(eventSourced|value|replicated|workflow|action|view)\d*$/;
+
+/** False if no code has the word `fetch`, or if the default export is seen to have only functions of other kinds. */
+export function mayExportApp(tree: AnyNode, found: References): boolean {
+  if (!found.words.has("fetch")) return false;
+  const assignments = ofType(tree, "VariableDeclarator", "AssignmentExpression").map(assignedBy);
+  const seen = new Set<string>();
+  const isOther = (node: AnyNode | null | undefined): boolean => {
+    switch (node?.type) {
+      case "CallExpression":
+        return node.callee.type === "Identifier" && OTHER_KINDS.test(node.callee.name);
+      case "ArrayExpression":
+        return node.elements.every(isOther);
+      case "SpreadElement":
+        return isOther(node.argument);
+      case "Identifier": {
+        if (seen.has(node.name)) return false;
+        seen.add(node.name);
+        // The names of the top level are unique in a bundle.
+        const values = assignments.flatMap(([target, value]) => (target?.type === "Identifier" && target.name === node.name && value ? [value] : []));
+        return values.length > 0 && values.every(isOther);
+      }
+      default:
+        return false;
+    }
+  };
+  // The entry of a bundle ends with `serve(entry.default)`.
+  const calls = ofType(tree, "CallExpression").filter(({ callee }) => callee.type === "Identifier" && /^serve\d*$/.test(callee.name));
+  return !isOther(calls.sort((one, other) => other.end - one.end)[0]?.arguments[0]);
+}

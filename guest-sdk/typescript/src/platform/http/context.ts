@@ -1,0 +1,40 @@
+import { ActionContext } from "../../context.js";
+import type { Command } from "../../contract.js";
+
+/** The second and third argument of a handler's `fetch`. Hono has it in `c.env` and `c.executionCtx`. */
+export class HttpContext extends ActionContext {
+  /** The client's IP address. Behind a proxy it is the proxy's, unless the host has that among its `--trusted-proxies`. */
+  readonly clientAddress!: string;
+  private pending_: Promise<unknown>[] | undefined;
+
+  /** Of the SDK. */
+  static override of(command: Command): HttpContext {
+    const context = Object.create(HttpContext.prototype);
+    context.command_ = command;
+    return context;
+  }
+
+  /**
+   * Keeps the handler running after its response until the promise has settled, for at most `timeoutMs`. A failure is only logged,
+   * and a crash of the node loses the work: use `effect` for what must happen.
+   */
+  waitUntil(promise: Promise<unknown>): void {
+    const logged = Promise.resolve(promise).catch((error: unknown) => console.error("A promise of waitUntil was rejected:", error));
+    (this.pending_ ??= []).push(logged);
+  }
+
+  /** A handler's headers belong to its Response. */
+  override header(name: string): never {
+    throw new TypeError(`an HTTP handler has no ctx.header: set ${name} in its Response`);
+  }
+
+  /** A handler cannot send trailers. */
+  override trailer(name: string): never {
+    throw new TypeError(`an HTTP handler has no ctx.trailer: send ${name} as a header of its Response`);
+  }
+
+  /** Of the SDK: the promises of `waitUntil`. None of them rejects. */
+  static pending(context: HttpContext): Promise<unknown>[] | undefined {
+    return context.pending_;
+  }
+}

@@ -1,0 +1,67 @@
+// HTTP handlers under test.
+
+import type { Effect, RejectionRecord } from "../contract.js";
+import type { Registered } from "../functions.js";
+import { functionsOf } from "../platform/http/handler.js";
+import type { App } from "../platform/http/respond.js";
+import { httpStatusOf } from "../platform/http/status.js";
+import { HandlerRequest, HandlerResponse, headerOf, RequestHeaders } from "../platform/http/wire.js";
+import { joined } from "../platform/web/idl.js";
+import { NULL_BODY } from "../platform/web/statuses.js";
+import { fromCodes } from "../platform/web/utf8.js";
+import { Code, fromRecord } from "../rejection.js";
+import { StubbedScenario } from "./actions.js";
+
+/** An app, or the result of `http`, with stand-ins for the functions that it calls. The options of `http` apply only on a host. */
+export function httpScenario(app: App | Registered): HttpScenario {
+  return new HttpScenario(functionsOf(app)[0]!);
+}
+
+export class HttpScenario extends StubbedScenario {
+  /** The effects of the last request. Compare them with `[effect(call)]`. */
+  effects: readonly Effect[] = [];
+  private clientAddress = "127.0.0.1";
+
+  constructor(private readonly registered: Registered) {
+    super();
+    if (!registered?.action?.handler) throw new TypeError("httpScenario takes an object with a method fetch, or the result of http(app)");
+  }
+
+  /** The client's address in the next requests; the default is 127.0.0.1. */
+  withClientAddress(address: string): this {
+    this.clientAddress = address;
+    return this;
+  }
+
+  /**
+   * Sends a request: `await scenario.fetch("/api/tags")`. Returns when the handler has ended, with its stream and its `waitUntil`.
+   * End an endless stream with `leavingAfter`. Throws the error of a crash, and a rejection that has broken the response off.
+   */
+  async fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
+    const request = new Request(typeof input === "string" ? new URL(input, "http://localhost") : input, init);
+    const { method } = request;
+    const url = new URL(request.url);
+    const pieces: Uint8Array[] = [];
+    for await (const piece of request.body ?? []) if (piece.length > 0) pieces.push(new Uint8Array(piece));
+    const headers = [headerOf("host", url.host), ...Array.from(request.headers, ([name, value]) => headerOf(name, value))];
+    const head = { method, scheme: url.protocol.slice(0, -1), authority: url.host, target: url.pathname + url.search, more: pieces.length > 0, clientAddress: this.clientAddress };
+    const payload = joined([HandlerRequest.encode(head), RequestHeaders.encode({ headers })]);
+
+    const { answer, effects } = await this.run(this.registered.action!, {}, "Handle", payload, pieces);
+    this.effects = effects;
+    const answers = answer.tag === "ok" ? [...this.host.sent, answer.val] : this.host.sent;
+    const sent = answers.flatMap((each) => (each.tag === "reply" ? [HandlerResponse.decode(each.val)] : []));
+    if (answer.tag === "err" && sent.length === 0) return refusalOf(answer.val);
+    if (answer.tag === "err" && answer.val.code !== Code.Cancelled) throw fromRecord(answer.val);
+    const { status, headers: lines } = sent[0]!;
+    const body = method === "HEAD" || NULL_BODY.includes(status) ? null : joined(sent.map((piece) => piece.body));
+    return new Response(body, { status, headers: lines.map(({ name, value }): [string, string] => [name, fromCodes(value)]) });
+  }
+}
+
+function refusalOf(record: RejectionRecord): Response {
+  const [name] = Object.entries(Code).find(([, number]) => number === record.code) ?? ["Unknown"];
+  // The host writes a code as Connect does.
+  const code = name === "Cancelled" ? "canceled" : name.replace(/\B[A-Z]/g, "_$&").toLowerCase();
+  return Response.json({ code, message: record.message }, { status: httpStatusOf(fromRecord(record)) });
+}

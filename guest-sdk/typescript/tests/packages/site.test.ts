@@ -1,0 +1,132 @@
+// HTTP handlers on a host and in a scenario.
+
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, request, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { gzipSync } from "node:zlib";
+import { http } from "@stead/sdk/http";
+import { httpScenario, startHost, type TestHost } from "@stead/sdk/testing";
+import { sign } from "hono/jwt";
+import { beforeAll, describe, expect, test } from "vitest";
+import { buildOnce } from "../project.js";
+import app from "./site.js";
+
+const other = createServer();
+let host: TestHost;
+let origin: string;
+
+beforeAll(async () => {
+  await once(other.listen(0, "127.0.0.1"), "listening");
+  origin = `http://127.0.0.1:${(other.address() as AddressInfo).port}`;
+  const site = JSON.stringify(fileURLToPath(new URL("./site.ts", import.meta.url)));
+  const { component, stderr } = buildOnce({ "src/index.js": `export { default } from ${site};`, descriptors: "" });
+  expect(stderr).toBe("");
+  const dir = mkdtempSync(join(tmpdir(), "stead-site-"));
+  writeFileSync(join(dir, "site.wasm"), component);
+  host = await startHost({ module: join(dir, "site.wasm"), allow: [origin], secrets: { COOKIE_KEY: "key" } }).finally(() => rmSync(dir, { recursive: true }));
+  return async () => {
+    await host.close();
+    other.close();
+  };
+}, 300_000);
+
+const nextRequest = async (): Promise<ServerResponse> => (await once(other, "request"))[1];
+const logged = (text: string) => expect.poll(() => host.log(), { timeout: 60_000 }).toContain(text);
+
+describe.each([
+  ["on a host", () => host],
+  ["in a scenario", () => httpScenario(app).withSecret("COOKIE_KEY", "key")],
+])("%s", (_, site) => {
+  test("a route has its parameters and the client's address", async () => {
+    expect(await (await site().fetch("/hello/J%C3%BC?utm_source=mail")).json()).toEqual({ hello: "Jü", from: "127.0.0.1" });
+    expect(await (await site().fetch("/hello/ada", { method: "HEAD" })).text()).toBe("");
+    expect((await site().fetch("/nothing")).status).toBe(404);
+  });
+
+  test("a form signs in with a cookie", async () => {
+    const { status, headers } = await site().fetch("/login", { method: "POST", body: new URLSearchParams({ name: "ada", password: "tea" }) });
+    expect([status, headers.get("location")]).toEqual([303, "/me"]);
+    const cookie = headers.get("set-cookie")!.split(";")[0]!;
+    expect(await (await site().fetch("/me", { headers: { cookie } })).text()).toBe("Hello, ada");
+    expect((await site().fetch("/me", { headers: { cookie: cookie.replace("ada", "bob") } })).status).toBe(302);
+  });
+
+  test.each(["plain", "\xe9", "\xc3\xa9"])("the header %j keeps its bytes, and cookies keep their lines", async (name) => {
+    const { headers } = await site().fetch("/headers", { headers: { "x-name": name } });
+    expect([headers.get("x-name"), headers.getSetCookie()]).toEqual([name, ["a=1", "b=2"]]);
+  });
+
+  test("a file that is larger than a message passes both ways", async () => {
+    const [file, body] = [randomBytes(5_000_000), new FormData()];
+    body.set("file", new File([file], "noise"));
+    const response = await site().fetch("/upload", { method: "POST", body });
+    expect([response.status, file.equals(new Uint8Array(await response.arrayBuffer()))]).toEqual([201, true]);
+  });
+
+  test("a rejection has its status, or breaks a response off", async () => {
+    const response = await site().fetch("/rejected");
+    expect([response.status, await response.json()]).toEqual([404, { code: "not_found", message: "no kettle" }]);
+    await expect(site().fetch("/broken").then((broken) => broken.text())).rejects.toThrow();
+  });
+});
+
+test("a response that middleware has copied still leaves whole", async () => {
+  const response = await host.fetch("/claims", { headers: { origin: "https://app.test", authorization: `Bearer ${await sign({ sub: "ada" }, "key")}` } });
+  expect(await response.json()).toEqual({ sub: "ada" });
+  expect(Object.fromEntries(response.headers)).toMatchObject({ "content-length": "13", "access-control-allow-origin": "https://app.test" });
+});
+
+test("a piece of the response leaves before the request has ended", async () => {
+  const sent = request(`${host.url}/echo`, { method: "POST" });
+  sent.write("one");
+  const pieces = (await once(sent, "response"))[0].setEncoding("utf8")[Symbol.asyncIterator]();
+  expect((await pieces.next()).value).toBe("one");
+  sent.end("two");
+  expect([(await pieces.next()).value, (await pieces.next()).done]).toEqual(["two", true]);
+});
+
+test("a stream of events learns that its client has left", async () => {
+  const reader = (await host.fetch("/clock")).body!.getReader();
+  expect(new TextDecoder().decode((await reader.read()).value)).toMatch(/^data: /);
+  await reader.cancel();
+  await logged("the client has left");
+  const events = await (await httpScenario(app).at(0).leavingAfter(1500).fetch("/clock")).text();
+  expect(events).toBe("data: 1970-01-01T00:00:00.000Z\n\ndata: 1970-01-01T00:00:01.000Z\n\n");
+});
+
+test("the request's signal ends a fetch when the client leaves", async () => {
+  const client = new AbortController();
+  void nextRequest().then(() => client.abort());
+  await expect(host.fetch(`/patient?url=${origin}`, { signal: client.signal })).rejects.toThrow();
+  await logged("patient: AbortError");
+});
+
+test("waitUntil goes on after the response", async () => {
+  const asked = nextRequest();
+  expect(await (await host.fetch(`/later?url=${origin}`)).text()).toBe("accepted");
+  (await asked).writeHead(204).end();
+  await logged("later: 204");
+});
+
+test("a fetched response is passed on without the encoding that fetch has undone", async () => {
+  void nextRequest().then((response) => response.setHeader("content-encoding", "gzip").end(gzipSync("kettle")));
+  expect(await (await host.fetch(`/proxy?url=${origin}`)).text()).toBe("kettle");
+});
+
+test("crashes and stacks say what has happened, and where", async () => {
+  expect([(await host.fetch("/object")).status, (await host.fetch("/text")).status]).toEqual([500, 500]);
+  await logged("Uncaught { status: 422 }");
+  await logged("must return a Response, not string");
+  expect(await (await host.fetch("/stack")).text()).toMatch(/^Error: here\n {4}at .*site\.ts:\d+\)\n/);
+});
+
+test("a wrong registration is refused", () => {
+  expect(() => http({} as never)).toThrow("a method fetch");
+  expect(() => http(app, { path: "/api" } as never)).toThrow("http has no option path");
+  expect(() => httpScenario([app, http(app, { prefix: "/admin" })] as never)).toThrow("two HTTP handlers are named test.Web");
+});

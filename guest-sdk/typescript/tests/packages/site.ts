@@ -1,0 +1,84 @@
+// A Hono app that uses the framework's helpers, in a project without a .proto.
+
+import { Code, Rejection } from "@stead/sdk";
+import { getSignedCookie, setSignedCookie } from "hono/cookie";
+import { cors } from "hono/cors";
+import { jwt } from "hono/jwt";
+import { streamSSE } from "hono/streaming";
+// sample: hello
+import type { HttpContext } from "@stead/sdk/http";
+import { Hono } from "hono";
+
+const app = new Hono<{ Bindings: HttpContext }>();
+
+app.get("/hello/:name", (c) => c.json({ hello: c.req.param("name"), from: c.env.clientAddress }));
+
+export default app;
+// sample: end
+
+const userWithPassword = async (_: unknown, form: Record<string, unknown>) => (form["password"] === "tea" ? String(form["name"]) : undefined);
+
+// sample: cookie
+app.post("/login", async (c) => {
+  const user = await userWithPassword(c.env, await c.req.parseBody());
+  if (!user) return c.text("The name or the password is wrong.", 401);
+  const session = JSON.stringify({ user, until: Date.now() + 86_400_000 });
+  await setSignedCookie(c, "session", session, c.env.secret("COOKIE_KEY"), { httpOnly: true, secure: true, sameSite: "Lax" });
+  return c.redirect("/me", 303);
+});
+
+app.get("/me", async (c) => {
+  const { user, until } = JSON.parse((await getSignedCookie(c, c.env.secret("COOKIE_KEY"), "session")) || "{}");
+  return until > Date.now() ? c.text(`Hello, ${user}`) : c.redirect("/login");
+});
+// sample: end
+
+// sample: events
+app.get("/clock", (c) =>
+  streamSSE(c, async (stream) => {
+    stream.onAbort(() => console.log("the client has left"));
+    while (!stream.aborted) {
+      await stream.writeSSE({ data: new Date().toISOString() });
+      await stream.sleep(1000);
+    }
+  }),
+);
+// sample: end
+
+// sample: errors
+app.onError((error) => {
+  if ("getResponse" in error) return error.getResponse();
+  throw error;
+});
+// sample: end
+
+app.get("/claims", cors({ origin: "https://app.test" }), jwt({ secret: "key", alg: "HS256" }), (c) => c.json(c.get("jwtPayload")));
+
+app.get("/headers", (c) => {
+  const headers = [["set-cookie", "a=1"], ["set-cookie", "b=2"], ["X-Name", c.req.raw.clone().headers.get("x-name")!]];
+  return new Response(null, { status: 204, headers: headers as [string, string][] });
+});
+
+app.post("/upload", async (c) => c.body(await ((await c.req.parseBody())["file"] as File).arrayBuffer(), 201));
+
+app.post("/echo", (c) => new Response(c.req.raw.body));
+
+app.get("/proxy", (c) => fetch(c.req.query("url")!, { headers: { "accept-encoding": "gzip" } }));
+
+app.get("/later", (c) => {
+  c.executionCtx.waitUntil(fetch(c.req.query("url")!, { signal: c.req.raw.signal }).then(({ status }) => console.log(`later: ${status}`)));
+  return c.text("accepted", 202);
+});
+
+app.get("/patient", async (c) => {
+  const reason = await fetch(c.req.query("url")!, { signal: c.req.raw.signal }).catch((error) => error.name);
+  console.log(`patient: ${reason}`);
+  return c.text("too late");
+});
+
+app.get("/broken", (c) => c.body(new ReadableStream({ pull: (controller) => controller.error(new Rejection(Code.DataLoss, "torn")) })));
+
+app.get("/rejected", () => Promise.reject(new Rejection(Code.NotFound, "no kettle")));
+app.get("/object", () => Promise.reject({ status: 422 }));
+app.get("/text", () => "text" as never);
+app.get("/stack", (c) => c.text(new Error("here").stack!));
