@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-use crate::languages::{LANGUAGES, Language, without_sdk};
+use crate::languages::{LANGUAGES, Language, python, without_sdk};
 use crate::sources::{self, is_below};
 use crate::{cargo, steps, tools};
 
@@ -114,7 +114,9 @@ pub fn all() -> anyhow::Result<Vec<Guest>> {
     add(format!("{CART}-wasip2"), &format!("examples/{CART}/"), Recipe::Wasi);
     for language in LANGUAGES {
         for (name, folder) in projects(&format!("examples/{}", language.folder), "proto")? {
-            add(format!("{name}-{}", language.ending), &folder, Recipe::Script(language));
+            if folder != python::EXAMPLE_WITH_PACKAGES {
+                add(format!("{name}-{}", language.ending), &folder, Recipe::Script(language));
+            }
         }
     }
     for language in without_sdk::LANGUAGES {

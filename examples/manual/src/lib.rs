@@ -11,6 +11,7 @@ mod office;
 mod reminder;
 mod review;
 mod show;
+mod site;
 mod till;
 mod user;
 mod wallet;
@@ -23,6 +24,7 @@ use listing::{Rewarder, Table};
 use office::{Clerk, Mailer};
 use review::Review;
 use show::Show;
+use site::Site;
 
 // sample: export
 stead_sdk::export! {
@@ -36,6 +38,7 @@ stead_sdk::export! {
     workflow Follower: Followers, journal = "follower";
     action Mailer: Mail;
     action Rewarder: Rewards;
+    http Site, prefix = "/site";
     // sample: export
     replicated Review: Reviews, journal = "review";
     workflow Booking: Bookings, journal = "booking";

@@ -6,7 +6,7 @@ use stead_sdk::testing::{
     ActionScenario, ReplicatedScenario, Scenario, ValueScenario, WorkflowScenario, effect,
     fold_view, no_timer, timer, together,
 };
-use stead_sdk::{Code, HttpResponse};
+use stead_sdk::{Code, HttpRequest, HttpResponse};
 
 use super::*;
 use crate::api::*;
@@ -208,4 +208,16 @@ fn a_new_name_frees_the_old_one() {
         .then_together(
             [NamesClient::claim(of_ada("new")), NamesClient::free(of_ada("old"))].map(together),
         );
+}
+
+#[test]
+fn the_site_closes_the_wallet_of_its_user() {
+    // sample: handler
+    ActionScenario::<Site>::new()
+        .with_metadata([("stead-claim-sub", "ada")])
+        .answering(WalletsClient::close, |_| Ok(()))
+        .when_requested(HttpRequest::post("/site/close", ""))
+        .then_called_as("ada")
+        .then_status(303);
+    // sample: end
 }

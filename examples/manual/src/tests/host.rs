@@ -37,6 +37,8 @@ fn a_booking_that_is_not_paid_gives_its_seats_back() {
 #[test]
 fn calls_have_claims_and_streams() {
     let host = start();
+    assert_eq!(host.fetch("/site/seats").text(), Ok("hamlet: 100\nlear: 100\n"));
+    assert_eq!(host.fetch("/site/nothing").status, 404);
     let grant = || WalletsClient::grant(Points { customer: "ada".into(), points: 1 });
     assert_eq!(host.call(grant()).unwrap_err().code, Code::Unauthenticated);
     host.caller([("roles", "guest"), ("roles", "staff")]).call(grant()).unwrap();

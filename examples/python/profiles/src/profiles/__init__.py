@@ -1,0 +1,5 @@
+"""Members sign up, and edit their public pages."""
+
+from . import members, site
+
+__all__ = ["members", "site"]
