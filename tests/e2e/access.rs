@@ -20,7 +20,9 @@ fn as_caller(host: &Host, subject: &str) -> Client {
 
 /// The header `authorization` for a token with these claims.
 pub fn bearer(mut claims: Value) -> String {
-    claims["exp"] = json!(4_102_444_800_u64);
+    if claims["exp"].is_null() {
+        claims["exp"] = json!(4_102_444_800_u64);
+    }
     let parts = [json!({ "alg": "HS256" }), claims];
     let message = parts.map(|part| BASE64.encode(part.to_string())).join(".");
     let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());

@@ -4,6 +4,7 @@
 pub mod fraud;
 mod http;
 
+mod client_gone;
 mod effects;
 pub mod outside;
 mod tasks;

@@ -95,7 +95,7 @@ async fn an_entitys_headers_reach_the_caller_through_forwards_and_other_nodes() 
 #[tokio::test]
 async fn a_header_that_the_host_needs_itself_is_an_error_of_the_function() {
     let host = Host::with_guest("interop").await;
-    for name in ["grpc-status", "content-length", "X-Upper", "stead-query"] {
+    for name in ["grpc-status", "content-length", "x space", "stead-query"] {
         let headers = json!([{ "name": name, "value": "1" }]);
         let wish = json!({ "id": "ada", "headers": headers });
         let answer = host.services.post("/interop.v1.Mirror/Look", &wish).await;

@@ -140,3 +140,9 @@ mod tutorial;
 mod manual;
 
 mod rates;
+
+mod handlers;
+
+mod http_options;
+
+mod static_files;

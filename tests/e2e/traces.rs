@@ -278,6 +278,10 @@ async fn a_function_finds_its_own_span_in_its_metadata() {
     let metadata = seen["metadata"].as_array().expect("a list");
     let found: Vec<_> = metadata.iter().filter(|entry| entry["name"] == "traceparent").collect();
     assert_eq!(found, [&json!({"name": "traceparent", "value": format!("00-{TRACE}-{id}-01")})]);
+
+    caller.get("/web/page").await;
+    let edge = collector.span("GET /web", |_| true).await;
+    collector.child(&edge, "run interop_guest.Site/Handle").await;
 }
 
 #[tokio::test]

@@ -37,11 +37,15 @@ service Front {
 }
 service Rows {
   rpc Get(Id) returns (Row);
+  rpc Fresh(Id) returns (Row) { option (stead.fresh) = true; }
+  rpc WatchFresh(Id) returns (stream Row) { option (stead.fresh) = true; option (google.api.http).get = "/fresh/{id}"; }
   rpc Watch(Id) returns (stream Row) { option (google.api.http).get = "/rows/{id}"; }
   rpc WatchAll(Query) returns (stream Page) { option (google.api.http).get = "/rows"; }
 }
 service Desk {
   rpc WriteAndGet(Many) returns (Row);
+  rpc AskFresh(Id) returns (Row);
+  rpc AskForAll(Id) returns (Row);
   rpc Stream(Note) returns (stream Row);
 }
 "#;
@@ -65,6 +69,8 @@ class Clerk {
     for (const id of ids) await ctx.call(Notes.write({ id, text }));
     return ctx.call(Rows.get({ id: ids[0] }));
   }
+  askFresh(ctx, id) { return ctx.call(Rows.fresh(id)); }
+  askForAll(ctx, id) { return ctx.call(Rows.get(id).withMetadata("stead-write-token", "all")); }
   async *stream(ctx, note) { yield {}; await ctx.call(Notes.write(note)); }
 }
 export default [
@@ -129,6 +135,22 @@ async fn reads_every_write(writer: &Client, reader: &Client, id: &str) {
         callers.push(lines);
     }
 
+    for text in ["third", "fourth"] {
+        write(writer, id, text).await;
+        let mut lines = reader.lines(&format!("/fresh/{id}"), &[]).await;
+        assert_eq!(lines.next().await, Some(row(text).to_string()));
+        callers.push(lines);
+    }
+    // Side by side, so that calls arrive while others wait.
+    let without_tokens = (0..4).map(async |number| {
+        let id = format!("{id}{number}");
+        for method in ["/Rows/Fresh", "/Desk/AskFresh", "/Desk/AskForAll"] {
+            write(writer, &id, method).await;
+            assert_eq!(reader.post(method, &json!({"id": id})).await.ok(), row(method));
+        }
+    });
+    futures_util::future::join_all(without_tokens).await;
+
     assert_eq!(writer.post("/Notes/Read", &json!({"id": id})).await.header(HEADER), None);
     let removed = tokens(writer.post("/Notes/Remove", &json!({"id": id})).await);
     get(reader, id, &removed).await.refused(404, "not_found");
@@ -181,6 +203,8 @@ async fn a_view_that_stands_still_fails_queries_in_time(host: Host) {
     let hasty = host.services.with_header("connect-timeout-ms", "2000");
     let refusal = get(&hasty, "b", &written).await.refused(503, "unavailable");
     assert!(refusal.contains("has not caught up within"), "{refusal}");
+    let refusal = hasty.post("/Rows/Fresh", &json!({"id": "b"})).await.refused(503, "unavailable");
+    assert!(refusal.contains("is (stead.fresh)"), "{refusal}");
     let of_another_journal = format!("00000000{}", &written[8..]);
     assert_eq!(get(&host.services, "b", &of_another_journal).await.ok(), row("other"));
     pause_file::remove(&host.data()).expect("removed");

@@ -16,6 +16,7 @@ mod repairs;
 mod streams;
 mod subscriptions;
 mod views;
+mod web;
 mod workflows;
 
 use crate::operation::{Feature, Operation};
@@ -39,6 +40,7 @@ pub const FEATURES: &[Feature] = &[
     endings::FEATURE,
     repairs::FEATURE,
     deploys::FEATURE,
+    web::FEATURE,
 ];
 
 pub fn operations() -> impl Iterator<Item = &'static Operation> {

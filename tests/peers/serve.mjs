@@ -4,8 +4,8 @@ import { resolve } from "node:path";
 import { stop } from "./processes.mjs";
 
 const [name, dataDir, postgresUrl] = process.argv.slice(2);
-if (!["pg", "workerd", "restate"].includes(name) || !dataDir || (name === "pg" && !postgresUrl)) {
-  console.error("usage: node serve.mjs pg DATA_DIR POSTGRES_URL | workerd DATA_DIR | restate DATA_DIR");
+if (!["pg", "workerd", "hono", "restate"].includes(name) || !dataDir || (name === "pg" && !postgresUrl)) {
+  console.error("usage: node serve.mjs pg DATA_DIR POSTGRES_URL | workerd DATA_DIR | hono DATA_DIR | restate DATA_DIR");
   process.exit(2);
 }
 

@@ -19,6 +19,9 @@ pub struct BenchArgs {
     /// Compare atomic commands with Node and transactions of PostgreSQL instead
     #[arg(long, group = "part")]
     atomic: bool,
+    /// Compare a Hono route with workerd, and static files with bare hyper, instead
+    #[arg(long, group = "part")]
+    web: bool,
     /// Measure the mixed load of a shop on three nodes instead; takes an hour
     #[arg(long, group = "part", group = "timed")]
     shop: bool,
@@ -96,7 +99,7 @@ pub struct BenchArgs {
     #[arg(long, conflicts_with = "simulate")]
     pgo: bool,
     /// Page whose table is replaced [default: docs/reference/benchmarks.md for commands, --peers,
-    /// --atomic, --nodes and --languages; else docs/internals/measurements.md]
+    /// --atomic, --web, --nodes and --languages; else docs/internals/measurements.md]
     #[arg(long)]
     out: Option<PathBuf>,
 }
@@ -158,6 +161,10 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     } else if args.atomic {
         guests::build(&stead, &["together"])?;
         install_peers()?;
+    } else if args.web {
+        typescript::install()?;
+        guests::build(&stead, &["shopping-cart-ts"])?;
+        install_peers()?;
     } else if args.shop {
         typescript::install()?;
     } else if args.checks {
@@ -184,6 +191,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--quick", args.quick),
             ("--peers", args.peers),
             ("--atomic", args.atomic),
+            ("--web", args.web),
             ("--shop", args.shop),
             ("--growth", args.growth),
             ("--dumps", args.dumps),
@@ -224,7 +232,7 @@ fn install_peers() -> anyhow::Result<()> {
     let (source, dir) = (tools::root().join("tests/peers"), tools::target_dir().join("peers"));
     std::fs::create_dir_all(&dir)?;
     tools::run(Command::new("cp").arg("-R").arg(source.join(".")).arg(&dir))?;
-    let done = "installed pg, workerd and Restate from npm";
+    let done = "installed pg, workerd, Hono and Restate from npm";
     clients::once("peers", done, &source.join("package.json"), &dir, || clients::npm_install(&dir))
 }
 

@@ -106,6 +106,17 @@ async fn recorded_views_keep_their_child_tables_and_their_search_up_to_date() {
         }
         send(&site, lot("Delete", json!({"id": "lamp"}))).await;
         wait_for(&site, listing("CountBids", None), "/bids", 4).await;
+
+        // Only the copy of the table has this word. Searches work before, during and after the switch to it.
+        send(&site, lot("Offer", json!({"id": "urn", "title": "Boilo™"}))).await;
+        becomes("the lots with today's words", json!([{"id": "urn"}]), async || {
+            let search =
+                async |text| send(&site, listing("Search", Some(text))).await["rows"].clone();
+            assert_eq!(search("kettle").await.as_array().map(Vec::len), Some(1));
+            search("boilo").await
+        })
+        .await;
+        wait_for(&site, listing("CountBids", None), "/bids", 4).await;
     }
 }
 

@@ -1,7 +1,7 @@
 use std::path::PathBuf;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    stead_build::compile(&["rates/v1/rates.proto"], &["proto"])?;
+    stead_build::compile(&["rates/v1/rates.proto", "rates/v1/routes.proto"], &["proto"])?;
     // The test changes a rate in the component's descriptors, so they become one uncompressed block.
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     let plain = std::fs::read(out.join("rates.bin"))?;

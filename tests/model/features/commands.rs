@@ -51,6 +51,10 @@ pub const FEATURE: Feature = Feature {
 fn write(world: &mut World, arguments: &[&str]) {
     let is_value = kind_and_id(arguments[0]).0.is_value;
     write_in_commands_of(if is_value { 1 } else { usize::MAX }, world, arguments);
+    // After most writes the views may fall behind.
+    if arguments[1] == "3" {
+        super::views::read_fresh(world, arguments[0], &world.mark(2));
+    }
 }
 
 /// Each mark gets a command and a key of its own.

@@ -87,6 +87,7 @@ fn upload(world: &mut World, variant: &str) -> String {
         replace(&mut bytes, "novelty\x18\x02", "novelty\x18\x09");
         replace(&mut bytes, "novelty", "nothing");
     }
+    bytes.extend(super::web::folder_of(variant));
     // Tests that run side by side would each compile the variant, instead of finding it in the cache.
     let lock =
         File::create(files::target_dir().join(format!("model/{variant}.lock"))).expect("a file");
@@ -120,6 +121,7 @@ fn change(world: &mut World, path: &str, body: Value) {
     let response = world.nodes.send_for(patience, &Request::new("POST", path, body));
     let had_canary = world.expected.canary.is_some() || response.is_repeated;
     learn_live_code(world);
+    super::web::check_deployed_files(world);
     // Only one canary runs at a time, and the host may have undone it by itself.
     let is_about_canary = had_canary && text(&response.body["message"]).contains("canary");
     if !response.is_ok() && (response.is_transient() || !is_about_canary) {

@@ -48,6 +48,7 @@ fn effect_of_action(world: &mut World, arguments: &[&str]) {
         if gate == "stall" { Gate::Stalling } else { Gate::Refusing };
     let call = Call { is_witnessed: true, ..Call::default() };
     if caller == "client" {
+        super::web::leave_between_writes(world);
         let token = world.expect_call("of-action", call);
         world
             .nodes

@@ -1,5 +1,7 @@
 //! Views, and entities that are blocked in them.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use crate::expected::{self, Kind, brief, kind_and_id};
@@ -49,6 +51,24 @@ pub fn skip_poison(world: &mut World, _: &[&str]) {
                 world.nodes.attempt(&Request::new("POST", "/v1/consumers:skipEvent", body));
             }
         }
+    }
+}
+
+/// Reads a row right after the write of `mark`. The query may wait or fail, but must not miss the write.
+pub fn read_fresh(world: &mut World, name: &str, mark: &str) {
+    let (kind, id) = kind_and_id(name);
+    let Some(view) = kind.view else { return };
+    let asked = world.nodes.launch(&Request::call(&format!("{view}/GetFresh"), json!({"id": id})));
+    let waited = async { tokio::time::timeout(Duration::from_secs(1), asked).await };
+    let Ok(Ok(row)) = world.nodes.runtime.block_on(waited) else { return };
+    // The other views are not always deployed.
+    let is_absent = row.status == 404 && ["log", "card"].contains(&kind.journal);
+    let is_stale = row.is_ok() && !text(&row.body["newest"]).contains(mark);
+    if (is_absent || is_stale)
+        && !world.expected.entity(name).may_have_expired(name, &world.nodes.clock)
+    {
+        let text = format!("has written {mark}, and has the row {}", row.body);
+        world.blame(name, "a fresh query sees every acknowledged write", &text);
     }
 }
 

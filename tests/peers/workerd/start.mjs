@@ -9,9 +9,16 @@ import { ROUTES } from "../cart.mjs";
 import { supervise } from "../processes.mjs";
 
 /** @param {string} dataDir */
-export async function start(dataDir) {
+export function start(dataDir) {
+  return serve(fileURLToPath(new URL("config.capnp", import.meta.url)), dataDir);
+}
+
+/**
+ * @param {string} config
+ * @param {string} dataDir
+ */
+export async function serve(config, dataDir) {
   const { default: binary, version } = createRequire(import.meta.url)("workerd");
-  const config = fileURLToPath(new URL("config.capnp", import.meta.url));
   const args = ["serve", config, `--directory-path=data=${dataDir}`, "--control-fd=3"];
   const child = supervise(spawn(binary, args, { env: {}, stdio: ["ignore", 2, 2, "pipe"] }));
   const control = /** @type {import("node:stream").Readable} */ (child.stdio[3]);

@@ -17,6 +17,7 @@ use api::{Cards, Files, Jobs, LateReader, Ledgers, Logs, Notes, Readers, Sinks, 
 use entities::{Job, Note, Page};
 use readers::{Fold, KeepingFold, Reporter};
 use stead_sdk::EntityType;
+use stead_sdk::web::HandlerType;
 use variant::is;
 
 /// Not made by `export!`, since the variants differ in their services.
@@ -38,6 +39,7 @@ impl stead_sdk::__private::Module for Module {
             EntityType::event_sourced(Sinks::<Page>(), "sink"),
             EntityType::action(Target::<Reporter>()),
             EntityType::action(api::Paced::<Reporter>()),
+            HandlerType::new::<Reporter>("everything.Web", "/outlast").into(),
             EntityType::view::<Fold>(LogViewRows(), "log"),
             EntityType::view::<KeepingFold>(CardViewRows(), "card"),
         ];

@@ -1,9 +1,11 @@
 //! The views, and the actions that report what they get to the test's witness.
 
+use stead_sdk::web::{Handler, Request, Responded, Response};
 use stead_sdk::{Action, Change, Context, Deleted, Deletion, Events, HttpRequest, Outcome};
 use stead_sdk::{Call, Code, Rejection, View, reject};
 
 use crate::api::{Found, LateReader, Marks, Paced, Readers, Row, Target, TargetClient, Token};
+use crate::api::{Key, SinksClient};
 use crate::entities::{Event, put};
 
 fn last(event: &Marks) -> &str {
@@ -39,7 +41,34 @@ fn report_end(ctx: &mut Context<Reporter>, reader: &str, end: Deletion) -> Outco
     report(ctx, reader, &format!("{:?}", end.reason()).to_ascii_uppercase())
 }
 
+/// Writes to a sink before its client has gone, and afterwards.
+fn outlast(ctx: &mut Context<Reporter>, id: &str) -> Result<Found, Rejection> {
+    let put = |ctx: &mut Context<Reporter>, token: &str| loop {
+        let call =
+            SinksClient::put(Token { id: id.into(), token: token.into(), is_witnessed: false });
+        match ctx.call(call.with_idempotency_key(token)) {
+            Ok(found) => return Ok::<_, Rejection>(found),
+            // Its shard may be moving.
+            Err(_) => ctx.sleep(std::time::Duration::from_millis(200))?,
+        }
+    };
+    put(ctx, "first")?;
+    _ = ctx.signal().wait();
+    put(ctx, "second")
+}
+
+impl Handler for Reporter {
+    fn handle(&self, ctx: &mut Context<Self>, request: Request) -> Responded<Self> {
+        outlast(ctx, &request.into_body().text()?).map(|_| Response::new("".into()))
+    }
+}
+
 impl Target for Reporter {
+    fn outlast(&self, ctx: &mut Context<Self>, key: Key) -> Outcome<Self, Found> {
+        let found = outlast(ctx, &key.id)?;
+        ctx.reply(found)
+    }
+
     fn tell(&self, ctx: &mut Context<Self>, token: Token) -> Outcome<Self, Found> {
         tell(ctx, "target", &token.token)?;
         ctx.reply(Found::default())

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use api::{Desks, DesksClient, Flows, Job, Tallies, TalliesClient, Tally, Work, WorkClient};
-use stead_sdk::{Action, Call, Code, Context, Ctx, Outcome, Rejection, Value, Workflow};
+use stead_sdk::{Action, Call, Code, Context, Ctx, Outcome, Rejection, Requests, Value, Workflow};
 
 const SOON: Duration = Duration::from_millis(10);
 
@@ -64,6 +64,9 @@ impl Tallies for Tally {
     }
 
     fn finish(&self, ctx: &mut Context<Self>, job: Job) -> Outcome<Self, Tally> {
+        if job.failure == "exhausted" {
+            ctx.header("retry-after", "7")?;
+        }
         fail(ctx, &job.failure)?;
         ctx.update(Tally { done: self.done + 1, ..self.clone() });
         ctx.reply(Tally::default())
@@ -127,6 +130,15 @@ impl Work for Worker {
         match job.failure.as_str() {
             "callee-rejects" => _ = ctx.call(TalliesClient::finish(failing(&job, "rejects")))?,
             "callee-crashes" => _ = ctx.call(TalliesClient::finish(failing(&job, "crashes")))?,
+            "callee-limits" => _ = ctx.call(TalliesClient::finish(failing(&job, "exhausted")))?,
+            "write-token" => {
+                _ = ctx.call(TalliesClient::get(job).with_metadata("stead-write-token", "no"))?
+            }
+            "outlasts" => {
+                assert_eq!(ctx.signal().wait().unwrap_err().code, Code::Cancelled);
+                ctx.sleep(SOON)?;
+                ctx.call(TalliesClient::finish(failing(&job, "")))?;
+            }
             "handled" => _ = ctx.secret("KEY").map_err(|it| Rejection::new(it.code, "no"))?,
             "secret" => _ = ctx.secret("KEY")?,
             "timeout" => _ = ctx.start_call(WorkClient::wait(job).with_timeout(SOON)).wait()?,
@@ -141,6 +153,14 @@ impl Work for Worker {
             other => fail(ctx, other)?,
         }
         ctx.reply(Tally::default())
+    }
+
+    fn run_last(&self, ctx: &mut Context<Self>, mut jobs: Requests<Job>) -> Outcome<Self, Tally> {
+        let mut last = Job::default();
+        while let Some(job) = jobs.next()? {
+            last = job;
+        }
+        self.run(ctx, last)
     }
 
     fn cause(&self, ctx: &mut Context<Self>, job: Job) -> Outcome<Self, Tally> {

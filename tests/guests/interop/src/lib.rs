@@ -1,5 +1,6 @@
 //! The functions that clients of other projects call in their interoperability tests.
 
+mod site;
 mod testing;
 
 mod api {
@@ -9,6 +10,7 @@ mod api {
 use std::time::Duration;
 
 use api::{Entry, Keeper, Mirror, MirrorClient, Seen, Wish};
+use site::Site;
 use stead_sdk::{Action, Code, Context, Outcome, Rejection, Requests, Responses, Value};
 
 #[derive(Default)]
@@ -109,6 +111,10 @@ stead_sdk::export! {
     action testing::Tester: testing::TestService;
     action Glass: Mirror;
     value Shelf: Keeper, journal = "interop-keeper";
+    http Site, prefix = "/web";
+    http Site, prefix = "/web/small", name = "Small", body_max_bytes = 10, cross_site_forms = true;
+    http Site, prefix = "/web/hasty", name = "Hasty", timeout_ms = 1;
+    http Site, prefix = "/web/rare", name = "Rare", rate_per_address = "1/h";
 }
 
 #[cfg(test)]

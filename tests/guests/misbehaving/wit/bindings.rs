@@ -120,6 +120,14 @@ pub mod stead {
                 /// For a view, `journal` is the journal name of the entity type whose events it reads, and `version`
                 /// (1 to 1000000000, default 1) a number that forces a rebuild when it changes. The host also rebuilds
                 /// the view when its row type, its indexes or the rows that `update` computes have changed.
+                ///
+                /// `http-prefix`, such as `/` or `/api`, makes an action an HTTP handler. The host writes its descriptor, so the
+                /// file descriptor set lacks its service, and may be empty. A handler may also have:
+                ///
+                /// - `body-max-bytes` (default 16 MiB) for a request's body.
+                /// - `timeout-ms` (1 to 600000, default 30000) until the head of the response, and for work after its end.
+                /// - `cross-site-forms` (`true` or `false`), to take forms that pages of other origins post.
+                /// - `needs` and `limit`: the options `stead.needs` and `stead.limit` as JSON.
                 pub settings: _rt::Vec<Setting>,
             }
             impl ::core::fmt::Debug for EntityType {

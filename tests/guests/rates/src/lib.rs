@@ -1,13 +1,30 @@
 //! Actions with declared rates and concurrency, and their callers.
 
+mod routes;
+
 #[allow(dead_code)]
-mod api {
-    stead_sdk::include_proto!("rates.v1");
+mod rates {
+    pub mod v1 {
+        stead_sdk::include_proto!("rates.v1");
+    }
+}
+#[allow(dead_code)]
+mod google {
+    pub mod api {
+        stead_sdk::include_proto!("google.api");
+    }
+    pub mod rpc {
+        stead_sdk::include_proto!("google.rpc");
+    }
 }
 
 use std::time::Duration;
 
-use api::{Boards, Checkouts, Order, Payments, PaymentsClient, Shops, ShopsClient};
+use rates::v1::{
+    Article, Articles, Boards, Checkouts, Order, Pages, Payments, PaymentsClient, Shops,
+    ShopsClient,
+};
+use routes::Site;
 use stead_sdk::replicated::Flag;
 use stead_sdk::{Action, Call, Context, Ctx, EventSourced, Events, HttpRequest};
 use stead_sdk::{Deletion, Outcome, Rejection, Replicated, Workflow};
@@ -152,5 +169,7 @@ stead_sdk::export! {
     Shop: Shops, journal = "shop";
     replicated Board: Boards, journal = "board";
     action Payer: Payments;
+    value Article: Articles, journal = "article";
+    action Site: Pages;
     workflow Checkout: Checkouts, journal = "checkout";
 }

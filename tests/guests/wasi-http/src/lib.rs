@@ -52,4 +52,8 @@ mod outgoing {
     }
 }
 
+#[cfg(all(target_os = "wasi", feature = "incoming"))]
+mod incoming;
+
+#[cfg(not(feature = "incoming"))]
 stead_sdk::export!(action Bridge: HttpBridge, deadline_ms = 30_000);

@@ -14,7 +14,7 @@ use crate::api::{HttpRequest, HttpResponse};
 const TIMEOUT: Duration = 10_000_000_000;
 const BODY_BYTES_MAX: usize = 1 << 20;
 /// The most bytes that one write takes.
-const CHUNK_BYTES: usize = 4096;
+pub const CHUNK_BYTES: usize = 4096;
 
 pub fn fetch(request: HttpRequest) -> Result<HttpResponse, String> {
     let outgoing = head(&request)?;

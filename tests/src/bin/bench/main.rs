@@ -34,6 +34,7 @@ mod report;
 mod shop;
 mod simulate;
 mod tokens;
+mod web;
 mod workflow_list;
 
 use std::path::{Path, PathBuf};
@@ -54,6 +55,9 @@ struct Arguments {
     /// Compare atomic commands with transactions of PostgreSQL instead
     #[arg(long)]
     atomic: bool,
+    /// Compare a Hono route with workerd, and static files with bare hyper, instead
+    #[arg(long)]
+    web: bool,
     /// Measure the mixed load of a shop instead
     #[arg(long)]
     shop: bool,
@@ -126,9 +130,9 @@ struct Arguments {
     /// Count the instructions of the development build, and fail if they are over their budgets
     #[arg(long)]
     budgets: bool,
-    /// Be the bare server that the host is compared with
+    /// Be the bare server that the host is compared with, with a body of so many bytes
     #[arg(long, hide = true)]
-    hello: bool,
+    hello: Option<usize>,
     /// Compare the hot path with that of these binaries instead
     #[arg(long)]
     against: Vec<PathBuf>,
@@ -208,8 +212,8 @@ impl Settings {
 
 fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
-    if arguments.hello {
-        return hello::run();
+    if let Some(body_bytes) = arguments.hello {
+        return hello::run(body_bytes);
     }
     if arguments.simulate {
         return simulated(arguments.quick, arguments.out.as_deref());
@@ -265,6 +269,7 @@ async fn measure(
         return Ok(Some(("peers", table)));
     }
     let (results, name) = match arguments {
+        Arguments { web: true, .. } => (web::all(settings).await?, Some("web")),
         Arguments { shop: true, .. } => (shop::all(settings).await?, Some("shop")),
         Arguments { growth: true, .. } => (growth::all(settings).await?, Some("growth")),
         Arguments { dumps: true, .. } => (dumps::all(settings).await?, Some("dumps")),

@@ -56,7 +56,7 @@ pub async fn table(settings: &Settings) -> anyhow::Result<String> {
         hosts.push(host);
     }
     for name in ["pg", "workerd", "restate"] {
-        let (process, contestant) = start(name, &server)?;
+        let (process, contestant) = start(name, (name == "pg").then_some(&server))?;
         peers.push(process);
         all.push(contestant);
     }
@@ -95,9 +95,9 @@ pub fn markdown(
     Ok(table)
 }
 
-pub fn start(name: &str, server: &Server) -> anyhow::Result<(PeerProcess, Contestant)> {
+pub fn start(name: &str, server: Option<&Server>) -> anyhow::Result<(PeerProcess, Contestant)> {
     let (data, mut node) = (tempfile::tempdir()?, Command::new("node"));
-    node.args(["serve.mjs", name]).arg(data.path()).args((name == "pg").then(|| server.database()));
+    node.args(["serve.mjs", name]).arg(data.path()).args(server.map(Server::database));
     node.current_dir(files::peers()).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = node
         .spawn()

@@ -1,0 +1,81 @@
+//! Measures a Hono route beside the same route in workerd, and static files beside a bare hyper server.
+
+use std::fs;
+
+use anyhow::ensure;
+use stead_tests::{Client, cart, files};
+use tempfile::TempDir;
+
+use crate::carts::{CartId, CartIds, CartLoad};
+use crate::report::{Result, Unit};
+use crate::{Settings, cluster, hello, peers};
+
+const ROUTE: &str = "/api/carts/{id}";
+const FILES_KIB: [usize; 2] = [1, 48];
+
+pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
+    let host = cluster::single_node(None, |options| options).await?;
+    host.deploy("shopping-cart-ts").await;
+    host.stead(&["deploy", &project()?.path().to_string_lossy()]).await.ok();
+    let (stead, carts) = (host.services.address(), settings.carts as u64);
+
+    let (process, workerd) = peers::start("hono", None)?;
+    for address in [stead, &workerd.address] {
+        CartLoad::add(CartIds::Among(carts)).once_each(address, carts).await?;
+        let path = ROUTE.replace("{id}", &CartId(0).to_string());
+        let read = Client::new(&format!("http://{address}")).get(&path).await.ok();
+        ensure!(cart::items(&read).get("kettle") == Some(&1), "the route responds with {read}");
+    }
+    let (what, load) =
+        ("Hono route that reads an entity", CartLoad::new("GET", ROUTE, "", CartIds::Among(carts)));
+    let servers = [("Stead", stead), (&*workerd.name, &*workerd.address)];
+    let mut rows = Vec::from(compare(settings, what, &load, servers).await?);
+    drop(process);
+
+    for kib in FILES_KIB {
+        let (what, bare) = (format!("static file of {kib} KiB"), hello::start_with(kib * 1024)?);
+        let load = CartLoad::new("GET", &format!("/{kib}.js"), "", CartIds::New);
+        rows.extend(
+            compare(settings, &what, &load, [("Stead", stead), ("bare hyper", &bare)]).await?,
+        );
+    }
+    Ok(rows)
+}
+
+fn project() -> anyhow::Result<TempDir> {
+    let source = |path| fs::read_to_string(files::source(path));
+    let proto = source("examples/shopping-cart/proto/shoppingcart/shoppingcart.proto")?;
+    let project = files::script_project(&proto, &source("tests/peers/hono/stead.mjs")?);
+    let dir = project.path();
+    fs::write(dir.join("src/app.mjs"), source("tests/peers/hono/app.mjs")?)?;
+    std::os::unix::fs::symlink(files::peers().join("node_modules"), dir.join("src/node_modules"))?;
+    fs::write(dir.join("stead.project.toml"), "[static]\nfolder = \"public\"\n")?;
+    fs::create_dir(dir.join("public"))?;
+    for kib in FILES_KIB {
+        fs::write(dir.join(format!("public/{kib}.js")), ";".repeat(kib * 1024))?;
+    }
+    Ok(project)
+}
+
+/// Each server is a name and an address. They take turns, after some time to warm up.
+async fn compare(
+    settings: &Settings,
+    what: &str,
+    load: &CartLoad,
+    servers: [(&str, &str); 2],
+) -> anyhow::Result<[Result; 2]> {
+    eprintln!("  {what}");
+    let mut rows =
+        servers.map(|(name, _)| Result::new(&format!("{what}, {name}"), Unit::PerSecond));
+    for (_, address) in servers {
+        load.run(address, 2 * settings.time).await?;
+    }
+    let turns = settings.interleaved();
+    for _ in 0..turns.rounds {
+        for (row, (_, address)) in rows.iter_mut().zip(servers) {
+            row.measured(load.run(address, turns.time).await?);
+        }
+    }
+    rows[0].note = Some(rows[0].compared(&rows[1], servers[1].0));
+    Ok(rows)
+}
