@@ -31,8 +31,14 @@ async fn a_prefix_belongs_to_one_module_and_to_the_revision() {
         assert!(ended.code != 0 && ended.stderr.contains(words), "{ended:?}");
     }
     assert_eq!(statuses(&host).await, [200, 404]);
-    deploy(&host, "1-app.wasm", &["--prefix", "/b", "--allow", "route-removed"]).await.ok();
+    let rate = r#"--handler=limit={"rate": ["1/min"]}"#;
+    deploy(&host, "1-app.wasm", &["--prefix", "/b", "--allow", "route-removed", rate]).await.ok();
     assert_eq!(statuses(&host).await, [404, 200]);
+    assert_eq!(
+        statuses(&host).await,
+        [404, 429],
+        "a request waits for no more than its timeout allows"
+    );
     host.stead(&["rollback"]).await.ok();
     assert_eq!(statuses(&host.kill_and_restart().await).await, [200, 404]);
 }

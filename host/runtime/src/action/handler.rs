@@ -157,15 +157,23 @@ impl HandlerCall {
         Ok(head.map(|()| HandlerBody::Streamed(self.into_body(first))))
     }
 
-    fn start(&mut self, request: Request, input: Option<Input>, output: Output) {
+    fn start(&mut self, mut request: Request, input: Option<Input>, output: Output) {
         let (actions, link, named) =
             (self.actions.clone(), self.link.clone(), self.request.clone());
         let (release, released) = oneshot::channel::<HandlerRelease>();
         self.release = Some(release);
+        let timeout = self.handler.timeout;
         self.running = Some(stead_common::spawn(async move {
             let work = async {
                 let _permit = match request.method.limit {
-                    Some(_) => actions.permit(&request).await?,
+                    Some(_) => {
+                        // The wait follows from the deadline, and that of a stream would outlast the timeout.
+                        let deadline =
+                            std::mem::replace(&mut request.deadline, clock::now() + timeout);
+                        let permit = actions.permit(&request).await?;
+                        request.deadline = deadline;
+                        permit
+                    }
                     None => None,
                 };
                 actions.inner.run(request, input, Some(output), &link).await
