@@ -115,7 +115,8 @@ impl Inner {
         };
         let until = request.deadline + limits::ACTION_GRACE;
         let pool = pool.clone();
-        let streams = output.is_some();
+        // A handler's request may be a POST, and proxies and clients repeat one after a 503.
+        let streams = output.is_some() && request.service.handler.is_none();
         tokio::select! {
             biased;
             ended = tokio::time::timeout_at(until, self.serve(&pool, request, input, output, link)) => {
