@@ -1,7 +1,9 @@
 //! Replies that are sent as they are: `google.api.HttpBody`, and `google.rpc.HttpResponse` with `raw_response`.
 
 use bytes::Bytes;
-use http::header::{CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG, VARY};
+use http::header::{
+    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG, VARY,
+};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
 use prost::Message as _;
@@ -100,7 +102,8 @@ pub fn transfer(
     own: &Slot,
 ) -> Response<Body> {
     let (mut head, mut body) = response.into_parts();
-    let [kind, caching, mut tag] = [CONTENT_TYPE, CACHE_CONTROL, ETAG].map(|name| {
+    let names = [CONTENT_TYPE, CACHE_CONTROL, ETAG, ACCEPT_RANGES];
+    let [kind, caching, mut tag, ranges] = names.map(|name| {
         head.headers.get(&name).cloned().or_else(|| answer_metadata::header(own, &name))
     });
     let [kind, caching] =
@@ -109,6 +112,8 @@ pub fn transfer(
         && is_compressible(kind)
         && !caching.contains("no-transform")
         && !head.headers.contains_key(CONTENT_ENCODING)
+        // A client that resumes would append a range of the plain bytes to compressed ones.
+        && ranges.is_none_or(|unit| unit == "none")
         && head.status != StatusCode::PARTIAL_CONTENT;
     if may_compress {
         head.headers.append(VARY, HeaderValue::from_static("accept-encoding"));
@@ -140,4 +145,21 @@ fn is_compressible(content_type: &str) -> bool {
     let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     essence.starts_with("text/")
         || ["json", "xml", "javascript", "yaml", "wasm"].iter().any(|end| essence.ends_with(end))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_of_which_ranges_are_served_is_not_compressed() {
+        let (request, ()) = http::Request::new(()).into_parts();
+        for (unit, is_compressed) in [("none", true), ("bytes", false)] {
+            let response = Response::builder().header(CONTENT_TYPE, "text/plain");
+            let response =
+                response.header(ACCEPT_RANGES, unit).body(Bytes::from(vec![b'a'; 10_000]));
+            let sent = transfer(response.unwrap(), &request, Some("gzip"), &None);
+            assert_eq!(sent.headers().contains_key(CONTENT_ENCODING), is_compressed, "{unit}");
+        }
+    }
 }
