@@ -259,18 +259,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_source_with_a_halted_shard_is_refused() {
+    async fn a_source_with_a_damaged_pending_write_or_a_halted_shard_is_refused() {
         let server = Server::shared();
         let url = server.database();
         let secret = Secret::new(url.as_str());
         stead_journal::postgres::prepare(&secret, 4).await.unwrap();
+        let damage = "INSERT INTO pending VALUES ('0123456789abcdef', '', '', 2, 1, '')";
         let halt = "UPDATE shard SET halted = 'lost' WHERE shard_id = 2";
-        server.sql(url.rsplit('/').next().unwrap(), halt);
-        let cluster = ClaimedCluster::open(&secret, 4).await.unwrap();
-        let opened = cluster.journal().await.map(drop);
-        let failed = cluster.close(opened).await.unwrap_err();
-        assert_eq!(failed.exit, Exit::Refused);
-        assert!(failed.message.starts_with("shard 2 of"), "{failed}");
+        for (change, told) in [
+            (damage, "could not be completed"),
+            (halt, "shard 2 of"),
+            ("DELETE FROM pending", "shard 2 of"),
+        ] {
+            server.sql(url.rsplit('/').next().unwrap(), change);
+            let cluster = ClaimedCluster::open(&secret, 4).await.unwrap();
+            let opened = cluster.journal().await.map(drop);
+            let failed = cluster.close(opened).await.unwrap_err();
+            assert!(failed.message.contains(told), "{change}: {failed}");
+            assert!(change == damage || failed.exit == Exit::Refused, "{change}: {failed}");
+        }
     }
 
     #[tokio::test]
