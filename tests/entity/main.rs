@@ -1,6 +1,7 @@
 //! Entities with real components over a store in memory, whose commits can be held or made to
 //! fail: what must hold at moments that a test from outside cannot catch.
 
+mod atomic;
 mod backlog;
 mod bounds;
 mod deployment;

@@ -35,7 +35,7 @@ use crate::pause::WorkPause;
 use crate::store::{EntityWrite, Fence, ShardWrite, Store, StoreTables};
 use stead_common::clock::Instant;
 use stead_common::telemetry::Metrics;
-use stead_common::{JournalName, clock};
+use stead_common::{JournalName, Shard, clock};
 
 /// A write that was queued. Cheap to clone; several tasks may wait for the same write.
 #[derive(Clone, Debug)]
@@ -236,6 +236,11 @@ impl Journal {
             self.state.queued_bytes.fetch_sub(bytes, Ordering::Relaxed);
         }
         commit
+    }
+
+    /// Whether the writes of a shard are refused, because a commit of its lane takes too long.
+    pub fn is_stalled(&self, shard: Shard) -> bool {
+        self.queues[shard.0 as usize % self.queues.len()].stalled.load(Ordering::Relaxed)
     }
 
     /// Counts the events that this node has stored.

@@ -12,13 +12,13 @@ use crate::entity::atomic::node::AtomicNode;
 use crate::entity::atomic::protocol::{
     Preparation, PreparedWrites, check_size, named, not_allowed, too_late,
 };
-use crate::entity::commands::Commands;
+use crate::entity::commands::{Commands, append_error};
 use crate::entity::runner::Runner;
 use crate::request::{CallError, Request, SentBy};
 use stead_common::test_hooks::{self, AtomicStep, Safeguard};
 use stead_common::trace::Trace;
 use stead_common::{Address, Fence, Status, clock};
-use stead_journal::{AtomicId, Commit, EffectId, EntityWrite};
+use stead_journal::{AppendError, AtomicId, Commit, EffectId, EntityWrite};
 use stead_wasm::Answer;
 
 pub(super) struct LockedEntities {
@@ -70,6 +70,10 @@ impl LockedEntities {
             let (address, started) = (request.address()?, clock::now());
             // The home's node may read keys by another revision.
             let entity = self.entities.get_mut(&address).ok_or(CallError::NotHere)?;
+            // The lane may be waiting to update the shard's row, and the shared locks of homes would keep overtaking it.
+            if commands.runner.journal.is_stalled(entity.fence.shard) {
+                return Err(named(&address, append_error(&AppendError::Unavailable)));
+            }
             let ran = timeout_at(deadline, entity.run(&commands.runner, request, &mut bytes)).await;
             // A rejection is a response from memory, which no commit confirms.
             if !self.node.is_sure_of(entity.fence) {
