@@ -96,8 +96,8 @@ impl<E: EventSourced> Scenario<E> {
         self
     }
 
-    /// Adds an entity that runs the calls of [`together`](Context::together). Calls of a service without
-    /// any participant are not run, and count as accepted.
+    /// Adds an entity that runs the calls of [`together`](Context::together). Once a scenario has a
+    /// participant, every call needs one. Without any, the calls are not run, and count as accepted.
     #[track_caller]
     pub fn with_participant(mut self, scenario: impl Into<Participant>) -> Self {
         self.party.add(scenario.into());

@@ -17,6 +17,7 @@ use crate::service::{Dispatch, Service};
 
 const CALLS_MAX: usize = 128;
 const CALL_BYTES_MAX: usize = 4 << 20;
+const ID_BYTES_MAX: usize = 1_024;
 
 pub(super) const ONLY_COMMANDS: &str =
     "together is for the commands of event-sourced and value entities; call such a command instead";
@@ -139,8 +140,15 @@ impl<E: 'static> Party<E> {
         for call in &home.together {
             let is_called = |name: &&EntityName| name.service == call.service;
             let given = self.participants.iter().map(|it| &it.name).find(is_called);
-            let Some(name) = given.or(own.filter(is_called)) else { continue };
-            let id = entity_id(name.descriptors, call).map_err(|fault| {
+            let Some(name) = given.or(own.filter(is_called)) else {
+                assert!(
+                    self.participants.is_empty(),
+                    "the scenario has no participant of {}; add one with with_participant",
+                    call.service
+                );
+                continue;
+            };
+            let id = entity_id(name.descriptors, call).and_then(bounded).map_err(|fault| {
                 let text = format!("its call of /{} in together: {fault}", target(call));
                 of_home(Rejection::new(Code::InvalidArgument, text))
             })?;
@@ -150,7 +158,7 @@ impl<E: 'static> Party<E> {
                     "a command cannot call its own entity in together; make that change in the command itself",
                 )));
             }
-            if given.is_some() {
+            if !self.participants.is_empty() {
                 calls.push((self.place(&address), call));
             }
         }
@@ -193,6 +201,16 @@ fn check(home: &Handled) -> Result<(), Rejection> {
         ));
     }
     Ok(())
+}
+
+fn bounded(id: String) -> Result<String, String> {
+    if id.len() > ID_BYTES_MAX {
+        return Err(format!(
+            "the entity's key has {} bytes; the limit is {ID_BYTES_MAX}",
+            id.len()
+        ));
+    }
+    Ok(id)
 }
 
 fn refused(message: impl Into<String>) -> Rejection {

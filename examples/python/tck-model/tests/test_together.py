@@ -5,8 +5,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from stead import Code
 from stead.testing import scenario
-from tck_model.event_sourced import Two
+from tck_model.event_sourced import Configured, Two
 from tck_model.proto.stead.tck.v1 import model
 
 CASES = Path(__file__).parents[3] / "tck-model/tests/together.txt"
@@ -61,3 +62,13 @@ def test_the_crash_of_a_participant_undoes_the_events_and_timers_of_all() -> Non
         assert (each.state.text, each.advance(1).fired) == ("", [])
     home.when(Two.call, request("b:set_timer"))
     assert len(other.advance(1).fired) == 1
+
+
+def test_a_service_that_is_missing_among_the_participants_fails_the_test() -> None:
+    home = scenario(Two, "a").with_participants(scenario(Configured, "b"))
+    with pytest.raises(AssertionError, match="the scenario has no participant tck-two/b"):
+        home.when(Two.call, request("b:x"))
+
+
+def test_a_key_that_is_too_long_is_refused() -> None:
+    scenario(Two, "a").when(Two.call, request("ä" * 513 + ":x")).then_rejected(Code.INVALID_ARGUMENT)

@@ -117,8 +117,8 @@ export abstract class TimedScenario<C extends Class, O> extends EntityScenario<C
   protected abstract saveState(): () => void;
 
   /**
-   * Adds the scenarios of entities that run the calls of `ctx.together`. Calls of a service without any participant are not run,
-   * and count as accepted.
+   * Adds the scenarios of entities that run the calls of `ctx.together`. Once a scenario has a participant, every call within
+   * the module needs one. Without any, the calls are not run, and count as accepted.
    */
   withParticipants(...scenarios: { asParticipants(): Participant[] }[]): this {
     this.participants.push(...scenarios.flatMap((each) => each.asParticipants()));

@@ -12,6 +12,7 @@ import { orderAmong } from "./schedule.js";
 
 const CALLS_MAX = 128;
 const CALL_BYTES_MAX = 4 << 20;
+const ID_BYTES_MAX = 1024;
 
 /** A command that has run. A rejected one has no outcome. */
 export interface Turn {
@@ -58,7 +59,7 @@ function checkLimits(home: Named, calls: readonly Target[]): void {
   }
 }
 
-/** Empty if the test has given no participant of the call's service. */
+/** Empty if the test has given no participant at all, or the call's service is of another module. */
 function routed(home: Named, target: Target, participants: readonly Participant[]): { participant: Participant; method: Method; target: Target }[] {
   const kind = descriptionOf(target.service)?.kind;
   if (kind && kind !== "event-sourced" && kind !== "value") {
@@ -67,11 +68,17 @@ function routed(home: Named, target: Target, participants: readonly Participant[
   const isCalled = ({ registered }: Named) => registered.description.service === target.service;
   const given = participants.filter(isCalled);
   const registered = [...given, home].find(isCalled)?.registered;
-  if (!registered) return [];
+  if (!registered) {
+    if (kind && participants.length > 0) throw new Error(`the scenario has no participant of ${target.service}; add one with withParticipants`);
+    return [];
+  }
   const method = methodsOf(registered.service).find(({ method }) => method === target.method)!;
+  if (method.streamsRequest || method.streamsResponse) {
+    refuse(home, `/${target.service}/${target.method} streams, so it cannot be called in together; call a unary method`);
+  }
   const id = entityId(home, method, target.payload);
   if (isCalled(home) && id === home.id) refuse(home, "a command cannot call its own entity in together; make that change in the command itself");
-  if (given.length === 0) return [];
+  if (participants.length === 0) return [];
   const participant = given.findLast((each) => each.id === id);
   if (!participant) throw new Error(`the scenario has no participant ${addressOf({ registered, id })}; add it with withParticipants`);
   return [{ participant, method, target }];
@@ -80,7 +87,10 @@ function routed(home: Named, target: Target, participants: readonly Participant[
 function entityId(home: Named, method: Method, payload: Uint8Array): string {
   const call = `its call of /${method.service}/${method.method} in together`;
   const parts = keyOf(method, payload).map(([field, part]) => part || refuse(home, `${call}: field ${field} is the entity's key and must not be empty`, Code.InvalidArgument));
-  return parts.length === 1 ? parts[0]! : parts.map((part) => part.replaceAll("~", "~0").replaceAll("/", "~1")).join("/");
+  const id = parts.length === 1 ? parts[0]! : parts.map((part) => part.replaceAll("~", "~0").replaceAll("/", "~1")).join("/");
+  const bytes = Buffer.byteLength(id);
+  if (bytes > ID_BYTES_MAX) refuse(home, `${call}: the entity's key has ${bytes} bytes; the limit is ${ID_BYTES_MAX}`, Code.InvalidArgument);
+  return id;
 }
 
 function checkParticipant(participant: Named, { result, timers, together }: Happened): void {

@@ -47,3 +47,18 @@ fn the_kit_has_the_rules_and_errors_of_the_host() {
 fn a_missing_participant_fails_the_test() {
     entity("a").with_participant(entity("b")).when(EventSourcedTwo::call, request(actions("c:x")));
 }
+
+#[test]
+#[should_panic(expected = "the scenario has no participant of stead.tck.v1.EventSourcedTwo")]
+fn a_service_that_is_missing_among_the_participants_fails_the_test() {
+    let model = |id: &str| Scenario::new(id).serving(EventSourcedModel::<Model>(), "tck-model");
+    model("a").with_participant(model("b")).when(EventSourcedTwo::call, request(actions("c:x")));
+}
+
+#[test]
+fn a_key_that_is_too_long_is_refused() {
+    let word = format!("{}:x", "b".repeat(1_025));
+    entity("a")
+        .when(EventSourcedTwo::call, request(actions(&word)))
+        .then_rejected(Code::InvalidArgument);
+}

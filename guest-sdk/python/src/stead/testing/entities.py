@@ -123,8 +123,8 @@ class TimedScenario(Scenario):
         return self.at_ms(until_ms)
 
     def with_participants(self, *scenarios: TimedScenario) -> Self:
-        """Adds the scenarios of entities that run the calls of `ctx.together`. Calls of a service without any
-        participant are not run, and count as accepted."""
+        """Adds the scenarios of entities that run the calls of `ctx.together`. Once a scenario has a participant,
+        every call within the module needs one. Without any, the calls are not run, and count as accepted."""
         self._participants += scenarios
         return self
 

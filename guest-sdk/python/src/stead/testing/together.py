@@ -15,6 +15,7 @@ from stead.testing.then import Then
 
 CALLS_MAX = 128
 CALL_BYTES_MAX = 4 << 20
+ID_BYTES_MAX = 1024
 
 
 class Participant(Protocol):
@@ -59,7 +60,7 @@ def _check_limits(home: Participant, calls: list[Target]) -> None:
 
 
 def _routed(home: Participant, target: Target, participants: Sequence[Participant]) -> Participant | None:
-    """None if the test has given no participant of the call's service."""
+    """None if the test has given no participant at all, or the call's service is of another module."""
     function = FUNCTIONS.get(target.service)
     if function is None:
         return None
@@ -71,21 +72,26 @@ def _routed(home: Participant, target: Target, participants: Sequence[Participan
     if (target.service, entity_id) == (home._function._declared.service, home._id):
         raise _refused(home, "a command cannot call its own entity in together; make that change in the command itself")
     given = {each._id: each for each in participants if each._function._declared.service == target.service}
-    if given and entity_id not in given:
+    if participants and entity_id not in given:
         address = f"{function._declared.journal_name}/{entity_id}"
         raise AssertionError(f"the scenario has no participant {address}; add it with with_participants")
     return given.get(entity_id)
 
 
 def _entity_id(home: Participant, rpc: Rpc, request: Any) -> str:
+    call = f"its call of /{rpc.service}/{rpc.name} in together"
     parts = []
     for field in rpc.key.split():
         value = reduce(lambda owner, name: getattr(owner, name, None), field.split("."), request)
         if value in (None, ""):
             fault = f"field {field} is the entity's key and must not be empty"
-            raise _refused(home, f"its call of /{rpc.service}/{rpc.name} in together: {fault}", Code.INVALID_ARGUMENT)
+            raise _refused(home, f"{call}: {fault}", Code.INVALID_ARGUMENT)
         parts.append(value if isinstance(value, str) else str(int(value)))
-    return parts[0] if len(parts) == 1 else "/".join(part.replace("~", "~0").replace("/", "~1") for part in parts)
+    key = parts[0] if len(parts) == 1 else "/".join(part.replace("~", "~0").replace("/", "~1") for part in parts)
+    if (size := len(key.encode())) > ID_BYTES_MAX:
+        fault = f"the entity's key has {size} bytes; the limit is {ID_BYTES_MAX}"
+        raise _refused(home, f"{call}: {fault}", Code.INVALID_ARGUMENT)
+    return key
 
 
 def _check_participant(called: Participant, outcome: Then[Any, Any]) -> None:
