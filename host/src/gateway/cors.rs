@@ -35,7 +35,12 @@ impl Cors {
     }
 
     pub fn allows(&self, origin: &[u8]) -> bool {
-        self.any || self.origins.iter().any(|allowed| allowed.as_bytes() == origin)
+        self.any || self.names(origin)
+    }
+
+    /// `*` does not count: it has never stood for requests with cookies.
+    pub fn names(&self, origin: &[u8]) -> bool {
+        self.origins.iter().any(|allowed| allowed.as_bytes() == origin)
     }
 
     /// The answer to a preflight, if the request is one.

@@ -53,6 +53,9 @@ pub async fn handle(
     {
         return refused(content_type.as_ref(), &status);
     }
+    if let Some(cors) = &edge.cors {
+        pages::withhold_cookies(&edge.options.hosts, cors, &mut request);
+    }
     let origin = edge.cors.as_ref().and_then(|_| request.headers().get(ORIGIN).cloned());
     let request_id = head::request_id(request.headers());
     let id_header = HeaderValue::from_str(&request_id);

@@ -10,7 +10,8 @@
 use std::net::IpAddr;
 
 use http::header::{
-    AUTHORIZATION, CONTENT_TYPE, FORWARDED, HOST, HeaderName, ORIGIN, REFERER, SEC_WEBSOCKET_KEY,
+    AUTHORIZATION, CONTENT_TYPE, COOKIE, FORWARDED, HOST, HeaderName, ORIGIN, REFERER,
+    SEC_WEBSOCKET_KEY,
 };
 use http::{HeaderMap, Method, Request};
 
@@ -92,28 +93,11 @@ pub fn check<B>(
     cors: Option<&Cors>,
     request: &Request<B>,
 ) -> Result<(), Status> {
-    let headers = request.headers();
-    let host = host(request);
-    if let Some(host) = host {
-        hosts.check(host)?;
-    }
-    let (site, origin) = (headers.get(SEC_FETCH_SITE), headers.get(ORIGIN));
-    match site {
-        None if origin.is_none() => return Ok(()),
-        Some(site) if site == "same-origin" || site == "none" => return Ok(()),
-        _ => {}
-    }
-    // Browsers send no origin for images and the like.
-    let origin = origin.map(|origin| origin.to_str().unwrap_or("?")).or_else(|| referer(headers));
-    let is_same = |origin: &str| {
-        let forwarded = forwarded_host(headers).filter(|host| hosts.allows(name_of(host)));
-        site.is_none() && host.into_iter().chain(forwarded).any(|host| hosts.has_page(host, origin))
-    };
+    host(request).map_or(Ok(()), |host| hosts.check(host))?;
     let is_allowed = |origin: &str| cors.is_some_and(|cors| cors.allows(origin.as_bytes()));
-    if is_link(request) || origin.is_some_and(|origin| is_same(origin) || is_allowed(origin)) {
-        return Ok(());
-    }
-    let origin = text::printable(origin.unwrap_or("another origin"), 100);
+    let Some(origin) = other_page(hosts, request, is_allowed) else { return Ok(()) };
+    let (headers, origin) = (request.headers(), text::printable(origin, 100));
+    let site = headers.get(SEC_FETCH_SITE);
     let mut sentence = format!(
         "web pages of {origin} may not call this port; to allow them, start the host with --cors-allowed-origins"
     );
@@ -127,7 +111,46 @@ pub fn check<B>(
     Err(Status::permission_denied(sentence))
 }
 
-/// The same for an HTTP handler or a static folder. A site may be linked and embedded, and answers preflights itself. That
+/// The origin of the page that has sent a request, unless it is the port's own or allowed.
+fn other_page<'a, B>(
+    hosts: &AllowedHosts,
+    request: &'a Request<B>,
+    is_allowed: impl Fn(&str) -> bool,
+) -> Option<&'a str> {
+    let headers = request.headers();
+    let (site, origin) = (headers.get(SEC_FETCH_SITE), headers.get(ORIGIN));
+    match site {
+        None if origin.is_none() => return None,
+        Some(site) if site == "same-origin" || site == "none" => return None,
+        _ => {}
+    }
+    // Browsers send no origin for images and the like.
+    let origin = origin.map(|origin| origin.to_str().unwrap_or("?")).or_else(|| referer(headers));
+    let is_same = |origin: &str| {
+        let forwarded = forwarded_host(headers).filter(|host| hosts.allows(name_of(host)));
+        let mut called = host(request).into_iter().chain(forwarded);
+        site.is_none() && called.any(|host| hosts.has_page(host, origin))
+    };
+    if is_link(request) || origin.is_some_and(|origin| is_same(origin) || is_allowed(origin)) {
+        return None;
+    }
+    Some(origin.unwrap_or("another origin"))
+}
+
+/// Whether a request comes from a page that may not act with the user's cookies.
+fn is_of_stranger<B>(hosts: &AllowedHosts, cors: Option<&Cors>, request: &Request<B>) -> bool {
+    let is_named = |origin: &str| cors.is_some_and(|cors| cors.names(origin.as_bytes()));
+    other_page(hosts, request, is_named).is_some()
+}
+
+/// `*` lets every page call a method, and a browser sends its cookies with any page's form or WebSocket.
+pub fn withhold_cookies<B>(hosts: &AllowedHosts, cors: &Cors, request: &mut Request<B>) {
+    if cors.allows_any() && is_of_stranger(hosts, Some(cors), request) {
+        request.headers_mut().remove(COOKIE);
+    }
+}
+
+/// Checks a request for an HTTP handler or a static folder. A site may be linked and embedded, and answers preflights itself. That
 /// leaves the requests which change something, and which a browser sends with its cookies without asking.
 pub fn check_for_site<B>(
     hosts: &AllowedHosts,
@@ -136,16 +159,14 @@ pub fn check_for_site<B>(
     guards_forms: bool,
 ) -> Result<(), Status> {
     host(request).map_or(Ok(()), |host| hosts.check(host))?;
-    if !guards_forms || request.method() != Method::POST || needs_preflight(request.headers()) {
-        return Ok(());
-    }
-    // `*` has never stood for requests with cookies.
-    check(hosts, cors.filter(|cors| !cors.allows_any()), request).map_err(|_| {
-        Status::permission_denied(
+    let is_form = request.method() == Method::POST && !needs_preflight(request.headers());
+    if guards_forms && is_form && is_of_stranger(hosts, cors, request) {
+        return Err(Status::permission_denied(
             "pages of another origin may not post forms to this handler; give the handler the option for cross-site \
              forms, or name the origin in --cors-allowed-origins",
-        )
-    })
+        ));
+    }
+    Ok(())
 }
 
 fn needs_preflight(headers: &HeaderMap) -> bool {
@@ -319,6 +340,22 @@ mod tests {
             let request = request.header(name, value).body(()).unwrap();
             let check = |guards| check_for_site(&AllowedHosts::Any, any.as_ref(), &request, guards);
             assert_eq!((check(true).is_ok(), check(false).is_ok()), (passes, true), "{request:?}");
+        }
+    }
+
+    #[test]
+    fn a_page_that_only_the_star_allows_calls_without_cookies() {
+        let allowed_origins = vec!["*".to_owned(), "https://shop.example".to_owned()];
+        let cors = Cors::new(&CorsConfig { allowed_origins, max_age_seconds: 1 }).unwrap();
+        for (origin, has_cookies) in [
+            ("http://127.0.0.1:7832", true),
+            ("https://shop.example", true),
+            ("http://evil.example", false),
+        ] {
+            let request = Request::builder().header(OWN.0, OWN.1).header("origin", origin);
+            let mut request = request.header("cookie", "session=1").body(()).unwrap();
+            withhold_cookies(&AllowedHosts::Any, &cors, &mut request);
+            assert_eq!(request.headers().contains_key(COOKIE), has_cookies, "{origin}");
         }
     }
 
