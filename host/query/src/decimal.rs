@@ -10,7 +10,7 @@ use crate::limits::QUERY_DECIMAL_DIGITS_MAX;
 /// The least number of significant digits in a quotient.
 const QUOTIENT_DIGITS: i64 = 16;
 
-/// `==` tells 1.0 from 1.00, because their quotients can differ. [`Self::compare`] does not.
+/// `==` tells 1.0 from 1.00, because their quotients can differ. `compare` does not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SqlDecimal {
     units: BigInt,

@@ -275,7 +275,9 @@ fn cause(failure: &Failure) -> String {
         Failure::Trap { .. } | Failure::Diverged { .. } => "the live module crashed".into(),
         Failure::Deadline { .. } => "the live module took too long".into(),
         Failure::Memory { .. } => "the live module ran out of memory".into(),
-        Failure::Malformed { .. } => "the live module gave a malformed answer".into(),
+        Failure::Malformed { .. } | Failure::Oversized { .. } => {
+            "the live module gave a malformed answer".into()
+        }
         Failure::Refused { what, .. } => format!("the live module rejected its stored {what}"),
         Failure::NoRoom { .. } | Failure::Lost => "the node has no room for it".into(),
     }

@@ -35,6 +35,7 @@ impl CrashReport {
             Failure::Deadline { .. }
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
+            | Failure::Oversized { .. }
             | Failure::Refused { .. }
             | Failure::Diverged { .. }
             | Failure::NoRoom { .. }
