@@ -18,7 +18,8 @@ pub async fn start(options: Options) -> Host {
     host
 }
 
-/// `names` are `next` for another version of the view, `wider` for more columns, and `trimmed`.
+/// `names` are `next` for another version of the view, `recoded` for other rows under the same version, `wider` for more
+/// columns, and `trimmed`.
 pub fn variant(names: &str) -> tempfile::NamedTempFile {
     let dashes = format!("variant={:-<16}", "");
     files::renamed(GUEST, &dashes, &format!("variant={names:-<16}"))

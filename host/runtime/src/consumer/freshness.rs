@@ -9,13 +9,14 @@
 //! An atomic command is acknowledged before its participants' events are in their feeds. So an end counts only once the
 //! writes that were pending at first sight are stored.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Weak};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, WeakShared, try_join_all};
 use parking_lot::Mutex;
 
+use crate::consumer::projection::is_delayed;
 use crate::consumer::shard_position::{FEED_START, is_recovered};
 use crate::consumer::stores::GroupStores;
 use crate::limits;
@@ -141,6 +142,9 @@ impl Inner {
         if self.has_laggard(table, tokens).await? {
             return Ok(false);
         }
+        if tokens.iter().any(|token| token.entity.is_none()) {
+            self.outwait_delays(table).await?;
+        }
         let mut known = self.known.lock();
         tokens.iter().for_each(|token| known.set(table.id, *token, TokenState::Reached));
         Ok(true)
@@ -153,7 +157,30 @@ impl Inner {
         let feeds = (0..self.stores.journal.feeds()).map(Shard).collect();
         let ends = self.ends_after(clock::now(), feeds).await?;
         drop(turn);
-        self.reach_goal(&table, self.complete_ends(ends).await?).await
+        self.reach_goal(&table, self.complete_ends(ends).await?).await?;
+        self.outwait_delays(&table).await
+    }
+
+    /// A position also passes the events that a step has put off. Returns once their entities have caught up or are blocked.
+    async fn outwait_delays(&self, table: &ViewTable) -> Result<(), StoreError> {
+        let steps =
+            self.stores.journal.change_watchers().watch(Address::new(table.group.as_str(), ""));
+        let mut count = steps.count();
+        let mut open = self.delayed(table).await?;
+        while !open.is_empty() {
+            _ = tokio::time::timeout(limits::WRITE_TOKEN_LOOK_EVERY, steps.after(count)).await;
+            count = steps.count();
+            let still = self.delayed(table).await?;
+            open.retain(|address| still.contains(address));
+        }
+        Ok(())
+    }
+
+    async fn delayed(&self, table: &ViewTable) -> Result<HashSet<Address>, StoreError> {
+        let feeds: Vec<Shard> = (0..self.stores.journal.feeds()).map(Shard).collect();
+        let most = feeds.len() * limits::LAGGARDS_MAX;
+        let laggards = self.stores.database.laggards(table, &feeds, most).await?;
+        Ok(laggards.into_iter().filter(is_delayed).map(|it| it.address).collect())
     }
 
     async fn reach_goal(&self, table: &ViewTable, mut goal: FeedOffsets) -> Result<(), StoreError> {

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use crate::consumer::entity_events::EntityEvents;
+use crate::consumer::shard_position::is_recovered;
 use crate::limits::VIEW_STEP_ROW_BYTES_MAX;
 use stead_common::{Address, Message, Seq};
-use stead_journal::{Journal, StoreError, StoredEvent};
+use stead_journal::{Journal, Laggard, StoreError, StoredEvent};
 use stead_registry::history::{self, History, HistoryStep};
 use stead_registry::output::OutputEntry;
 use stead_registry::verification::rows;
@@ -17,6 +18,11 @@ const HELD_BACK: &str =
     "new code gives another row, so the event waits until the old and the new code are compared";
 pub const STEP_IS_FULL: &str =
     "its rows did not fit into one step with the others; it continues by itself";
+
+/// Whether an entity lags behind although none of its events fails. One that is catching up has no error.
+pub fn is_delayed(laggard: &Laggard) -> bool {
+    !is_recovered(laggard) && ["", HELD_BACK, STEP_IS_FULL].contains(&laggard.error.as_str())
+}
 
 /// How far the events of one entity were consumed.
 pub struct ConsumeResult {

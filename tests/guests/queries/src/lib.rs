@@ -91,7 +91,8 @@ impl View for Table {
     type Row = Row;
 
     fn update(id: &str, row: Option<Row>, event: Event) -> Change<Row> {
-        let row = Row { id: id.into(), version: version(), ..row.unwrap_or_default() };
+        let version = if is("recoded") { 3 } else { version() };
+        let row = Row { id: id.into(), version, ..row.unwrap_or_default() };
         assert!(row.bids.is_empty(), "update has got appended elements");
         match event {
             Event::Offered(Offered { title, tags, ends_at_seconds, .. }) => {
