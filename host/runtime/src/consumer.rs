@@ -284,7 +284,8 @@ impl Inner {
         };
         let (subscription, code) = watch::channel(subscription);
         let (operator_requests, received) = mpsc::channel(limits::CONSUMER_ORDERS_MAX);
-        let group = ConsumerGroup::new(reader, code, self.views.served.clone(), received);
+        let (served, freshness) = (self.views.served.clone(), self.views.freshness.clone());
+        let group = ConsumerGroup::new(reader, code, served, freshness, received);
         RunningGroup {
             _work: self.driver.drive(group),
             _gauges,

@@ -104,6 +104,11 @@ impl Freshness {
         Ok(has_writes)
     }
 
+    /// Whether a query at this node waits for the table's progress.
+    pub fn is_awaited(&self, table: &ViewTable) -> bool {
+        self.0.positions.lock().get(&table.id).is_some_and(|read| read.strong_count() > 0)
+    }
+
     async fn wait_for_all(&self, table: &Arc<ViewTable>, until: Instant) -> Result<(), Status> {
         let reason = match tokio::time::timeout_at(until, self.next_wait(table)).await {
             Ok(Ok(())) => return Ok(()),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinError, JoinSet};
 
+use crate::consumer::freshness::Freshness;
 use crate::consumer::operator::OperatorRequest;
 use crate::consumer::resumption;
 use crate::consumer::served::ServedViews;
@@ -24,6 +25,7 @@ pub struct ConsumerGroup {
     reader: Arc<ShardReader>,
     subscription: watch::Receiver<Subscription>,
     served: Arc<ServedViews>,
+    freshness: Freshness,
     operator_requests: mpsc::Receiver<OperatorRequest>,
     /// The one that has woken it.
     request: Option<OperatorRequest>,
@@ -83,10 +85,13 @@ impl ShardWork for ConsumerGroup {
         let now = clock::now();
         let mut idle = limits::CONSUMER_TICK;
         if !step.is_paused {
-            let rest = self.reader.notes.pace.rest();
+            let table = self.reader.subscription.table();
+            let is_awaited = table.is_some_and(|it| self.freshness.is_awaited(it));
+            let rest = if is_awaited { Duration::ZERO } else { self.reader.notes.pace.rest() };
             self.begin_work(now, rest);
             let stepped = self.positions.at_rest.values().filter_map(|it| it.stepped_at);
-            let rests = stepped.filter(|at| *at + rest > now).map(|at| at + rest - now);
+            // Nothing wakes a view that rests when a query begins to wait for it.
+            let rests = stepped.filter(|at| *at + rest > now).map(|_| limits::VIEW_STEP_EVERY);
             idle = rests.fold(wait(&self.positions.at_rest), Duration::min);
         }
         let Positions { at_rest, stepped_at, .. } = &self.positions;
@@ -121,6 +126,7 @@ impl ConsumerGroup {
         reader: ShardReader,
         subscription: watch::Receiver<Subscription>,
         served: Arc<ServedViews>,
+        freshness: Freshness,
         operator_requests: mpsc::Receiver<OperatorRequest>,
     ) -> Self {
         let notifier = reader.stores.journal.feed_notifier();
@@ -129,6 +135,7 @@ impl ConsumerGroup {
             reader: Arc::new(reader),
             subscription,
             served,
+            freshness,
             operator_requests,
             request: None,
             positions: Positions::default(),

@@ -27,7 +27,7 @@ pub struct Views {
     pub(super) stores: GroupStores,
     pub(super) served: Arc<ServedViews>,
     pub(super) live_reads: Arc<Semaphore>,
-    freshness: Freshness,
+    pub(super) freshness: Freshness,
     learned: Arc<LearnedIndexes>,
 }
 
