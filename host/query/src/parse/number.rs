@@ -85,7 +85,8 @@ impl QueryScope<'_> {
             TermForm::Constant(Constant::Literal(SqlValue::Int(number)))
                 if i32::try_from(*number).is_err() =>
             {
-                return IntegerWidth::Bigint;
+                let is_bigint = i64::try_from(*number).is_ok();
+                return if is_bigint { IntegerWidth::Bigint } else { IntegerWidth::Numeric };
             }
             TermForm::Aggregate(call) => {
                 return match (call.function, call.of.as_ref().map(|it| self.width(it))) {
