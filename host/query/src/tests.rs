@@ -105,7 +105,16 @@ fn what_the_subset_lacks_is_never_ignored() {
         ("SELECT * FROM lots FETCH FIRST 3 ROWS ONLY", "no `FETCH"),
         ("SELECT DISTINCT ON (seller) * FROM lots", "no `DISTINCT ON"),
         ("SELECT * FROM lots UNION SELECT * FROM lots", "one SELECT"),
-        ("SELECT * FROM lots LIMIT 5 OFFSET 5", "no OFFSET"),
+        ("SELECT * FROM lots LIMIT 5 OFFSET 10001", "OFFSET takes a number from 0 to 10000"),
+        ("SELECT * FROM lots WHERE EXISTS (SELECT count(*) FROM lots_bids)", "without aggregates"),
+        ("SELECT * FROM lots WHERE EXISTS (SELECT 1 FROM lots OFFSET 1)", "or further clauses"),
+        ("SELECT DISTINCT seller, count(*) OVER () FROM lots", "the rows before DISTINCT"),
+        ("SELECT * FROM lots WHERE ends > now() - INTERVAL '1.5 months'", "in whole seconds"),
+        ("SELECT * FROM lots WHERE round(round(cents), 2) = 1", "a double has no exact digits"),
+        (
+            "SELECT * FROM lots WHERE CASE WHEN cents > 1 THEN 1 ELSE title END = 1",
+            "does not go with",
+        ),
         ("SELECT * FROM lots, lots_bids", "JOIN .. ON"),
         (
             "SELECT a.* FROM lots a RIGHT JOIN lots b ON a.seller = b.seller",
@@ -114,7 +123,6 @@ fn what_the_subset_lacks_is_never_ignored() {
         ("SELECT a.* FROM lots a JOIN lots b ON a.cents < b.cents", "equals one of a table before"),
         ("SELECT * FROM lots WHERE cents IN (SELECT cents FROM lots)", "for a subquery, use JOIN"),
         ("SELECT * FROM lots WHERE title LIKE '%a%'", "use starts_with"),
-        ("SELECT * FROM lots ORDER BY ends NULLS LAST", "null is always the least"),
         ("SELECT * FROM lots ORDER BY count(*) OVER ()", "a call has no clauses"),
         ("SELECT * FROM lots ORDER BY title COLLATE \"de\"", "have no value like"),
     ] {
@@ -167,7 +175,7 @@ fn a_mistake_is_told_with_its_place() {
     refused(
         "Sum",
         "SELECT avg(cents) AS total FROM lots",
-        "is double, which does not fit Total.total (int64)",
+        "is decimal, which does not fit Total.total (int64); use round(..)",
     );
     refused(
         "Sum",
