@@ -4,6 +4,7 @@ mod agreement;
 mod answers;
 mod copies;
 mod plans;
+mod postgres_answers;
 mod steps;
 mod transfers;
 
