@@ -166,6 +166,7 @@ test("an action is sent again only if HTTP/2 says that it has not run", async ()
     [[leaves(BROKEN, 2)], true],
     [[leaves(REFUSED, 0)], false],
     [[resets(BROKEN)], false],
+    [[resets(constants.NGHTTP2_NO_ERROR)], false],
   ];
   for (const [steps, isSentAgain] of cases) {
     script = [passes, ...steps, passes];

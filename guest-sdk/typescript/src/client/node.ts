@@ -20,6 +20,14 @@ interface Session {
 /** For each connection, the last stream that its GOAWAY has accepted. */
 const goaways = new WeakMap<object, { lastId: number; code: number }>();
 
+/** Connect would wait for ever if a proxy resets a stream with NO_ERROR before the response. */
+function failIfUnanswered(opened: Stream): void {
+  const fail = (): void => {
+    if (!opened.rstCode) opened.once("error", () => {}).emit("error", new Error("the stream was closed without a response"));
+  };
+  opened.once("close", fail).once("response", () => opened.off("close", fail));
+}
+
 /** One request over HTTP/2. Connect's errors do not say whether it can have run, so this watches its stream. */
 class Exchange {
   readonly transport: Transport;
@@ -43,6 +51,7 @@ class Exchange {
 
   private watch(opened: Stream): Stream {
     const { session } = opened;
+    failIfUnanswered(opened);
     // A second stream only asks who has responded to the first.
     const isFirst = !this.hasStream;
     this.hasStream = true;
