@@ -191,6 +191,20 @@ def test_a_stream_without_a_client_cleans_up_before_the_host_ends_it(pause):
     assert web.elapsed.seconds < 5
 
 
+def test_background_work_follows_a_compressed_response_without_a_client():
+    async def handle(receive, send):
+        await asgi.context().gone()
+        for event in (start(), piece(b"compressed", True), piece()):
+            await send(event)
+        await asyncio.sleep(10)
+        await asgi.context().call_as({}, store(Note()))
+
+    web = served(handle).leaving_after(1)
+    with pytest.raises(Gone):
+        web.fetch("/")
+    assert web.claims == {}
+
+
 @pytest.mark.parametrize("raises_again", [True, False])
 def test_a_rejection_replaces_the_error_page_of_a_framework(raises_again):
     async def handle(receive, send):

@@ -43,7 +43,7 @@ class Exchange:
         self._unsent: HandlerResponse | None = None
         #: The bytes that `content-length` still promises.
         self._left: int | None = None
-        self._has_sent_head = self._has_sent_all = False
+        self._has_sent_head = self._has_sent_all = self._has_lost_piece = False
         #: It is done when the application has sent its last event.
         self._complete: asyncio.Future[None] = self._loop.create_future()
         self._guard: asyncio.Future[None] | asyncio.TimerHandle | None = None
@@ -152,7 +152,10 @@ class Exchange:
             self._complete.set_result(None)
         # Only a stream may be endless. Any other response runs on to its background tasks.
         elif self._gone is not None and self._left is None:
-            raise ClientDisconnect(self._gone.message)
+            # Middleware can turn a short response into a stream of one piece, which has such tasks too.
+            if self._has_lost_piece:
+                raise ClientDisconnect(self._gone.message)
+            self._has_lost_piece = True
 
     async def _write(self, body: bytes, more: bool) -> None:
         piece, self._unsent = self._unsent or HandlerResponse(), None
