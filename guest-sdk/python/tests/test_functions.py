@@ -59,7 +59,7 @@ class Text(EventSourced, Notes, journal="notes", deadline_ms=50):
             case "who":
                 return Note(text=f"{ctx.caller} {ctx.claims('roles')} {ctx.timeout} {ctx.now:%H:%M} {ctx.command_id}")
             case "header":
-                ctx.header("x-kettle", "hot")
+                ctx.header("X-Kettle", "hot")
             case "timer":
                 ctx.timer("ring", Call("test.Elsewhere", "Add", request, Note))
             case text:
@@ -113,7 +113,7 @@ def test_a_handler_learns_who_calls_and_when() -> None:
 
 
 def test_headers_are_added_to_the_answer() -> None:
-    scenario(Text, "one").when(Text.add, note("header")).then_header("x-kettle", "hot")
+    scenario(Text, "one").when(Text.add, note("header")).then_header("x-kettle", "hot").then_header("X-Kettle", "hot")
 
 
 def test_a_scenario_shows_what_was_emitted_instead() -> None:

@@ -194,7 +194,7 @@ class Then(Generic[S, R]):
         return self._has("trailers", self._trailers, name, value)
 
     def _has(self, what: str, entries: list[tuple[str, str]], name: str, value: str) -> Self:
-        if (name, value) not in entries:
+        if (name.lower(), value) not in entries:
             raise AssertionError(f"the answer has no {name}: {value} among its {what}: {entries}")
         return self
 
