@@ -63,7 +63,12 @@ app.post("/upload", async (c) => c.body(await ((await c.req.parseBody())["file"]
 
 app.post("/echo", (c) => new Response(c.req.raw.body));
 
-app.get("/proxy", (c) => fetch(c.req.query("url")!, { headers: { "accept-encoding": "gzip" } }));
+app.get("/proxy", async (c) => {
+  const response = await fetch(c.req.query("url")!, { headers: { "accept-encoding": "gzip" } });
+  // Middleware such as `etag` reads a clone.
+  await response.clone().text();
+  return response;
+});
 
 app.get("/later", (c) => {
   c.executionCtx.waitUntil(fetch(c.req.query("url")!, { signal: c.req.raw.signal }).then(({ status }) => console.log(`later: ${status}`)));

@@ -2,6 +2,7 @@
 
 import { utf8 } from "#codec";
 import { Blob, contentsOf } from "./blob.js";
+import { DECODED } from "./decoded.js";
 import { FormData } from "./form-data.js";
 import type { Headers } from "./headers.js";
 import { bytesOf, expose, isBufferSource, isObject, joined } from "./idl.js";
@@ -56,6 +57,7 @@ export class Content {
     this.mustBeUsable();
     if (!this.#stream) return new Content(this.bytes!);
     const [kept, given] = this.#stream.tee();
+    if (DECODED.has(this.#stream)) DECODED.add(kept).add(given);
     this.#stream = kept;
     return new Content(this.bytes ?? given);
   }
