@@ -230,7 +230,7 @@ async fn all_databases_agree_on_generated_queries_in_pages_of_any_size() {
         }
     }
     let mut with_rows = 0;
-    for _ in 0..180 {
+    for _ in 0..300 {
         let (text, size) = (dice.query(), 3 + dice.below(12));
         let expected = all[0].paged(&text, limits::LIST_PAGE_MAX).await;
         let expected = expected.unwrap_or_else(|status| panic!("seed {seed}: {text}: {status:?}"));
@@ -243,7 +243,7 @@ async fn all_databases_agree_on_generated_queries_in_pages_of_any_size() {
             );
         }
     }
-    assert!(with_rows > 80, "only {with_rows} queries have found rows");
+    assert!(with_rows > 150, "only {with_rows} queries have found rows");
 }
 
 #[tokio::test]
