@@ -14,7 +14,7 @@ const FILES: &[&str] = &[
     "grpc/reflection/v1/reflection.proto",
     "grpc/reflection/v1alpha/reflection.proto",
 ];
-const UNLISTED_FILES: &[&str] = &["stead/http/v1/http.proto", "stead/peer/v1/peer.proto"];
+const UNLISTED_FILES: &[&str] = &["stead/peer/v1/peer.proto", "stead/web/v1/web.proto"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=.");
@@ -32,7 +32,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut compiler = protox::Compiler::new(["."])?;
     compiler.include_imports(true).include_source_info(true).open_files(UNLISTED_FILES)?;
     tonic_prost_build::configure()
-        .bytes(".stead.http.v1")
+        .bytes(".stead.web.v1")
         .bytes(".stead.peer.v1")
         .boxed(".stead.peer.v1.PeerMessage.kind.call")
         .compile_fds(compiler.file_descriptor_set())?;

@@ -2616,7 +2616,7 @@ pub mod stead {
             /// For modules without WASI, the host itself answers the method `Now` of the service `stead.Host`, with
             /// the milliseconds since 1970 in 8 bytes, the lowest first.
             ///
-            /// The method `CallAs` of that service makes the call in its `stead.http.v1.UserCall` on behalf of a user.
+            /// The method `CallAs` of that service makes the call in its `stead.web.v1.UserCall` on behalf of a user.
             #[allow(async_fn_in_trait)]
             pub fn call(target: &Target) -> Result<_rt::Vec<u8>, Rejection> {
                 unsafe {
@@ -8924,7 +8924,7 @@ pub mod exports {
                     /// whose request is `stead.Deleted`, of stead/deleted.proto, receives each deletion. So does one that takes
                     /// `google.protobuf.Any`; for event-sourced entities, only if the file descriptor set has that file.
                     ///
-                    /// An HTTP handler gets the method `Handle` with a `HandlerRequest` of stead/http/v1/http.proto. If that has
+                    /// An HTTP handler gets the method `Handle` with a `HandlerRequest` of stead/web/v1/web.proto. If that has
                     /// `more`, `calls.receive` returns the rest of the body as plain bytes. The handler replies with a
                     /// `HandlerResponse`, or sends several. The response ends with the first one without `more`, or with the answer
                     /// `none`. An error after the first one breaks the response off.

@@ -2,7 +2,7 @@
 
 pub mod time;
 
-/// A `google.protobuf.FileDescriptorSet` of everything in this crate but [`http`] and [`peer`].
+/// A `google.protobuf.FileDescriptorSet` of everything in this crate but [`peer`] and [`web`].
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
 tonic::include_proto!("stead");
@@ -16,12 +16,6 @@ pub mod admin {
 pub mod history {
     pub mod v1 {
         tonic::include_proto!("stead.history.v1");
-    }
-}
-
-pub mod http {
-    pub mod v1 {
-        tonic::include_proto!("stead.http.v1");
     }
 }
 
@@ -40,6 +34,12 @@ pub mod replicated {
 pub mod stream {
     pub mod v1 {
         tonic::include_proto!("stead.stream.v1");
+    }
+}
+
+pub mod web {
+    pub mod v1 {
+        tonic::include_proto!("stead.web.v1");
     }
 }
 

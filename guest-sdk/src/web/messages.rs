@@ -1,4 +1,4 @@
-//! The messages of stead/http/v1/http.proto.
+//! The messages of stead/web/v1/web.proto.
 
 use prost::Message;
 

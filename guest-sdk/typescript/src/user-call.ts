@@ -8,7 +8,7 @@ export type Claims = Readonly<Record<string, unknown>>;
 
 export const HOST = "stead.Host";
 
-export const UserCall = /* @__PURE__ */ message<Omit<Target, "metadata"> & { claims: string }, string>("stead.http.v1.UserCall", () => [
+export const UserCall = /* @__PURE__ */ message<Omit<Target, "metadata"> & { claims: string }, string>("stead.web.v1.UserCall", () => [
   [1, "service", "string"],
   [2, "method", "string"],
   [3, "payload", "bytes"],

@@ -23,7 +23,7 @@ pub(crate) const PREFIX: &str = "http-prefix";
 pub(crate) const NEEDS: &str = "needs";
 pub(crate) const LIMIT: &str = "limit";
 
-const PIECE_FILE: &str = "stead/http/piece.proto";
+const PIECE_FILE: &str = "stead/web/piece.proto";
 
 /// Fields of descriptors. `prost_types` cannot hold the options that they lead to.
 const FILE_OF_SET: u32 = 1;
@@ -54,8 +54,7 @@ pub(crate) fn add_descriptors(description: &mut Description) -> Result<(), Strin
     let set = &mut description.file_descriptor_set;
     let own = descriptor::read(set)?;
     let piece = DescriptorProto { name: Some("Piece".into()), ..Default::default() };
-    let pieces =
-        FileDescriptorProto { message_type: vec![piece], ..file(PIECE_FILE, "stead.http") };
+    let pieces = FileDescriptorProto { message_type: vec![piece], ..file(PIECE_FILE, "stead.web") };
     nested::encode(FILE_OF_SET, &pieces.encode_to_vec(), set);
     for (place, handler) in handlers.iter().enumerate() {
         let name = &handler.service;
@@ -96,7 +95,7 @@ fn file_of(handler: &EntityType) -> Result<Vec<u8>, String> {
         );
     }
     let (package, name) = full_name.rsplit_once('.').unwrap_or(("", full_name));
-    let piece = Some(".stead.http.Piece".to_owned());
+    let piece = Some(".stead.web.Piece".to_owned());
     let mut method = MethodDescriptorProto {
         name: Some("Handle".into()),
         input_type: piece.clone(),
@@ -115,7 +114,7 @@ fn file_of(handler: &EntityType) -> Result<Vec<u8>, String> {
     nested::encode(METHOD_OF_SERVICE, &method, &mut service);
     nested::encode(OPTIONS_OF_SERVICE, &option(handler, NEEDS)?, &mut service);
 
-    let file = file(&format!("stead/http/handlers/{full_name}.proto"), package);
+    let file = file(&format!("stead/web/handlers/{full_name}.proto"), package);
     let mut file =
         FileDescriptorProto { dependency: vec![PIECE_FILE.into()], ..file }.encode_to_vec();
     nested::encode(SERVICE_OF_FILE, &service, &mut file);
@@ -160,7 +159,8 @@ mod tests {
         name: &str,
         settings: &[(&str, &str)],
     ) -> Result<validate::CheckedDescription, String> {
-        let source = r#"syntax = "proto3"; package shop.v1; message M {}"#;
+        let source =
+            r#"syntax = "proto3"; package shop.v1; import "stead/options.proto"; message M {}"#;
         let mut description = testing::describe_as("action", source, &[(name, "web")]);
         let settings = [(PREFIX, "/")].iter().chain(settings);
         description.entity_types[0].settings = settings

@@ -15,7 +15,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request as HttpRequest, Response, StatusCode};
 use http_body::Frame;
 use prost::Message as _;
-use stead_proto::http::v1::HandlerRequest;
+use stead_proto::web::v1::HandlerRequest;
 
 use crate::gateway::body::Body;
 use crate::gateway::call_log::LoggedCall;

@@ -24,7 +24,7 @@ use crate::failure::Interrupt;
 use crate::limits;
 use crate::store::StoreData;
 use stead_common::Status;
-use stead_proto::http::v1::{HandlerRequest, HandlerResponse, Header};
+use stead_proto::web::v1::{HandlerRequest, HandlerResponse, Header};
 
 /// `wasi:http` has no place for the address. The gateway drops a client's own header of this name.
 const CLIENT_ADDRESS: &str = "stead-client-address";

@@ -37,7 +37,7 @@ def whole_ms(duration: Duration) -> int:
     return max(0, round(duration * 1000))
 
 
-class UserCall(Message, name="stead.http.v1.UserCall"):
+class UserCall(Message, name="stead.web.v1.UserCall"):
     service: str = field(1, "string")
     method: str = field(2, "string")
     payload: bytes = field(3, "bytes")

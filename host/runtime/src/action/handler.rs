@@ -14,7 +14,7 @@ use futures_util::stream::{self, BoxStream};
 use http::header::CONTENT_LENGTH;
 use http::{Response, StatusCode};
 use prost::Message as _;
-use stead_proto::http::v1::HandlerResponse;
+use stead_proto::web::v1::HandlerResponse;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -257,7 +257,7 @@ impl HandlerCall {
         }
         let decoded = piece?.map(HandlerResponse::decode).transpose();
         decoded
-            .map_err(|_| self.malformed("the response is no stead.http.v1.HandlerResponse".into()))
+            .map_err(|_| self.malformed("the response is no stead.web.v1.HandlerResponse".into()))
     }
 
     fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<HandlerEnd> {

@@ -2,7 +2,7 @@
 
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
-use stead_proto::http::v1::{HandlerResponse, Header};
+use stead_proto::web::v1::{HandlerResponse, Header};
 
 use crate::limits::{HANDLER_HEADER_BYTES_MAX, HANDLER_HEADERS_MAX};
 use stead_common::text;

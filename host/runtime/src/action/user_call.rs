@@ -4,7 +4,7 @@
 //! an older host refuses the call instead of giving it a function's rights.
 
 use prost::Message as _;
-use stead_proto::http::v1::UserCall;
+use stead_proto::web::v1::UserCall;
 
 use crate::entity::key_owner::KeyOwner;
 use crate::limits::{USER_CLAIMS_BYTES_MAX, USER_METADATA_BYTES_MAX};
@@ -29,7 +29,7 @@ impl UserClaims {
             ))
         };
         let UserCall { service, method, payload, claims } = UserCall::decode(call.payload)
-            .map_err(|_| wrong("the payload is no stead.http.v1.UserCall"))?;
+            .map_err(|_| wrong("the payload is no stead.web.v1.UserCall"))?;
         if claims.len() > USER_CLAIMS_BYTES_MAX {
             return Err(too_large());
         }

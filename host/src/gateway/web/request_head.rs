@@ -8,7 +8,7 @@ use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderValue, Version};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
-use stead_proto::http::v1::{HandlerRequest, Header};
+use stead_proto::web::v1::{HandlerRequest, Header};
 
 use crate::gateway::pages::AllowedHosts;
 use crate::gateway::remote::RemoteEnd;

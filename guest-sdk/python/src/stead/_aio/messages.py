@@ -1,16 +1,16 @@
-"""The messages of `stead/http/v1/http.proto`, which explains them."""
+"""The messages of `stead/web/v1/web.proto`, which explains them."""
 
 from __future__ import annotations
 
 from stead.message import Message, field
 
 
-class Header(Message, name="stead.http.v1.Header"):
+class Header(Message, name="stead.web.v1.Header"):
     name: str = field(1, "string")
     value: bytes = field(2, "bytes")
 
 
-class HandlerRequest(Message, name="stead.http.v1.HandlerRequest"):
+class HandlerRequest(Message, name="stead.web.v1.HandlerRequest"):
     method: str = field(1, "string")
     scheme: str = field(2, "string")
     authority: str = field(3, "string")
@@ -22,7 +22,7 @@ class HandlerRequest(Message, name="stead.http.v1.HandlerRequest"):
     version: str = field(9, "string")
 
 
-class HandlerResponse(Message, name="stead.http.v1.HandlerResponse"):
+class HandlerResponse(Message, name="stead.web.v1.HandlerResponse"):
     status: int = field(1, "uint32")
     headers: list[Header] = field(2, lambda: Header, repeated=True)
     body: bytes = field(3, "bytes")

@@ -1,4 +1,4 @@
-// The messages of proto/stead/http/v1/http.proto.
+// The messages of proto/stead/web/v1/web.proto.
 
 import { message, prepare, utf8 } from "#codec";
 import type { MessageType } from "../../protobuf/types.js";
@@ -26,9 +26,9 @@ export interface HandlerResponse {
   more: boolean;
 }
 
-const REQUEST = "stead.http.v1.HandlerRequest";
+const REQUEST = "stead.web.v1.HandlerRequest";
 
-const headerType = (value: "bytes" | "string") => message<Header<unknown>, string>("stead.http.v1.Header", () => [[1, "name", "string"], [2, "value", value]]);
+const headerType = (value: "bytes" | "string") => message<Header<unknown>, string>("stead.web.v1.Header", () => [[1, "name", "string"], [2, "value", value]]);
 const headersType = <V>(header: MessageType<Header<unknown>>) => message<{ headers: Header<V>[] }, string>(REQUEST, () => [[5, "headers", header, "repeated"]]);
 const Header = headerType("bytes");
 
@@ -45,7 +45,7 @@ export const HandlerRequest = message<HandlerRequest, string>(REQUEST, () => [
 export const RequestHeaders = headersType<Uint8Array>(Header);
 const TextHeaders = headersType<string>(headerType("string"));
 
-export const HandlerResponse = message<HandlerResponse, string>("stead.http.v1.HandlerResponse", () => [
+export const HandlerResponse = message<HandlerResponse, string>("stead.web.v1.HandlerResponse", () => [
   [1, "status", "uint32"],
   [2, "headers", Header, "repeated"],
   [3, "body", "bytes"],
