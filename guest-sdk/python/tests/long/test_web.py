@@ -115,10 +115,12 @@ def test_a_background_task_runs_after_the_response(host, witness):
 
 
 def test_a_response_streams_while_its_request_does(connection):
-    connection.request("POST", "/plain/echo", b"abc", {"content-length": "6"})
-    response = connection.getresponse()
-    assert response.read(3) == b"abc"
-    connection.send(b"def")
+    connection.request("POST", "/plain/echo", b"3\r\nabc\r\n", {"transfer-encoding": "chunked"})
+    # The response has `connection: close`, after which `connection.send` would connect again.
+    with connection.sock.dup() as upload:
+        response = connection.getresponse()
+        assert response.read(3) == b"abc"
+        upload.sendall(b"3\r\ndef\r\n0\r\n\r\n")
     assert response.read() == b"def"
 
 
