@@ -16,7 +16,10 @@ const CLIENTS: &str = "tests/clients/";
 /// Fails if a file of tests is in a place where nothing runs it.
 pub fn tests() -> anyhow::Result<Vec<Test>> {
     let mut tests = Vec::new();
-    for file in sources::all()?.iter().filter(|it| !sources::is_below(it, &[TEMPLATES, CLIENTS])) {
+    for file in sources::all()?
+        .iter()
+        .filter(|it| !sources::is_below(it, &[TEMPLATES, CLIENTS, python::EXAMPLE_WITH_PACKAGES]))
+    {
         tests.push(match file.split('/').collect::<Vec<_>>()[..] {
             ["examples", "typescript", example, "package.json"] => tsc(example),
             ["examples", "python", example, "pyproject.toml"] => mypy(example),

@@ -155,7 +155,7 @@ impl Work for Worker {
         ctx.reply(Tally::default())
     }
 
-    fn run_last(&self, ctx: &mut Context<Self>, mut jobs: Requests<Job>) -> Outcome<Self, Tally> {
+    fn run_last(&self, ctx: &mut Context<Self>, jobs: Requests<Job>) -> Outcome<Self, Tally> {
         let mut last = Job::default();
         while let Some(job) = jobs.next()? {
             last = job;
