@@ -18,7 +18,7 @@ pub use crate::rule::{Break, Rule};
 
 pub use history::changed_on_return;
 pub use messages::{Rename, Schema, SchemaComparison};
-pub use reach::changed_reach;
+pub use reach::{changed_reach, covered_paths};
 
 impl SchemaComparison {
     /// What `new` breaks that `old` promised to its callers, or has stored. Both have a service or a journal in common.

@@ -113,9 +113,15 @@ fn incompatible(breaks: &[Break]) -> String {
             "functions would fail for lack of grants:{lines}\ngrant them, or deploy without them with --allow {rules}"
         );
     }
+    let is_of_reach = |it: &Break| {
+        is_of_grants(it) || matches!(it.rule, Rule::AccessLoosened | Rule::RouteRemoved)
+    };
+    let harm = match breaks.iter().all(is_of_reach) {
+        true => "clients would gain or lose access",
+        false => "clients and stored data would be read wrongly",
+    };
     format!(
-        "clients and stored data would be read wrongly, because of these changes:{lines}\nundo them, or allow them \
-         with --allow {rules}"
+        "{harm}, because of these changes:{lines}\nundo them, or allow them with --allow {rules}"
     )
 }
 

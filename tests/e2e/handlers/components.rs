@@ -26,6 +26,7 @@ async fn a_prefix_belongs_to_one_module_and_to_the_revision() {
         ("other.wasm", "/carts", "/carts"),
         ("other.wasm", "/b/*", "no plain path"),
         ("1-app.wasm", "/b", "no longer serves /a"),
+        ("1-app.wasm", "/", "must repeat --prefix"),
     ] {
         let ended = deploy(&host, file, &["--prefix", prefix]).await;
         assert!(ended.code != 0 && ended.stderr.contains(words), "{ended:?}");
@@ -40,6 +41,8 @@ async fn a_prefix_belongs_to_one_module_and_to_the_revision() {
         "a request waits for no more than its timeout allows"
     );
     host.stead(&["rollback"]).await.ok();
+    let nested = deploy(&host, "other.wasm", &["--prefix", "/a/inner"]).await.ok();
+    has(&nested.stderr, "requests under /a/inner no longer reach 1-app");
     assert_eq!(statuses(&host.kill_and_restart().await).await, [200, 404]);
 }
 

@@ -8,6 +8,7 @@ use crate::modules::LoadedModule;
 use crate::rule::{Break, Rule};
 use crate::validate::template;
 use crate::{PathPrefix, descriptor, view_queries};
+use stead_wasm::WasiHandlerOptions;
 
 type ServedMethod<'a> = (&'a Service, &'a Method);
 
@@ -44,6 +45,33 @@ pub fn changed_reach(before: &[&LoadedModule], after: &[&LoadedModule]) -> Vec<B
     opened.chain(gone.into_iter().map(|what| Break::new(Rule::RouteRemoved, what))).collect()
 }
 
+/// Names each new prefix that takes requests from another module, whose own paths the host does not know.
+pub fn covered_paths(before: &[&LoadedModule], after: &[&LoadedModule]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for new in after {
+        for prefix in prefixes(new) {
+            let claims = before.iter().flat_map(|old| prefixes(old).map(move |it| (it, *old)));
+            let covering = claims.filter(|(it, _)| it.strip(prefix.as_str()).is_some());
+            if let Some((outer, old)) = covering.max_by_key(|(it, _)| it.as_str().len())
+                && outer != prefix
+                && old.module.digest != new.module.digest
+                && after.iter().any(|it| it.module.digest == old.module.digest)
+            {
+                let name = &old.module.name;
+                notes.push(format!(
+                    "requests under {prefix} no longer reach {name}, which serves {outer}"
+                ));
+            }
+        }
+    }
+    notes
+}
+
+fn prefixes(loaded: &LoadedModule) -> impl Iterator<Item = &PathPrefix> {
+    let of_files = loaded.module.files.iter().map(|files| &files.prefix);
+    loaded.services.iter().filter_map(|it| prefix_of(it)).chain(of_files)
+}
+
 fn services<'a>(modules: &'a [&LoadedModule]) -> impl Iterator<Item = &'a Service> {
     modules.iter().flat_map(|it| &it.services).map(|it| &**it)
 }
@@ -78,14 +106,18 @@ fn lost_prefixes(old: &LoadedModule, after: &[&LoadedModule]) -> Vec<String> {
     let mut gone = Vec::new();
     for was in &old.services {
         let Some(prefix) = prefix_of(was).map(PathPrefix::as_str) else { continue };
+        if services(after).filter_map(prefix_of).any(|now| now.as_str() == prefix) {
+            continue;
+        }
         // A handler sees the whole path, so it still serves it under a shorter prefix.
-        let serves = |is: &Service| {
-            prefix_of(is).is_some_and(|now| {
-                now.as_str() == prefix || is.name == was.name && now.strip(prefix).is_some()
-            })
-        };
-        if !services(after).any(serves) {
-            gone.push(format!("the handler {} no longer serves {prefix}", was.name));
+        let now = services(after).find(|is| is.name == was.name).and_then(prefix_of);
+        match now.filter(|now| now.strip(prefix).is_some()) {
+            None => gone.push(format!("the handler {} no longer serves {prefix}", was.name)),
+            Some(now) if now.is_root() && old.module.sdk == WasiHandlerOptions::SDK => gone.push(format!(
+                "the handler {} moves from {prefix} to /; each deploy must repeat --prefix and --handler",
+                was.name
+            )),
+            Some(_) => {}
         }
     }
     if let Some(prefix) = folder_of(old)

@@ -97,6 +97,7 @@ pub async fn check_deploy(
     }
     let after: Vec<_> = staying.iter().map(|it| &***it).chain(modules.iter().copied()).collect();
     found.breaks.extend(compatibility::changed_reach(&serving(current), &after));
+    warnings.extend(compatibility::covered_paths(&serving(current), &after));
     let stay = staying.iter().map(|it| (&***it, current.grants.of(&it.module.digest)));
     let come = modules.iter().map(|it| (*it, request.granted(&it.module.digest).clone()));
     found.breaks.extend(topics::changed_groups(with_grants(current), stay.chain(come)));

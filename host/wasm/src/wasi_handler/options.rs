@@ -25,6 +25,9 @@ pub fn is_wasi_handler(exports: &[String]) -> bool {
 }
 
 impl WasiHandlerOptions {
+    /// What such a module names as its SDK.
+    pub const SDK: &str = "wasi:http";
+
     /// None unless the module is such a component, with options that can be read.
     pub fn of(mut module: &[u8]) -> Option<Self> {
         let (mut parser, mut exports, mut section) = (Parser::new(0), Vec::new(), None);
@@ -88,7 +91,7 @@ impl WasiHandlerOptions {
             interfaces,
             file_descriptor_set: Vec::new(),
             entity_types: vec![handler],
-            sdk: "wasi:http".into(),
+            sdk: Self::SDK.into(),
         }
     }
 }
