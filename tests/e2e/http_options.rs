@@ -133,6 +133,9 @@ async fn a_patch_names_the_fields_of_its_body_unless_it_has_a_mask() {
     ] {
         assert_eq!(patch(query, body).await.ok()["items"], paths, "{query} {body}");
     }
+    let merge = "application/merge-patch+json";
+    let merged = host.services.send(Method::PATCH, "/articles/a", merge, r#"{"tags": []}"#).await;
+    assert_eq!(merged.ok()["items"], json!(["tags"]));
     for wrong in ["null", r#"{"title": null}"#] {
         patch("", wrong).await.refused(400, "invalid_argument");
     }

@@ -286,6 +286,10 @@ fn from_body(
         rule => {
             match exchange.head.content_type {
                 Some(name) if name.eq_ignore_ascii_case("application/json") => {}
+                // With the mask that a PATCH fills, a body has the meaning of RFC 7396.
+                Some(name)
+                    if name.eq_ignore_ascii_case("application/merge-patch+json")
+                        && exchange.parts.method == http::Method::PATCH => {}
                 None if bytes.is_empty() => {}
                 given => {
                     return Err(Status::invalid_argument(format!(

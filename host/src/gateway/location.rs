@@ -44,6 +44,10 @@ fn filled(parts: &[LocationPart], reply: &DynamicMessage) -> Option<HeaderValue>
             LocationPart::Field(path) => {
                 // After an empty field, `/{a}/{b}` would name the host `b`.
                 let text = text_of(reply, path).filter(|it| !it.is_empty() || url.len() > 1)?;
+                // Clients resolve such a segment, however it is encoded.
+                if parts.len() > 1 && url.ends_with('/') && matches!(&*text, "." | "..") {
+                    return None;
+                }
                 url.extend(utf8_percent_encode(&text, escaped));
             }
         }
