@@ -218,7 +218,8 @@ impl Routes {
             return missing(match self.elsewhere {
                 Some(elsewhere) => format!("there is no service {service} here: {elsewhere}"),
                 None if services.clone().next().is_none() => format!(
-                    "{what}: nothing is deployed yet; deploy a module with `stead deploy FILE`"
+                    "{what}: nothing is deployed yet, or only internal services; deploy a module with \
+                     `stead deploy FILE`, or use `stead call --as-operator`"
                 ),
                 None => names::unknown(&what, service, services),
             });

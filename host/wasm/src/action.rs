@@ -137,6 +137,11 @@ impl ActionInstance {
     pub fn has_reached_out(&self) -> bool {
         self.store.data().granted.as_ref().is_some_and(|granted| granted.notes.has_reached_out())
     }
+
+    /// Whether the last call has tried to reach an origin that is not granted.
+    pub fn lacks_grant(&self) -> bool {
+        self.store.data().granted.as_ref().is_some_and(|granted| granted.notes.lacks_grant())
+    }
 }
 
 #[cfg(test)]

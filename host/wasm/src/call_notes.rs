@@ -34,6 +34,7 @@ struct NotesOfCall {
     /// Faults that had no room, without their messages.
     crowded_out: Vec<Status>,
     has_reached_out: bool,
+    lacks_grant: bool,
     /// Until then a server wants to be left alone.
     retry_at: Option<Instant>,
 }
@@ -54,6 +55,10 @@ impl CallNotes {
         self.0.lock().call.has_reached_out
     }
 
+    pub fn lacks_grant(&self) -> bool {
+        self.0.lock().call.lacks_grant
+    }
+
     pub fn responded(&self, status: StatusCode, headers: &HeaderMap) {
         let throttled = (status == StatusCode::TOO_MANY_REQUESTS).then_some(Duration::ZERO);
         if (status.is_client_error() || status.is_server_error())
@@ -67,6 +72,7 @@ impl CallNotes {
 
     /// Notes a fault of the host on its way to the guest.
     pub fn fault(&self, fault: Rejection) -> types::Rejection {
+        self.0.lock().call.lacks_grant |= fault.code == Code::PermissionDenied;
         self.failed(Status::new(fault.code, fault.message))
     }
 

@@ -75,6 +75,9 @@ async fn call(
     if target.service == "stead.Host" && target.method == "Now" {
         return Ok((Ok(clock::unix_ms().to_le_bytes().into()),));
     }
+    if let Some(refusal) = convert::too_large(&target) {
+        return Ok((Err(convert::lower_rejection(refusal)),));
+    }
     let call = convert::call(target).map_err(wasmtime::Error::new)?;
     let called = host_calls(&mut store)?.call(call).await;
     resume(&mut store);

@@ -215,6 +215,16 @@ pub fn rejection(answer: entity::Rejection) -> Result<Rejection, Failure> {
     Ok(Rejection { code, message, details })
 }
 
+/// An action may pass its caller's upload on, so it gets a rejection that it can handle.
+pub fn too_large(call: &types::Call) -> Option<Rejection> {
+    let (bytes, max) = (call.payload.len(), limits::REPLY_BYTES_MAX);
+    (bytes > max).then(|| Rejection {
+        code: Code::InvalidArgument,
+        message: format!("the request of a call has {bytes} bytes; the limit is {max}"),
+        details: Vec::new(),
+    })
+}
+
 pub fn call(call: types::Call) -> Result<Call, Failure> {
     at_most("bytes in a call", call.payload.len(), limits::REPLY_BYTES_MAX)?;
     at_most("metadata entries in a call", call.metadata.len(), limits::METADATA_ENTRIES_MAX)?;

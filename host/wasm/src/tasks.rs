@@ -85,6 +85,9 @@ pub fn hold_result(room: &TaskRoom, bytes: usize) -> Result<Held, Rejection> {
 }
 
 fn start_call(mut store: StoreContextMut<'_, StoreData>, (target,): (types::Call,)) -> StartResult {
+    if let Some(refusal) = convert::too_large(&target) {
+        return started(Err(refusal));
+    }
     let call = convert::call(target).map_err(wasmtime::Error::new)?;
     // As a call that blocks does: to start thousands of them takes its time.
     store.data_mut().clock.extend();

@@ -82,3 +82,25 @@ async fn no_client_poses_as_a_user_or_as_the_host() {
         assert_eq!(ended.status, "12", "{path}: {ended:?}");
     }
 }
+
+#[tokio::test]
+async fn a_handler_survives_what_its_visitors_send_and_tells_them_nothing_of_secrets() {
+    let host = Host::with_guest("interop").await;
+    let look = "interop.v1.Keeper/Look";
+    for name in ["first", "second"] {
+        let headers = [("pass-stead-idempotency-key", ""), ("pass-attempt", name)];
+        has(&call(&host, &headers, look, "a").await.text(), name);
+    }
+    let refused = call(&host, &[], look, &"a".repeat(5 << 20)).await;
+    assert_eq!(refused.status, 400);
+    has(&refused.text(), "the limit is 4194304");
+
+    for (path, lacking) in
+        [("secret", "COOKIE_KEY"), ("fetch", &*format!("http://{}", host.admin.address()))]
+    {
+        let failed =
+            sites_at(&host, "/web")[0].send(&format!("GET /{path}?{lacking}"), &[], "").await;
+        assert!(failed.status == 500 && !failed.text().contains(lacking), "{failed:?}");
+        has(&host.stead(&["logs"]).await.ok().stdout, lacking);
+    }
+}

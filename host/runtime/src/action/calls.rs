@@ -66,7 +66,8 @@ impl Inner {
                     let ms = value.parse().unwrap_or(u64::MAX);
                     timeout = timeout.min(std::time::Duration::from_millis(ms));
                 }
-                KEY => chosen = Some(value),
+                // An empty key, as from a form without one, would make all such calls repeats of the first.
+                KEY => chosen = Some(value).filter(|key| !key.is_empty()),
                 WRITE_TOKEN => {
                     // A given token must not replace a newer one of the same entity. That of all writes covers both.
                     if !KnownWrites::new(value).tokens()?.is_empty() {

@@ -192,7 +192,9 @@ impl Inner {
             Ok(conclusion) => conclusion,
             Err(failure) => return Err(instance.explain(self.crashed(&request, "", &failure))),
         };
-        let answer = answer.map_err(|rejection| instance.explain(rejection.into()));
+        let answer = answer.map_err(|rejection| {
+            for_visitor(&request, instance.explain(rejection.into()), instance.lacks_grant())
+        });
         let has_acted = !effects.is_empty() || instance.has_reached_out();
         place.keep(instance);
         self.perform(&request, effects).await?;
@@ -263,6 +265,20 @@ impl Inner {
             Some(it) => format!("the handler of {} crashed; `stead logs` shows why", it.prefix),
             None => format!("the {what} crashed while it handled {method}; `stead logs` shows why"),
         })
+    }
+}
+
+/// Anybody may call a handler, so a fault that is meant for the operator, such as a missing secret, goes to `stead logs`.
+fn for_visitor(request: &Request, status: Status, lacks_grant: bool) -> Status {
+    let is_for_operator =
+        status.code == Code::Internal || status.code == Code::PermissionDenied && lacks_grant;
+    match &request.service.handler {
+        Some(handler) if is_for_operator && status.is_passed_on => {
+            request.add_output("", Some(format!("{}\n", status.message)));
+            let prefix = &handler.prefix;
+            Status::internal(format!("the handler of {prefix} failed; `stead logs` shows why"))
+        }
+        _ => status,
     }
 }
 

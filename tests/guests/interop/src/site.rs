@@ -54,6 +54,8 @@ impl Handler for Site {
                 response = response.header("content-length", query);
                 ResponseBody::stream(move |_, sender| Ok(sender.send(body.bytes()?)?))
             }
+            "secret" => ctx.secret(&query)?.into(),
+            "fetch" => ctx.fetch(query).map(|_| "".into())?,
             "crash" => panic!("as told"),
             "outlast" => outlast(ctx, &query).map(|()| "".into())?,
             "outlast-streaming" => ResponseBody::stream(move |ctx, _| outlast(ctx, &query)),
