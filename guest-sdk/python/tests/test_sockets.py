@@ -109,6 +109,8 @@ def test_a_transport_tells_of_a_flush_that_fails(caplog):
 def test_the_error_of_anyio_has_the_text_of_its_cause(monkeypatch):
     broken = type("BrokenResourceError", (Exception,), {})
     monkeypatch.setitem(sys.modules, "anyio", SimpleNamespace(BrokenResourceError=broken))
+    # A scenario adjusts the backend of an anyio that is imported.
+    monkeypatch.setitem(sys.modules, "anyio._backends._asyncio", SimpleNamespace())
     run(posting(), refuses)
     error = broken()
     error.__cause__ = ConnectionError("refused")
