@@ -1,7 +1,9 @@
 """ASGI applications without a framework. `long/test_web.py` has FastAPI, and a real host."""
 
 import asyncio
+import inspect
 import json
+import sys
 from contextlib import asynccontextmanager
 
 import pytest
@@ -265,3 +267,15 @@ def test_the_lifespan_starts_once_and_outlives_requests(caplog):
 def test_a_failed_startup_fails_the_request():
     with pytest.raises(RuntimeError, match="startup has failed:\nno key"):
         http_scenario(lambda _, __, send: send({"type": "lifespan.startup.failed", "message": "no key"})).fetch("/")
+
+
+def test_frameworks_see_that_the_methods_of_the_context_must_be_awaited():
+    is_async = (inspect if sys.version_info >= (3, 12) else asyncio).iscoroutinefunction
+
+    async def handle(receive, send):
+        for name in ("call", "call_as", "fetch", "sleep", "gone"):
+            assert is_async(getattr(asgi.context(), name))
+        assert not is_async(asgi.context().effect) and not is_async(asgi.sync_context().call)
+        await respond(send)
+
+    served(handle).fetch("/")

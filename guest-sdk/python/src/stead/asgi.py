@@ -6,8 +6,11 @@ asgi.serve(app, prefix="/api")
 
 from __future__ import annotations
 
+import asyncio
+import inspect
 import json
 import re
+import sys
 from collections.abc import Mapping
 from typing import Any
 
@@ -26,6 +29,20 @@ NO_REQUEST = (
     "there is no context outside of a request, and top-level code runs during the build: ask for it in an endpoint, a "
     "dependency, a middleware or the lifespan; in a test, send requests with stead.testing.http_scenario"
 )
+
+
+def _mark_coroutine_functions() -> None:
+    """Frameworks ask before they run a callback, as in `BackgroundTask(ctx.call, ..)`. The methods cannot be `async def`,
+    which would hide a forgotten `await`. Only modules with a handler pay for importing `inspect`."""
+    for name in ("call", "call_as", "fetch", "gone", "sleep"):
+        method = getattr(AsyncActionContext, name)
+        if sys.version_info >= (3, 12):
+            inspect.markcoroutinefunction(method)
+        else:
+            method._is_coroutine = vars(asyncio.coroutines)["_is_coroutine"]
+
+
+_mark_coroutine_functions()
 
 # An instance serves one request at a time. These stand for each in turn, so the lifespan may keep them.
 _async = AsyncActionContext.__new__(AsyncActionContext)
