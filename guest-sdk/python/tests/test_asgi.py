@@ -7,7 +7,7 @@ import sys
 from contextlib import asynccontextmanager
 
 import pytest
-from stead import Call, Code, Gone, Message, Rejected, asgi
+from stead import Call, Code, Gone, HttpResponse, Message, Rejected, asgi
 from stead._aio.messages import HandlerResponse
 from stead.function import FUNCTIONS
 from stead.message import decode, field
@@ -279,3 +279,14 @@ def test_frameworks_see_that_the_methods_of_the_context_must_be_awaited():
         await respond(send)
 
     served(handle).fetch("/")
+
+
+def test_the_sync_context_makes_its_call_also_in_a_coroutine():
+    async def handle(receive, send):
+        ctx = asgi.sync_context()
+        notes = ctx.call(store(Note(text="a"))), ctx.call_as({}, store(Note(text="b")))
+        assert (ctx.sleep(3), ctx.fetch("https://a.test").status) == (None, 204)
+        await respond(send, "".join(note.text for note in notes).encode())
+
+    web = served(handle).fetching(lambda _: HttpResponse(204))
+    assert (web.fetch("/").body, web.elapsed.seconds) == (b"ab", 3)

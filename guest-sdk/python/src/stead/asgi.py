@@ -44,9 +44,17 @@ def _mark_coroutine_functions() -> None:
 
 _mark_coroutine_functions()
 
+
+class _BlockingContext(ActionContext):
+    """A plain helper cannot await, even if a coroutine has called it."""
+
+    def _must_await(self) -> bool:
+        return False
+
+
 # An instance serves one request at a time. These stand for each in turn, so the lifespan may keep them.
 _async = AsyncActionContext.__new__(AsyncActionContext)
-_sync = ActionContext.__new__(ActionContext)
+_sync = _BlockingContext.__new__(_BlockingContext)
 
 
 def context() -> AsyncActionContext:
@@ -56,7 +64,7 @@ def context() -> AsyncActionContext:
 
 
 def sync_context() -> ActionContext:
-    """The same for a plain `def` endpoint, dependency or background task: `sync_context().call(..)`."""
+    """The same for a plain `def` endpoint, dependency, background task or helper: `sync_context().call(..)`."""
     _must_be_serving()
     return _sync
 

@@ -389,6 +389,9 @@ class AnyActionContext(AnyContext):
 class ActionContext(AnyActionContext):
     """A call of an action. While an event loop runs, as under `asyncio.run`, it does what `aio` does."""
 
+    def _must_await(self) -> bool:
+        return _tasks.must_await()
+
     @property
     def aio(self) -> AsyncActionContext:
         """The same call, with the types for coroutines: `asyncio.run(prices(ctx.aio))`."""
@@ -400,7 +403,7 @@ class ActionContext(AnyActionContext):
     def call(self, call: Call[R]) -> R:
         """Calls another function of the live revision and waits for its reply, within the deadline of this action's
         own caller. Raises `Rejected` if the other function refuses, or cannot be reached."""
-        if _tasks.must_await():
+        if self._must_await():
             return cast(R, self.aio.call(call))
         _tasks.note_blocking()
         return _reply(call, _host.current.call(call._target()))
@@ -408,7 +411,7 @@ class ActionContext(AnyActionContext):
     def call_as(self, claims: Claims, call: Call[R]) -> R:
         """Calls on behalf of a user whom this action has signed in: `ctx.call_as({"sub": name}, call)`. The other function
         sees these claims as its caller's, and its `(stead.allow)` applies. `{}` is a visitor who has not signed in."""
-        if _tasks.must_await():
+        if self._must_await():
             return cast(R, self.aio.call_as(claims, call))
         _tasks.note_blocking()
         return _reply(call, _host.current.call(call._target_as(claims)))
@@ -429,14 +432,14 @@ class ActionContext(AnyActionContext):
         between bytes; `timeout` limits the whole exchange. The origin must be granted when the module is deployed: `stead
         deploy --allow https://api.example.com`.
         """
-        if _tasks.must_await():
+        if self._must_await():
             return cast(HttpResponse, self.aio.fetch(url, method=method, headers=headers, body=body, timeout=timeout))
         _tasks.note_blocking()
         return _host.current.fetch(_request(url, method, headers, body, timeout))
 
     def sleep(self, duration: Duration) -> None:
         """Waits. Raises `Gone` if the caller's deadline passes, or if the caller of a stream goes away."""
-        if _tasks.must_await():
+        if self._must_await():
             return cast(None, self.aio.sleep(duration))
         _tasks.note_blocking()
         _host.current.sleep(whole_ms(duration))
