@@ -290,3 +290,13 @@ def test_the_sync_context_makes_its_call_also_in_a_coroutine():
 
     web = served(handle).fetching(lambda _: HttpResponse(204))
     assert (web.fetch("/").body, web.elapsed.seconds) == (b"ab", 3)
+
+
+def test_a_missing_header_is_no_idempotency_key_and_metadata_is_text():
+    call = store(Note())
+    assert call.with_idempotency_key(None) == call.with_idempotency_key("") == call
+    with pytest.raises(TypeError, match="with_idempotency_key takes a str or None, not int"):
+        call.with_idempotency_key(0)
+    for name, value in (("a", None), ("a-bin", b"b"), (1, "b")):
+        with pytest.raises(TypeError, match="with_metadata takes a name and a value of type str"):
+            call.with_metadata(name, value)

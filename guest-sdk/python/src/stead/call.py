@@ -60,16 +60,22 @@ class Call(Generic[R]):
     def with_metadata(self, name: str, value: str) -> Call[R]:
         """Adds metadata. `name` is in lower case and does not begin with `stead-`; if it ends in `-bin`, the value
         is in base64."""
+        if not (isinstance(name, str) and isinstance(value, str)):
+            given = f"{type(name).__name__} and {type(value).__name__}"
+            raise TypeError(f"with_metadata takes a name and a value of type str, not {given}")
         return Call(self.service, self.method, self.request, self.reply, (*self.metadata, (name, value)))
 
     def with_timeout(self, timeout: Duration) -> Call[R]:
         """Limits each try of an effect; the default is 30 s. A forward has the deadline of its caller."""
         return self.with_metadata(TIMEOUT_MS, str(whole_ms(timeout)))
 
-    def with_idempotency_key(self, key: str) -> Call[R]:
+    def with_idempotency_key(self, key: str | None) -> Call[R]:
         """Calls that an action makes of one entity with the same key, of 1 to 200 bytes, take effect once within
-        24 hours. Effects of entities and workflows have keys of their own, and a forward has that of its caller."""
-        return self.with_metadata(IDEMPOTENCY_KEY, key)
+        24 hours. Effects of entities and workflows have keys of their own, and a forward has that of its caller.
+        None, as for a missing header, and "" are no key."""
+        if not (key is None or isinstance(key, str)):
+            raise TypeError(f"with_idempotency_key takes a str or None, not {type(key).__name__}")
+        return self.with_metadata(IDEMPOTENCY_KEY, key) if key else self
 
     def _target(self) -> Target:
         payload = b"" if self.request is None else encode(self.request)
