@@ -1,9 +1,11 @@
 """ASGI applications without a framework. `long/test_web.py` has FastAPI, and a real host."""
 
 import asyncio
+import gc
 import inspect
 import json
 import sys
+import warnings
 from contextlib import asynccontextmanager
 
 import pytest
@@ -300,3 +302,45 @@ def test_a_missing_header_is_no_idempotency_key_and_metadata_is_text():
     for name, value in (("a", None), ("a-bin", b"b"), (1, "b")):
         with pytest.raises(TypeError, match="with_metadata takes a name and a value of type str"):
             call.with_metadata(name, value)
+
+
+def forgetting(mistake, status=200):
+    async def handle(receive, send):
+        _kept = mistake(asgi.context().call(store(Note())))
+        await respond(send, status=status)
+
+    return served(handle)
+
+
+@pytest.mark.parametrize(
+    "mistake",
+    [lambda _: None, lambda it: (it, bool(it)), lambda it: (it, f"{it}"), lambda it: (it, getattr(it, "text", ""))],
+)
+@pytest.mark.filterwarnings("ignore:coroutine 'ctx.call' was never awaited")
+def test_a_call_that_is_dropped_or_taken_for_its_reply_is_no_success(mistake):
+    web = forgetting(mistake)
+    with pytest.raises(RuntimeError, match=r"test_asgi.py, line \d+, was never awaited"):
+        web.fetch("/")
+    assert pieces(web) == []
+
+
+@pytest.mark.filterwarnings("ignore:coroutine 'ctx.call' was never awaited")
+def test_an_error_response_needs_no_call_and_each_warning_names_the_line():
+    # What other tests have left would warn too.
+    gc.collect()
+    web = forgetting(lambda _: None, 404)
+    with warnings.catch_warnings(record=True) as seen:
+        warnings.simplefilter("default")
+        assert web.fetch("/").status == web.fetch("/").status == 404
+    assert [each.filename for each in seen if "ctx.call" in str(each.message)].count(__file__) == 2
+
+
+def test_a_call_may_be_closed_or_awaited_after_the_response():
+    async def handle(receive, send):
+        asgi.context().call(store(Note())).close()
+        later = asgi.context().call_as({}, store(Note()))
+        await respond(send)
+        await later
+
+    web = served(handle)
+    assert (web.fetch("/").status, web.claims) == (200, {})

@@ -5,6 +5,7 @@ It does not import asyncio, which would take memory in every interpreter; `stead
 
 from __future__ import annotations
 
+import _warnings
 import sys
 import time
 from collections.abc import Callable, Coroutine, Generator
@@ -36,6 +37,9 @@ loops: list[Any] = []
 unfinished: dict[int, Pending] = {}
 #: The places where this call has thrown away what it had to await.
 discarded: list[str] = []
+#: By their coroutines, the places of what this call has not awaited, but has freed or taken for a result. Only an HTTP
+#: handler fails for these.
+forgotten: dict[Any, str] = {}
 
 
 def host() -> HostTasks:
@@ -65,13 +69,18 @@ def dispatch(timeout: float | None) -> bool:
     return True
 
 
-def refuse_discarded() -> None:
-    if discarded:
-        raise RuntimeError(f"{discarded[0]} was never awaited, so it did not run: write `await` before it")
+def serves_asgi() -> bool:
+    return any(loop.runs_asgi for loop in loops)
+
+
+def refuse_discarded(and_forgotten: bool = False) -> None:
+    if places := discarded or (and_forgotten and list(forgotten.values())):
+        raise RuntimeError(f"{places[0]} was never awaited, so it did not run: write `await` before it")
 
 
 def end_call(has_succeeded: bool) -> None:
     """Leaves nothing to the next call."""
+    global forgotten
     has_left_work = False
     try:
         # Code that cleans up may run further loops.
@@ -84,6 +93,8 @@ def end_call(has_succeeded: bool) -> None:
             pending.cancel()
         loops.clear()
         discarded.clear()
+        # What is freed in a later call must not fail that.
+        forgotten = {}
     if has_left_work:
         # A global may hold a cancelled task, or wait for a timer. The host discards an instance that leaves it a task.
         host().start_sleep(0)
@@ -196,48 +207,79 @@ class Reader:
 class Awaited(Coroutine[Any, Any, T]):
     """A coroutine of a context. Code that takes it for its result gets an error that says so."""
 
-    __slots__ = ("_code", "_place", "_is_used")
+    __slots__ = ("_code", "_place", "_is_used", "_forgotten")
 
     def __init__(self, name: str, code: Any) -> None:
         code.__qualname__ = name
         self._code = code
         self._is_used = False
+        self._forgotten = forgotten if serves_asgi() else None
         frame: Any = sys._getframe(1)
         while frame.f_globals.get("__name__") == "stead.context":
             frame = frame.f_back
         self._place = frame.f_code, frame.f_lasti, frame.f_lineno
 
-    def send(self, value: Any) -> Any:
+    def _use(self) -> None:
         self._is_used = True
+        if self._forgotten:
+            self._forgotten.pop(self._code, None)
+
+    def _forget(self) -> None:
+        if self._forgotten is not None and not self._is_used:
+            self._forgotten[self._code] = self._described()
+
+    def _described(self) -> str:
+        code, _, line = self._place
+        return f"{self._code.__qualname__}(..) in {code.co_filename}, line {line},"
+
+    def send(self, value: Any) -> Any:
+        self._use()
         return self._code.send(value)
 
     def throw(self, *error: Any) -> Any:
-        self._is_used = True
+        self._use()
         return self._code.throw(*error)
 
     def close(self) -> None:
-        self._is_used = True
+        self._use()
         self._code.close()
 
     def __await__(self) -> Generator[Any, None, T]:
-        self._is_used = True
+        self._use()
         return self._code.__await__()  # type: ignore[no-any-return]
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith(("cr_", "__")):
             return getattr(self._code, name)
+        # A template swallows the error. asyncio probes for the other names.
+        if not name.startswith(("_", "gi_", "ag_")):
+            self._forget()
         call = f"{self._code.__qualname__}(..)"
         raise AttributeError(f"while an event loop runs, {call} must be awaited: write `(await {call}).{name}`")
+
+    def __bool__(self) -> bool:
+        self._forget()
+        return True
+
+    def __str__(self) -> str:
+        self._forget()
+        return repr(self)
 
     def __repr__(self) -> str:
         return f"<{self._code.__qualname__}(..) without `await`>"
 
     def __del__(self) -> None:
-        # Right code may make a coroutine and then not need it, for which Python warns. One that is a statement by itself
-        # is always a mistake: the instruction after the call drops it.
-        if self._is_used or (frame := sys._getframe().f_back) is None:
+        if self._is_used:
             return
-        code, at, line = self._place
-        if frame.f_code is code and 0 < frame.f_lasti - at <= CALL_BYTES and code.co_code[frame.f_lasti] == POP_TOP:
-            discarded.append(f"{self._code.__qualname__}(..) in {code.co_filename}, line {line},")
-            self._code.close()
+        self._code.close()
+        frame, (code, at, line) = sys._getframe().f_back, self._place
+        # Right code may make a coroutine and then not need it. One that is a statement by itself is always a mistake: the
+        # instruction after the call drops it.
+        after = frame.f_lasti if frame is not None and frame.f_code is code else at
+        if 0 < after - at <= CALL_BYTES and code.co_code[after] == POP_TOP:
+            discarded.append(self._described())
+            return
+        self._forget()
+        # Python's own warning would name this file, and only once.
+        warning = f"coroutine '{self._code.__qualname__}' was never awaited"
+        _warnings.warn_explicit(warning, RuntimeWarning, code.co_filename, line)

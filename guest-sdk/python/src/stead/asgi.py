@@ -70,7 +70,7 @@ def sync_context() -> ActionContext:
 
 
 def _must_be_serving() -> None:
-    if not any(loop.runs_asgi for loop in _tasks.loops):
+    if not _tasks.serves_asgi():
         raise RuntimeError(NO_REQUEST)
 
 

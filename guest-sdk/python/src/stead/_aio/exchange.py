@@ -43,7 +43,7 @@ class Exchange:
         self._unsent: HandlerResponse | None = None
         #: The bytes that `content-length` still promises.
         self._left: int | None = None
-        self._has_sent_head = self._has_sent_all = self._has_lost_piece = False
+        self._has_sent_head = self._has_sent_all = self._has_lost_piece = self._is_success = False
         #: It is done when the application has sent its last event.
         self._complete: asyncio.Future[None] = self._loop.create_future()
         self._guard: asyncio.Future[None] | asyncio.TimerHandle | None = None
@@ -61,6 +61,8 @@ class Exchange:
             self._end_guard()
         if not self._complete.done():
             raise self._gone or RuntimeError("the application has returned before its response was complete")
+        # A stream or a background task may have forgotten one since.
+        _tasks.refuse_discarded(self._is_success)
         if self._unsent is not None:
             await self._write(b"", more=False)
 
@@ -122,7 +124,8 @@ class Exchange:
 
     async def _start(self, event: Mapping[str, Any]) -> None:
         # A client must not see a success for a call that was never made.
-        _tasks.refuse_discarded()
+        self._is_success = int(event["status"]) < 400
+        _tasks.refuse_discarded(self._is_success)
         headers = [Header(name=str(name, "latin-1"), value=bytes(value)) for name, value in event.get("headers", ())]
         self._unsent = HandlerResponse(status=int(event["status"]), headers=headers)
         length = next((each.value for each in headers if each.name.lower() == "content-length"), b"")
