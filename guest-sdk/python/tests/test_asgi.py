@@ -344,3 +344,35 @@ def test_a_call_may_be_closed_or_awaited_after_the_response():
 
     web = served(handle)
     assert (web.fetch("/").status, web.claims) == (200, {})
+
+
+def test_a_stream_does_not_end_if_middleware_raises_after_its_last_event():
+    async def handle(receive, send):
+        for event in (start(), piece(b"a", True), piece(b"b")):
+            await send(event)
+        await asyncio.sleep(0)
+        raise KeyError
+
+    web = served(handle)
+    with pytest.raises(KeyError):
+        web.fetch("/")
+    assert pieces(web) == [(0, True), (1, True), (1, True)]
+
+
+@pytest.mark.parametrize("work", ["awaits", "blocks", "computes"])
+def test_the_end_of_a_stream_does_not_wait_for_background_work(work):
+    async def handle(receive, send):
+        await send(start())
+        await send(piece())
+        match work:
+            case "awaits":
+                await asyncio.sleep(1)
+            case "blocks":
+                asgi.sync_context().sleep(1)
+            case "computes":
+                await asyncio.to_thread(int)
+        assert pieces(web) == [(0, True), (0, False)]
+
+    web = served(handle)
+    web.fetch("/")
+    assert len(pieces(web)) == 2

@@ -9,8 +9,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 from urllib.parse import unquote
 
-from stead import _tasks
+from stead import _host, _tasks
 from stead._aio.handlers import send
+from stead._aio.loop import Loop
 from stead._aio.messages import HandlerRequest, HandlerResponse, Header
 from stead._contract import Reply
 from stead.action import Received, first_rejection
@@ -34,7 +35,7 @@ class ClientDisconnect(ConnectionError):
 class Exchange:
     def __init__(self, ctx: AsyncActionContext, request: HandlerRequest) -> None:
         self._ctx, self._request = ctx, request
-        self._loop = asyncio.get_running_loop()
+        self._loop: Loop = _tasks.running
         self._task: Any = asyncio.current_task()
         self._received: Received | None = None
         self._has_more = True
@@ -59,11 +60,12 @@ class Exchange:
                 raise
         finally:
             self._end_guard()
+            owes_end, self._loop.before_waiting = self._loop.before_waiting is not None, None
         if not self._complete.done():
             raise self._gone or RuntimeError("the application has returned before its response was complete")
         # A stream or a background task may have forgotten one since.
         _tasks.refuse_discarded(self._is_success)
-        if self._unsent is not None:
+        if self._unsent is not None or owes_end:
             await self._write(b"", more=False)
 
     def _scope(self, root_path: str, state: dict[str, Any]) -> dict[str, Any]:
@@ -148,6 +150,11 @@ class Exchange:
         elif self._unsent is not None and self._unsent.status == 500 and not more and _handles_rejection():
             # A framework sends its error page and then raises the error again. The rejection has the better status.
             self._unsent.body = body
+        elif self._left is None and self._has_sent_head and not more:
+            if body:
+                await self._write(body, more=True)
+            # `BaseHTTPMiddleware` ends a stream that has failed, and only then raises the error.
+            self._loop.before_waiting = self._end_stream
         elif body or not more:
             # Middleware sends the end apart from the last bytes, when the client may have closed already.
             await self._write(body, more and self._left != 0)
@@ -169,6 +176,12 @@ class Exchange:
                 piece.body, piece.more = body[at : at + size], more or at + size < len(body)
                 await send(Reply(encode(piece)), self._ctx)
                 piece = HandlerResponse()
+        except Gone as gone:
+            self._gone = gone
+
+    def _end_stream(self) -> None:
+        try:
+            _host.current.send(Reply(encode(HandlerResponse())), self._ctx._take_effects())
         except Gone as gone:
             self._gone = gone
 

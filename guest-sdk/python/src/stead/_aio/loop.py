@@ -55,6 +55,8 @@ class Loop(Base):  # type: ignore[misc]
         self.is_in_executor = False
         #: How often no task had anything to do.
         self.idle_turns = 0
+        #: It is called once, before the call next waits or uses the executor.
+        self.before_waiting: Callable[[], None] | None = None
 
     def run_forever(self) -> None:
         _tasks.host()
@@ -71,9 +73,16 @@ class Loop(Base):  # type: ignore[misc]
         self._busy_turns = self._busy_turns + 1 if timeout == 0 else 0
         if self._busy_turns >= BUSY_TURNS_MAX and (self._scheduled or _tasks.unfinished):
             self._busy_turns, timeout = 0, 0.001
+        if timeout != 0:
+            self._will_wait()
         # To wait would restart the deadline of code that only spins.
         if timeout != 0 or _tasks.unfinished:
             self._wait(timeout)
+
+    def _will_wait(self) -> None:
+        callback, self.before_waiting = self.before_waiting, None
+        if callback is not None:
+            callback()
 
     def _wait(self, timeout: float | None) -> None:
         if _tasks.dispatch(timeout):
@@ -107,6 +116,7 @@ class Loop(Base):  # type: ignore[misc]
         return asyncio.all_tasks(self) - self._kept
 
     def note_blocking(self) -> None:
+        self._will_wait()
         if self.is_in_executor and self.runs_asgi:
             return
         if self._has_blocked or len(self._tasks_of_call()) <= 1 - self.is_in_executor:
@@ -196,6 +206,7 @@ class Loop(Base):  # type: ignore[misc]
         def run() -> None:
             if future.cancelled():
                 return
+            self._will_wait()
             self.is_in_executor = True
             try:
                 with no_running_loop():
