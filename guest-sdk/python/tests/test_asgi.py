@@ -376,3 +376,33 @@ def test_the_end_of_a_stream_does_not_wait_for_background_work(work):
     web = served(handle)
     web.fetch("/")
     assert len(pieces(web)) == 2
+
+
+@pytest.mark.parametrize("body", [None, b"question"])
+def test_background_work_follows_a_stream_whose_client_has_left(body):
+    async def ticks(send):
+        await send(start())
+        while True:
+            await send(piece(b".", True))
+            await asyncio.sleep(0.3)
+
+    async def listen(receive):
+        while (await receive())["type"] != "http.disconnect":
+            pass
+
+    async def app(scope, receive, send):
+        """As Starlette's `StreamingResponse`."""
+        if scope["method"] == "POST":
+            assert scope["asgi"]["spec_version"] == "2.4"
+            await receive()
+        stream = asyncio.create_task(ticks(send))
+        if scope["asgi"]["spec_version"] == "2.4":
+            await stream
+        await listen(receive)
+        # The stream may send again before it is cancelled.
+        await asyncio.sleep(1)
+        assert stream.cancel()
+        await asgi.context().call_as({}, store(Note()))
+
+    web = http_scenario(app).answering(store, lambda note: note).leaving_after(0.5)
+    assert (web.fetch("/", **({"body": body} if body else {})).body, web.claims) == (b"..", {})

@@ -26,6 +26,9 @@ App = Callable[[Any, Any, Any], Awaitable[None]]
 WHOLE_BYTES_MAX, PIECE_BYTES = 1 << 20, 1 << 18
 #: A stream that has lost its client is cancelled after this time, so that it can clean up before the host ends it.
 ABANDONED_SECONDS_MAX = 2
+#: Versions of the specification. With the first, which uvicorn has, Starlette listens for the disconnect while it streams,
+#: and then runs the background task. But it drops the request's body meanwhile, so the second holds until that is read.
+LISTENING, RAISING = "2.3", "2.4"
 
 
 class ClientDisconnect(ConnectionError):
@@ -39,6 +42,9 @@ class Exchange:
         self._task: Any = asyncio.current_task()
         self._received: Received | None = None
         self._has_more = True
+        self._versions = {"version": "3.0", "spec_version": LISTENING if request.method == "GET" else RAISING}
+        #: Whether the application asks `receive` for the disconnect.
+        self._is_listening = False
         self._gone: Gone | None = None
         #: The head waits here for the body, so that the host gets a short response in one piece.
         self._unsent: HandlerResponse | None = None
@@ -73,8 +79,7 @@ class Exchange:
         path, _, query = request.target.partition("?")
         return {
             "type": "http",
-            # With an earlier version, Starlette drops the request's body while it streams the response.
-            "asgi": {"version": "3.0", "spec_version": "2.4"},
+            "asgi": self._versions,
             "http_version": request.version,
             "method": request.method,
             "scheme": request.scheme,
@@ -91,9 +96,13 @@ class Exchange:
     async def _receive(self) -> dict[str, Any]:
         if self._has_more and not self._complete.done():
             try:
-                return {"type": "http.request", "body": await self._piece(), "more_body": self._has_more}
+                body = await self._piece()
+                if not self._has_more:
+                    self._versions["spec_version"] = LISTENING
+                return {"type": "http.request", "body": body, "more_body": self._has_more}
             except Gone as gone:
                 self._gone, self._has_more = gone, False
+        self._is_listening = True
         # `Request.is_disconnected` takes only an event for which it need not wait.
         if self._gone is None and not self._complete.done() and not self._ctx.is_gone:
             signal = self._ctx._signal().future(self._loop)
@@ -161,7 +170,7 @@ class Exchange:
         if not more:
             self._complete.set_result(None)
         # Only a stream may be endless. Any other response runs on to its background tasks.
-        elif self._gone is not None and self._left is None:
+        elif self._gone is not None and self._left is None and not self._is_listening:
             # Middleware can turn a short response into a stream of one piece, which has such tasks too.
             if self._has_lost_piece:
                 raise ClientDisconnect(self._gone.message)
