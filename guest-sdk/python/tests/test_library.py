@@ -135,7 +135,17 @@ def test_a_project_chooses_its_files(evaluate, path, said):
 
 
 def test_the_build_names_a_folder_whose_files_stay_out(built):
-    assert re.findall(r'lists the folder (\S+) misses files; add "\1"', built[1]) == ["notes"]
+    assert re.findall(r'reads the folder (\S+) misses files; add "\1"', built[1]) == ["notes"]
+
+
+@pytest.mark.parametrize("reader", ["Jinja2Templates", "StaticFiles", "FileSystemLoader"])
+def test_a_folder_of_templates_or_static_files_counts_as_listed(project, reader):
+    project.write("src/shop/__init__.py", f'files = {reader}(directory="views")\n')
+    project.write("views/page.html", "")
+    settings = find(project.folder)
+    setup = Setup(settings)
+    shipping = Shipping(setup.tree, setup.cache, settings, {"shop": "/src/shop/__init__.py"})
+    assert shipping.incomplete_folders() == ["views"]
 
 
 def test_a_late_import_of_decimal_has_what_its_part_in_c_imports(project):

@@ -31,7 +31,7 @@ def component(project: Project, descriptors: bytes) -> bytes:
     shipping = Shipping(tree, cache, project, imported)
     for folder in shipping.incomplete_folders():
         print(
-            f'note: a call that lists the folder {folder} misses files; add "{folder}" to `[tool.stead] include` of '
+            f'note: a call that reads the folder {folder} misses files; add "{folder}" to `[tool.stead] include` of '
             "pyproject.toml, or to `exclude` if no call needs them",
             file=sys.stderr,
         )

@@ -44,7 +44,10 @@ IN_C = {"_py_abc", "_pydatetime", "_pydecimal", "_threading_local"}
 #: Packages have these for their developers.
 NOT_DATA = (".pyc", ".pyi", ".pyx", ".pxd", ".c", ".cpp", ".h", "/py.typed")
 NATIVE = (".so", ".pyd", ".dylib", ".dll")
-LISTS_FOLDERS = re.compile(r"\b(?:[ir]?glob|iterdir|listdir|scandir|walk)\(")
+#: Calls that list a folder, or look in it for files whose names only a request tells.
+LISTS_FOLDERS = re.compile(
+    r"\b(?:[ir]?glob|iterdir|listdir|scandir|walk|Jinja2Templates|FileSystemLoader|StaticFiles)\("
+)
 
 
 class Shipping:
