@@ -20,6 +20,8 @@ export interface ActionType {
   handler?: {
     contextOf(command: Command): ActionContext;
     respond(context: ActionContext, command: Command, running: Loop): Promise<Answer>;
+    sendEffects(context: ActionContext, running: Loop): void;
+    saveEffects(context: ActionContext, running: Loop): Steps<void>;
   };
 }
 
@@ -55,9 +57,19 @@ export function* handleCall(running: Loop, type: ActionType, handlers: any, comm
       else crash = { error };
     },
   );
-  yield;
-  if (!answer || running.isBusy) yield* running.run(() => (crash ? "crashed" : !answer ? "running" : answer.tag === "ok" ? "succeeded" : "rejected"));
-  if (crash) throw withHint(crash.error, running);
+  try {
+    yield;
+    if (!answer || running.isBusy) {
+      const beforeWait = handler && ((): void => handler.sendEffects(context, running));
+      yield* running.run(() => (crash ? "crashed" : !answer ? "running" : answer.tag === "ok" ? "succeeded" : "rejected"), beforeWait);
+    }
+    if (crash) throw withHint(crash.error, running);
+  } catch (error) {
+    if (handler) yield* handler.saveEffects(context, running);
+    const dropped = new Set(CommandContext.effects(context).map(({ call }) => `${call.service}/${call.method}`));
+    if (dropped.size > 0) console.error(`${command.method} has crashed, so its effects for ${[...dropped].join(", ")} are dropped`);
+    throw error;
+  }
   return { answer: answer!, effects: CommandContext.effects(context) };
 }
 

@@ -130,6 +130,11 @@ export abstract class CommandContext {
     context.effects_ = undefined;
     return effects;
   }
+
+  /** Of the SDK: puts back the effects that it has just taken, if the host has no room for them. */
+  static restore(context: CommandContext, effects: readonly Effect[]): void {
+    context.effects_ = [...effects];
+  }
 }
 
 /** When a timer fires. Times are milliseconds. */

@@ -143,12 +143,16 @@ export class Loop {
     return [...this.tasks].find(({ what, isAwaited, holds, overtaken }) => what && !overtaken && (!isAwaited || holds === "if-wanted"))?.what;
   }
 
+  has(task: Task): boolean {
+    return this.tasks.has(task);
+  }
+
   get isOpen(): boolean {
     return !this.isClosed;
   }
 
   /** Runs until the handler has ended, and then until nothing holds the response back. */
-  *run(state: () => "running" | "succeeded" | "rejected" | "crashed"): Steps<void> {
+  *run(state: () => "running" | "succeeded" | "rejected" | "crashed", beforeWait?: () => void): Steps<void> {
     let lastTurns: Set<unknown> | undefined;
     const goesOn = (): boolean => {
       const now = state();
@@ -166,6 +170,7 @@ export class Loop {
       return false;
     };
     while (goesOn()) {
+      beforeWait?.();
       const first = this.alarms.sorted[0]?.due;
       const timeout = this.immediates.size > 0 ? 0 : first === undefined ? Infinity : Math.min(Math.max(0, Math.ceil(first - this.now())), WAIT_MS_MAX);
       const isStuck = timeout === Infinity && this.byNumber.size === (this.deadline && this.tasks.has(this.deadline) ? 1 : 0);

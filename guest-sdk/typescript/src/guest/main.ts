@@ -9,7 +9,7 @@ import { type Host, useHost } from "../host.js";
 import type { Entity } from "../instance/entity.js";
 import { EventSourcedEntity } from "../instance/event-sourced.js";
 import { runLate } from "../instance/late.js";
-import { STUCK } from "../loop.js";
+import { type Steps, STUCK } from "../loop.js";
 import { Rejection, toRecord } from "../rejection.js";
 import { updateRow } from "../view.js";
 import { describe } from "./console.js";
@@ -107,8 +107,7 @@ function act(host: Host, type: ActionType, handlers: object, command: Command): 
   while (!step.done) {
     const timeout = step.value;
     if (timeout === undefined) {
-      engine.runJobs();
-      step = steps.next();
+      step = afterJobs(steps);
       continue;
     }
     // The call may be ended where it waits.
@@ -127,6 +126,16 @@ function act(host: Host, type: ActionType, handlers: object, command: Command): 
   }
   host.loop = undefined;
   return step.value;
+}
+
+/** A callback of `queueMicrotask` may throw. The call still has to deal with its effects. */
+function afterJobs(steps: Steps<Conclusion>): IteratorResult<number | undefined, Conclusion> {
+  try {
+    engine.runJobs();
+  } catch (error) {
+    return steps.throw(error);
+  }
+  return steps.next();
 }
 
 /** The host does not use an instance again that leaves it a task. */

@@ -100,6 +100,8 @@ export class FakeHost implements Host {
   requests: Uint8Array[] = [];
   sent: Answer[] = [];
   effects: Effect[] = [];
+  /** A handler sends its effects in messages that no client gets. */
+  servesHttp = false;
   /** How many more messages the caller receives before it goes away. */
   patience = Infinity;
   /** When it goes away, on the action's clock. */
@@ -125,6 +127,7 @@ export class FakeHost implements Host {
   startSend({ answer, effects }: { answer: Answer; effects: readonly Effect[] }): number {
     return this.tasks.start(() => {
       this.effects.push(...effects);
+      if (this.servesHttp && answer.tag === "none") return;
       if (this.patience-- <= 0 || this.now() >= this.leavesAtMs) leave();
       this.sent.push(answer);
     });

@@ -18,13 +18,14 @@ export function httpScenario(app: App | Registered): HttpScenario {
 }
 
 export class HttpScenario extends StubbedScenario {
-  /** The effects of the last request. Compare them with `[effect(call)]`. */
+  /** The effects of the last request, also if it has crashed. Compare them with `[effect(call)]`. */
   effects: readonly Effect[] = [];
   private clientAddress = "127.0.0.1";
 
   constructor(private readonly registered: Registered) {
     super();
     if (!registered?.action?.handler) throw new TypeError("httpScenario takes an object with a method fetch, or the result of http(app)");
+    this.host.servesHttp = true;
   }
 
   /** The client's address in the next requests; the default is 127.0.0.1. */
@@ -47,7 +48,7 @@ export class HttpScenario extends StubbedScenario {
     const head = { method, scheme: url.protocol.slice(0, -1), authority: url.host, target: url.pathname + url.search, more: pieces.length > 0, clientAddress: this.clientAddress };
     const payload = joined([HandlerRequest.encode(head), RequestHeaders.encode({ headers })]);
 
-    const { answer, effects } = await this.run(this.registered.action!, {}, "Handle", payload, pieces);
+    const { answer, effects } = await this.run(this.registered.action!, {}, "Handle", payload, pieces).finally(() => (this.effects = this.host.effects));
     this.effects = effects;
     const answers = answer.tag === "ok" ? [...this.host.sent, answer.val] : this.host.sent;
     const sent = answers.flatMap((each) => (each.tag === "reply" ? [HandlerResponse.decode(each.val)] : []));

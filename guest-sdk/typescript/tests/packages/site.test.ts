@@ -125,6 +125,18 @@ test("crashes and stacks say what has happened, and where", async () => {
   expect(await (await host.fetch("/stack")).text()).toMatch(/^Error: here\n {4}at .*site\.ts:\d+\)\n/);
 });
 
+test.each(["Thrown", "Later", "Timer", "Job", "Stuck"])("an effect outlasts a crash: %s", async (how) => {
+  await host.fetch(`/effect/${how}`);
+  await logged(`test.${how}`);
+  expect(host.log()).not.toContain("are dropped");
+});
+
+test("a scenario has the effects of a request that has crashed", async () => {
+  const site = httpScenario(app);
+  await expect(site.fetch("/effect/Later")).rejects.toThrow("after an effect");
+  expect(site.effects.map(({ call }) => call.service)).toEqual(["test.Later"]);
+});
+
 test("a wrong registration is refused", () => {
   expect(() => http({} as never)).toThrow("a method fetch");
   expect(() => http(app, { path: "/api" } as never)).toThrow("http has no option path");

@@ -1,6 +1,6 @@
 // A Hono app that uses the framework's helpers, in a project without a .proto.
 
-import { Code, Rejection } from "@stead/sdk";
+import { Call, Code, Rejection } from "@stead/sdk";
 import { getSignedCookie, setSignedCookie } from "hono/cookie";
 import { cors } from "hono/cors";
 import { jwt } from "hono/jwt";
@@ -82,6 +82,20 @@ app.get("/patient", async (c) => {
 });
 
 app.get("/broken", (c) => c.body(new ReadableStream({ pull: (controller) => controller.error(new Rejection(Code.DataLoss, "torn")) })));
+
+// The host logs the name of a service that is not deployed.
+app.get("/effect/:how", async (c) => {
+  const how = c.req.param("how");
+  const effect = (): void => c.env.effect(new Call(`test.${how}`, "Note", new Uint8Array(), undefined as never));
+  const fail = (): never => {
+    throw new Error("after an effect");
+  };
+  if (how === "Later") c.executionCtx.waitUntil(c.env.sleep(5).then(effect));
+  else if (how === "Timer" || how === "Job") c.executionCtx.waitUntil(c.env.sleep(5).then(() => (effect(), (how === "Job" ? queueMicrotask : setTimeout)(fail), c.env.sleep(1000))));
+  else effect();
+  if (how === "Stuck") await new Promise(() => {});
+  return how === "Timer" || how === "Job" ? c.text("accepted") : fail();
+});
 
 app.get("/rejected", () => Promise.reject(new Rejection(Code.NotFound, "no kettle")));
 app.get("/object", () => Promise.reject({ status: 422 }));

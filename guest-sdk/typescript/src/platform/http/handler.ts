@@ -4,6 +4,7 @@ import { PROJECT } from "#messages";
 import { RUNNER } from "../../action.js";
 import { described, type Registered, type Settings } from "../../functions.js";
 import { HttpContext } from "./context.js";
+import { saveEffects, sendEffects } from "./effects.js";
 import { type App, respond } from "./respond.js";
 
 export interface HttpOptions extends Settings {
@@ -50,7 +51,7 @@ export function http(app: App, options: HttpOptions = {}): Registered {
     needs: JSON.stringify(needs),
     limit: JSON.stringify(limit),
   });
-  const handler = { contextOf: HttpContext.of, respond: respond.bind(undefined, app) };
+  const handler = { contextOf: HttpContext.of, respond: respond.bind(undefined, app), sendEffects, saveEffects };
   return { description, service, code: app, types: [], action: { runner: RUNNER, service: name, make: Object, methods: new Map(), handler } };
 }
 

@@ -8,6 +8,7 @@ import { Task } from "../../loop/task.js";
 import { DECODED } from "../web/decoded.js";
 import { NULL_BODY } from "../web/statuses.js";
 import { HttpContext } from "./context.js";
+import { sendEffects } from "./effects.js";
 import { HandlerRequest, HandlerResponse, type Header, headerOf } from "./wire.js";
 
 /** A Hono app, or any other object with such a method. */
@@ -77,6 +78,7 @@ function bodyOf(first: Uint8Array | undefined, running: Loop): Stream {
 
 function senderOf(context: HttpContext, running: Loop): Send {
   return (piece) => {
+    sendEffects(context, running);
     const sent = { answer: { tag: "reply", val: HandlerResponse.encode(piece) }, effects: CommandContext.effects(context) } as const;
     return running.start(new Task("never"), () => running.host.startSend(sent)).promise;
   };
