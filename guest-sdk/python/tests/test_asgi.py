@@ -406,3 +406,11 @@ def test_background_work_follows_a_stream_whose_client_has_left(body):
 
     web = http_scenario(app).answering(store, lambda note: note).leaving_after(0.5)
     assert (web.fetch("/", **({"body": body} if body else {})).body, web.claims) == (b"..", {})
+
+
+def test_the_warning_about_a_helper_without_await_names_its_caller():
+    async def save(): ...
+
+    with pytest.warns(RuntimeWarning, match="save' was never awaited") as seen:
+        save()
+    assert seen[-1].filename == __file__

@@ -207,7 +207,12 @@ def _note_dropped(coroutine: Any) -> None:
         for held in (value, *getattr(value, "__dict__", {}).values()):
             if isinstance(held, WorkflowContext):
                 held._run.forgotten = held._run.forgotten or f"{coroutine.__qualname__}()"
-    _warn_unawaited(coroutine)
+    if coroutine.cr_origin is not None or (caller := sys._getframe().f_back) is None:
+        _warn_unawaited(coroutine)
+    else:
+        # Python's own warning would name this line, and only once.
+        warning = f"coroutine '{coroutine.__qualname__}' was never awaited"
+        warnings.warn_explicit(warning, RuntimeWarning, caller.f_code.co_filename, caller.f_lineno)
 
 
 _warn_unawaited = vars(warnings)["_warn_unawaited_coroutine"]
