@@ -71,7 +71,7 @@ describe.each([
   test("a rejection has its status, or breaks a response off", async () => {
     const response = await site().fetch("/rejected");
     expect([response.status, await response.json()]).toEqual([404, { code: "not_found", message: "no kettle" }]);
-    await expect(site().fetch("/broken").then((broken) => broken.text())).rejects.toThrow();
+    await expect(site().fetch("/export").then((broken) => broken.text())).rejects.toThrow();
   });
 });
 

@@ -81,7 +81,20 @@ app.get("/patient", async (c) => {
   return c.text("too late");
 });
 
-app.get("/broken", (c) => c.body(new ReadableStream({ pull: (controller) => controller.error(new Rejection(Code.DataLoss, "torn")) })));
+const nextRows: (context: HttpContext) => Promise<string> = () => Promise.reject(new Rejection(Code.DataLoss, "torn"));
+
+// sample: broken
+app.get("/export", (c) => {
+  const body = new ReadableStream({
+    async pull(controller) {
+      const rows = await nextRows(c.env);
+      if (rows) controller.enqueue(new TextEncoder().encode(rows));
+      else controller.close();
+    },
+  });
+  return c.body(body, 200, { "content-type": "text/csv" });
+});
+// sample: end
 
 // The host logs the name of a service that is not deployed.
 app.get("/effect/:how", async (c) => {
