@@ -22,6 +22,7 @@ export interface ActionType {
     respond(context: ActionContext, command: Command, running: Loop): Promise<Answer>;
     sendEffects(context: ActionContext, running: Loop): void;
     saveEffects(context: ActionContext, running: Loop): Steps<void>;
+    reportLeftWork(command: Command, running: Loop): void;
   };
 }
 
@@ -70,6 +71,7 @@ export function* handleCall(running: Loop, type: ActionType, handlers: any, comm
     if (dropped.size > 0) console.error(`${command.method} has crashed, so its effects for ${[...dropped].join(", ")} are dropped`);
     throw error;
   }
+  if (handler && answer!.tag === "ok" && running.isBusy) handler.reportLeftWork(command, running);
   return { answer: answer!, effects: CommandContext.effects(context) };
 }
 

@@ -272,6 +272,7 @@ export function watchRaces(running: () => Loop | undefined): void {
       [name](this: PromiseConstructor, values: Iterable<unknown>): Promise<unknown> {
         const [result, loop] = [original.call(this, values), running()];
         if (!loop) return result;
+        for (const alarm of loop.alarms.sorted) alarm.hasWork = false;
         // Nothing tells which tasks are behind other promises, so all are overtaken. The log names those that are lost.
         const racers = new Set<unknown>(Array.isArray(values) ? values : []);
         const decided = (): void => loop.overtake("by-race", racers);

@@ -8,6 +8,8 @@ export interface Alarm {
   readonly isShort?: boolean;
   /** Whether code counts on a timer: Node.js would wait for it. */
   isNeeded?(): boolean;
+  /** Code that should run once waits for it. A timer that was set when a race began is taken for its timeout instead. */
+  hasWork?: boolean;
 }
 
 export class Alarms {

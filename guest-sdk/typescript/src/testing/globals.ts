@@ -30,6 +30,6 @@ export function installGlobals(): void {
 
 function timeoutSignal(milliseconds: number): AbortSignal {
   const controller = new AbortController();
-  timers.setTimeout(() => controller.abort(new DOMException("The operation was aborted due to timeout", "TimeoutError")), milliseconds);
+  timers.setTimeout(() => controller.abort(new DOMException("The operation was aborted due to timeout", "TimeoutError")), milliseconds).unref();
   return controller.signal;
 }

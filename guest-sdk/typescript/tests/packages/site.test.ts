@@ -12,7 +12,7 @@ import { gzipSync } from "node:zlib";
 import { http } from "@stead/sdk/http";
 import { httpScenario, startHost, type TestHost } from "@stead/sdk/testing";
 import { sign } from "hono/jwt";
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { buildOnce } from "../project.js";
 import app from "./site.js";
 
@@ -135,6 +135,20 @@ test("a scenario has the effects of a request that has crashed", async () => {
   const site = httpScenario(app);
   await expect(site.fetch("/effect/Later")).rejects.toThrow("after an effect");
   expect(site.effects.map(({ call }) => call.service)).toEqual(["test.Later"]);
+});
+
+test("work behind a timer or a read is logged if it is lost, but a timeout is not", async () => {
+  const error = vi.spyOn(console, "error").mockImplementation(() => {});
+  onTestFinished(() => error.mockRestore());
+  const logOf = async (leave: (request: Request) => unknown): Promise<string> => {
+    error.mockClear();
+    await httpScenario({ fetch: (request: Request) => (leave(request), new Response()) }).fetch("/", { method: "POST", body: "tea" });
+    return error.mock.calls.join();
+  };
+  const timer = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 100));
+  expect(await logOf(timer)).toMatch(/setTimeout .* waitUntil/);
+  expect(await logOf((request) => request.text())).toMatch(/body .* waitUntil/);
+  expect(await logOf(() => [Promise.race([timer(), 1]), AbortSignal.timeout(100), clearTimeout(setTimeout(() => {}, 100))])).toBe("");
 });
 
 test("a wrong registration is refused", () => {

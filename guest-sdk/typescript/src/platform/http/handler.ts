@@ -5,7 +5,7 @@ import { RUNNER } from "../../action.js";
 import { described, type Registered, type Settings } from "../../functions.js";
 import { HttpContext } from "./context.js";
 import { saveEffects, sendEffects } from "./effects.js";
-import { type App, respond } from "./respond.js";
+import { type App, reportLeftWork, respond } from "./respond.js";
 
 export interface HttpOptions extends Settings {
   /** The handler gets this path and all below it; the default is `/`. The request's URL keeps the prefix. */
@@ -51,7 +51,7 @@ export function http(app: App, options: HttpOptions = {}): Registered {
     needs: JSON.stringify(needs),
     limit: JSON.stringify(limit),
   });
-  const handler = { contextOf: HttpContext.of, respond: respond.bind(undefined, app), sendEffects, saveEffects };
+  const handler = { contextOf: HttpContext.of, respond: respond.bind(undefined, app), sendEffects, saveEffects, reportLeftWork };
   return { description, service, code: app, types: [], action: { runner: RUNNER, service: name, make: Object, methods: new Map(), handler } };
 }
 

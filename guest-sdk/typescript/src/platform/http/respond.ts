@@ -24,6 +24,9 @@ type Send = (piece: Partial<HandlerResponse>) => Promise<unknown>;
 const WHOLE_BYTES_MAX = 1024 * 1024;
 const PIECE_BYTES = 256 * 1024;
 
+/** The last read of each request's body. */
+const reads = new WeakMap<Loop, Task>();
+
 export async function respond(app: App, context: HttpContext, { payload }: Command, running: Loop): Promise<Answer> {
   const head = HandlerRequest.decode(payload);
   const { method } = head;
@@ -57,6 +60,18 @@ export async function respond(app: App, context: HttpContext, { payload }: Comma
   }
 }
 
+/** Timers and reads do not hold a response back, so the code after them is lost. */
+export function reportLeftWork({ payload }: Command, running: Loop): void {
+  const read = reads.get(running);
+  const isReading = read && running.has(read);
+  if (!isReading && !running.alarms.sorted.some((alarm) => alarm.hasWork && alarm.isNeeded?.())) return;
+  const { method } = HandlerRequest.decode(payload);
+  // Nobody wants the rest of its stream.
+  if (method === "HEAD") return;
+  const what = isReading ? "a read of the request's body" : "a setTimeout";
+  console.error(`the handler has responded to a ${method}, so the code after ${what} does not run: await it, or pass its promise to waitUntil`);
+}
+
 const without = (headers: Header[], ...names: string[]): Header[] => headers.filter(({ name }) => !names.includes(name));
 
 /** The host receives the body only as fast as the code reads it. */
@@ -67,6 +82,7 @@ function bodyOf(first: Uint8Array | undefined, running: Loop): Stream {
     start: (controller) => first?.length && controller.enqueue(first.slice()),
     async pull(controller) {
       reading = running.start(new Task("never"), () => running.host.startReceive());
+      reads.set(running, reading);
       const piece = await reading.promise;
       if (piece) return controller.enqueue(piece as Uint8Array<ArrayBuffer>);
       controller.close();

@@ -72,7 +72,7 @@ export class Timeout extends Handle {
       if (!repeats && !isShort) this.#loop!.overtake("otherwise");
       Reflect.apply(callback, this, values);
     };
-    this.#alarm = { due: 0, ring, isShort, isNeeded: () => this.hasRef() };
+    this.#alarm = { due: 0, ring, isShort, hasWork: !repeats, isNeeded: () => this.hasRef() };
     this.#arm();
   }
 
