@@ -15,8 +15,8 @@ export class HttpContext extends ActionContext {
   }
 
   /**
-   * Keeps the handler running after its response until the promise has settled, for at most `timeoutMs`. A failure is only logged,
-   * and a crash of the node loses the work: use `effect` for what must happen.
+   * Keeps the handler running after its response until the promise has settled, for at most `timeoutMs`, or 5 s if the client has
+   * left a stream. A failure is only logged, and a crash of the node loses the work: use `effect` for what must happen.
    */
   waitUntil(promise: Promise<unknown>): void {
     const logged = Promise.resolve(promise).catch((error: unknown) => console.error("A promise of waitUntil was rejected:", error));
