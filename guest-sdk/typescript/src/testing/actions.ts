@@ -88,7 +88,8 @@ export abstract class StubbedScenario {
       },
     });
     const running = (host.loop = new Loop(host));
-    const handled = host.tasks.drive(host, handleCall(running, type, handlers, command));
+    const stuck = type.handler && "the handler awaits something that never comes: no call, request, stream or timer of it is pending";
+    const handled = host.tasks.drive(host, handleCall(running, type, handlers, command), stuck);
     const { answer, effects } = await handled.finally(() => {
       useAmbient(previous);
       for (const what of running.close(false)) console.error(`${method} has ended, so ${what} was cancelled: await it, or use ctx.effect`);

@@ -137,7 +137,12 @@ export class FakeHost implements Host {
     const ofUser = given.service === HOST ? UserCall.decode(given.payload) : undefined;
     const target = { ...given, ...ofUser };
     const name = `${target.service}/${target.method}`;
-    const call = () => this.fakes.call(target, ofUser && JSON.parse(ofUser.claims)) ?? Promise.reject(new Rejection(Code.Unimplemented, `nothing answers ${name}`));
+    const claims: Claims | undefined = ofUser && JSON.parse(ofUser.claims);
+    if (claims?.["sub"] === "" || claims?.["sub"] === null) {
+      const fault = "in a call on behalf of a user, the claim sub is empty; give no claims for a visitor who has not signed in";
+      return this.tasks.start(() => Promise.reject(new Rejection(Code.Internal, fault)));
+    }
+    const call = () => this.fakes.call(target, claims) ?? Promise.reject(new Rejection(Code.Unimplemented, `nothing answers ${name}`));
     return this.tasks.start(call, () => this.delays.get(name) ?? 0, this.fakes.entityOf(target));
   }
 

@@ -12,7 +12,9 @@ import { fromCodes } from "../platform/web/utf8.js";
 import { Code, fromRecord } from "../rejection.js";
 import { StubbedScenario } from "./actions.js";
 
-/** An app, or the result of `http`, with stand-ins for the functions that it calls. The options of `http` apply only on a host. */
+const BODY_MAX_BYTES_DEFAULT = 16 * 1024 * 1024;
+
+/** An app, or the result of `http`, with stand-ins for the functions that it calls. Of the options of `http`, only `bodyMaxBytes` applies. */
 export function httpScenario(app: App | Registered): HttpScenario {
   return new HttpScenario(functionsOf(app)[0]!);
 }
@@ -44,6 +46,11 @@ export class HttpScenario extends StubbedScenario {
     const url = new URL(request.url);
     const pieces: Uint8Array[] = [];
     for await (const piece of request.body ?? []) if (piece.length > 0) pieces.push(new Uint8Array(piece));
+    const bodyMaxBytes = Number(this.registered.description.settings.find(({ name }) => name === "body-max-bytes")?.value ?? BODY_MAX_BYTES_DEFAULT);
+    if (pieces.reduce((bytes, piece) => bytes + piece.length, 0) > bodyMaxBytes) {
+      this.effects = [];
+      return Response.json({ code: "resource_exhausted", message: `the request's body has more than ${bodyMaxBytes} bytes, which is the limit of its handler` }, { status: 413 });
+    }
     const headers = [headerOf("host", url.host), ...Array.from(request.headers, ([name, value]) => headerOf(name, value))];
     const head = { method, scheme: url.protocol.slice(0, -1), authority: url.host, target: url.pathname + url.search, more: pieces.length > 0, clientAddress: this.clientAddress };
     const payload = joined([HandlerRequest.encode(head), RequestHeaders.encode({ headers })]);
@@ -55,10 +62,15 @@ export class HttpScenario extends StubbedScenario {
     if (answer.tag === "err" && sent.length === 0) return refusalOf(answer.val);
     if (answer.tag === "err" && answer.val.code !== Code.Cancelled) throw fromRecord(answer.val);
     const { status, headers: lines } = sent[0]!;
+    const wrong = lines.find(({ value }) => value.some(isControl));
+    if (wrong) throw new TypeError(`the value of header ${wrong.name} has a line end or another control character; percent-encode it`);
     const body = method === "HEAD" || NULL_BODY.includes(status) ? null : joined(sent.map((piece) => piece.body));
     return new Response(body, { status, headers: lines.map(({ name, value }): [string, string] => [name, fromCodes(value)]) });
   }
 }
+
+/** HTTP allows a tab. */
+const isControl = (byte: number): boolean => (byte < 0x20 && byte !== 0x09) || byte === 0x7f;
 
 function refusalOf(record: RejectionRecord): Response {
   const [name] = Object.entries(Code).find(([, number]) => number === record.code) ?? ["Unknown"];

@@ -13,6 +13,9 @@ const { setTimeout: realTimeout, clearTimeout: clearRealTimeout, setImmediate: r
 /** A stand-in that has not answered after this much real time is taken to be slower than the action's next timer. */
 const PATIENCE_MS = 1000;
 
+/** Node may still load a module or compress a stream. A count of 1 ms waits leaves it more time on a busy machine. */
+const IDLE_WAITS_MAX = 2000;
+
 export class FakeTasks {
   /** The time that has passed for the action. */
   elapsedMs = 0;
@@ -70,17 +73,22 @@ export class FakeTasks {
     this.endTurn(task);
   }
 
-  /** Drives the loop of one call. */
-  async drive<T>(host: Host, steps: Steps<T>): Promise<T> {
+  /** Drives the loop of one call. With `stuck`, it throws that sentence if the code waits for nothing that could come. */
+  async drive<T>(host: Host, steps: Steps<T>, stuck?: string): Promise<T> {
     const hook = createHook({
       init: (id, type) => void (type.endsWith("REQUEST") && running.getStore() === host && this.jobs.add(id)),
       after: (id) => void (this.jobs.delete(id) && this.wake?.()),
     }).enable();
     try {
       let finished: Finished | null | undefined;
-      for (;;) {
+      for (let idleWaits = 0; ; ) {
         const step = running.run(host, () => steps.next(finished));
         if (step.done) return step.value;
+        if (stuck && step.value !== undefined) {
+          const isIdle = (step.value === STUCK || step.value === Infinity) && this.pending.size + this.arriving.length + this.jobs.size === 0;
+          idleWaits = isIdle ? idleWaits + 1 : 0;
+          if (idleWaits > IDLE_WAITS_MAX) throw new Error(stuck);
+        }
         finished = step.value === undefined ? await new Promise<undefined>((resolve) => realImmediate(() => resolve(undefined))) : await this.wait(step.value);
       }
     } finally {

@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
+import { Call } from "@stead/sdk";
 import { http } from "@stead/sdk/http";
 import { httpScenario, startHost, type TestHost } from "@stead/sdk/testing";
 import { sign } from "hono/jwt";
@@ -35,6 +36,7 @@ beforeAll(async () => {
   };
 }, 300_000);
 
+const note = new Call("test.Notes", "Add", new Uint8Array(), undefined as never);
 const nextRequest = async (): Promise<ServerResponse> => (await once(other, "request"))[1];
 const logged = (text: string) => expect.poll(() => host.log(), { timeout: 60_000 }).toContain(text);
 
@@ -150,6 +152,18 @@ test("work behind a timer or a read is logged if it is lost, but a timeout is no
   expect(await logOf((request) => request.text())).toMatch(/body .* waitUntil/);
   expect(await logOf(() => [Promise.race([timer(), 1]), AbortSignal.timeout(100), clearTimeout(setTimeout(() => {}, 100))])).toBe("");
 });
+
+test("a scenario refuses what the host refuses", async () => {
+  await expect(httpScenario({ fetch: () => new Response(null, { headers: { "x-name": "a\x01b" } }) }).fetch("/")).rejects.toThrow("header x-name");
+  const post = async (body: string): Promise<number> => (await httpScenario(http(app, { bodyMaxBytes: 3 })).fetch("/echo", { method: "POST", body })).status;
+  expect([await post("tea"), await post("teas")]).toEqual([200, 413]);
+  const nobody = httpScenario({ fetch: (_, ctx) => ctx.callAs({ sub: "" }, note).then(() => new Response()) });
+  expect(await (await nobody.fetch("/")).text()).toContain("the claim sub is empty");
+});
+
+test("a scenario fails if the handler awaits something that never comes", async () => {
+  await expect(httpScenario({ fetch: () => new Promise<Response>(() => {}) }).fetch("/")).rejects.toThrow("never comes");
+}, 30_000);
 
 test("a wrong registration is refused", () => {
   expect(() => http({} as never)).toThrow("a method fetch");
