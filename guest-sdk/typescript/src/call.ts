@@ -44,10 +44,11 @@ export class Call<R extends object = object> implements Target {
 
   /**
    * Calls that an action makes of one entity with the same key, of 1 to 200 bytes, take effect once within 24 hours.
-   * Effects of entities and workflows have keys of their own, and a forward has the key of its caller.
+   * Effects of entities and workflows have keys of their own, and a forward has the key of its caller. Undefined and null, as for a
+   * missing header, mean no key.
    */
-  withIdempotencyKey(key: string): Call<R> {
-    return this.withMetadata(IDEMPOTENCY_KEY, key);
+  withIdempotencyKey(key: string | null | undefined): Call<R> {
+    return key === undefined || key === null ? this : this.withMetadata(IDEMPOTENCY_KEY, key);
   }
 }
 

@@ -165,6 +165,10 @@ test("a scenario fails if the handler awaits something that never comes", async 
   await expect(httpScenario({ fetch: () => new Promise<Response>(() => {}) }).fetch("/")).rejects.toThrow("never comes");
 }, 30_000);
 
+test("a missing header is no idempotency key", () => {
+  expect([undefined, null, "a"].map((key) => note.withIdempotencyKey(key).metadata.length)).toEqual([0, 0, 1]);
+});
+
 test("a wrong registration is refused", () => {
   expect(() => http({} as never)).toThrow("a method fetch");
   expect(() => http(app, { path: "/api" } as never)).toThrow("http has no option path");
