@@ -169,6 +169,10 @@ test("a missing header is no idempotency key", () => {
   expect([undefined, null, "a"].map((key) => note.withIdempotencyKey(key).metadata.length)).toEqual([0, 0, 1]);
 });
 
+test("an integer of 64 bits leaves as a string", async () => {
+  expect(await (await host.fetch("/cents")).json()).toEqual({ cents: "1152921504606846976" });
+});
+
 test("a wrong registration is refused", () => {
   expect(() => http({} as never)).toThrow("a method fetch");
   expect(() => http(app, { path: "/api" } as never)).toThrow("http has no option path");

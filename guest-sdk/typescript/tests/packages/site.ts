@@ -52,6 +52,12 @@ app.onError((error) => {
 });
 // sample: end
 
+// sample: json
+const toJson = (reply: object): string => JSON.stringify(reply, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value));
+// sample: end
+
+app.get("/cents", (c) => c.body(toJson({ cents: 2n ** 60n }), 200, { "content-type": "application/json" }));
+
 app.get("/claims", cors({ origin: "https://app.test" }), jwt({ secret: "key", alg: "HS256" }), (c) => c.json(c.get("jwtPayload")));
 
 app.get("/headers", (c) => {
