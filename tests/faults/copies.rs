@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use serde_json::Value;
 use stead_tests::cart::GUEST;
-use stead_tests::cluster::{Cluster, Setup};
+use stead_tests::cluster::{Cluster, SHARDS, Setup};
 use stead_tests::eventually::becomes;
 use stead_tests::postgres::Server;
 use stead_tests::{Host, files};
@@ -70,6 +70,12 @@ async fn a_node_that_starts_after_a_fail_over_is_not_paused_and_the_first_deploy
     let mut cluster = Setup::nodes(2).server(Server::start(&["fsync=off"])).prepare();
     cluster.add().await;
     cluster.add().await;
+    // A shard that moved after the copy would contradict it, and the nodes would have to restart.
+    let is_settled = async || {
+        let (owned, fair) = ([cluster.owned(0), cluster.owned(1)], i64::from(SHARDS) / 2);
+        owned[0] + owned[1] == 2 * fair && owned.iter().all(|shards| *shards >= fair * 9 / 10)
+    };
+    becomes("whether the shards are settled", true, is_settled).await;
     let standby = standby_of_now(&cluster);
     let lost = deploy(cluster.host(0), 1).await;
     cluster.server().stop_immediate();
