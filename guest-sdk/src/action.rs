@@ -13,8 +13,8 @@ use crate::task::Task;
 /// A stateless function. Each instance runs one call at a time, and many instances run at once;
 /// what an instance keeps in memory, in a `RefCell` say, may be lost after any call.
 ///
-/// The effects of an action are called before its answer leaves, even if it fails; they are not
-/// stored.
+/// The effects of an action start before its answer leaves, even if that is a rejection. A panic drops those that have
+/// not left with a message of a stream.
 pub trait Action: Default + 'static {}
 
 /// The messages of a streamed request, in the order in which they were sent.

@@ -266,6 +266,18 @@ def test_the_lifespan_starts_once_and_outlives_requests(caplog):
     assert (steps, caplog.text) == (["open"], "")
 
 
+def test_an_effect_outlasts_an_error_after_the_response():
+    async def handle(receive, send):
+        await respond(send)
+        asgi.context().effect(store(Note(text="a")))
+        raise KeyError("late")
+
+    web = served(handle)
+    with pytest.raises(KeyError):
+        web.fetch("/")
+    assert web._host.effects == [effect(store(Note(text="a")))]
+
+
 def test_a_failed_startup_fails_the_request():
     with pytest.raises(RuntimeError, match="startup has failed:\nno key"):
         http_scenario(lambda _, __, send: send({"type": "lifespan.startup.failed", "message": "no key"})).fetch("/")

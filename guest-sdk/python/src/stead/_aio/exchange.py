@@ -6,6 +6,7 @@ import asyncio
 import sys
 import traceback
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from typing import Any
 from urllib.parse import unquote
 
@@ -13,7 +14,7 @@ from stead import _host, _tasks
 from stead._aio.handlers import send
 from stead._aio.loop import Loop
 from stead._aio.messages import HandlerRequest, HandlerResponse, Header
-from stead._contract import Reply
+from stead._contract import NO_ANSWER, Reply
 from stead.action import Received, first_rejection
 from stead.context import AsyncActionContext
 from stead.message import encode
@@ -63,6 +64,7 @@ class Exchange:
                 if self._has_sent_head and first_rejection(error) is not None:
                     # It is too late for the client to see it.
                     traceback.print_exc()
+                await self._save_effects()
                 raise
         finally:
             self._end_guard()
@@ -187,6 +189,13 @@ class Exchange:
                 piece = HandlerResponse()
         except Gone as gone:
             self._gone = gone
+
+    async def _save_effects(self) -> None:
+        """A crash would drop them, although the client may have its response."""
+        self._loop.before_waiting = None
+        if self._ctx._effects:
+            with suppress(Gone):
+                await send(NO_ANSWER, self._ctx)
 
     def _end_stream(self) -> None:
         try:
