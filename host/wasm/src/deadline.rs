@@ -87,6 +87,7 @@ impl CallClock {
     }
 
     pub fn begin(&mut self) {
+        self.long_calls.epoch_clock.keep_ticking();
         self.ticks = 0;
         self.processor_time = Duration::ZERO;
     }
@@ -121,6 +122,7 @@ impl CallClock {
         if self.shared.has_waited.swap(false, Ordering::Relaxed) {
             self.begin();
         }
+        self.long_calls.epoch_clock.keep_ticking();
         self.ticks = self.ticks.saturating_add(1);
         let now = nanos();
         let before = self.shared.since.swap(now, Ordering::Relaxed);

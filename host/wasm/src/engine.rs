@@ -71,11 +71,14 @@ impl Engine {
         configuration.with_host_memory(Arc::new(ArenaCreator(arena)));
         let wasmtime = wasmtime::Engine::new(&configuration).map_err(anyhow::Error::msg)?;
         let cache = config.cache_dir.map(|dir| Cache::open(&dir, &wasmtime)).transpose()?;
-        start_epoch_clock(&wasmtime)?;
+        let (long_calls, weak) = (Arc::new(LongCalls::new()), wasmtime.weak());
+        // The thread ends when the engine and its stores are gone.
+        let tick = move || weak.upgrade().inspect(wasmtime::Engine::increment_epoch).is_some();
+        long_calls.epoch_clock.start(limits::EPOCH_REST_MAX, tick)?;
         Ok(Self {
             inner: Arc::new(Inner {
                 linkers: Linkers::new(&wasmtime).map_err(anyhow::Error::msg)?,
-                long_calls: Arc::new(LongCalls::new()),
+                long_calls,
                 outside: Outside::default(),
                 pool_budget: PoolBudget::default(),
                 compiler: config.compiler,
@@ -248,19 +251,4 @@ impl Engine {
             is_strict,
         )
     }
-}
-
-/// Starts the thread that interrupts long calls. It ends when the engine and its stores are gone.
-fn start_epoch_clock(engine: &wasmtime::Engine) -> std::io::Result<()> {
-    let engine = engine.weak();
-    std::thread::Builder::new().name("stead-epoch".into()).spawn(move || {
-        loop {
-            std::thread::sleep(limits::EPOCH_TICK);
-            match engine.upgrade() {
-                Some(engine) => engine.increment_epoch(),
-                None => return,
-            }
-        }
-    })?;
-    Ok(())
 }

@@ -21,6 +21,7 @@ mod convert;
 mod data;
 mod deadline;
 pub mod engine;
+mod epoch_clock;
 pub mod failure;
 mod fetch;
 mod footprint;

@@ -36,6 +36,9 @@ pub const CORE_BRANCH_TABLE_MAX: usize = 20_000;
 
 // Instances.
 pub const EPOCH_TICK: Duration = Duration::from_millis(2);
+pub const EPOCH_TICKS_AFTER_CALL: usize = 3;
+/// The longest time between two ticks while no guest runs.
+pub const EPOCH_REST_MAX: Duration = Duration::from_millis(100);
 pub const GUEST_STACK_BYTES: usize = 512 * KIB;
 /// The stack of a call that may wait for the host. The host's functions use what the guest leaves.
 /// Only touched pages take memory.

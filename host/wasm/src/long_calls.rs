@@ -13,12 +13,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::epoch_clock::EpochClock;
 use crate::failure::Interrupt;
 use crate::limits;
 use crate::slow_services::SlowServices;
 
 pub struct LongCalls {
     pub slow_services: SlowServices,
+    pub epoch_clock: EpochClock,
     at_once: usize,
     state: Mutex<State>,
 }
@@ -72,7 +74,12 @@ impl LongCalls {
     }
 
     fn at_once(at_once: usize) -> Self {
-        Self { slow_services: SlowServices::new(at_once), at_once, state: Mutex::default() }
+        Self {
+            slow_services: SlowServices::new(at_once),
+            epoch_clock: EpochClock::default(),
+            at_once,
+            state: Mutex::default(),
+        }
     }
 
     /// `keeps_thread` is false for a call on a fiber, of which there may be any number.
