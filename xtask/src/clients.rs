@@ -45,7 +45,16 @@ pub fn python(name: &str, done: &str, requirements: &Path, dir: &Path) -> anyhow
         }
         tools::output(
             Command::new(&python)
-                .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"])
+                // Python compiles the few modules that are used when it imports them.
+                .args([
+                    "-m",
+                    "pip",
+                    "install",
+                    "--no-compile",
+                    "--quiet",
+                    "--disable-pip-version-check",
+                    "-r",
+                ])
                 .arg(requirements),
         )?;
         Ok(())
