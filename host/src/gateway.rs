@@ -24,6 +24,7 @@ mod etag;
 mod exchange;
 mod head;
 mod incoming;
+mod own_credentials;
 pub mod pages;
 mod protocol;
 mod remote;

@@ -242,7 +242,7 @@ async fn a_deploy_that_opens_a_method_or_drops_a_route_is_refused_and_a_rollback
     with_token(&host.services, json!({"roles": "guest"})).get("/guest").await.ok();
     assert_eq!(host.services.get("/articles/a").await.status, 429, "a deploy resets no count");
     let back = host.stead(&["rollback"]).await.ok();
-    assert!(told("guest").iter().all(|it| back.stdout.contains(it)), "{back:?}");
+    assert!(told("guest").iter().all(|it| back.stderr.contains(it)), "{back:?}");
 }
 
 /// The node's own row stands for that of an earlier release.

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::live::{Kind, Service};
+use crate::function_kind::Kind;
+use crate::live::Service;
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct DeclarationList {

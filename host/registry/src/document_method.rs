@@ -3,7 +3,7 @@
 use prost::Message as _;
 use prost_reflect::{Kind as FieldKind, MethodDescriptor};
 
-use crate::live::Kind;
+use crate::function_kind::Kind;
 use crate::wire;
 
 /// The host's own replicated entities with the presence of editors.

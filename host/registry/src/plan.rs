@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::compatibility::Rename;
+use crate::function_kind::Kind;
 use crate::limits::{CONSUMER_GROUPS_MAX, FAULTS_TOLD_MAX};
-use crate::live::{Kind, Service};
+use crate::live::Service;
 use crate::path_prefix::PathPrefix;
 use stead_common::{Digest, Grants, JournalName, Revision, ServiceName};
 

@@ -16,13 +16,14 @@ use crate::consume::Consume;
 use crate::descriptor;
 use crate::document_method::{AWARENESS_JOURNAL, DocumentMethod};
 use crate::edge_options::EdgeOptions;
+use crate::function_kind::Kind;
 use crate::key::KeyReader;
 use crate::limits::{
     ENTITY_TYPES_PER_MODULE_MAX, FAULTS_TOLD_MAX, JOURNAL_NAME_BYTES_MAX, METHODS_PER_SERVICE_MAX,
     PASSIVATE_AFTER_DEFAULT, SCHEDULES_PER_MODULE_MAX, SDK_NAME_BYTES_MAX, SNAPSHOT_EVERY_DEFAULT,
     TEMPLATES_PER_METHOD_MAX,
 };
-use crate::live::{Kind, Method, Module, RESULT_METHOD, Service};
+use crate::live::{Method, Module, RESULT_METHOD, Service};
 use crate::live_method;
 use crate::message_schema::MessageSchemas;
 use crate::method_limit::MethodLimit;

@@ -26,14 +26,14 @@ pub struct ClientRates {
 struct ClientCounts {
     /// Its key is secret, so no client can choose whose count it shares.
     hasher: RandomState,
-    own: HashMap<u64, CountedCalls, foldhash::fast::RandomState>,
-    shared: HashMap<u64, CountedCalls, foldhash::fast::RandomState>,
+    own: HashMap<u64, CallsOfClient, foldhash::fast::RandomState>,
+    shared: HashMap<u64, CallsOfClient, foldhash::fast::RandomState>,
     swept_ms: u64,
 }
 
 /// Groups of calls, the oldest first: until when they count, and how many they are.
 #[derive(Clone, Default)]
-struct CountedCalls(Vec<(u64, u32)>);
+struct CallsOfClient(Vec<(u64, u32)>);
 
 impl ClientRates {
     pub fn new(metrics: Metrics) -> Self {
@@ -125,7 +125,7 @@ impl ClientCounts {
     }
 }
 
-impl CountedCalls {
+impl CallsOfClient {
     /// None if the rate has room for a call.
     fn wait_ms(&mut self, rate: CallRate, now_ms: u64) -> Option<u64> {
         self.0.retain_mut(|(until_ms, _)| {
@@ -181,7 +181,7 @@ mod tests {
         let (ada, bob) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
         assert_eq!([0; 2].map(|ms| call(&mut counts, ada, ms)), [None; 2]);
         counts.own.extend(
-            (1..CLIENT_COUNTS_MAX as u64).map(|key| (key, CountedCalls(vec![(30_000, 1)]))),
+            (1..CLIENT_COUNTS_MAX as u64).map(|key| (key, CallsOfClient(vec![(30_000, 1)]))),
         );
         assert_eq!([0; 3].map(|ms| call(&mut counts, bob, ms)), [None, None, Some(60_000)]);
         let site = (0..1_000).map(|network| Ipv6Addr::new(0x2001, 0xdb8, 1, network, 0, 0, 0, 1));

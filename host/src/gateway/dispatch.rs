@@ -20,7 +20,7 @@ use crate::gateway::route::Routes;
 use crate::gateway::server::Edge;
 use crate::gateway::stream::format::StreamFormat;
 use crate::gateway::{
-    answer_metadata, asked_headers, connect, error, grpc, http_json, pages, socket, stream, web,
+    answer_metadata, connect, error, grpc, http_json, own_credentials, pages, socket, stream, web,
     write_tokens,
 };
 use stead_common::{Status, clock};
@@ -134,7 +134,7 @@ async fn unary(
         let bearer = socket::bearer(&parts.headers).or(of_editor.as_deref());
         match tokens.claims(&parts.headers, bearer).await {
             Ok(claims) => head.metadata.extend(claims),
-            Err(status) if asked_headers::checks_credentials(routes, parts, &status) => {}
+            Err(status) if own_credentials::checks_credentials(routes, parts, &status) => {}
             Err(status) => {
                 let mut response = refused(parts.headers.get(CONTENT_TYPE), &status);
                 response.headers_mut().insert(error::STEAD_ERROR, error::NOT_RUN);

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use prost::Message as _;
 
 use super::loaded_revision::LoadedRevision;
+use crate::function_kind::Kind;
 use crate::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, OLDER_MODULE_BYTES_MAX};
-use crate::live::{Kind, Service};
+use crate::live::Service;
 use crate::modules::LoadedModule;
 use crate::rule::{Break, Rule};
 use crate::view::{ViewMethod, ViewSchema};

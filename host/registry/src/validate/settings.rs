@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Faults;
+use crate::function_kind::Kind;
 use crate::http_handler::{HttpHandler, LIMIT, NEEDS, PREFIX};
 use crate::lifetime::{Keep, Lifetime};
 use crate::limits::{
@@ -13,7 +14,6 @@ use crate::limits::{
     HANDLER_BODY_BYTES_MAX, HISTORY_DEFAULT, HISTORY_MAX, KEEP_EVENTS_MAX, MIB, RETENTION_MAX,
     SHARE_MAX, VIEW_VERSION_MAX,
 };
-use crate::live::Kind;
 use crate::path_prefix::PathPrefix;
 use stead_common::{InFlight, JournalName};
 use stead_wasm::{EntityType, InstanceLimits, Setting};

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use prost_reflect::{MethodDescriptor, ServiceDescriptor};
 
-use crate::live::{Kind, Method};
+use crate::function_kind::Kind;
+use crate::live::Method;
 use crate::topics::{Publish, Subscribe};
 
 type MethodTopics = (Option<Box<Subscribe>>, Option<Box<Publish>>);
