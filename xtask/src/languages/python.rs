@@ -7,7 +7,7 @@ use crate::{clients, steps, tools};
 
 pub const SDK: &str = "guest-sdk/python";
 const EXAMPLES: &str = "examples/python";
-/// This example needs the packages of `tests/long`, so only `test_examples.py` there builds and checks it.
+/// This example needs the packages of `tests/long`, so only `test_examples.py` there builds it.
 pub const EXAMPLE_WITH_PACKAGES: &str = "examples/python/profiles/";
 const RUFF: [&str; 2] = ["--config", "guest-sdk/python/ruff.toml"];
 

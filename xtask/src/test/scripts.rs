@@ -16,12 +16,14 @@ const CLIENTS: &str = "tests/clients/";
 /// Fails if a file of tests is in a place where nothing runs it.
 pub fn tests() -> anyhow::Result<Vec<Test>> {
     let mut tests = Vec::new();
-    for file in sources::all()?
-        .iter()
-        .filter(|it| !sources::is_below(it, &[TEMPLATES, CLIENTS, python::EXAMPLE_WITH_PACKAGES]))
-    {
+    for file in sources::all()?.iter().filter(|it| !sources::is_below(it, &[TEMPLATES, CLIENTS])) {
+        let needs_packages = file.starts_with(python::EXAMPLE_WITH_PACKAGES);
         tests.push(match file.split('/').collect::<Vec<_>>()[..] {
             ["examples", "typescript", example, "package.json"] => tsc(example),
+            ["examples", "python", example, "pyproject.toml"] if needs_packages => {
+                without_build(example)
+            }
+            _ if needs_packages => continue,
             ["examples", "python", example, "pyproject.toml"] => mypy(example),
             ["tests", "kubernetes", "run.py"] => kubernetes(file),
             [.., name] if !is_test(name) => continue,
@@ -62,6 +64,8 @@ fn vitest(file: &str) -> Test {
             tools::root().join(file).into(),
             "--reporter=default".into(),
             "--reporter=junit".into(),
+            // Otherwise each file's process transforms the whole SDK again, which is over half of a short test's time.
+            "--experimental.fsModuleCache".into(),
         ],
         // These tests download nothing, and each of their processes would parse all certificates at its start.
         environment: vec![("NODE_EXTRA_CA_CERTS".into(), "".into())],
@@ -105,6 +109,19 @@ fn mypy(example: &str) -> Test {
         name: format!("examples/python/{example}/types"),
         arguments: vec!["--strict".into(), "src".into()],
         ..python_tool("mypy", python::environment(), "python", Some(example))
+    }
+}
+
+/// The types and the short tests of an example whose build takes minutes.
+fn without_build(example: &str) -> Test {
+    const SCRIPT: &str = r#""$STEAD_BINARY" generate && "$VIRTUAL_ENV/bin/mypy" --strict src &&
+        "$VIRTUAL_ENV/bin/pytest" --quiet -pno:cacheprovider"#;
+    Test {
+        name: format!("examples/python/{example}/types-and-scenarios"),
+        program: "sh".into(),
+        arguments: vec!["-c".into(), SCRIPT.into()],
+        dir: tools::root().join("examples/python").join(example),
+        ..python_tool("pytest", python::packages_environment(), "python-packages", None)
     }
 }
 

@@ -16,7 +16,5 @@ MARKED = {file.parents[1].name for file in EXAMPLES.glob("*/tests/*.py") if "@py
 def test_an_example_works_on_a_host(name):
     binary = os.environ["STEAD_TEST_BINARY"]
     environment = {**os.environ, "STEAD_BINARY": binary, "PYTHONPATH": str(Path(stead.__file__).parents[1])}
-    # No other suite has the packages that an example may need, so this checks its types and its short tests too.
-    types = [sys.executable, "-m", "mypy", "--strict", "src"]
-    for command in ([binary, "generate"], types, [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-m", ""]):
+    for command in ([binary, "generate"], [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-m", "long"]):
         subprocess.run(command, cwd=EXAMPLES / name, env=environment, check=True)
