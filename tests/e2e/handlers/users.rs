@@ -95,11 +95,11 @@ async fn a_handler_survives_what_its_visitors_send_and_tells_them_nothing_of_sec
     assert_eq!(refused.status, 400);
     has(&refused.text(), "the limit is 4194304");
 
-    for (path, lacking) in
-        [("secret", "COOKIE_KEY"), ("fetch", &*format!("http://{}", host.admin.address()))]
-    {
-        let failed =
-            sites_at(&host, "/web")[0].send(&format!("GET /{path}?{lacking}"), &[], "").await;
+    let fetching = files::guest("everything").display().to_string();
+    host.stead(&["deploy", &fetching, "--allow", "grant-missing"]).await.ok();
+    let origin = format!("http://{}", host.admin.address());
+    for (path, lacking) in [("/web/secret", "COOKIE_KEY"), ("/outlast", &origin)] {
+        let failed = host.services.get(&format!("{path}?{lacking}")).await;
         assert!(failed.status == 500 && !failed.text().contains(lacking), "{failed:?}");
         has(&host.stead(&["logs"]).await.ok().stdout, lacking);
     }

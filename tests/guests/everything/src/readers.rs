@@ -59,6 +59,9 @@ fn outlast(ctx: &mut Context<Reporter>, id: &str) -> Result<Found, Rejection> {
 
 impl Handler for Reporter {
     fn handle(&self, ctx: &mut Context<Self>, request: Request) -> Responded<Self> {
+        if let Some(url) = request.uri().query() {
+            ctx.fetch(HttpRequest::get(url))?;
+        }
         outlast(ctx, &request.into_body().text()?).map(|_| Response::new("".into()))
     }
 }

@@ -55,7 +55,6 @@ impl Handler for Site {
                 ResponseBody::stream(move |_, sender| Ok(sender.send(body.bytes()?)?))
             }
             "secret" => ctx.secret(&query)?.into(),
-            "fetch" => ctx.fetch(query).map(|_| "".into())?,
             "crash" => panic!("as told"),
             "outlast" => outlast(ctx, &query).map(|()| "".into())?,
             "outlast-streaming" => ResponseBody::stream(move |ctx, _| outlast(ctx, &query)),
