@@ -26,7 +26,7 @@ impl Claims {
     }
 
     pub(crate) fn to_json(&self) -> String {
-        json::object(&self.0, |values| match values {
+        json::object(&self.0, |_, values| match values {
             [value] => json::string(value),
             _ => json::list(values),
         })

@@ -8,7 +8,9 @@ use crate::web::{Handler, dispatch};
 /// A handler with its settings: `http Site, prefix = "/api", rate_per_address = "10/s"`.
 pub struct HandlerType {
     action: EntityType,
-    rates: Vec<(String, String)>,
+    /// The fields of `(stead.limit)` and of `(stead.needs)`.
+    limit: Vec<(String, String)>,
+    needs: Vec<(String, String)>,
 }
 
 impl HandlerType {
@@ -17,7 +19,7 @@ impl HandlerType {
     pub fn new<H: Handler>(name: &'static str, prefix: &str) -> Self {
         let action =
             EntityType::action(Service { name, descriptors: &[], dispatch: dispatch::<H> });
-        Self { action, rates: Vec::new() }.setting("http-prefix", prefix)
+        Self { action, limit: Vec::new(), needs: Vec::new() }.setting("http-prefix", prefix)
     }
 
     fn setting(self, name: &'static str, value: impl ToString) -> Self {
@@ -47,13 +49,43 @@ impl HandlerType {
 
     /// Adds a rate, such as `10/min`, for each address of a client. Further requests get 429.
     pub fn rate_per_address(mut self, rate: &str) -> Self {
-        self.rates.push(("perAddress".into(), rate.into()));
+        self.limit.push(("perAddress".into(), rate.into()));
         self
     }
 
     /// The same for each caller whose token the host has checked. Others count by their address.
     pub fn rate_per_caller(mut self, rate: &str) -> Self {
-        self.rates.push(("perCaller".into(), rate.into()));
+        self.limit.push(("perCaller".into(), rate.into()));
+        self
+    }
+
+    /// Adds a rate for all requests together, in the whole cluster. Further requests wait.
+    pub fn rate(mut self, rate: &str) -> Self {
+        self.limit.push(("rate".into(), rate.into()));
+        self
+    }
+
+    /// Limits the requests that run at once in the whole cluster. Further requests wait.
+    pub fn concurrency(mut self, requests: u32) -> Self {
+        self.limit.push(("concurrency".into(), requests.to_string()));
+        self
+    }
+
+    /// Adds an origin, such as `https://api.example.com`, that a deploy must grant.
+    pub fn needs_origin(mut self, origin: &str) -> Self {
+        self.needs.push(("origins".into(), origin.into()));
+        self
+    }
+
+    /// The handler also sends requests to origins that each deploy chooses.
+    pub fn needs_other_origins(mut self, is_so: bool) -> Self {
+        self.needs.push(("otherOrigins".into(), is_so.to_string()));
+        self
+    }
+
+    /// Adds a secret that a deploy must grant.
+    pub fn needs_secret(mut self, name: &str) -> Self {
+        self.needs.push(("secrets".into(), name.into()));
         self
     }
 
@@ -69,10 +101,19 @@ impl HandlerType {
 }
 
 impl From<HandlerType> for EntityType {
-    fn from(HandlerType { action, rates }: HandlerType) -> Self {
-        match rates.is_empty() {
-            true => action,
-            false => action.setting("limit", json::object(&rates, json::list)),
+    fn from(HandlerType { mut action, limit, needs }: HandlerType) -> Self {
+        for (name, fields) in [("limit", limit), ("needs", needs)] {
+            if !fields.is_empty() {
+                action = action.setting(name, json::object(&fields, value_of));
+            }
         }
+        action
+    }
+}
+
+fn value_of(field: &str, given: &[&str]) -> String {
+    match (field, given) {
+        ("concurrency" | "otherOrigins", [.., last]) => (*last).to_owned(),
+        _ => json::list(given),
     }
 }

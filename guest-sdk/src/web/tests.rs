@@ -63,3 +63,17 @@ fn bad_text_and_a_line_end_in_a_header_are_rejected() {
         .when_requested(HttpRequest::post("/redirect", "/\r\na: b"))
         .then_rejected(Code::Internal);
 }
+
+#[test]
+fn limits_and_needs_become_the_json_of_their_options() {
+    let handler = HandlerType::new::<Site>("Site", "/").rate("5/s").concurrency(2).rate("9/min");
+    let declared = crate::EntityType::from(handler.needs_secret("KEY").needs_other_origins(true));
+    let settings: Vec<_> = declared.settings.iter().map(|(name, json)| (*name, &**json)).collect();
+    assert_eq!(
+        settings[1..],
+        [
+            ("limit", r#"{"rate":["5/s","9/min"],"concurrency":2}"#),
+            ("needs", r#"{"secrets":["KEY"],"otherOrigins":true}"#),
+        ]
+    );
+}
