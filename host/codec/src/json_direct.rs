@@ -144,9 +144,7 @@ impl JsonWriter {
         let mut varint = || decode_varint(rest).ok();
         let value = match field.kind {
             Kind::Message(_) => return self.message(out, field.inner?, delimited(rest)?, style),
-            Kind::String => {
-                return serde_json::to_writer(out, str::from_utf8(delimited(rest)?).ok()?).ok();
-            }
+            Kind::String => return text(out, delimited(rest)?),
             Kind::Bytes => Value::Bytes(Bytes::copy_from_slice(delimited(rest)?)),
             Kind::Bool => Value::Bool(varint()? != 0),
             Kind::Enum(_) => Value::EnumNumber(varint()? as i32),
@@ -193,11 +191,35 @@ fn is_plain(message: &MessageDescriptor) -> bool {
 }
 
 /// Takes the next key if it has this number.
+#[inline]
 fn take_key(rest: &mut &[u8], number: u32) -> Option<WireType> {
-    let mut after = Some(*rest).filter(|rest| !rest.is_empty())?;
+    // The key of a number below 16 is one byte.
+    let (&first, after) = rest.split_first()?;
+    if first < 0x80 {
+        if u32::from(first >> 3) != number {
+            return None;
+        }
+        let wire_type = WireType::try_from(u64::from(first & 7)).ok()?;
+        *rest = after;
+        return Some(wire_type);
+    }
+    let mut after = *rest;
     let (_, wire_type) = decode_key(&mut after).ok().filter(|(found, _)| *found == number)?;
     *rest = after;
     Some(wire_type)
+}
+
+/// Most texts are ASCII that needs no escape. They take one pass, not one to check them and one to escape them.
+fn text(out: &mut Vec<u8>, bytes: &[u8]) -> Option<()> {
+    let is_plain = |byte: u8| (b' '..0x80).contains(&byte) & (byte != b'"') & (byte != b'\\');
+    // Without an early end, the loop can use vector instructions.
+    if !bytes.iter().fold(true, |all, byte| all & is_plain(*byte)) {
+        return serde_json::to_writer(out, str::from_utf8(bytes).ok()?).ok();
+    }
+    out.push(b'"');
+    out.extend_from_slice(bytes);
+    out.push(b'"');
+    Some(())
 }
 
 fn delimited<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {

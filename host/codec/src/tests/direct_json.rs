@@ -61,6 +61,18 @@ proptest! {
 }
 
 #[test]
+fn each_byte_of_a_text_is_written_or_refused_as_in_the_decoded_message() {
+    let plain = message("edge.Plain");
+    let (number, writer) =
+        (plain.get_field_by_name("text").unwrap().number(), JsonWriter::new(plain.clone()));
+    for byte in 0..=u8::MAX {
+        let bytes = delimited(number, &[b'a', byte, b'z']);
+        let decoded = transcode::to_json(&plain, bytes.clone().into());
+        assert_eq!(writer.direct(&bytes, EnumFormat::Names), decoded.ok(), "{byte}");
+    }
+}
+
+#[test]
 fn the_encoding_of_a_library_needs_no_decoding() {
     let given = json!({
         "text": "a", "s64": "-5", "perhaps": 0, "numbers": [-1, 2], "twoWords": ["a", "b"],
