@@ -193,7 +193,9 @@ const RETENTION: usize = 16;
 const REMOVALS: usize = 32;
 const WORKFLOWS: usize = 64;
 const ATOMIC: usize = 128;
-const SECTION_COMBINATIONS: usize = 256;
+const NEW_ENTITIES: usize = 256;
+const SNAPSHOTS: usize = 512;
+const SECTION_COMBINATIONS: usize = 1_024;
 
 impl BatchPart {
     const ALL: [Self; 29] = [
@@ -239,13 +241,13 @@ impl BatchPart {
                     e.data FROM {ROWS}",
             ),
             Self::NewEntities => (
-                ENTITIES,
+                NEW_ENTITIES,
                 "bytea journal, bytea id",
                 "INSERT INTO entity (journal, id, shard_id) SELECT e.journal, e.id, e.shard_id FROM {ROWS} \
                  ON CONFLICT (journal, id) DO NOTHING",
             ),
             Self::Snapshots => (
-                ENTITIES,
+                SNAPSHOTS,
                 "bytea journal, bytea id, bigint seq, bytea type, bytea data",
                 "INSERT INTO snapshot (shard_id, journal, id, seq, type, data) \
                  SELECT e.shard_id, e.journal, e.id, e.seq, e.type, e.data FROM {ROWS} \
