@@ -13,7 +13,9 @@ pub const STREAM_READ_AHEAD_BYTES_MAX: usize = BODY_BYTES_MAX;
 pub const REQUEST_BODIES_BYTES_MAX: usize = 256 * MIB;
 /// Answers that clients have not read yet. Those of one piece do not count.
 pub const ANSWERS_BYTES_MAX: usize = 256 * MIB;
-/// The allocator gives buffers of this size a mapping of their own.
+/// Blocks up to this size come from mimalloc.
+pub const SMALL_BLOCK_BYTES_MAX: usize = 8 * KIB;
+/// glibc's allocator gives buffers of this size a mapping of their own.
 pub const MAPPED_BUFFER_BYTES_MIN: usize = MIB;
 /// Free memory that it keeps at the end of each heap.
 pub const HEAP_KEPT_BYTES_MAX: usize = 8 * MIB;
