@@ -22,6 +22,7 @@ mod fenced;
 mod format;
 mod home;
 mod inner;
+mod known_entities;
 mod lane;
 mod levels;
 mod loss;
@@ -62,6 +63,7 @@ use crate::limits::{
 use crate::owned_shards::OwnedShards;
 use crate::postgres::activations::ActivationQuery;
 use crate::postgres::inner::Inner;
+use crate::postgres::known_entities::KnownEntities;
 use crate::postgres::lane::Lane;
 use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store, StoreTables};
 use stead_common::config::Secret;
@@ -112,6 +114,7 @@ impl PgStore {
         );
         let inner = Arc::new(Inner {
             database,
+            known_entities: KnownEntities::new(owned_shards.clone(), listers.clone()),
             owned_shards,
             metrics,
             lanes: lanes.into_iter().map(Mutex::new).collect(),

@@ -7,6 +7,15 @@ use std::time::Duration;
 pub const STORE_LANES_MIN: usize = 2;
 pub const STORE_LANES_MAX: usize = 4;
 pub const STORE_READERS: u32 = 8;
+/// The filters that know the entities of all shards, and that of one. It errs for one in 25 new entities when it has a
+/// byte for each old one.
+pub const KNOWN_ENTITIES_BYTES_MAX: usize = 8 << 20;
+pub const KNOWN_ENTITIES_PER_SHARD_BYTES_MAX: usize = 4 << 10;
+/// A shard's entities are read after so many look-ups in vain. If they are too many, then after so many times as many.
+pub const KNOWN_ENTITIES_READ_AFTER: usize = 4;
+/// The rows that are read for each of these look-ups, and at most.
+pub const KNOWN_ENTITIES_READ_PER_LOOKUP: usize = 4;
+pub const KNOWN_ENTITIES_READ_ROWS_MAX: usize = 16_384;
 /// `stead store usage` doubles the shards of a statement while it takes less than this, up to so many.
 pub const USAGE_STATEMENT_QUICK: Duration = Duration::from_millis(500);
 pub const USAGE_SHARDS_AT_ONCE_MAX: i32 = 64;

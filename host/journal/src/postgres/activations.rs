@@ -14,7 +14,7 @@ use crate::limits::{
     STORE_ACTIVATIONS_AT_ONCE_MAX, STORE_ACTIVATIONS_COLLECTED_MAX,
 };
 use crate::postgres::pool::ConnectionPool;
-use crate::postgres::query::{end_from, get, message, rows};
+use crate::postgres::query::{get, has_lost_writes, message, rows};
 use crate::store::{ActivationRows, LoadedEntity, Snapshot, StoredEvent};
 use stead_common::{Address, Epoch, Message, Seq, Shard};
 
@@ -24,10 +24,9 @@ const STATEMENT: &str = concat!(
     "\
 SELECT e.place, s.seq, s.type, CASE WHEN octet_length(s.data) <= $5 THEN s.data END, j.*, \
     ARRAY(SELECT r.key FROM receipt r WHERE r.shard_id = e.shard_id AND r.journal = e.journal AND r.id = e.id \
-        ORDER BY r.key LIMIT $6), \
-    (SELECT f.halted IS NOT NULL OR f.epoch < e.epoch OR e.stored_end > f.min_end AND e.stored_end > ",
-    end_from!("e.stored_end"),
-    " FROM shard_feed f WHERE f.shard_id = e.shard_id) \
+        ORDER BY r.key LIMIT $6), ",
+    has_lost_writes!(),
+    " \
 FROM unnest($1::int[], $2::bytea[], $3::bytea[], $4::bigint[], $7::bigint[], $8::bigint[]) \
     WITH ORDINALITY AS e (shard_id, journal, id, events, epoch, stored_end, place) \
 LEFT JOIN LATERAL (SELECT n.seq, n.type, n.data FROM snapshot n \

@@ -13,7 +13,7 @@ use crate::postgres::inner::Inner;
 use crate::postgres::lane::Lane;
 use crate::store::atomic::outdated;
 use crate::store::{EntityWrite, Fence, ShardWrite};
-use stead_common::{Epoch, Shard, clock};
+use stead_common::{Epoch, Seq, Shard, clock};
 
 /// The answer to the statement of a batch.
 #[derive(Default)]
@@ -36,7 +36,11 @@ impl Inner {
         is_import: bool,
     ) -> Result<Vec<Fence>, StoreError> {
         let batch = PgBatch::new(writes, shard_writes, is_import, self.all_read_owners())?;
-        self.send(&batch).await
+        let sent = self.send(&batch).await;
+        for (write, _) in batch.heads.iter().filter(|(_, head)| *head == Seq::ZERO) {
+            self.known_entities.add(write.fence.shard, &write.address);
+        }
+        sent
     }
 
     /// Returns the fences that did not hold.

@@ -69,6 +69,9 @@ impl EntityStore for PgStore {
         events: usize,
     ) -> Result<ActivationRows, StoreError> {
         let shard = self.0.owned_shards.shard_of(address);
+        if self.0.known_entities.lacks(shard, address) {
+            return Ok(ActivationRows { receipt_keys: Some(Vec::new()), ..Default::default() });
+        }
         let entity = ActivatedEntity {
             shard,
             epoch: self.0.owned_shards.epoch(shard).unwrap_or_default(),
@@ -77,6 +80,9 @@ impl EntityStore for PgStore {
             events: events.max(1),
         };
         if let Some(found) = self.0.activations.read(entity).await? {
+            if found.entity.seq == Seq::ZERO && found.receipt_keys == Some(Vec::new()) {
+                self.0.known_entities.looked_in_vain(shard);
+            }
             return Ok(found);
         }
         Ok(ActivationRows { entity: self.load(address, None).await?, ..ActivationRows::default() })

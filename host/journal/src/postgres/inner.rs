@@ -12,6 +12,7 @@ use crate::postgres::activations::ActivationQuery;
 use crate::postgres::batch::PgBatch;
 use crate::postgres::database::Database;
 use crate::postgres::fenced::FenceQuestion;
+use crate::postgres::known_entities::KnownEntities;
 use crate::postgres::lane::Lane;
 use crate::postgres::pool::{ConnectionPool, PgQuery};
 use crate::postgres::sweep::Superfluous;
@@ -30,6 +31,7 @@ pub struct Inner {
     /// For activations and commands.
     pub readers: ConnectionPool,
     pub activations: BatchedRead<ActivationQuery>,
+    pub known_entities: Arc<KnownEntities>,
     /// For lists, which must not keep an entity from being activated.
     pub listers: ConnectionPool,
     /// For consumers and views, which must not either.

@@ -91,6 +91,18 @@ macro_rules! end_from {
 }
 pub(super) use end_from;
 
+/// Whether the database has lost something of the shard `e.shard_id`, of which this process has seen `e.epoch` and `e.stored_end`.
+macro_rules! has_lost_writes {
+    () => {
+        concat!(
+            "(SELECT f.halted IS NOT NULL OR f.epoch < e.epoch OR e.stored_end > f.min_end AND e.stored_end > ",
+            $crate::postgres::query::end_from!("e.stored_end"),
+            " FROM shard_feed f WHERE f.shard_id = e.shard_id)"
+        )
+    };
+}
+pub(super) use has_lost_writes;
+
 /// The number of rows that a statement changes, which must be safe to repeat.
 pub async fn changed(pool: &ConnectionPool, query: PgQuery<'_>) -> Result<u64, StoreError> {
     pool.execute(query, STORE_READ_MAX).await.map_err(fault::read)

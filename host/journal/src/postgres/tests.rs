@@ -4,6 +4,7 @@ mod atomic;
 mod fences;
 mod formats;
 mod functions;
+mod known_entities;
 mod levels;
 mod lost;
 mod plans;

@@ -90,6 +90,7 @@ async fn use_store(opened: &Opened, round: u64) {
 
     store.load(&address, None).await.unwrap();
     assert_eq!(store.activation(&address, 10).await.unwrap().newest_events.len(), 1);
+    store.0.known_entities.read(fence, 10).await.unwrap();
     store.receipt_keys(&address, 10).await.unwrap();
     store.events(&address, Seq(1), 10, 1_000).await.unwrap();
     assert!(store.receipt(&address, ["other", "k"], 0).await.unwrap().is_some());

@@ -1,0 +1,202 @@
+//! The entities that a shard has, so that a new one is activated without a trip to the database.
+//!
+//! During an epoch only the owner's commits add entities to a shard. So it reads their addresses once, and adds those that
+//! it writes. What it knows only rules entities out: the database answers for every other one.
+//!
+//! A shard is read when look-ups have found nothing, and only as far as those would have paid for. So a store without
+//! new entities never reads one, and a filter that removed entities have filled up is replaced.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use crate::error::StoreError;
+use crate::limits::{
+    KNOWN_ENTITIES_BYTES_MAX, KNOWN_ENTITIES_PER_SHARD_BYTES_MAX, KNOWN_ENTITIES_READ_AFTER,
+    KNOWN_ENTITIES_READ_PER_LOOKUP, KNOWN_ENTITIES_READ_ROWS_MAX,
+};
+use crate::owned_shards::OwnedShards;
+use crate::postgres::pool::ConnectionPool;
+use crate::postgres::query::{get, has_lost_writes, rows};
+use stead_common::{Address, Epoch, Fence, Shard};
+
+/// The entities of the shard in a table, with one look-up for each, however many rows it has. The first row is empty.
+macro_rules! entities_in {
+    ($table:literal) => {
+        concat!(
+            "in_",
+            $table,
+            " (journal, id) AS (SELECT ''::bytea, ''::bytea UNION ALL SELECT n.* FROM in_",
+            $table,
+            " p, LATERAL (SELECT t.journal, t.id FROM ",
+            $table,
+            " t WHERE t.shard_id = $1 AND (t.journal, t.id) > (p.journal, p.id) \
+             ORDER BY t.journal, t.id LIMIT 1) n)"
+        )
+    };
+}
+
+/// Covers the tables that an activation reads. NULL stands for writes that the database has lost.
+const STATEMENT: &str = concat!(
+    "WITH RECURSIVE ",
+    entities_in!("journal"),
+    ", ",
+    entities_in!("receipt"),
+    ", ",
+    entities_in!("snapshot"),
+    " SELECT NULL::bytea, NULL::bytea \
+     FROM (SELECT $1::int AS shard_id, $2::bigint AS epoch, $3::bigint AS stored_end) e WHERE ",
+    has_lost_writes!(),
+    " UNION ALL SELECT * FROM in_journal WHERE journal <> '' \
+     UNION ALL SELECT * FROM in_receipt WHERE journal <> '' \
+     UNION ALL SELECT * FROM in_snapshot WHERE journal <> '' LIMIT $4"
+);
+
+pub struct KnownEntities {
+    owned_shards: OwnedShards,
+    pool: ConnectionPool,
+    hasher: RandomState,
+    /// By number of the shard.
+    shards: Vec<Mutex<ShardEntities>>,
+    /// One shard is read at a time.
+    reading: Arc<Semaphore>,
+}
+
+#[derive(Default)]
+struct ShardEntities {
+    epoch: Epoch,
+    all: Option<AddressFilter>,
+    /// While the shard is read: the entities of the commits that the statement may not see.
+    written: Option<AddressFilter>,
+    /// Look-ups that have found nothing since the shard was last read in full.
+    in_vain: usize,
+    /// That number at the last attempt to read it.
+    tried_at: usize,
+}
+
+/// A Bloom filter. The bits of an address are in one word.
+struct AddressFilter(Box<[u64]>);
+
+impl AddressFilter {
+    fn new(bytes: usize) -> Self {
+        Self(vec![0; bytes / size_of::<u64>()].into())
+    }
+
+    fn word_and_bits(&self, hash: u64) -> (usize, u64) {
+        let bit = |shift: u32| 1 << ((hash >> shift) % 64);
+        ((hash >> 32) as usize % self.0.len(), bit(0) | bit(6) | bit(12))
+    }
+
+    fn add(&mut self, hash: u64) {
+        let (word, bits) = self.word_and_bits(hash);
+        self.0[word] |= bits;
+    }
+
+    fn lacks(&self, hash: u64) -> bool {
+        let (word, bits) = self.word_and_bits(hash);
+        self.0[word] & bits != bits
+    }
+}
+
+impl KnownEntities {
+    pub fn new(owned_shards: OwnedShards, pool: ConnectionPool) -> Arc<Self> {
+        Arc::new(Self {
+            shards: (0..owned_shards.shards()).map(|_| Mutex::default()).collect(),
+            owned_shards,
+            pool,
+            hasher: RandomState::new(),
+            reading: Arc::new(Semaphore::new(1)),
+        })
+    }
+
+    /// Whether it is certain that the entity has no event, snapshot or receipt.
+    pub fn lacks(&self, shard: Shard, address: &Address) -> bool {
+        let hash = self.hash_of(address);
+        let known = self.shards[shard.0 as usize].lock();
+        // The lease first: one that was granted anew says nothing about an earlier epoch.
+        known.all.as_ref().is_some_and(|all| all.lacks(hash))
+            && self.owned_shards.lease_holds()
+            && self.owned_shards.epoch(shard) == Some(known.epoch)
+    }
+
+    /// Notes an entity that may have got its first rows. Call it after the commit, and before anybody learns of its outcome.
+    pub fn add(&self, shard: Shard, address: &Address) {
+        let Some(known) = self.shards.get(shard.0 as usize) else { return };
+        let (hash, known) = (self.hash_of(address), &mut *known.lock());
+        known.all.iter_mut().chain(&mut known.written).for_each(|filter| filter.add(hash));
+    }
+
+    /// Counts a look-up that has found nothing, and now and then has the shard read in the background.
+    pub fn looked_in_vain(self: &Arc<Self>, shard: Shard) {
+        let Some(epoch) = self.owned_shards.epoch(shard) else { return };
+        let mut known = self.shards[shard.0 as usize].lock();
+        if known.epoch != epoch {
+            *known = ShardEntities { epoch, ..ShardEntities::default() };
+        }
+        known.in_vain += 1;
+        if known.in_vain < KNOWN_ENTITIES_READ_AFTER * known.tried_at.max(1) {
+            return;
+        }
+        let Ok(turn) = self.reading.clone().try_acquire_owned() else { return };
+        known.tried_at = known.in_vain;
+        let bytes = KNOWN_ENTITIES_BYTES_MAX / self.shards.len();
+        known.written = Some(AddressFilter::new(bytes.min(KNOWN_ENTITIES_PER_SHARD_BYTES_MAX)));
+        let rows_max = known.in_vain * KNOWN_ENTITIES_READ_PER_LOOKUP;
+        let this = self.clone();
+        stead_common::spawn(async move {
+            this.learn(Fence { shard, epoch }, rows_max.min(KNOWN_ENTITIES_READ_ROWS_MAX)).await;
+            drop(turn);
+        });
+    }
+
+    async fn learn(&self, fence: Fence, rows_max: usize) {
+        let stored = self.read(fence, rows_max).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, shard = %fence.shard, "cannot read the entities of a shard");
+            None
+        });
+        let mut known = self.shards[fence.shard.0 as usize].lock();
+        // Another epoch has dropped `written`.
+        if let (Some(mut all), Some(stored)) = (known.written.take(), stored) {
+            stored.into_iter().for_each(|hash| all.add(hash));
+            *known = ShardEntities { epoch: fence.epoch, all: Some(all), ..Default::default() };
+        }
+    }
+
+    /// The hashes of a shard's entities, unless some may be missing.
+    pub async fn read(
+        &self,
+        fence: Fence,
+        rows_max: usize,
+    ) -> Result<Option<Vec<u64>>, StoreError> {
+        let query = sqlx::query(STATEMENT)
+            .bind(fence.shard.0 as i32)
+            .bind(fence.epoch.0 as i64)
+            .bind(self.owned_shards.stored_end(fence.shard))
+            .bind(rows_max as i64 + 1);
+        let rows = rows(&self.pool, query).await?;
+        if rows.len() > rows_max {
+            return Ok(None);
+        }
+        let hashes = rows.iter().map(|row| {
+            let (journal, id): (Option<&[u8]>, Option<&[u8]>) = (get(row, 0)?, get(row, 1)?);
+            Ok(journal.zip(id).map(|(journal, id)| self.hash(journal, id)))
+        });
+        hashes.collect()
+    }
+
+    fn hash_of(&self, address: &Address) -> u64 {
+        self.hash(address.journal.as_str().as_bytes(), address.id.as_str().as_bytes())
+    }
+
+    fn hash(&self, journal: &[u8], id: &[u8]) -> u64 {
+        self.hasher.hash_one((journal, id))
+    }
+
+    /// Returns when no shard is being read.
+    #[cfg(test)]
+    pub async fn settled(&self) {
+        drop(self.reading.acquire().await);
+    }
+}
