@@ -57,14 +57,13 @@ use tokio::time::timeout;
 use crate::error::{OpenError, StoreError};
 use crate::limits::{
     STORE_CLOSE_MAX, STORE_COMMIT_CHECKED_WITHIN, STORE_FEED_READERS, STORE_FENCES_AT_ONCE_MAX,
-    STORE_LANES_MAX, STORE_LANES_MIN, STORE_LIST_READERS, STORE_PRUNE_QUEUE_MAX, STORE_READ_MAX,
-    STORE_READERS,
+    STORE_LIST_READERS, STORE_PRUNE_QUEUE_MAX, STORE_READ_MAX, STORE_READERS,
 };
 use crate::owned_shards::OwnedShards;
 use crate::postgres::activations::ActivationQuery;
 use crate::postgres::inner::Inner;
 use crate::postgres::known_entities::KnownEntities;
-use crate::postgres::lane::Lane;
+use crate::postgres::lane::{Lane, lane_count};
 use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store, StoreTables};
 use stead_common::config::Secret;
 use stead_common::telemetry::Metrics;
@@ -91,10 +90,11 @@ impl PgStore {
     ) -> Result<Self, OpenError> {
         let database = Database::parse(url)?;
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let count = processors.clamp(STORE_LANES_MIN, STORE_LANES_MAX);
-        let mut lanes: Vec<Lane> = (0..count).map(|_| Lane::new(&database)).collect();
-        let first = lanes[0].take().await.map_err(|error| database.failed(error))?;
+        let mut lanes = vec![Lane::new(&database)];
+        let mut first = lanes[0].take().await.map_err(|error| database.failed(error))?;
+        let count = lane_count(&mut first, processors).await;
         lanes[0].put_back(first);
+        lanes.resize_with(count, || Lane::new(&database));
         // Behind a pooler, reads could otherwise take the connections that commits need later.
         for lane in &mut lanes[1..] {
             let taken = tokio::time::timeout(STORE_COMMIT_CHECKED_WITHIN, lane.take()).await;

@@ -6,6 +6,11 @@ use std::time::Duration;
 /// the node has processors. Fewer lanes make larger batches, which cost less for each write.
 pub const STORE_LANES_MIN: usize = 2;
 pub const STORE_LANES_MAX: usize = 4;
+/// A node with at most so many processors has one lane if the database is on its machine.
+pub const STORE_ONE_LANE_PROCESSORS_MAX: usize = 2;
+/// It is there only if one of so many round trips is so quick.
+pub const STORE_LOCAL_TRIPS: usize = 16;
+pub const STORE_LOCAL_TRIP_MAX: Duration = Duration::from_micros(300);
 pub const STORE_READERS: u32 = 8;
 /// The filters that know the entities of all shards, and that of one. It errs for one in 25 new entities when it has a
 /// byte for each old one.

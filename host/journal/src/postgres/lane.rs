@@ -1,10 +1,52 @@
 //! A lane: the connection that commits batches of some shards.
 
-use sqlx::PgConnection;
+use sqlx::{Connection, Executor, PgConnection, Row};
+use tokio::time::timeout;
 
-use crate::limits::STORE_COMMIT_CHECKED_WITHIN;
+use crate::limits::{
+    STORE_COMMIT_CHECKED_WITHIN, STORE_LANES_MAX, STORE_LANES_MIN, STORE_LOCAL_TRIP_MAX,
+    STORE_LOCAL_TRIPS, STORE_ONE_LANE_PROCESSORS_MAX, STORE_TRY_MAX,
+};
 use crate::postgres::database::Database;
 use crate::postgres::slot::ConnectionSlot;
+use stead_common::clock;
+
+/// Whether the server sees a client of its own machine, and ends a commit with a sync of its own disk alone.
+const SYNCS_HERE: &str = "SELECT inet_client_addr() IS NOT DISTINCT FROM inet_server_addr() \
+    AND current_setting('synchronous_standby_names') = '' AND current_setting('fsync')::boolean";
+
+/// How many lanes a node needs.
+///
+/// A commit costs as much as a dozen of its writes, half of that for the sync. If the database shares the node's few
+/// processors, a second lane finds none of them free, and only halves the batches. Otherwise lanes work, or wait for the
+/// network, at the same time.
+pub async fn lane_count(connection: &mut PgConnection, processors: usize) -> usize {
+    if processors <= STORE_ONE_LANE_PROCESSORS_MAX
+        && let Ok(Ok(true)) = timeout(STORE_TRY_MAX, is_local(connection)).await
+    {
+        return 1;
+    }
+    processors.clamp(STORE_LANES_MIN, STORE_LANES_MAX)
+}
+
+pub async fn syncs_here(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    connection.fetch_one(SYNCS_HERE).await?.try_get(0)
+}
+
+async fn is_local(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    if !syncs_here(connection).await? {
+        return Ok(false);
+    }
+    // The server's client may be a proxy or a tunnel.
+    for _ in 0..STORE_LOCAL_TRIPS {
+        let start = clock::now();
+        connection.ping().await?;
+        if start.elapsed() <= STORE_LOCAL_TRIP_MAX {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
 
 pub struct Lane {
     slot: ConnectionSlot,

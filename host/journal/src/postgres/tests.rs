@@ -158,6 +158,17 @@ async fn says_which_shards_are_not_owned_any_more() {
 }
 
 #[tokio::test]
+async fn lanes_are_given_up_only_for_a_database_that_syncs_its_own_disk_alone() {
+    let server = Server::start(&[]);
+    let database = Database::parse(&Secret::new(server.database())).unwrap();
+    let mut connection = database.connect().await.unwrap();
+    assert!(lane::syncs_here(&mut connection).await.unwrap());
+    assert_eq!(lane_count(&mut connection, 4).await, 4);
+    server.set("synchronous_standby_names", "other");
+    assert_eq!(lane_count(&mut database.connect().await.unwrap(), 2).await, 2);
+}
+
+#[tokio::test]
 async fn old_snapshots_are_deleted() {
     let opened = open(1).await;
     for after in 0..5 {
