@@ -5,6 +5,8 @@ export default defineConfig({
     include: ["tests/**/*.test.ts", "../../examples/typescript/*/tests/**/*.test.ts"],
     // `cargo xtask packages` runs the long tests.
     exclude: [...configDefaults.exclude, ...(process.env["STEAD_TEST_LONG"] === "1" ? [] : ["../../examples/**/*.long.test.ts"])],
+    // Node loads them, with the hook of `@stead/sdk/testing/wasm`.
+    server: { deps: { external: [/\.wasm$/] } },
     // Other parts of the build may run at the same time.
     testTimeout: 120_000,
   },

@@ -10,6 +10,8 @@ const OF_THE_ENGINE = ["atob", "btoa", "queueMicrotask"];
 const DECLARED_BY_HAND = ["self", "navigator", "Navigator", "setTimeout", "setInterval", "clearTimeout", "clearInterval"];
 /** Members that would bring in half a browser, or that a function lacks. */
 const LEFT_OUT = /^ {4}(createObjectURL|revokeObjectURL|initMessageEvent|initCustomEvent|\w+ResourceTiming\w*|onresourcetimingbufferfull|readonly webkitRelativePath)\b/;
+/** What `src/platform/wasm` lacks. */
+const NOT_OF_WASM = /^ {4}(function \w+Streaming.*|var (Exception|Tag): \{[^]*?\};|var JSTag.*| {4}customSections.*)\n/gm;
 const NARROWED = { Transferable: "ArrayBuffer | MessagePort", MessageEventSource: "MessagePort", CompressionFormat: '"deflate" | "deflate-raw" | "gzip"' };
 
 const compiler = createRequire(createRequire(import.meta.url).resolve("typescript/package.json"));
@@ -37,4 +39,5 @@ for (const { text } of chosen) {
   for (const one of declarations) if (!one.isValue && words.has(one.name)) chosen.add(one);
 }
 const texts = declarations.filter((one) => chosen.has(one)).map(({ text }) => text);
+texts.push(/^declare namespace WebAssembly \{\n[^]*?^\}/m.exec(code)?.[0].replace(NOT_OF_WASM, "") ?? "");
 writeFileSync(new URL("../dist/globals.d.ts", import.meta.url), `${licence}\n\n// A part of TypeScript's lib.webworker.d.ts, chosen by scripts/globals.js.\n\n${texts.join("\n\n")}\n`);

@@ -25,6 +25,8 @@ function descriptors(): Uint8Array {
   return toBinary(FileDescriptorSetSchema, create(FileDescriptorSetSchema, { file: [file as never] }));
 }
 
+export type Files = Record<string, string | Uint8Array>;
+
 export interface Built {
   status: number | null;
   stderr: string;
@@ -32,14 +34,14 @@ export interface Built {
 }
 
 /** Builds a project of these files. `src/index.js` finds what it needs in `HEAD`. */
-export function build(files: Record<string, string>): Built {
+export function build(files: Files): Built {
   const dir = mkdtempSync(join(tmpdir(), "stead-project-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   return buildIn(dir, files);
 }
 
 /** The same for several tests. Throws if the build fails. */
-export function buildOnce(files: Record<string, string>): { stderr: string; component: Uint8Array } {
+export function buildOnce(files: Files): { stderr: string; component: Uint8Array } {
   const dir = mkdtempSync(join(tmpdir(), "stead-project-"));
   try {
     const { status, stderr, component } = buildIn(dir, files);
@@ -50,7 +52,7 @@ export function buildOnce(files: Record<string, string>): { stderr: string; comp
   }
 }
 
-function buildIn(dir: string, files: Record<string, string>): Built {
+export function writeProject(dir: string, files: Files): void {
   const all = { "package.json": '{ "type": "module" }', descriptors: descriptors(), ...files };
   for (const [name, text] of Object.entries(all)) {
     mkdirSync(dirname(join(dir, name)), { recursive: true });
@@ -59,6 +61,10 @@ function buildIn(dir: string, files: Record<string, string>): Built {
   mkdirSync(join(dir, "node_modules/@stead"), { recursive: true });
   symlinkSync(SDK, join(dir, "node_modules/@stead/sdk"));
   symlinkSync(join(SDK, "node_modules/typescript"), join(dir, "node_modules/typescript"));
+}
+
+function buildIn(dir: string, files: Files): Built {
+  writeProject(dir, files);
   const tool = "node_modules/@stead/sdk/bin/build.js";
   const { status, stderr } = spawnSync(process.execPath, [tool, "build", "--descriptors", "descriptors", "--out", "out.wasm"], {
     cwd: dir,

@@ -5,7 +5,7 @@ use crate::bindings::stead::function::{
 };
 use crate::convert::{FromJs, ToJs};
 use crate::js::{self, Atom, Js, Value};
-use crate::{ambient, library, protobuf};
+use crate::{ambient, library, protobuf, wasm};
 
 type Bytes = Vec<u8>;
 type Place = Vec<Bytes>;
@@ -46,6 +46,7 @@ pub fn engine() -> Js<Value> {
         .with(Atom::new("randomBytes"), Value::function(ambient::random_bytes)?)?
         .with(Atom::new("privateFields"), Value::function(|[object]| object.private_fields())?)?
         .with(Atom::new("library"), Value::function(library::call)?)?
+        .with(Atom::new("callWasm"), Value::function(wasm::call)?)?
         .with(Atom::new("message"), Value::function(protobuf::declare)?)?
         .with(Atom::new("prepare"), Value::function(protobuf::prepare)?)?
         .with(Atom::new("host"), host()?.with(Atom::new("data"), replicated_data()?)?)

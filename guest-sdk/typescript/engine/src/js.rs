@@ -3,6 +3,8 @@
 //! The `unsafe` blocks rely on three facts: there is one thread, [`start`] has made a context that is
 //! never freed, and a [`Value`] owns one reference.
 
+mod coercion;
+
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_void};
 use std::mem::ManuallyDrop;

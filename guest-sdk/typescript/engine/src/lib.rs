@@ -14,6 +14,7 @@ mod imports;
 mod js;
 mod library;
 mod protobuf;
+mod wasm;
 
 #[allow(clippy::all, dead_code, unused_imports)]
 mod bindings {

@@ -17,6 +17,8 @@ import { ScriptBuilder } from "./resolution.js";
 import { scripts } from "./script.js";
 import { Sources } from "./sources.js";
 import { type Parsed, treeOf } from "./syntax.js";
+import type { WasmFile } from "./wasm/file.js";
+import { IMPORT_GLOBAL, readWasmFiles, wasmImports, wasmNames } from "./wasm/plugin.js";
 
 export interface Bundle {
   code: string;
@@ -25,6 +27,7 @@ export interface Bundle {
   sources: Sources;
   positions: Positions;
   warnings: string[];
+  wasm: WasmFile[];
 }
 
 /** A later bundle keeps the parts of the platform that an earlier one needed, which saves the passes that would find them. */
@@ -34,18 +37,22 @@ export class Bundler {
   private readonly builders = new Map<string, ScriptBuilder>();
   private last: Parsed | undefined;
   private servesApps = false;
+  private importsWasm = false;
 
   async bundle(project: Project): Promise<Bundle> {
     const parts = await readParts();
     for (;;) {
-      const { code, tree, sources, said, found, isComplete } = await this.pass(project, parts, entryOf(project, this.servesApps));
+      const { code, tree, sources, said, wasm, found, isComplete } = await this.pass(project, parts, entryOf(project, this.servesApps, this.importsWasm));
       if (!this.servesApps && mayExportApp(tree, found)) {
         this.servesApps = true;
+      } else if (this.importsWasm !== wasm.length > 0) {
+        this.importsWasm = !this.importsWasm;
       } else if (isComplete) {
         this.last = { code, tree };
         const names = classNames(tree, sources);
+        if (this.importsWasm) found.globals.delete("WebAssembly");
         const all = [...said, ...environmentWarnings(tree, sources), ...warnings(parts, found), ...absenceWarnings(tree, sources)];
-        return { code: withInsertions(code, names), tree, sources, positions: sources.positions(names), warnings: all };
+        return { code: withInsertions(code, names), tree, sources, positions: sources.positions(names), warnings: all, wasm: readWasmFiles(project, wasm, code) };
       }
       // Parts refer to further ones. To find those needs none of the project's packages, which may be megabytes.
       const platformOnly = `import "${PLATFORM_MODULE}";${this.servesApps ? `${IMPORT_APPS} functionsOf();` : ""}`;
@@ -73,8 +80,8 @@ export class Bundler {
 
 const IMPORT_APPS = 'import { functionsOf } from "@stead/sdk/guest/http";';
 
-function entryOf(project: Project, servesApps: boolean): string {
-  return `import "@stead/sdk/guest/prelude";
+function entryOf(project: Project, servesApps: boolean, importsWasm: boolean): string {
+  return `import "@stead/sdk/guest/prelude";${importsWasm ? IMPORT_GLOBAL : ""}
 import "${PLATFORM_MODULE}";
 import { serve } from "@stead/sdk/guest";
 import * as entry from ${JSON.stringify(`./${project.entry}`)};
@@ -86,6 +93,7 @@ function builderOf(project: Project, contents: string, platform: Plugin): Script
     stdin: { contents, resolveDir: project.dir, sourcefile: "stead:entry" },
     absWorkingDir: project.dir,
     bundle: true,
+    conditions: project.conditions,
     define: { $project: JSON.stringify(project.name) },
     outdir: "out",
     target: "es2023",
@@ -96,19 +104,19 @@ function builderOf(project: Project, contents: string, platform: Plugin): Script
     sourcemap: "external",
     sourcesContent: false,
     logLevel: "silent",
-    plugins: [platform, scripts(project), builtins(), passwords()],
+    plugins: [platform, wasmImports(project), scripts(project), builtins(), passwords()],
   });
 }
 
 /** `said` are the warnings of our plugins. */
-async function join(project: Project, builder: ScriptBuilder): Promise<{ code: string; sources: Sources; said: string[] }> {
+async function join(project: Project, builder: ScriptBuilder): Promise<{ code: string; sources: Sources; said: string[]; wasm: string[] }> {
   const result = await builder.build().catch((error: unknown) => {
     throw error instanceof Error && "errors" in error ? new Failure((error as BuildFailure).errors.map(sentence).join("\n")) : error;
   });
   const file = (ending: string) => result.outputFiles.find(({ path }) => path.endsWith(ending))!.text;
   const said = result.warnings.filter(({ pluginName }) => pluginName).map(sentence);
   const code = file(".js");
-  return { code, sources: new Sources(project, code, JSON.parse(file(".js.map"))), said };
+  return { code, sources: new Sources(project, code, JSON.parse(file(".js.map"))), said, wasm: wasmNames(result.metafile!) };
 }
 
 function sentence({ text, location }: Message): string {

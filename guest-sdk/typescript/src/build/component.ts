@@ -1,6 +1,8 @@
 // The binary format of components and modules, as far as the build has to change it: a component is a list of sections, one of
 // which may hold a module, whose sections hold its memory.
 
+import { afterLength, HEADER_BYTES, Reader, sized, toLeb, toSignedLeb } from "./binary.js";
+
 /** A module within a component: where its bytes are, and the sections of components around it. */
 export interface Module {
   begin: number;
@@ -15,7 +17,6 @@ interface Length {
   value: number;
 }
 
-const HEADER_BYTES = 8;
 const CUSTOM = 0;
 const CORE_MODULE = 1;
 const COMPONENT = 4;
@@ -27,26 +28,8 @@ const DATA_COUNT = 12;
 const GAP_BYTES = 4096;
 
 function leb(bytes: Uint8Array, begin: number): Length {
-  let [value, shift, end] = [0, 0, begin];
-  for (;;) {
-    const byte = bytes[end++]!;
-    value += (byte & 127) * 2 ** shift;
-    shift += 7;
-    if (byte < 128) return { begin, end, value };
-  }
-}
-
-function toLeb(value: number): number[] {
-  const bytes = [];
-  for (; value > 127; value = Math.floor(value / 128)) bytes.push((value % 128) + 128);
-  return [...bytes, value];
-}
-
-/** The same for a signed number of 32 bits. */
-function toSignedLeb(value: number): number[] {
-  const bytes = [];
-  for (value |= 0; value < -64 || value > 63; value >>= 7) bytes.push((value & 127) | 128);
-  return [...bytes, value & 127];
+  const reader = new Reader(bytes, begin);
+  return { begin, value: reader.number(), end: reader.at };
 }
 
 /** Visits the sections of a module or component: their number, and the length before their content. */
@@ -115,7 +98,7 @@ function dataOf(memory: Uint8Array): Uint8Array[] {
   const finish = () => {
     const content = memory.subarray(begin * 4, (last + 1) * 4);
     // An active segment of memory 0: its offset is a constant expression.
-    segments.push(Buffer.concat([Uint8Array.of(0, 0x41, ...toSignedLeb(begin * 4), 0x0b), sized(content)]));
+    segments.push(Buffer.concat([Uint8Array.of(0, 0x41, ...toSignedLeb((begin * 4) | 0), 0x0b), sized(content)]));
   };
   for (let at = 0; at < words.length; at++) {
     if (words[at] === 0) continue;
@@ -129,13 +112,4 @@ function dataOf(memory: Uint8Array): Uint8Array[] {
   }
   if (begin >= 0) finish();
   return segments;
-}
-
-/** It copies none of them, since they may be megabytes. */
-function afterLength(parts: Uint8Array[]): Uint8Array[] {
-  return [Uint8Array.from(toLeb(parts.reduce((sum, part) => sum + part.length, 0))), ...parts];
-}
-
-function sized(...parts: Uint8Array[]): Uint8Array {
-  return Buffer.concat(afterLength(parts));
 }

@@ -1,8 +1,8 @@
 // Makes a component of a script, without compiling anything.
 //
 // dist/engine.wasm is a component in which QuickJS waits for a script. Here its module runs in Node and evaluates the script.
-// The component that is written differs from engine.wasm only in the contents of its memory, and in the libraries that it uses. So
-// all components of one version of the SDK have the same code, which a host has to compile only once.
+// The component that is written differs from engine.wasm only in the contents of its memory, and in the libraries and .wasm files
+// that it uses. So all components of one version of the SDK have the same code of the engine, which a host has to compile only once.
 
 import { readFileSync } from "node:fs";
 import type { Positions } from "../guest/stack.js";
@@ -17,14 +17,16 @@ const STACK_BYTES = 512 * 1024;
 /** Their modules follow that of the engine, in the order of engine/build.rs. */
 const LIBRARIES = ["text", "crypto", "intl", "zones", "collator"].map((name) => `stead:library/${name}`);
 
-export function evaluate(script: string, positions: Positions, unused: readonly string[], sdk: string): { component: Uint8Array; printed: string } {
-  const component = withLibraries(readFileSync(new URL("../engine.wasm", import.meta.url)), script);
+export const readEngine = (): Uint8Array => readFileSync(new URL("../engine.wasm", import.meta.url));
+
+export function evaluate(script: string, positions: Positions, unused: readonly string[], sdk: string, engine = readEngine()): { component: Uint8Array; printed: string } {
+  const component = withLibraries(engine, script);
   const { exports, memory, heapBase, printed, put } = link(component);
   let isLoaded: unknown;
   try {
     isLoaded = exports["load"]!(...put(new TextEncoder().encode(script)));
   } catch (error) {
-    throw new Failure(`${printed.join("")}the code crashes when it is loaded: ${String(error)}`);
+    throw new Failure(`${printed.join("")}the code crashes when it is loaded: ${String(error)}${importedFrames(error)}`);
   }
   if (!isLoaded) {
     const [message, stack] = printed.splice(-2);
@@ -35,6 +37,11 @@ export function evaluate(script: string, positions: Positions, unused: readonly 
   const interfaces = unused.map((name) => `stead:function/${name}@${CONTRACT}`);
   const built = withMemory(component, modules(component)[0]!, contents);
   return { component: withSection(withSection(built, "stead:unused", interfaces.join(" ")), "stead:sdk", sdk), printed: printed.join("") };
+}
+
+/** Those of a trap that are in .wasm files, whose functions `wasm/link.ts` has named. */
+function importedFrames(error: unknown): string {
+  return Array.from(String((error as Error).stack).matchAll(/\n +at .*\.wasm: .*(?= \(wasm:)/g), ([frame]) => frame).join("");
 }
 
 /** Puts the libraries that a script names in their places. */

@@ -9,7 +9,7 @@ const LOAD_MS_MAX = 60_000;
 const REHEARSAL_MS_MAX = 5_000;
 
 /** What the thread is given, and what it answers. */
-export type Task = [script: string, positions: Positions, unused: readonly string[], sdk: string];
+export type Task = [script: string, positions: Positions, unused: readonly string[], sdk: string, engine?: Uint8Array];
 export type Asked = { task: Task; isRehearsal: boolean };
 export type Done = { component: Uint8Array } | { failure: string };
 

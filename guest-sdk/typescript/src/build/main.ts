@@ -9,6 +9,7 @@ import { type FileDescriptorSet, FileDescriptorSetSchema } from "@bufbuild/proto
 import { stop, transform } from "esbuild";
 import { type Bundle, Bundler } from "./bundle.js";
 import { withSection } from "./component.js";
+import { readEngine } from "./engine.js";
 import { Failure } from "./failure.js";
 import { refuseFloatingWaits } from "./floating.js";
 import { generate, readDescriptors, write } from "./generate.js";
@@ -17,6 +18,7 @@ import { type Project, readProject } from "./project.js";
 import { rehearseTypecheck, startTypecheck } from "./typecheck.js";
 import { refuseUnsentCalls } from "./unsent.js";
 import { uses } from "./uses.js";
+import { linkWasm } from "./wasm/link.js";
 
 const USAGE = "usage: build.js build|generate --descriptors FILE [--out FILE.wasm], in the folder of a project";
 
@@ -77,19 +79,20 @@ async function prepared(project: Project, bundle: Bundle, set: FileDescriptorSet
   return { task: taskOf(bundle, unused, set, intl), optional };
 }
 
-function taskOf({ code, positions }: Bundle, unused: string[], set: FileDescriptorSet, intl: string): Task {
+function taskOf({ code, positions, wasm }: Bundle, unused: string[], set: FileDescriptorSet, intl: string): Task {
   const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
   const sdk = `stead-sdk-typescript/${version}`;
+  const linked = wasm.length > 0 ? linkWasm(readEngine(), wasm) : undefined;
   const built = `{
 descriptors: Uint8Array.fromBase64("${Buffer.from(withoutComments(set)).toString("base64")}"),
 positions: ${JSON.stringify(positions)},
 unused: ${JSON.stringify(unused)},
-intl: ${intl},
+intl: ${intl},${linked ? `\nwasm: ${linked.source},` : ""}
 sdk: "${sdk}" }`;
   // The bundle begins in the second line, as `positions` says.
   const script = `((main, built) => (engine) => main(engine, built))(function ($engine, $built) {
 ${code}}, ${built})`;
-  return [script, positions, unused, sdk];
+  return linked ? [script, positions, unused, sdk, linked.engine] : [script, positions, unused, sdk];
 }
 
 /** The host needs no comments, and each instance has the descriptors in its memory. */

@@ -53,6 +53,8 @@ const OF_SERVERS = ["WebAssembly", "Atomics", "WebSocket", "EventSource", "Broad
 /** The engine has these without a part. */
 const OF_THE_ENGINE = ["console", "performance", "queueMicrotask", "atob", "btoa"];
 
+const ONLY_WITH_FILES = 'has only if it imports a .wasm file; a package may do that with "stead": { "conditions": ["workerd"] } in package.json';
+
 /** One for each global of Node.js to which the code refers, and which a function does not have. */
 export function warnings(all: readonly Provided[], found: References): string[] {
   const ofTheLanguage = new Set<string>(runInNewContext("Object.getOwnPropertyNames(globalThis)"));
@@ -60,6 +62,6 @@ export function warnings(all: readonly Provided[], found: References): string[] 
   const present = new Set([...OF_THE_ENGINE, ...all.flatMap(({ globals = [] }) => globals)]);
   return [...found.globals]
     .filter(([name]) => wanted.has(name) && !present.has(name))
-    .map(([name, owner]) => `${owner} refers to ${name}, which a function does not have: using it throws a ReferenceError`)
+    .map(([name, owner]) => `${owner} refers to ${name}, which a function ${name === "WebAssembly" ? ONLY_WITH_FILES : "does not have: using it throws a ReferenceError"}`)
     .sort();
 }

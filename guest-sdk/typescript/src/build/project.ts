@@ -13,6 +13,8 @@ export interface Project {
   entry: string;
   /** The folder for generated code, relative to `dir`: beside the entry. */
   generated: string;
+  /** Further conditions of the `exports` of packages. */
+  conditions: string[];
 }
 
 const ENTRIES = ["src/index.ts", "src/index.js", "index.ts", "index.js"];
@@ -20,18 +22,23 @@ const ENTRIES = ["src/index.ts", "src/index.js", "index.ts", "index.js"];
 export function readProject(dir: string): Project {
   const file = join(dir, "package.json");
   let said: unknown;
+  let conditions: unknown;
   let name: string;
   try {
     const fields = JSON.parse(readText(file));
     said = fields.stead?.entry;
+    conditions = fields.stead?.conditions ?? [];
     name = String(fields.name || basename(dir)).replace(/^@/, "").replace(/\W|^(?=\d)/g, "_");
   } catch (error) {
     throw new Failure(`package.json cannot be read: ${(error as Error).message}`);
+  }
+  if (!Array.isArray(conditions) || conditions.some((condition) => typeof condition !== "string")) {
+    throw new Failure('"stead": { "conditions" } in package.json has to be a list of names, such as ["workerd"]');
   }
   const entry = said === undefined ? ENTRIES.find((name) => existsSync(join(dir, name))) : String(said);
   if (entry === undefined) {
     throw new Failure(`there is no ${ENTRIES[0]}; create it, or name another file in package.json: "stead": { "entry": "lib/cart.ts" }`);
   }
   if (!existsSync(join(dir, entry))) throw new Failure(`${entry}, which package.json names as "stead": { "entry" }, does not exist`);
-  return { dir, name, entry, generated: relative(dir, join(dir, dirname(entry), "gen")) };
+  return { dir, name, entry, conditions, generated: relative(dir, join(dir, dirname(entry), "gen")) };
 }

@@ -37,7 +37,7 @@ export class ScriptBuilder {
   private awaits = false;
 
   constructor(options: BuildOptions) {
-    this.options = { ...options, ...RESOLUTION, define: { ...options.define, ...RESOLUTION.define } };
+    this.options = { ...options, ...RESOLUTION, conditions: [...RESOLUTION.conditions!, ...(options.conditions ?? [])], define: { ...options.define, ...RESOLUTION.define } };
     this.context = context({ ...this.options, format: "iife", write: false });
   }
 

@@ -115,7 +115,7 @@ function lastUpTo(sorted: readonly { offset: number }[], offset: number): number
 function sourceAt(project: Project, path: string): Source {
   const name = relative(project.dir, path).split(sep).join("/");
   if (path.startsWith(PLATFORM)) return { name, isOwn: false, owner: PLATFORM_OWNER };
-  if (path.startsWith(SDK) || name.startsWith(`${project.generated}/`) || /stead(-node)?:/.test(name)) return { name, isOwn: false, owner: undefined };
+  if (path.startsWith(SDK) || name.startsWith(`${project.generated}/`) || /stead(-node|-wasm)?:/.test(name)) return { name, isOwn: false, owner: undefined };
   const inPackage = /^(?:.*\/)?node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(name)?.[1];
   return { name, isOwn: !inPackage, owner: inPackage ? `the package ${inPackage}` : name };
 }

@@ -4,6 +4,7 @@ import type { Sources } from "../ambient.js";
 import type { Command, Conclusion, Description, Finished, Message, Outcome, RejectionRecord, StateChange } from "../contract.js";
 import type { Host } from "../host.js";
 import type { Entity } from "../instance/entity.js";
+import type { Context, Linked } from "../platform/wasm/linked.js";
 import type * as codec from "../protobuf/codec.js";
 import type { Positions } from "./stack.js";
 
@@ -15,6 +16,8 @@ export interface Engine extends Codec {
   printError(text: string): void;
   /** The build puts a library into the component if its name is in the bundle. */
   library(name: `stead:library/${string}`, values: readonly (string | Uint8Array)[]): Uint8Array<ArrayBuffer>;
+  /** Calls a function of an imported .wasm file: see `engine/src/wasm.rs`. */
+  callWasm(context: Context, entry: number, slot: number, signature: string, values: readonly unknown[]): unknown;
   /** Follows from the seed of the running command, or else from one of the host. */
   random(): number;
   useAmbient(sources: Sources | undefined): void;
@@ -55,6 +58,8 @@ export interface Built {
   positions: Positions;
   /** The interfaces that `build/bundle.ts` has not seen the code use. The host refuses their calls, or comes too late. */
   unused: readonly string[];
+  /** The imported .wasm files, by their names. */
+  wasm?: Record<string, Linked>;
   sdk: string;
 }
 

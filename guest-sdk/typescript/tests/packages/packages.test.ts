@@ -3,13 +3,15 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { beforeAll, describe, expect, test } from "vitest";
+import "../../dist/testing/wasm.js";
 import { type InEngine, inEngine } from "../platform/harness.js";
 import { outcomeOf } from "../platform/shown.js";
 
 const read = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8");
+const FOR_WORKERD = { "package.json": '{ "type": "module", "stead": { "conditions": ["workerd"] } }' };
 const tested: string[] = [];
 
-for (const file of ["data", "time", "services"]) {
+for (const file of ["data", "time", "services", "compiled"]) {
   const url = new URL(`./${file}.js`, import.meta.url);
   const { cases } = await import(fileURLToPath(url));
   tested.push(...Object.keys(cases));
@@ -17,7 +19,7 @@ for (const file of ["data", "time", "services"]) {
   if (file === "data" && process.env["STEAD_TEST_LONG"] !== "1") continue;
   describe(file, () => {
     let engine: InEngine;
-    beforeAll(() => void (engine = inEngine(url)), 300_000);
+    beforeAll(() => void (engine = inEngine(url, file === "compiled" ? FOR_WORKERD : {})), 300_000);
     test.each(Object.keys(cases))("%s works as in Node", async (name) => {
       const wanted = await outcomeOf(cases[name]);
       expect(wanted).toHaveProperty("value");

@@ -3,7 +3,7 @@
 import { fileURLToPath } from "node:url";
 import { beforeAll, expect, test } from "vitest";
 import { Component } from "../component.js";
-import { buildOnce, HEAD } from "../project.js";
+import { buildOnce, type Files, HEAD } from "../project.js";
 import { outcomeOf } from "./shown.js";
 
 /** `value` is as `shown.js` writes it: what JSON can carry stays as it is. */
@@ -17,9 +17,9 @@ export interface InEngine {
   bytes: number;
 }
 
-/** `files` are further ones of the project, such as its package.json. */
-export function inEngine(cases: URL, files: Record<string, string> = {}): InEngine {
-  const path = (url: URL) => JSON.stringify(fileURLToPath(url));
+/** `files` are further ones of the project, such as its package.json. Instead of a URL, `cases` may be the path of one from `src`. */
+export function inEngine(cases: URL | string, files: Files = {}): InEngine {
+  const path = (url: URL | string) => JSON.stringify(typeof url === "string" ? url : fileURLToPath(url));
   const source = `${HEAD}import * as cases from ${path(cases)};
 import { outcomeOf } from ${path(new URL("./shown.js", import.meta.url))};
 class Cases {
