@@ -185,9 +185,13 @@ impl SourceFiles {
     fn named_in(&self, file: &Path, text: &str) -> Vec<PathBuf> {
         let manifest = self.project.language.manifest();
         let folder = file.parent().unwrap_or(file);
-        let mut places = Vec::new();
+        let (mut places, mut compiled) = (Vec::new(), Vec::new());
         for name in strings(text) {
-            if file.ends_with(manifest) {
+            let plain = name.trim_end_matches("?module");
+            if plain.ends_with(".wasm") && (name.starts_with("./") || name.starts_with("../")) {
+                // A compiler writes it to its own folder, and may not have done so yet.
+                compiled.push(folder.join(plain));
+            } else if file.ends_with(manifest) {
                 // A workspace links its members into node_modules.
                 let linked = folder.ancestors().map(|dir| dir.join("node_modules").join(name));
                 let packages = linked.chain([folder.join(name.trim_start_matches("file:"))]);
@@ -205,7 +209,7 @@ impl SourceFiles {
             own.any(|dir| is_of_a_tool(dir) || dir.ends_with("node_modules"))
         };
         let found = places.into_iter().filter_map(|path| fs::canonicalize(path).ok());
-        found.filter(|path| !is_written_by_tools(path)).collect()
+        found.filter(|path| !is_written_by_tools(path)).chain(compiled).collect()
     }
 }
 
@@ -302,6 +306,24 @@ mod tests {
         }
         fs::remove_file(app.join("src/index.ts")).unwrap();
         assert_eq!(source.changed().await, Path::new("src/index.ts"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_imported_wasm_file_is_noticed_in_the_folder_of_its_compiler() {
+        let dir = tempfile::tempdir().unwrap();
+        let write =
+            |path: &str, text: &str| write(&dir.path().join(path), text.as_bytes()).unwrap();
+        write("src/index.ts", r#"import "../target/a.wasm"; import "../pkg/b.wasm?module""#);
+        write("target/CACHEDIR.TAG", "");
+        write("target/a.wasm", "1");
+        write("pkg/.gitignore", "*");
+        let mut source = watched(dir.path());
+        for path in ["target/a.wasm", "pkg/b.wasm"] {
+            write(path, "22");
+            let changed =
+                tokio::time::timeout(limits::SOURCE_LOOKED_AT_EVERY * 5, source.changed());
+            assert!(changed.await.expect(path).ends_with(path));
+        }
     }
 
     #[test]
