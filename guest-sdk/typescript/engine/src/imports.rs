@@ -47,6 +47,7 @@ pub fn engine() -> Js<Value> {
         .with(Atom::new("privateFields"), Value::function(|[object]| object.private_fields())?)?
         .with(Atom::new("library"), Value::function(library::call)?)?
         .with(Atom::new("callWasm"), Value::function(wasm::call)?)?
+        .with(Atom::new("makeRoom"), Value::function(wasm::make_room)?)?
         .with(Atom::new("message"), Value::function(protobuf::declare)?)?
         .with(Atom::new("prepare"), Value::function(protobuf::prepare)?)?
         .with(Atom::new("host"), host()?.with(Atom::new("data"), replicated_data()?)?)

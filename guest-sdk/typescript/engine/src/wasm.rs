@@ -82,6 +82,23 @@ unsafe extern "C" fn call_import(frame: &mut Frame, index: u32) -> bool {
     run().is_err()
 }
 
+/// Prepares the growth of an ArrayBuffer by so many bytes. `realloc` would move the last block of the heap rather than extend the
+/// heap, so a memory that grows in steps would need twice its size. This takes such blocks until one lies behind the buffer.
+pub fn make_room([buffer, bytes]: &[Value; 2]) -> Js<Value> {
+    let (address, bytes) = (buffer.buffer()?.addr(), u32::from_js(bytes)?.max(1) as usize);
+    let mut blocks = Vec::new();
+    loop {
+        let mut block = Vec::<u8>::new();
+        if blocks.try_reserve(1).is_err()
+            || block.try_reserve_exact(bytes).is_err()
+            || std::hint::black_box(block.as_ptr()).addr() > address
+        {
+            return Ok(Value::UNDEFINED);
+        }
+        blocks.push(block);
+    }
+}
+
 impl Frame {
     /// Growth moves it, so no JavaScript may run between this and the imported code.
     fn find_memory(&mut self, context: &Value) -> Js<()> {

@@ -18,6 +18,8 @@ export interface Engine extends Codec {
   library(name: `stead:library/${string}`, values: readonly (string | Uint8Array)[]): Uint8Array<ArrayBuffer>;
   /** Calls a function of an imported .wasm file: see `engine/src/wasm.rs`. */
   callWasm(context: Context, entry: number, slot: number, signature: string, values: readonly unknown[]): unknown;
+  /** Lets a buffer grow by so much without a move, if it can. */
+  makeRoom(buffer: ArrayBuffer, bytes: number): void;
   /** Follows from the seed of the running command, or else from one of the host. */
   random(): number;
   useAmbient(sources: Sources | undefined): void;

@@ -3,11 +3,13 @@
 import { PhotonImage, resize, SamplingFilter } from "@cf-wasm/photon/workerd";
 import mozjpeg from "@jsquash/jpeg/codec/enc/mozjpeg_enc.wasm";
 import encodeJpeg, { init } from "@jsquash/jpeg/encode.js";
+import xxhash from "xxhash-wasm";
+// sample: resvg
 import { initWasm, Resvg } from "@resvg/resvg-wasm";
 import resvg from "@resvg/resvg-wasm/index_bg.wasm";
-import xxhash from "xxhash-wasm";
 
 await initWasm(resvg);
+// sample: end
 
 const SVG = '<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30"><circle cx="20" cy="15" r="12" fill="teal" stroke="gold"/></svg>';
 const pixels = () => Uint8Array.from({ length: 32 * 32 * 4 }, (_, at) => (at % 4 === 3 ? 255 : at * 7));

@@ -90,7 +90,7 @@ function linkFile(appendix: Appendix, file: WasmFile): Linked {
     exports: file.exports.map((item) => (item.kind === "function" ? { ...item, index: slots.get(item.index)! } : item)),
     ...(file.start !== undefined && { start: slots.get(file.start)! }),
     ...(file.memory && { memory: file.memory }),
-    tables: file.tables.map(({ elements: _, ...limits }, index) => ({ ...limits, firstSlot: tables[index] ?? null })),
+    tables: file.tables.map(({ initial, maximum }, index) => ({ initial, maximum, firstSlot: tables[index] ?? null })),
     globals: file.globals.map(({ type, isMutable }, index) => ({ type, isMutable, offset: globals[index] ?? null })),
     state: stateOf(placement),
     data: Buffer.concat(file.data.map(({ bytes }) => bytes)),

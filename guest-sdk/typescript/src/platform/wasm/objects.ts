@@ -1,5 +1,6 @@
 // `WebAssembly.Memory`, `Table` and `Global`.
 
+import { engine } from "../../guest/engine.js";
 import type { Limits, ValueType } from "./linked.js";
 
 export const PAGE_BYTES = 65_536;
@@ -46,6 +47,8 @@ export class Memory {
 export function growMemory({ [INNER]: memory }: Memory, pages: number): number {
   const before = memory.buffer.byteLength / PAGE_BYTES;
   if (before + pages > (memory.maximum ?? PAGES_MAX)) return -1;
+  // A page more, for the allocator's own words.
+  engine.makeRoom(memory.buffer, Math.min(pages + 1, PAGES_MAX - 1) * PAGE_BYTES);
   memory.buffer = memory.buffer.transfer((before + pages) * PAGE_BYTES);
   return before;
 }

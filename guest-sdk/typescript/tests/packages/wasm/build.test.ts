@@ -9,6 +9,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { readEngine } from "../../../dist/build/engine.js";
 import { readWasm } from "../../../dist/build/wasm/file.js";
 import { linkWasm } from "../../../dist/build/wasm/link.js";
+import { Component } from "../../component.js";
 import { build, entity, writeProject } from "../../project.js";
 import { fromText, pathOf } from "./files.js";
 
@@ -71,6 +72,14 @@ test.each(WRONG)("the build names %s", (_, files, text) => {
   expect(status).toBe(1);
 });
 
+test("a memory that grows page by page leaves no copies behind", () => {
+  const source = `import module from "./x.wasm";
+const { memory } = new WebAssembly.Instance(module).exports;
+while (memory.buffer.byteLength < 20 * 2 ** 20) memory.grow(1);\n${FINE}`;
+  const { component } = build({ "src/index.js": source, "src/x.wasm": fromText('(module (memory (export "memory") 17))') });
+  expect(new Component(component()).memoryBytes / 2 ** 20).toBeCloseTo(23, -1);
+});
+
 test("a file that no code uses is left out, with the global", () => {
   const { stderr } = build({ "src/x.wasm": "", "src/index.js": 'import module from "./x.wasm";\nthrow new Error(typeof WebAssembly);' });
   expect(stderr).toContain("src/index.js refers to WebAssembly, which a function has only if it imports a .wasm file");
@@ -83,7 +92,7 @@ import second from "./bound.wasm?module";
 export const memories = [first, second].map((module) => new WebAssembly.Instance(module).exports["memory"] as WebAssembly.Memory);
 export const wrong: string = memories[0]!.buffer;\n`;
   const tsconfig = '{ "extends": "@stead/sdk/tsconfig.json", "include": ["src"] }';
-  const { stderr } = build({ "src/index.ts": source, "tsconfig.json": tsconfig, "src/x.wasm": SUM, "src/bound.wasm": SUM, "src/bound.wasm.d.ts": "export const sum: 1;" });
+  const { stderr } = build({ "src/index.ts": source, "tsconfig.json": tsconfig, "src/words.ts": readFileSync(pathOf("words.ts")), "src/x.wasm": SUM, "src/bound.wasm": SUM, "src/bound.wasm.d.ts": "export const sum: 1;" });
   expect(stderr).toBe("src/index.ts:4:14: error TS2322: Type 'ArrayBuffer' is not assignable to type 'string'.\n");
 });
 

@@ -12,17 +12,12 @@ export function attempt(run) {
 export function casesOf(modules) {
   const fresh = (call = (value) => value) => new WebAssembly.Instance(modules.memory, { js: { call } }).exports;
   const text = ({ buffer }, at, length) => new TextDecoder().decode(new Uint8Array(buffer, at, length));
-  const words = new WebAssembly.Instance(modules.words).exports;
   const early = fresh();
   early.grow(1);
   early.keep(70_000);
   const earlyView = new Int32Array(early.memory.buffer);
 
   const same = {
-    "Rust reads its memory"() {
-      const { written } = new TextEncoder().encodeInto("two wörds\n and more", new Uint8Array(words.memory.buffer, words.text()));
-      return words.count_words(words.text(), written);
-    },
     "an instance of the top level keeps its memory, globals and views": () => [early.load(70_000), early.count.value, earlyView[17_500], earlyView.length],
     "numbers are converted"() {
       const { swap, double, half } = fresh();

@@ -36,13 +36,18 @@ import imports from "./imports.wasm";
 import accesses from "./accesses.wasm";
 export const access = (name, address) => void new WebAssembly.Instance(accesses).exports[name](address);
 const { same, inEngine } = casesOf({ words, memory, imports });
+export { countWords } from "./words.ts";
 export const use = (name) => same[name]();
 export const { call, compile, stealBuffer } = inEngine;`;
   const files = Object.fromEntries(Object.entries(FILES).map(([name, bytes]) => [`src/${name}.wasm`, bytes]));
-  engine = inEngine("./files.js", { ...files, "src/files.js": source });
+  engine = inEngine("./files.js", { ...files, "src/files.js": source, "src/words.ts": readFileSync(pathOf("words.ts")) });
 }, 300_000);
 
 test("the build has no warning", () => expect(engine.stderr).toBe(""));
+
+test("Rust reads what JavaScript writes to its memory", () => {
+  expect(engine.run("countWords", "two wörds\n and more")).toEqual({ value: 4 });
+});
 
 test.each(Object.keys(same))("as in Node: %s", async (name) => {
   const wanted = await outcomeOf(same[name]);
