@@ -253,6 +253,20 @@ tests:
               summary: Expiries, purges, trims or erasures of stead keep failing
               description: See docs/operate/runbook.md, "Purges fail or wait".
 
+  - name: delays by retention raise an alert if they last
+    interval: 1m
+    input_series:
+      - {series: 'stead_retention_delays_total{job="stead", instance="a"}', values: "0+60x40"}
+      - {series: 'stead_retention_delays_total{job="stead", instance="b"}', values: "0+60x10 600x30"}
+    alert_rule_test:
+      - eval_time: 35m
+        alertname: SteadRetentionDelaysCommands
+        exp_alerts:
+          - exp_labels: {job: stead, instance: a, severity: warning}
+            exp_annotations:
+              summary: Commands on a keep waiting for expiries and purges
+              description: See docs/operate/runbook.md, "Purges fail or wait".
+
   - name: overdue work raises the alert of its kind, unless the node is paused
     interval: 30s
     input_series:

@@ -1,5 +1,6 @@
 //! Deletion, erasure, expiry and trimming, on both stores. The guest is `tests/guests/endings`.
 
+mod backlog;
 mod commands;
 mod deletions;
 mod erasures;

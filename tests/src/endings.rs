@@ -207,6 +207,13 @@ pub async fn holds_all_shards(host: &Host) {
     .await;
 }
 
+/// `stead_purges_total` with this result.
+pub async fn purges(host: &Host, result: &str) -> usize {
+    let (metrics, name) =
+        (host.metrics().await, format!("stead_purges_total{{result=\"{result}\"}} "));
+    metrics.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).unwrap_or(0)
+}
+
 /// Runs a test on both stores at the same time.
 pub async fn on_both_stores(test: impl AsyncFn(StoreKind)) {
     tokio::join!(Box::pin(test(StoreKind::Sqlite)), Box::pin(test(StoreKind::Postgres)));

@@ -303,8 +303,6 @@ pub const RECEIPT_SWEEP_EVERY: Duration = Duration::from_secs(60);
 pub const PURGE_AFTER_DEFAULT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// The longest time until an expiry, a purge or a trim: 100 years.
 pub const RETENTION_MAX: Duration = Duration::from_secs(36_525 * 24 * 60 * 60);
-/// In a cluster, it may take at least so many of them from one shard.
-pub const TASKS_PER_SHARD_MIN: usize = 16;
 /// An entity is erased together with at most so many forks.
 pub const FORKS_ERASED_MAX: usize = 1_000;
 /// A message names so many forks, or entities that were not deleted.

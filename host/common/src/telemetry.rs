@@ -180,6 +180,8 @@ metrics! {
     deletions: Family<DeletionLabels, Counter>,
     /// Entities whose events were `purged`, `trimmed` or `erased`, tombstones that were `removed`, and attempts that were `postponed` or `failed`.
     purges: Family<ResultLabels, Counter>,
+    /// Responses that were delayed, because their commands cause expiries or purges faster than the node does them.
+    retention_delays: Counter,
     /// Events applied by activations.
     replayed_events: Family<TypeLabels, Counter>,
     /// Snapshots stored.

@@ -317,6 +317,7 @@ conformance! {
     retention {
         sets_postpones_and_ends_tasks
         a_backlog_of_purges_leaves_room_for_expiries
+        reads_the_first_tasks_of_many_entities
         ends_the_timers_from_before_a_write
         lists_an_entity_as_deleted_until_it_is_written_again
         keeps_the_state_of_trimmed_events_until_a_later_purge

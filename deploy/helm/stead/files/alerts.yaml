@@ -176,6 +176,13 @@ groups:
         annotations:
           summary: Expiries, purges, trims or erasures of {{ $labels.job }} keep failing
           description: See docs/operate/runbook.md, "Purges fail or wait".
+      - alert: SteadRetentionDelaysCommands
+        expr: increase(stead_retention_delays_total[5m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Commands on {{ $labels.instance }} keep waiting for expiries and purges
+          description: See docs/operate/runbook.md, "Purges fail or wait".
       - alert: SteadBrokerFails
         expr: sum by (job, group) (increase(stead_broker_faults_total[5m])) > 0
         for: 10m

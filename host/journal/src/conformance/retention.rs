@@ -98,6 +98,29 @@ pub async fn a_backlog_of_purges_leaves_room_for_expiries(mut fixture: impl Fixt
     assert_eq!(due.iter().map(|it| it.due_ms).collect::<Vec<_>>(), [1, 2, 3, 50]);
 }
 
+pub async fn reads_the_first_tasks_of_many_entities(mut fixture: impl Fixture) {
+    let erasure = TaskKey { kind: TaskKind::Erase, seq: Seq(1) };
+    let tasks = |keys: &[TaskKey]| keys.iter().map(|key| task(*key, 5, "detail")).collect();
+    fixture
+        .commit(&[
+            with_tasks("a", 0, tasks(&[erasure, purge_of(9), purge_of(2), TaskKey::EXPIRE])),
+            with_tasks("b", 0, tasks(&[purge_of(1)])),
+            with_tasks("c", 0, tasks(&[erasure])),
+            write("d", 0, 1),
+        ])
+        .await;
+    let (store, listed) = (fixture.store(), ["a", "b", "d", "unknown"].map(cart));
+    for limit in [1, 2, 9] {
+        let mut expected = Vec::new();
+        for address in &listed {
+            expected.extend(store.tasks_of(address).await.unwrap().into_iter().take(limit));
+        }
+        assert_eq!(store.first_tasks(&listed, limit).await.unwrap(), expected);
+    }
+    let remains = store.remains(&listed).await.unwrap();
+    assert!(remains.iter().map(|it| it.has_erasure).eq([true, false, false, false]));
+}
+
 pub async fn ends_the_timers_from_before_a_write(mut fixture: impl Fixture) {
     let set = |name: &str, due_ms| {
         let (method, payload) = ("Ring".into(), Bytes::new());

@@ -81,6 +81,18 @@ impl RetentionStore for MemoryStore {
         Ok(state.retention.tasks.values().filter(|it| it.address == *address).cloned().collect())
     }
 
+    async fn first_tasks(
+        &self,
+        addresses: &[Address],
+        limit: usize,
+    ) -> Result<Vec<RetentionTask>, StoreError> {
+        let mut tasks = Vec::new();
+        for address in addresses {
+            tasks.extend(self.tasks_of(address).await?.into_iter().take(limit));
+        }
+        Ok(tasks)
+    }
+
     async fn add_tasks(&self, tasks: &[(Address, TaskUpdate)]) -> Result<(), StoreError> {
         let mut state = self.state()?;
         for (address, update) in tasks.iter().filter(|(_, update)| update.due_ms.is_some()) {
@@ -141,6 +153,7 @@ impl RetentionStore for MemoryStore {
                 is_fork: forks
                     .iter()
                     .any(|it| it.source.journal == address.journal && it.id == address.id),
+                has_erasure: tasks.iter().any(|it| it.key.kind == TaskKind::Erase),
                 numbered_tasks: numbered.min(Remains::TASKS_COUNTED),
             });
         }

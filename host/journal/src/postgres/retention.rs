@@ -8,7 +8,7 @@ use sqlx::postgres::PgRow;
 
 use crate::error::{StoreError, damaged};
 use crate::level::NodeFeature;
-use crate::limits::{PURGE_ROWS_AT_ONCE, TASKS_PER_SHARD_MIN, TOMBSTONE_BYTES_MAX};
+use crate::limits::{PURGE_ROWS_AT_ONCE, TOMBSTONE_BYTES_MAX};
 use crate::postgres::batch::PgBatch;
 use crate::postgres::format::{OlderNodes, older_nodes};
 use crate::postgres::inner::{Inner, PgStore};
@@ -51,6 +51,20 @@ macro_rules! forgotten {
         )
     };
 }
+
+/// The index has a queue for each shard and kind. Those with a due task share twice the limit, so a step reads about what it
+/// takes, whether a backlog is in all shards or in one.
+const DUE_TASKS: &str = concat!(
+    "WITH queue AS MATERIALIZED (SELECT s.shard, k.number, f.due_ms AS first_ms \
+       FROM unnest($1::int[]) AS s (shard), unnest($4::int2[]) AS k (number), LATERAL (SELECT due_ms FROM retention \
+         WHERE shard_id = s.shard AND kind = k.number AND due_ms <= $2 ORDER BY due_ms LIMIT 1) f) \
+     SELECT * FROM (SELECT t.* FROM queue q, LATERAL (",
+    tasks!(
+        "WHERE shard_id = q.shard AND kind = q.number AND due_ms BETWEEN q.first_ms AND $2 \
+         ORDER BY due_ms LIMIT (SELECT (2 * $3::bigint - 1) / greatest(count(*), 1) + 1 FROM queue)"
+    ),
+    ") t ORDER BY row_number() OVER (PARTITION BY t.kind ORDER BY t.due_ms), t.due_ms LIMIT $3) d ORDER BY due_ms"
+);
 
 /// Counts the rows that it has found, since another statement may have deleted some of them. The newest event stays.
 const PURGE_EVENTS: &str = concat!(
@@ -130,16 +144,8 @@ impl RetentionStore for PgStore {
         until_ms: u64,
         limit: usize,
     ) -> Result<Vec<RetentionTask>, StoreError> {
-        let per_shard = (2 * limit / shards.len().max(1)).max(TASKS_PER_SHARD_MIN);
-        let query = sqlx::query(concat!(
-            "SELECT * FROM (SELECT t.* FROM unnest($1::int[]) AS s (shard), unnest($5::int2[]) AS k (number), LATERAL (",
-            tasks!(
-                "WHERE shard_id = s.shard AND kind = k.number AND due_ms <= $2 ORDER BY due_ms LIMIT $3"
-            ),
-            ") t ORDER BY row_number() OVER (PARTITION BY t.kind ORDER BY t.due_ms), t.due_ms LIMIT $4) d ORDER BY due_ms"
-        ));
-        let query = query.bind(shard_numbers(shards)).bind(number(until_ms));
-        let query = query.bind(per_shard as i64).bind(limit as i64);
+        let query = sqlx::query(DUE_TASKS).bind(shard_numbers(shards));
+        let query = query.bind(number(until_ms)).bind(limit as i64);
         let query = query.bind(TaskKind::ALL.map(|kind| kind as i16));
         rows(&self.0.listers, query).await?.iter().map(task).collect()
     }
@@ -166,6 +172,23 @@ impl RetentionStore for PgStore {
             .bind(address.journal.as_str().as_bytes())
             .bind(address.id.as_str().as_bytes());
         rows(&self.0.readers, query).await?.iter().map(task).collect()
+    }
+
+    async fn first_tasks(
+        &self,
+        addresses: &[Address],
+        limit: usize,
+    ) -> Result<Vec<RetentionTask>, StoreError> {
+        let statement = concat!(
+            "SELECT t.* FROM ",
+            listed!(),
+            ", LATERAL (",
+            tasks!("WHERE journal = e.journal AND id = e.id ORDER BY kind, seq LIMIT $4"),
+            ") t"
+        );
+        let query = self.0.about_all(addresses, statement).bind(limit as i64);
+        let tasks = rows(&self.0.listers, query).await?;
+        tasks.iter().map(task).collect()
     }
 
     async fn add_tasks(&self, tasks: &[(Address, TaskUpdate)]) -> Result<(), StoreError> {
@@ -235,7 +258,9 @@ impl RetentionStore for PgStore {
              (SELECT f.id FROM fork f WHERE f.id BETWEEN e.id AND e.id AND f.journal = e.journal \
                ORDER BY f.id LIMIT 1) IS NOT NULL, \
              (SELECT count(*) FROM (SELECT 1 FROM retention r \
-               WHERE r.journal = e.journal AND r.id = e.id AND r.seq > 0 LIMIT $4) n) FROM ",
+               WHERE r.journal = e.journal AND r.id = e.id AND r.seq > 0 LIMIT $4) n), \
+             (SELECT r.seq FROM retention r WHERE r.journal = e.journal AND r.id = e.id AND r.kind = 4 \
+               ORDER BY r.seq LIMIT 1) IS NOT NULL FROM ",
             listed!()
         );
         let mut remains = vec![Remains::default(); addresses.len()];
@@ -248,6 +273,7 @@ impl RetentionStore for PgStore {
                 has_timers: get(&row, 4)?,
                 has_forks: get(&row, 5)?,
                 is_fork: get(&row, 6)?,
+                has_erasure: get(&row, 8)?,
                 numbered_tasks: get::<i64>(&row, 7)? as usize,
             };
         }

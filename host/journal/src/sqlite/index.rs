@@ -52,6 +52,8 @@ pub struct TailIndex {
     newest_offset: i64,
     /// Counts how often rows left the tail for segments.
     packs: u64,
+    /// The table may still have rows up to this offset that the index has dropped.
+    pub dropped_until: i64,
 }
 
 /// A read that queries the database must start again if the version has changed since.
@@ -161,6 +163,7 @@ impl TailIndex {
         let gone = rows.partition_point(|row| row.seq <= seq_last);
         self.rows -= gone;
         for row in rows.drain(..gone) {
+            self.dropped_until = self.dropped_until.max(row.offset);
             if row.event.is_some() {
                 self.event_bytes -= row.bytes;
             }

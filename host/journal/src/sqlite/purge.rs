@@ -89,16 +89,18 @@ impl Inner {
         if before.is_empty() {
             return Ok(0);
         }
-        // First in memory, or a read would miss the rows that the index names.
-        before.iter().for_each(|(no, before)| self.index().drop_before(*no, *before));
         let numbers = json_list(before.keys());
-        let mut tail = self.unpacked_events(&numbers).await?;
+        let mut tail = self.unpacked_events(before.keys().copied().collect()).await?;
         tail.retain(|row| before.get(&row.no).is_some_and(|before| row.seq < *before));
+        // First in memory, or a read would miss the rows that the index names.
+        let dropped_until = self.index().dropped_until;
+        before.iter().for_each(|(no, before)| self.index().drop_before(*no, *before));
         for slice in slices(&tail, |row| row.bytes) {
             let delete =
                 sqlx::query("DELETE FROM journal WHERE off IN (SELECT value FROM json_each(?))");
             self.write_one(delete.bind(json_list(slice.iter().map(|row| row.offset)))).await?;
         }
+        self.index().dropped_until = dropped_until;
         self.purge_segments(&numbers).await?;
         let links = || sqlx::query(PURGE_LINKS).bind(&numbers).bind(PURGE_ROWS_AT_ONCE as i64);
         while self.write_one(links()).await? == PURGE_ROWS_AT_ONCE as u64 {}
@@ -107,18 +109,32 @@ impl Inner {
         Ok(states)
     }
 
-    /// Asks the table, since a round of packing that failed leaves rows that the index has dropped.
-    async fn unpacked_events(&self, numbers: &str) -> Result<Vec<UnpackedEvent>, StoreError> {
+    /// The rows of these entities in the tail, by offset. The table has no index by entity, so it is asked only for what a
+    /// round of packing or a purge may have left when it failed.
+    async fn unpacked_events(&self, entities: Vec<i64>) -> Result<Vec<UnpackedEvent>, StoreError> {
+        let until = self.index().dropped_until;
         let query = sqlx::query(
             "SELECT off, entity, seq, length(data) FROM journal \
-             WHERE entity IN (SELECT value FROM json_each(?)) ORDER BY off",
+             WHERE off <= ? AND entity IN (SELECT value FROM json_each(?))",
         );
-        let rows = self.listers.all(query.bind(numbers)).await?;
+        let rows = self.listers.all(query.bind(until).bind(json_list(&entities))).await?;
         let event = |row| {
             let (seq, bytes) = (get::<i64>(row, 2)? as u64, get::<i64>(row, 3)? as usize);
             Ok(UnpackedEvent { offset: get(row, 0)?, no: get(row, 1)?, seq, bytes })
         };
-        rows.iter().map(event).collect()
+        let mut events = rows.iter().map(event).collect::<Result<Vec<_>, StoreError>>()?;
+        for no in entities {
+            let rows = self.index().tail_rows(no, 0, i64::MAX, usize::MAX, usize::MAX);
+            let newer = rows.into_iter().filter(|row| row.offset > until);
+            events.extend(newer.map(|it| UnpackedEvent {
+                offset: it.offset,
+                no,
+                seq: it.seq,
+                bytes: it.bytes,
+            }));
+        }
+        events.sort_unstable_by_key(|event| event.offset);
+        Ok(events)
     }
 
     async fn purge_segments(&self, numbers: &str) -> Result<(), StoreError> {
@@ -184,7 +200,7 @@ impl Inner {
     }
 
     pub async fn remove(&self, removals: &[Removal]) -> Result<(), StoreError> {
-        let mut swept = self.packing.lock().await;
+        let _packing = self.packing.lock().await;
         let query = sqlx::query(concat!("SELECT k.key, ", head!(), " FROM ", listed_entities!()));
         let query = query.bind(address_list(removals.iter().map(|it| &it.address)));
         let mut heads = vec![EntityHead::ABSENT; removals.len()];
@@ -192,7 +208,7 @@ impl Inner {
             let seq = get::<i64>(&row, 2)? as u64;
             *place(&mut heads, &row)? = EntityHead { no: get(&row, 1)?, seq };
         }
-        let mut tail = self.unpacked_events(&json_list(heads.iter().map(|it| it.no))).await?;
+        let mut tail = self.unpacked_events(heads.iter().map(|it| it.no).collect()).await?;
 
         let mut writer = self.writer.lock().await;
         let mut gone = HashMap::new();
@@ -210,13 +226,14 @@ impl Inner {
         self.sort_in_receipts_of(&mut writer, &gone.keys().copied().collect::<Vec<_>>()).await?;
         self.execute(&mut writer, sqlx::query(REMOVE).bind(json_list(gone.keys())).bind(offsets))
             .await?;
+        let mut index = self.index();
+        let dropped_until = index.dropped_until;
         for (no, address) in gone {
-            let mut index = self.index();
             index.drop_before(no, u64::MAX);
             index.publish(address.clone(), EntityHead::ABSENT);
         }
-        drop(writer);
-        self.sweep_feed_slice(&mut swept).await.map(drop)
+        index.dropped_until = dropped_until;
+        Ok(())
     }
 
     pub async fn segment_at(&self, no: i64, first: i64) -> Result<EventSegment, StoreError> {
@@ -308,4 +325,44 @@ fn slices<T>(mut rows: &[T], bytes: impl Fn(&T) -> usize) -> Vec<&[T]> {
         rows = rest;
     }
     slices
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::conformance::{copy, open, write};
+    use crate::store::{RetentionStore, ShardChange, ShardWrite, Store};
+    use stead_common::{Fence, Seq};
+
+    #[tokio::test]
+    async fn a_purge_finds_the_rows_that_a_round_of_packing_has_left() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = SqliteStore::open(dir.path()).await.unwrap();
+        store.commit(&[write("a", 0, 3), write("b", 0, 1)], &[]).await.unwrap();
+        let mut round = store.0.round();
+        while store.0.pack_slice(&mut round).await.unwrap() {}
+        let address = Address::new("carts", "a");
+        let change = ShardChange::Forget { address: address.clone(), before: Seq(6), state: None };
+        let forget = ShardWrite { fence: Fence::default(), change };
+        store.commit(&[write("a", 3, 3)], &[forget]).await.unwrap();
+        store.purge(&[address]).await.unwrap();
+        let left = store.0.readers.all(sqlx::query("SELECT seq FROM journal ORDER BY off")).await;
+        assert!(left.unwrap().iter().map(|row| get::<i64>(row, 0).unwrap()).eq([1, 6]));
+        assert_eq!(store.0.index().dropped_until, 4, "the next purge reads no further rows");
+    }
+
+    #[tokio::test]
+    async fn the_commit_of_an_expiry_need_not_look_its_entity_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(dir.path()).await;
+        store.commit(&[write("a", 0, 30), write("b", 0, 2)], &[]).await.unwrap();
+        store.pack_now().await;
+        store.commit(&[write("b", 2, 1)], &[]).await.unwrap();
+        let restarted = copy(dir.path());
+        let store = open(restarted.path()).await;
+        let listed = ["a", "b"].map(|id| Address::new("carts", id));
+        store.newest_events(&listed).await.unwrap();
+        let known = listed.map(|address| store.0.index().known(&address).map(|it| it.seq));
+        assert_eq!(known, [Some(30), Some(3)]);
+    }
 }

@@ -8,6 +8,7 @@ use sqlx::sqlite::SqliteRow;
 use crate::error::{StoreError, damaged};
 use crate::limits::{PURGE_ROWS_AT_ONCE, SEGMENT_SMALL_BYTES, TOMBSTONE_BYTES_MAX};
 use crate::sqlite::entities::{resolve, tail_events};
+use crate::sqlite::index::EntityHead;
 use crate::sqlite::inner::{Inner, SqliteStore};
 use crate::sqlite::keys::{address_list, listed_entities, place};
 use crate::sqlite::readers::{get, json_list};
@@ -129,6 +130,24 @@ impl RetentionStore for SqliteStore {
         self.0.readers.all(query).await?.iter().map(task).collect()
     }
 
+    async fn first_tasks(
+        &self,
+        addresses: &[Address],
+        limit: usize,
+    ) -> Result<Vec<RetentionTask>, StoreError> {
+        // A subquery cannot be joined laterally, so it finds the last key that is wanted.
+        let query = sqlx::query(
+            "WITH e AS MATERIALIZED (SELECT CAST(unhex(value ->> 0) AS TEXT) AS journal, unhex(value ->> 1) AS id \
+               FROM json_each(?1)) \
+             SELECT r.journal, r.id, r.kind, r.seq, r.due_ms, r.off, r.detail, r.tries, r.reason \
+             FROM e CROSS JOIN retention r ON r.journal = e.journal AND r.id = e.id AND (r.kind, r.seq) <= ( \
+               SELECT kind, seq FROM (SELECT kind, seq FROM retention WHERE journal = e.journal AND id = e.id \
+                 ORDER BY kind, seq LIMIT ?2 + 0) ORDER BY kind DESC, seq DESC LIMIT 1)",
+        );
+        let query = query.bind(address_list(addresses)).bind(limit as i64);
+        self.0.listers.all(query).await?.iter().map(task).collect()
+    }
+
     async fn add_tasks(&self, tasks: &[(Address, TaskUpdate)]) -> Result<(), StoreError> {
         let end = self.feed_ends().await?.first().map_or(1, |end| end.offset);
         let mut set = SqliteRows::new(RowStatement::Task);
@@ -179,8 +198,13 @@ impl RetentionStore for SqliteStore {
              AND s.seq_first = (SELECT max(seq_first) FROM segment WHERE entity = e.no)"
         ));
         let query = query.bind(address_list(addresses)).bind(SEGMENT_SMALL_BYTES as i64);
-        let mut newest = vec![None; addresses.len()];
+        let (mut newest, version) = (vec![None; addresses.len()], self.0.index().version());
         for row in self.0.listers.all(query).await? {
+            // A write often follows. Its commit would otherwise look each entity up, while all commands wait.
+            if let Some(address) = addresses.get(get::<u32>(&row, 0)? as usize) {
+                let seq = get::<Option<i64>>(&row, 3)?.unwrap_or(0) as u64;
+                self.0.index().learn(address, version, EntityHead { no: get(&row, 1)?, seq });
+            }
             let mut found = self.0.newest_event(&row).await?;
             if let Some(StoredEvent { event, .. }) = &mut found {
                 let is_short = event.data.len() <= TOMBSTONE_BYTES_MAX;
@@ -200,7 +224,8 @@ impl RetentionStore for SqliteStore {
              EXISTS (SELECT 1 FROM fork f WHERE f.journal = e.journal AND f.source = e.id), e.no, \
              EXISTS (SELECT 1 FROM fork f INDEXED BY fork_id WHERE f.journal = e.journal AND f.id = e.id), \
              (SELECT count(*) FROM (SELECT 1 FROM retention r \
-               WHERE r.journal = e.journal AND r.id = e.id AND r.seq > 0 LIMIT ?2 + 0)) FROM ",
+               WHERE r.journal = e.journal AND r.id = e.id AND r.seq > 0 LIMIT ?2 + 0)), \
+             EXISTS (SELECT 1 FROM retention r WHERE r.journal = e.journal AND r.id = e.id AND r.kind = 4) FROM ",
             listed_entities!()
         );
         let mut remains = vec![Remains { first: Seq(1), ..Remains::default() }; addresses.len()];
@@ -221,6 +246,7 @@ impl RetentionStore for SqliteStore {
                     has_timers: get(&row, 4)?,
                     has_forks: get(&row, 5)?,
                     is_fork: get(&row, 7)?,
+                    has_erasure: get(&row, 9)?,
                     numbered_tasks: get::<i64>(&row, 8)? as usize,
                 };
             }

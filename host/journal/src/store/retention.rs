@@ -42,7 +42,7 @@ pub(crate) fn fair_share(mut tasks: Vec<RetentionTask>, limit: usize) -> Vec<Ret
 }
 
 impl TaskKind {
-    pub(crate) const ALL: [Self; 4] = [Self::Expire, Self::Trim, Self::Purge, Self::Erase];
+    pub const ALL: [Self; 4] = [Self::Expire, Self::Trim, Self::Purge, Self::Erase];
 
     pub(crate) fn of(number: i64) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| *kind as i64 == number)
@@ -121,6 +121,8 @@ pub struct Remains {
     pub has_timers: bool,
     pub has_forks: bool,
     pub is_fork: bool,
+    /// An erasure of it is not finished.
+    pub has_erasure: bool,
     /// How many of its tasks have the number of an event. The count ends at [`Self::TASKS_COUNTED`].
     pub numbered_tasks: usize,
 }
@@ -202,6 +204,13 @@ pub trait RetentionStore {
 
     /// The tasks of an entity, ordered by their keys.
     async fn tasks_of(&self, address: &Address) -> Result<Vec<RetentionTask>, StoreError>;
+
+    /// The same for many entities: at most `limit` of each.
+    async fn first_tasks(
+        &self,
+        addresses: &[Address],
+        limit: usize,
+    ) -> Result<Vec<RetentionTask>, StoreError>;
 
     /// Sets tasks as writes do, but without a fence. A purge that exists stays as it is.
     async fn add_tasks(&self, tasks: &[(Address, TaskUpdate)]) -> Result<(), StoreError>;

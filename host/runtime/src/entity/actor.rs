@@ -125,6 +125,8 @@ pub(super) struct TurnResult {
     pub(super) erases: bool,
     /// The answer is from the receipt of an atomic command.
     pub(super) repeats_atomic: bool,
+    /// The write brings an expiry or a purge.
+    pub(super) causes_ending: bool,
 }
 
 impl TurnResult {
@@ -137,6 +139,7 @@ impl TurnResult {
             held: None,
             erases: false,
             repeats_atomic: false,
+            causes_ending: false,
         }
     }
 }

@@ -151,6 +151,10 @@ impl Commands {
             }
             stored?;
         }
+        if result.causes_ending && Box::pin(self.runner.endings.pace.delay(request.deadline)).await
+        {
+            self.runner.metrics.retention_delays.inc();
+        }
         if result.repeats_atomic
             && let Some(writes) = &request.writes
         {

@@ -2,18 +2,18 @@
 
 pub(crate) mod expiry;
 pub(crate) mod forks;
+mod pace;
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
 
+use crate::entity::endings::pace::RetentionPace;
 use crate::limits::{
     ENTITIES_NAMED_MAX, ERASURE_LOOKS_EVERY, ERASURE_WAIT_MAX, ERASURES_QUEUED_MAX,
-    RETENTION_CREDIT_MAX,
 };
 use stead_common::{Address, EntityId, Status, clock, wait_until};
 use stead_journal::{Journal, TaskKind};
@@ -28,8 +28,7 @@ pub struct Endings {
     pub(crate) look: Notify,
     erasures: mpsc::Sender<Address>,
     begun: Mutex<Option<mpsc::Receiver<Address>>>,
-    /// So many tasks may be done without a rest, because commands have lately caused as many.
-    credit: AtomicUsize,
+    pub(crate) pace: RetentionPace,
     claimed: Mutex<HashSet<Address>>,
     released: Notify,
 }
@@ -60,7 +59,7 @@ impl Endings {
             look: Notify::new(),
             erasures,
             begun: Mutex::new(Some(begun)),
-            credit: AtomicUsize::new(0),
+            pace: RetentionPace::default(),
             claimed: Mutex::default(),
             released: Notify::new(),
         })
@@ -74,18 +73,6 @@ impl Endings {
     pub(crate) fn erasure_begun(&self, address: &Address) {
         // Otherwise its task is found in the store.
         let _ = self.erasures.try_send(address.clone());
-    }
-
-    /// A task may lead to another one, as an expiry does to a purge.
-    pub(super) fn add_credit(&self, tasks: usize) {
-        let more = |credit| Some(RETENTION_CREDIT_MAX.min(credit + 2 * tasks));
-        let _ = self.credit.fetch_update(Relaxed, Relaxed, more);
-    }
-
-    /// For how many of these tasks there was credit.
-    pub(crate) fn take_credit(&self, tasks: usize) -> usize {
-        let less = |credit: usize| Some(credit.saturating_sub(tasks));
-        self.credit.fetch_update(Relaxed, Relaxed, less).unwrap_or(0).min(tasks)
     }
 
     pub(crate) fn try_claim(self: &Arc<Self>, address: &Address) -> Option<HistoryClaim> {

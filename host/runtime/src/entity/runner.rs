@@ -561,8 +561,9 @@ impl Runner {
         answer: Answer,
         synchronous: Vec<EffectId>,
     ) -> TurnResult {
+        let mut causes_ending = false;
         if !write.tasks.is_empty() {
-            self.endings.add_credit(write.tasks.len());
+            causes_ending = self.endings.pace.note(&write);
             self.count_deletion(&write);
         }
         let (fence, now_ms) = (write.fence, write.at_ms);
@@ -576,6 +577,7 @@ impl Runner {
             return result;
         }
         guard.note_write(&commit);
+        result.causes_ending = causes_ending;
         if (stops_steps || !effects.is_empty() || !timers.is_empty())
             && let Some(take) = self.follow_up.get()
         {

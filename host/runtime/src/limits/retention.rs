@@ -10,16 +10,31 @@ pub const TRIM_STATE_BYTES_MAX: usize = 4 * MIB;
 pub const TRIM_CHECKED_EVENTS: u64 = 100;
 /// How often a node looks for expiries, purges and trims that are due.
 pub const RETENTION_LOOKS_EVERY: Duration = Duration::from_secs(1);
-/// It takes so many of them at once.
-pub const TASKS_AT_ONCE_MAX: usize = 512;
-/// It works on so many trims or erasures at the same time.
+/// It takes so many of them in one step.
+pub const TASKS_AT_ONCE_MAX: usize = 2_048;
+/// So many of one kind share their statements. Commands may wait for one of these.
+pub const BATCH_TASKS_MAX: usize = 512;
+/// It works on so many of these batches at the same time.
+pub const TASK_BATCHES_AT_ONCE: usize = 2;
+/// Where entities need reads of their own, as for trims and erasures, a batch works on so many at the same time.
 pub const ENTITIES_ENDED_AT_ONCE: usize = 8;
-/// After work on a backlog of them, it rests so many times as long.
-pub const RETENTION_REST: u32 = 12;
+/// The node is behind if a step finds many tasks, and an expiry or a purge among them has been due for this long.
+pub const RETENTION_BEHIND_AFTER: Duration = Duration::from_secs(3);
+/// After work on a backlog, it rests so many times as long if it has commands in hand.
+pub const RETENTION_REST: u32 = 4;
+/// The same while it is behind.
+pub const RETENTION_REST_BEHIND: u32 = 1;
 /// It rests no longer than this.
 pub const RETENTION_REST_MAX: Duration = Duration::from_secs(10);
 /// It keeps pace with new ones without a rest, and saves up at most so many of those.
 pub const RETENTION_CREDIT_MAX: usize = 20_000;
+/// While it is behind, commands may cause one ending for so many tasks that it does: an expiry, a purge, the removal of
+/// the tombstone, and a look that comes too early.
+pub const TASKS_PER_ENDING: usize = 4;
+/// They save up at most so many endings.
+pub const ENDINGS_AHEAD_MAX: usize = 1_024;
+/// A response waits for that at most so long.
+pub const ENDING_DELAY_MAX: Duration = Duration::from_secs(2);
 /// A purge that has to wait is attempted again after this time at first.
 pub const RETENTION_BACKOFF_MIN: Duration = Duration::from_secs(1);
 /// And after this time at most.
@@ -50,8 +65,10 @@ pub const TOMBSTONE_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 pub const EXPIRIES_DROPPED_EVERY: u64 = 16;
 /// An expiry or a purge that waits for the clock to be confirmed is looked at again after this time.
 pub const CLOCK_AWAITED_FOR: Duration = Duration::from_secs(5);
-/// After a small step, retention collects new tasks for this long.
-pub const TASKS_COLLECTED_FOR: Duration = Duration::from_millis(50);
+/// After a step with fewer tasks than this, retention collects new ones for a quarter of the time between its looks.
+pub const TASKS_OF_SMALL_STEP: usize = 128;
+/// After one with fewer than this, it waits for its next look.
+pub const TASKS_OF_LAST_STEP: usize = 16;
 /// One attempt of an erasure waits so long for the owners of its forks.
 pub const FORK_ERASURE_WAIT_MAX: Duration = Duration::from_secs(3);
 /// An event whose time is further in the future was stored with a wrong clock.

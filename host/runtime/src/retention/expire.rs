@@ -3,10 +3,11 @@
 use std::collections::HashSet;
 
 use futures_util::future::join_all;
+use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::entity::delete::has_ended;
 use crate::entity::endings::expiry::{expire_after, idle_since_ms};
-use crate::limits::{RETENTION_BACKOFF_MIN, TASKS_AT_ONCE_MAX};
+use crate::limits::{ENTITIES_ENDED_AT_ONCE, RETENTION_BACKOFF_MIN};
 use crate::retention::gate;
 use crate::retention::outcome::{BROKEN, RetentionNode, TaskBatch, addresses, with_newest};
 use stead_common::{Address, clock};
@@ -56,10 +57,11 @@ pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), Stor
     let (journal, live) = (&node.journal, node.registry.live());
     let listed = addresses(held.iter().map(|(task, ..)| task));
     let newest = journal.newest_events(&listed).await?;
-    let due = journal.due_tasks(&batch.shards, clock::unix_ms(), TASKS_AT_ONCE_MAX).await?;
+    // No key comes before that of the expiry.
+    let due = journal.first_tasks(&listed, 1).await?;
     let due: HashSet<_> = due.iter().map(|it| (&it.address, it.key, it.due_ms)).collect();
     let remains = journal.remains(&listed).await?;
-    let mut deletions = Vec::new();
+    let mut unchanged = Vec::new();
     for (((task, seen, entity), newest), remains) in held.into_iter().zip(newest).zip(remains) {
         if newest.as_ref() != Some(&seen) || !due.contains(&(&task.address, task.key, task.due_ms))
         {
@@ -72,17 +74,23 @@ pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), Stor
         }
         let idle = expire_after(&live, &task.address, Some(&task)).unwrap_or_default();
         let expiry_ms = ending::later(idle_since_ms(&task, &seen), idle).min(clock::unix_ms());
-        if let Some(reason) = gate::keeps_alive(journal, &task.address, &remains, expiry_ms).await?
-        {
-            batch.wait(task, reason);
+        unchanged.push((task, seen.seq, entity, remains, expiry_ms));
+    }
+    let looks = stream::iter(unchanged).map(async |(task, seq, entity, remains, expiry_ms)| {
+        let reason = gate::keeps_alive(journal, &task.address, &remains, expiry_ms).await?;
+        Ok::<_, StoreError>((task, seq, entity, reason.map(String::from)))
+    });
+    let looks: Vec<_> = looks.buffer_unordered(ENTITIES_ENDED_AT_ONCE).try_collect().await?;
+    let mut deletions = Vec::new();
+    for (task, seq, entity, reason) in looks {
+        if let Some(reason) = reason {
+            batch.wait(task, &reason);
             continue;
         }
-        let write = node.entities.deletion(&entity, seen.seq, Reason::Expired);
-        deletions.push(async move { entity.store(write).await.is_ok().then_some(task) });
+        let write = node.entities.deletion(&entity, seq, Reason::Expired);
+        deletions.push(async move { entity.store(write).await.is_ok() });
     }
-    for task in join_all(deletions).await.into_iter().flatten() {
-        batch.done(task);
-    }
+    batch.removed += join_all(deletions).await.into_iter().filter(|is_stored| *is_stored).count();
     Ok(())
 }
 

@@ -1,11 +1,13 @@
 //! The one way to forget. Purges, trims, the old states of values and expiries ask here who still needs what they would
 //! take: consumer groups and views, readers of the feed, forks, and timers. Only an erasure does not ask.
 
+use std::collections::HashMap;
+
 use futures_util::future::join_all;
 
 use crate::entity::endings::forks;
 use crate::limits::{EVENT_AHEAD_MAX, TOMBSTONE_KEPT};
-use crate::retention::outcome::{DAMAGED, RetentionNode, TaskBatch};
+use crate::retention::outcome::{DAMAGED, RetentionNode, TaskBatch, addresses};
 use crate::retention::readers::JournalReaders;
 use stead_common::{Address, Fence, Message, Seq, clock, shrunk};
 use stead_journal::{
@@ -56,6 +58,44 @@ impl Forgetting {
             tasks = journal.tasks_of(address).await?;
         }
         Ok(Self { lives: Lives::of(&tasks), task, before, remains, tasks })
+    }
+
+    /// The same for many entities. Only those with very many tasks need reads of their own.
+    pub async fn read_all(
+        journal: &Journal,
+        wishes: Vec<(RetentionTask, Seq, Remains)>,
+    ) -> Result<Vec<Self>, StoreError> {
+        let listed = addresses(wishes.iter().filter_map(|(task, _, remains)| {
+            let own = usize::from(task.key.seq > Seq::ZERO);
+            (own + 1..Remains::TASKS_COUNTED).contains(&remains.numbered_tasks).then_some(task)
+        }));
+        let mut known: HashMap<Address, Vec<RetentionTask>> = HashMap::new();
+        if !listed.is_empty() {
+            for task in journal.first_tasks(&listed, Remains::TASKS_COUNTED).await? {
+                known.entry(task.address.clone()).or_default().push(task);
+            }
+        }
+        let mut all = Vec::new();
+        for (task, before, remains) in wishes {
+            let tasks = known.remove(&task.address).filter(|it| it.len() < Remains::TASKS_COUNTED);
+            all.push(match tasks {
+                Some(tasks) => Self { lives: Lives::of(&tasks), task, before, remains, tasks },
+                None => Self::read(journal, task, before, remains).await?,
+            });
+        }
+        Ok(all)
+    }
+
+    /// The wish of another purge among the entity's tasks.
+    pub fn of_purge(&self, purge: &RetentionTask) -> Self {
+        let (remains, tasks) = (self.remains.clone(), self.tasks.clone());
+        Self {
+            lives: Lives::of(&tasks),
+            task: purge.clone(),
+            before: purge.key.seq,
+            remains,
+            tasks,
+        }
     }
 
     pub fn is_forgotten(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The tasks of one step, and what becomes of them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,13 +10,13 @@ use prost::Message as _;
 use crate::consumer::{Consumers, GroupStores};
 use crate::entity::Entities;
 use crate::entity::endings::HistoryClaim;
-use crate::limits::{CLOCK_AWAITED_FOR, SHRUNK_WAIT};
+use crate::limits::{BATCH_TASKS_MAX, CLOCK_AWAITED_FOR, SHRUNK_WAIT};
 use crate::limits::{
     RETENTION_BACKOFF_MAX, RETENTION_BACKOFF_MIN, RETENTION_LOOKS_EVERY, RETENTION_REASON_BYTES_MAX,
 };
 use crate::replicated::Replicated;
 use stead_common::telemetry::ResultLabels;
-use stead_common::{Address, Fence, Shard, backoff, clock, shrunk, text};
+use stead_common::{Address, Fence, backoff, clock, shrunk, text};
 use stead_journal::{Journal, RetentionTask, StoreError, TaskAgain, TaskKind, TaskOutcome};
 use stead_registry::kind::ending::{self, TaskDetail};
 use stead_registry::{Live, Registry};
@@ -56,27 +56,35 @@ pub fn fence_of(journal: &Journal, address: &Address) -> Option<Fence> {
     Some(Fence { shard, epoch: journal.owned_shards().epoch(shard)? })
 }
 
-/// A task without an outcome stays due.
+/// Tasks of one kind. A task without an outcome stays due.
+#[derive(Default)]
 pub struct TaskBatch {
-    pub shards: Vec<Shard>,
     tasks: Vec<RetentionTask>,
     /// Each fence is older than all that is read about its entity, so it holds only if no other node has changed that.
     claims: HashMap<Address, (Fence, HistoryClaim)>,
     pub outcomes: Vec<TaskOutcome>,
-    /// Tasks that went with their entities.
+    /// Tasks that went with their entities, or that a deletion has cancelled.
     pub removed: usize,
 }
 
 impl TaskBatch {
     /// Takes one task of each entity that nobody else is working on.
-    pub fn claim(node: &RetentionNode, mut tasks: Vec<RetentionTask>, shards: Vec<Shard>) -> Self {
-        let mut claims = HashMap::new();
-        tasks.retain(|RetentionTask { address, .. }| {
+    pub fn claim(node: &RetentionNode, tasks: Vec<RetentionTask>) -> Vec<Self> {
+        let (mut full, mut open) = (Vec::new(), BTreeMap::<TaskKind, Self>::new());
+        for task in tasks {
+            let address = &task.address;
             let claim =
                 fence_of(&node.journal, address).zip(node.entities.endings().try_claim(address));
-            claim.is_some_and(|claim| claims.insert(address.clone(), claim).is_none())
-        });
-        Self { shards, tasks, claims, outcomes: Vec::new(), removed: 0 }
+            let Some(claim) = claim else { continue };
+            let batch = open.entry(task.key.kind).or_default();
+            if batch.tasks.len() == shrunk!(BATCH_TASKS_MAX, 2) {
+                full.push(std::mem::take(batch));
+            }
+            batch.claims.insert(address.clone(), claim);
+            batch.tasks.push(task);
+        }
+        full.extend(open.into_values());
+        full
     }
 
     pub fn take(&mut self, kind: TaskKind) -> Vec<RetentionTask> {

@@ -3,11 +3,12 @@
 use std::collections::{HashMap, HashSet};
 
 use futures_util::future::join_all;
+use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::consumer::JournalGroup;
 use crate::entity::hold::HeldEntity;
 use crate::limits::TOMBSTONE_KEPT;
-use crate::limits::{IDEMPOTENCY_KEPT, RETENTION_BACKOFF_MAX, TASKS_AT_ONCE_MAX};
+use crate::limits::{ENTITIES_ENDED_AT_ONCE, IDEMPOTENCY_KEPT, RETENTION_BACKOFF_MAX};
 use crate::retention::gate::{self, Forgettable, Forgetting};
 use crate::retention::outcome::{DAMAGED, RetentionNode, TaskBatch, addresses, with_newest};
 use crate::retention::readers::{JournalReaders, feed_of};
@@ -27,11 +28,11 @@ pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), Stor
     if found.is_empty() {
         return Ok(());
     }
-    // When each entity was deleted that has no event after the tombstone.
-    let deleted: HashMap<Address, u64> = found
+    // An entity whose newest event is its tombstone was deleted at the time of that event.
+    let newest_ms: HashMap<(Address, Seq), u64> = found
         .iter()
         .filter_map(|(task, newest)| {
-            Some((task.address.clone(), newest.as_ref().filter(|it| it.seq == task.key.seq)?.at_ms))
+            newest.as_ref().map(|it| ((task.address.clone(), it.seq), it.at_ms))
         })
         .collect();
     let due = due_ones(node, batch, found).await?;
@@ -46,7 +47,8 @@ pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), Stor
     let (mut removable, mut staying) = (Vec::new(), Vec::new());
     for purge in marked {
         let address = &purge.task.address;
-        match deleted.get(address).filter(|_| !record.has_had_streams(&address.journal)) {
+        let deleted_ms = newest_ms.get(&(address.clone(), purge.before));
+        match deleted_ms.filter(|_| !record.has_had_streams(&address.journal)) {
             Some(at_ms) => removable.push((purge, *at_ms)),
             None => staying.push(purge),
         }
@@ -100,44 +102,92 @@ fn has_receipts(remains: &Remains) -> bool {
     remains.receipts_until_ms > if clock::stands_still() { clock::receipts_ms() } else { 0 }
 }
 
+enum PurgeVerdict {
+    Passed(Box<Forgettable>),
+    Done(RetentionTask),
+    Unconfirmed(RetentionTask),
+    Waits(RetentionTask, String),
+}
+
 async fn due_ones(
     node: &RetentionNode,
     batch: &mut TaskBatch,
     found: Vec<(RetentionTask, Option<StoredEvent>)>,
 ) -> Result<Vec<Forgettable>, StoreError> {
     let (journal, mut due) = (&node.journal, Vec::new());
-    let tasks = || found.iter().map(|(task, _)| task);
-    let remains = journal.remains(&addresses(tasks())).await?;
-    let readers = JournalReaders::read(node.stores(), &node.registry.live(), tasks()).await?;
-    for ((task, newest), remains) in found.into_iter().zip(remains) {
-        let (seq, due_ms) = (task.key.seq, task.due_ms);
-        let counts = match &newest {
-            Some(newest) if newest.seq == seq => Ok(ending::reason(&newest.event).is_some()),
-            // An erasure, a later purge or a trim has come first.
-            Some(_) if remains.first >= seq => Ok(true),
-            Some(newest) if newest.seq > seq => {
-                still_counts(journal, &task.address, seq, newest).await
-            }
-            _ => Ok(false),
-        };
-        match counts {
-            Ok(true) if remains.first < seq && due_ms > clock::confirmed_ms() => {
+    let (tasks, newest): (Vec<_>, Vec<_>) = found.into_iter().unzip();
+    let remains = journal.remains(&addresses(&tasks)).await?;
+    let wishes = tasks.iter().zip(remains).map(|(it, remains)| (it.clone(), it.key.seq, remains));
+    let wishes = Forgetting::read_all(journal, wishes.collect()).await?;
+    let readers = JournalReaders::read(node.stores(), &node.registry.live(), &tasks).await?;
+    let verdicts = stream::iter(wishes.into_iter().zip(newest)).map(async |(wish, newest)| {
+        if let Some(later) = latest_due(journal, &readers, &wish)
+            && let passed @ PurgeVerdict::Passed(_) =
+                judge(journal, &readers, later, newest.as_ref()).await?
+        {
+            return Ok(passed);
+        }
+        judge(journal, &readers, wish, newest.as_ref()).await
+    });
+    let verdicts: Vec<_> = verdicts.buffer_unordered(ENTITIES_ENDED_AT_ONCE).try_collect().await?;
+    for verdict in verdicts {
+        match verdict {
+            PurgeVerdict::Passed(passed) => due.push(*passed),
+            PurgeVerdict::Done(task) => batch.done(task),
+            PurgeVerdict::Unconfirmed(task) => {
+                let due_ms = task.due_ms;
                 batch.once_confirmed(task, due_ms)
             }
-            Ok(true) => match Forgetting::read(journal, task, seq, remains)
-                .await?
-                .pass(journal, &readers)
-                .await?
-            {
-                Ok(passed) => due.push(passed),
-                Err((purge, reason)) => batch.wait(purge.task, &reason),
-            },
-            Ok(false) | Err(StoreError::Purged { .. }) => batch.done(task),
-            Err(StoreError::Corrupt { .. }) => batch.wait(task, DAMAGED),
-            Err(error) => return Err(error),
+            PurgeVerdict::Waits(task, reason) => batch.wait(task, &reason),
         }
     }
     Ok(due)
+}
+
+/// A step takes one task of an entity, but an id may be deleted many times a second. A later purge does the earlier ones too.
+fn latest_due(
+    journal: &Journal,
+    readers: &JournalReaders,
+    wish: &Forgetting,
+) -> Option<Forgetting> {
+    let is_due = |it: &&RetentionTask| {
+        it.key.kind == TaskKind::Purge
+            && it.key.seq > wish.before
+            && it.due_ms <= clock::confirmed_ms()
+            && readers.awaited(journal, it, it.key.seq).is_none()
+    };
+    let latest = wish.tasks.iter().rfind(is_due).filter(|_| !wish.is_forgotten())?;
+    Some(wish.of_purge(latest))
+}
+
+async fn judge(
+    journal: &Journal,
+    readers: &JournalReaders,
+    wish: Forgetting,
+    newest: Option<&StoredEvent>,
+) -> Result<PurgeVerdict, StoreError> {
+    let seq = wish.before;
+    let counts = match newest {
+        Some(newest) if newest.seq == seq => Ok(ending::reason(&newest.event).is_some()),
+        // An erasure, a later purge or a trim has come first.
+        Some(_) if wish.is_forgotten() => Ok(true),
+        Some(newest) if newest.seq > seq => {
+            still_counts(journal, &wish.task.address, seq, newest).await
+        }
+        _ => Ok(false),
+    };
+    Ok(match counts {
+        Ok(true) if !wish.is_forgotten() && wish.task.due_ms > clock::confirmed_ms() => {
+            PurgeVerdict::Unconfirmed(wish.task)
+        }
+        Ok(true) => match wish.pass(journal, readers).await? {
+            Ok(passed) => PurgeVerdict::Passed(Box::new(passed)),
+            Err((purge, reason)) => PurgeVerdict::Waits(purge.task, reason),
+        },
+        Ok(false) | Err(StoreError::Purged { .. }) => PurgeVerdict::Done(wish.task),
+        Err(StoreError::Corrupt { .. }) => PurgeVerdict::Waits(wish.task, DAMAGED.into()),
+        Err(error) => return Err(error),
+    })
 }
 
 /// Whether an event before the newest one is a tombstone that no restore has undone. A node of an earlier release
@@ -230,8 +280,6 @@ async fn remove(
     let listed = addresses(held.iter().map(|(task, _)| task));
     let (newest, remains) =
         (journal.newest_events(&listed).await?, journal.remains(&listed).await?);
-    let erasing = journal.due_tasks(&batch.shards, 0, TASKS_AT_ONCE_MAX).await?;
-    let erasing: HashSet<&Address> = erasing.iter().map(|task| &task.address).collect();
     let (mut removals, mut rows, mut entities) = (Vec::new(), Vec::new(), Vec::new());
     for (((task, entity), newest), remains) in held.into_iter().zip(newest).zip(remains) {
         if newest.is_none_or(|it| it.seq != task.key.seq) {
@@ -239,7 +287,7 @@ async fn remove(
             batch.wait(task, "");
         } else if has_receipts(&remains) {
             batch.later(task, again_ms(remains.receipts_until_ms));
-        } else if remains.has_effects || remains.has_timers || erasing.contains(&task.address) {
+        } else if remains.has_effects || remains.has_timers || remains.has_erasure {
             batch.wait(
                 task,
                 "their tombstones stay while they have effects, dead letters or timers",

@@ -76,17 +76,19 @@ async fn drop_states(
     }
     let (journal, mut passed, mut seconds) = (&node.journal, Vec::new(), Vec::new());
     let remains = journal.remains(&addresses(&tasks)).await?;
-    for (task, remains) in tasks.into_iter().zip(remains) {
+    let wishes = tasks.into_iter().zip(remains).map(|(task, remains)| {
         // Their forks have copies.
         let (before, remains) = (first_state(&task), Remains { has_forks: false, ..remains });
-        match Forgetting::read(journal, task, before, remains).await?.pass(journal, readers).await?
-        {
+        (task, before, remains)
+    });
+    for wish in Forgetting::read_all(journal, wishes.collect()).await? {
+        match wish.pass(journal, readers).await? {
             Ok(trim) => passed.push(trim),
             Err((trim, _)) if trim.task.key == TaskKey::TRIM && is_begun(&trim) => {
                 batch.wait(trim.task, "")
             }
             // Writes move the entity's own task on in the feed, so a reader that is always a little behind would never pass it.
-            Err((Forgetting { task, .. }, _)) if task.key == TaskKey::TRIM => {
+            Err((Forgetting { task, before, .. }, _)) if task.key == TaskKey::TRIM => {
                 let key = TaskKey { kind: TaskKind::Trim, seq: before };
                 let due_ms = ending::later(clock::unix_ms(), looks_every());
                 seconds.push((task.address.clone(), ending::trim_states(key, before, due_ms)));

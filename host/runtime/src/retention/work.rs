@@ -13,15 +13,15 @@ use crate::driver::{
     DueWork, NextStep, ShardWork, StopStage, WorkBacklog, WorkError, WorkKind, WorkStep,
 };
 use crate::entity::endings::Clearance;
-use crate::limits::TASKS_COLLECTED_FOR;
 use crate::limits::{
-    ENTITIES_ENDED_AT_ONCE, RETENTION_REST, RETENTION_REST_MAX, TASKS_AT_ONCE_MAX,
-    TASKS_PER_SHARD_MIN, TEST_CLOCK_MS_MAX,
+    BATCH_TASKS_MAX, ENTITIES_ENDED_AT_ONCE, RETENTION_BEHIND_AFTER, TASK_BATCHES_AT_ONCE,
+    TASKS_AT_ONCE_MAX, TASKS_OF_LAST_STEP, TASKS_OF_SMALL_STEP, TEST_CLOCK_MS_MAX,
 };
 use crate::retention::outcome::{RetentionNode, TaskBatch, looks_every};
 use crate::retention::{erase, expire, purge, trim};
-use stead_common::{Address, Shard, clock};
-use stead_journal::{StoreError, TaskKind};
+use stead_common::{Address, Shard, clock, shrunk};
+use stead_journal::{RetentionTask, StoreError, TaskKind};
+use stead_registry::kind::ending;
 
 pub struct DueTasks {
     pub node: Arc<RetentionNode>,
@@ -40,16 +40,20 @@ impl ShardWork for DueTasks {
             return Ok(NextStep::WhenWoken);
         }
         let (node, began) = (&*self.node, clock::now());
-        let done =
-            work_on_some(node, step.shards()).await.inspect_err(|_| node.count("failed", 1))?;
-        let of_backlog =
-            (done - node.entities.endings().take_credit(done)) as f64 / done.max(1) as f64;
-        let rest = (began.elapsed() * RETENTION_REST).mul_f64(of_backlog).min(RETENTION_REST_MAX);
+        let pace = &node.entities.endings().pace;
+        let Progress { done, is_behind } = work_on_some(node, step).await.inspect_err(|_| {
+            // Slower commands would not help.
+            pace.release();
+            node.count("failed", 1);
+        })?;
+        let rest = pace.stepped(done, began.elapsed(), is_behind);
+        let has_commands = node.journal.metrics().commands_in_flight.get() > 0;
+        let rest = if has_commands { rest } else { Duration::ZERO };
         Ok(NextStep::After(match done {
             1.. if clock::stands_still() => Duration::ZERO,
-            _ if done >= TASKS_AT_ONCE_MAX / 4 => rest,
+            _ if done >= shrunk!(TASKS_OF_SMALL_STEP, 4) => rest,
             // More may be due: in a cluster, a step takes only some tasks of each shard.
-            TASKS_PER_SHARD_MIN.. => rest.max(TASKS_COLLECTED_FOR),
+            TASKS_OF_LAST_STEP.. => rest.max(looks_every() / 4),
             _ => rest.max(looks_every()),
         }))
     }
@@ -67,25 +71,44 @@ fn due_until_ms(node: &RetentionNode) -> u64 {
     if node.journal.pause().is_on() { 0 } else { clock::unix_ms() }
 }
 
-/// Returns how many of the tasks are no longer due.
-async fn work_on_some(node: &RetentionNode, shards: Vec<Shard>) -> Result<usize, StoreError> {
-    let due = node.journal.due_tasks(&shards, due_until_ms(node), TASKS_AT_ONCE_MAX).await?;
-    if due.is_empty() {
-        return Ok(0);
-    }
+struct Progress {
+    /// How many tasks are no longer due.
+    done: usize,
+    is_behind: bool,
+}
+
+async fn work_on_some(node: &RetentionNode, step: &WorkStep) -> Result<Progress, StoreError> {
+    let most = shrunk!(TASKS_AT_ONCE_MAX, 8);
+    let due = node.journal.due_tasks(&step.shards(), due_until_ms(node), most).await?;
+    let has_late = !clock::stands_still() && due.iter().any(is_late_ending);
     let (erasures, others) =
         due.into_iter().partition::<Vec<_>, _>(|it| it.key.kind == TaskKind::Erase);
-    let erasing =
-        stream::iter(erasures).map(async |task| finish_erasure(node, &task.address).await);
+    let erasing = stream::iter(erasures)
+        .take(BATCH_TASKS_MAX)
+        .map(async |task| finish_erasure(node, &task.address).await);
     let erased: Vec<bool> = erasing.buffer_unordered(ENTITIES_ENDED_AT_ONCE).collect().await;
 
-    let mut batch = TaskBatch::claim(node, others, shards);
+    let batches = stream::iter(TaskBatch::claim(node, others)).take_until(step.stop.cancelled());
+    let batches = batches.map(async |batch| work_on(node, batch).await);
+    // A failure of one must not drop another.
+    let ended: Vec<_> = batches.buffer_unordered(TASK_BATCHES_AT_ONCE).collect().await;
+    let ended = ended.into_iter().sum::<Result<usize, StoreError>>()?;
+    let done = ended + erased.into_iter().filter(|is_done| *is_done).count();
+    Ok(Progress { done, is_behind: has_late && done >= most / 4 && !step.stop.is_cancelled() })
+}
+
+fn is_late_ending(task: &RetentionTask) -> bool {
+    let late_ms = ending::later(task.due_ms, shrunk!(RETENTION_BEHIND_AFTER, Duration::ZERO));
+    matches!(task.key.kind, TaskKind::Expire | TaskKind::Purge) && late_ms <= clock::unix_ms()
+}
+
+/// Returns how many of the tasks are no longer due.
+async fn work_on(node: &RetentionNode, mut batch: TaskBatch) -> Result<usize, StoreError> {
     let expired = expire::run(node, &mut batch).await;
     let purged = purge::run(node, &mut batch).await;
     let trimmed = trim::run(node, &mut batch).await;
     let ended = batch.store(node).await?;
-    expired.and(purged).and(trimmed)?;
-    Ok(ended + erased.into_iter().filter(|is_done| *is_done).count())
+    expired.and(purged).and(trimmed).map(|()| ended)
 }
 
 /// The erasures that commands begin do not wait for the next step.
@@ -126,7 +149,7 @@ impl WorkBacklog for RetentionNode {
             let mut oldest_ms = now_ms;
             // The kinds share the limit, so this has the earliest task of each.
             for task in
-                self.journal.due_tasks(shards, due_until_ms(self), TASKS_PER_SHARD_MIN).await?
+                self.journal.due_tasks(shards, due_until_ms(self), TaskKind::ALL.len()).await?
             {
                 let due_ms = match task.key.kind {
                     // It has been due since its tombstone.

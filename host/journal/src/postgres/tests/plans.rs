@@ -5,8 +5,8 @@ use super::*;
 use crate::postgres::batch::PgBatch;
 use crate::postgres::reconcile::find;
 use crate::store::{
-    AtomicStore, EntityFilter, Receipt, RowChange, ShardChange, UsageStore, ViewStore,
-    WorkflowFilter, WorkflowState, WorkflowStore,
+    AtomicStore, EntityFilter, Receipt, RetentionStore, RowChange, ShardChange, UsageStore,
+    ViewStore, WorkflowFilter, WorkflowState, WorkflowStore,
 };
 use stead_common::testing::PATIENCE;
 
@@ -37,6 +37,7 @@ fn fill(from: u32, to: u32) -> String {
         "receipt SELECT 0, 'carts', id, 'k', '', repeat('-', 400)::bytea, 4000000000000 + n",
         "outbox SELECT 0, '\\xff'::bytea || id, 'carts', id, '', 0, 0, '', FALSE",
         "timer SELECT 0, 'carts', id, 't', 4000000000000, NULL, '', '', '', 0, ''",
+        "retention SELECT 0, 'carts', id, 3, 5, 4000000000000, 0, '', 0, ''",
         "forgotten SELECT 0, 'carts', id, 1",
         "workflow SELECT 'carts', id, 1, 9 + n % 2, n, 'other', '\\xff'::bytea || id, ''",
         "pending SELECT '\\xff'::bytea || id, 'carts', id, 0, -n, ''",
@@ -116,6 +117,8 @@ async fn use_store(opened: &Opened, round: u64) {
     assert!(store.timer_due_by(&address, 10).await.unwrap().is_some());
     assert!(store.timer(&address, "t").await.unwrap().is_some());
     assert!(store.view_row("v", &id).await.unwrap().is_some());
+    store.due_tasks(&[Shard(0)], u64::MAX, 2).await.unwrap();
+    store.first_tasks(std::slice::from_ref(&address), 2).await.unwrap();
     store.list_view("v", None, 2).await.unwrap();
     store.views(None, 2).await.unwrap();
     store.delete_view("other").await.unwrap();
@@ -264,6 +267,27 @@ async fn atomic_commands_pass_none_of_the_pending_writes_that_a_long_transaction
     use_atomic_command(&opened.store, 1).await;
     let log = server.log();
     assert!((1..PAGES_MAX).contains(&pages(&log[before..])), "{}", &log[before..]);
+}
+
+#[tokio::test]
+async fn a_look_for_tasks_reads_about_what_it_takes_wherever_the_backlog_is() {
+    const LIMIT: usize = 2_048;
+    let server = Server::start(&LOGGED_PLANS);
+    let opened = open_at(server.database(), 1_024).await;
+    let shards: Vec<_> = (0..1_024).map(Shard).collect();
+    // Expiries and purges in all shards, and earlier purges in one.
+    opened.sql("INSERT INTO retention SELECT n % 1024 * (n > 3000)::int, 'carts', convert_to(n::text, 'UTF8'), \
+        CASE WHEN n <= 3000 OR n / 1024 % 2 = 0 THEN 3 ELSE 1 END, 0, n, 0, '', 0, '' FROM generate_series(1, 40000) n").await;
+    for (until_ms, read) in [(3_000, 3_000), (u64::MAX, 2 * LIMIT)] {
+        let before = server.log().len();
+        assert_eq!(opened.store.due_tasks(&shards, until_ms, LIMIT).await.unwrap().len(), LIMIT);
+        let log = server.log();
+        let sorted =
+            log[before..].lines().filter(|line| line.contains("Sort  (")).filter_map(|line| {
+                line.split_once("actual rows=")?.1.split([' ', '.']).next()?.parse::<usize>().ok()
+            });
+        assert_eq!(sorted.max(), Some(read), "{}", &log[before..]);
+    }
 }
 
 #[tokio::test]

@@ -181,7 +181,7 @@ impl Runner {
             guard.actor.note_size(live.seq, &live.life, live.instance.memory_bytes());
         }
         if !write.tasks.is_empty() {
-            self.endings.add_credit(write.tasks.len());
+            self.endings.pace.note(write);
             self.count_deletion(write);
         }
     }
