@@ -56,6 +56,8 @@ impl ChildTask {
             .env_clear()
             .env("RAYON_NUM_THREADS", threads.to_string())
             .env(MEMORY, self.memory_bytes_max.to_string())
+            // The allocator would reserve a gigabyte at its start, which counts against that limit.
+            .env("MIMALLOC_ARENA_RESERVE", "0")
             .envs(std::env::var_os(os::PORTABLE).map(|value| (os::PORTABLE, value)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
