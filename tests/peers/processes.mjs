@@ -1,8 +1,10 @@
 // The child processes of a peer. If one of them ends, all end.
 
+import { spawn } from "node:child_process";
 import cluster from "node:cluster";
 import { once } from "node:events";
 import { availableParallelism } from "node:os";
+import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
 /** @import { ChildProcess } from "node:child_process" */
@@ -22,6 +24,19 @@ export function supervise(child) {
   };
   children.add(child);
   return child.on("error", ended).on("exit", (code, signal) => ended(signal ?? code));
+}
+
+/**
+ * Runs a server that prints a line with its port and its version when it is ready.
+ * @param {string} program
+ * @param {string[]} args
+ * @param {import("node:child_process").SpawnOptions} options
+ */
+export async function listening(program, args, options) {
+  const child = supervise(spawn(program, args, { ...options, stdio: ["ignore", "pipe", 2] }));
+  const [line] = await once(createInterface(child.stdout), "line");
+  const [port, ...version] = line.split(" ");
+  return { address: `127.0.0.1:${port}`, version: version.join(" ") };
 }
 
 /**

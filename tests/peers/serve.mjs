@@ -3,9 +3,13 @@
 import { resolve } from "node:path";
 import { stop } from "./processes.mjs";
 
+const ON_POSTGRES = ["pg", "pekko"];
+const OTHERS = ["workerd", "hono", "restate", "compute", "compute-python"];
+
 const [name, dataDir, postgresUrl] = process.argv.slice(2);
-if (!["pg", "workerd", "hono", "restate"].includes(name) || !dataDir || (name === "pg" && !postgresUrl)) {
-  console.error("usage: node serve.mjs pg DATA_DIR POSTGRES_URL | workerd DATA_DIR | hono DATA_DIR | restate DATA_DIR");
+if (!dataDir || !(postgresUrl ? ON_POSTGRES : OTHERS).includes(name)) {
+  console.error(`usage: node serve.mjs ${ON_POSTGRES.join("|")} DATA_DIR POSTGRES_URL`);
+  console.error(`   or: node serve.mjs ${OTHERS.join("|")} DATA_DIR`);
   process.exit(2);
 }
 

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::ensure;
 use clap::Args;
 
 use crate::languages::typescript;
@@ -13,9 +14,15 @@ pub struct BenchArgs {
     /// Measure only briefly; write no report
     #[arg(long)]
     quick: bool,
-    /// Compare with Node and PostgreSQL, workerd and Restate instead, which it installs from npm
+    /// Compare with Node and PostgreSQL, Apache Pekko, workerd and Restate instead; needs Java and Maven
     #[arg(long, group = "part")]
     peers: bool,
+    /// Compare code that computes in TypeScript and Python with Node and CPython instead
+    #[arg(long, group = "part")]
+    compute: bool,
+    /// Measure the processor time, WAL and stored bytes of a command on PostgreSQL instead
+    #[arg(long, group = "part")]
+    sizing: bool,
     /// Compare atomic commands with Node and transactions of PostgreSQL instead
     #[arg(long, group = "part")]
     atomic: bool,
@@ -99,9 +106,12 @@ pub struct BenchArgs {
     #[arg(long, conflicts_with = "simulate")]
     pgo: bool,
     /// Page whose table is replaced [default: docs/reference/benchmarks.md for commands, --peers,
-    /// --atomic, --web, --nodes and --languages; else docs/internals/measurements.md]
+    /// --compute, --sizing, --atomic, --web, --nodes and --languages; else docs/internals/measurements.md]
     #[arg(long)]
     out: Option<PathBuf>,
+    /// Measure this build of `stead`, and build none; takes `bench` from the same folder
+    #[arg(long, value_name = "BINARY", conflicts_with_all = ["pgo", "simulate"])]
+    host: Option<PathBuf>,
 }
 
 impl BenchArgs {
@@ -138,26 +148,30 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     if args.instructions {
         tools::ensure_valgrind()?;
     }
-    let (doing, done) = match args.pgo {
-        true => ("building the benchmark (release)", "the benchmark is built"),
-        false => ("building the host and the benchmark (release)", "host and benchmark are built"),
+    if args.peers {
+        tools::java::ensure_kit("Apache Pekko")?;
+    }
+    let plain = match &args.host {
+        Some(host) => built_elsewhere(host)?,
+        None => build(args)?,
     };
-    steps::long("build", doing, done, || {
-        let packages = ["--package", "stead", "--package", "stead-tests"];
-        let mut build = cargo::cargo(&["build", "--release", "--bin", "bench"]);
-        build.args(packages).args((!args.pgo).then_some("--bin=stead"));
-        // Callgrind and perf need the names of functions.
-        tools::run(build.arg("--config=profile.release.package.stead.strip=false"))
-    })?;
-    let plain = cargo::host_binary("release");
     let stead = if args.pgo { pgo::build_host()? } else { plain.clone() };
     if args.languages {
         guests::build(&stead, guests::CARTS)?;
         // For new projects.
         dist::build(&stead)?;
     } else if args.peers {
-        guests::build(&stead, guests::CARTS)?;
+        guests::build(&stead, &[guests::CART, "shopping-cart-ts"])?;
         install_peers()?;
+        install_pekko()?;
+    } else if args.compute {
+        typescript::install()?;
+        install_peers()?;
+        install_python_peer()?;
+    } else if args.sizing {
+        guests::build(&stead, &[guests::CART, "shopping-cart-ts"])?;
+    } else if args.instructions {
+        guests::build(&stead, &[guests::CART, "shopping-cart-ts", "tck-every-kind"])?;
     } else if args.atomic {
         guests::build(&stead, &["together"])?;
         install_peers()?;
@@ -190,6 +204,8 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         for (flag, is_given) in [
             ("--quick", args.quick),
             ("--peers", args.peers),
+            ("--compute", args.compute),
+            ("--sizing", args.sizing),
             ("--atomic", args.atomic),
             ("--web", args.web),
             ("--shop", args.shop),
@@ -227,13 +243,56 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     })
 }
 
+/// Returns the path of the plain release build of the host.
+fn build(args: &BenchArgs) -> anyhow::Result<PathBuf> {
+    let (doing, done) = match args.pgo {
+        true => ("building the benchmark (release)", "the benchmark is built"),
+        false => ("building the host and the benchmark (release)", "host and benchmark are built"),
+    };
+    steps::long("build", doing, done, || {
+        let packages = ["--package", "stead", "--package", "stead-tests"];
+        let mut build = cargo::cargo(&["build", "--release", "--bin", "bench"]);
+        build.args(packages).args((!args.pgo).then_some("--bin=stead"));
+        // Callgrind and perf need the names of functions.
+        tools::run(build.arg("--config=profile.release.package.stead.strip=false"))
+    })?;
+    Ok(cargo::host_binary("release"))
+}
+
+fn built_elsewhere(host: &Path) -> anyhow::Result<PathBuf> {
+    for program in [host, &host.with_file_name("bench")] {
+        ensure!(
+            program.is_file(),
+            "there is no {}; --host needs the programs of `cargo build --bin stead --bin bench \
+             --package stead --package stead-tests` in one folder",
+            program.display()
+        );
+    }
+    Ok(std::path::absolute(host)?)
+}
+
 /// Copies `tests/peers` to `target/peers`, and installs their packages there.
 fn install_peers() -> anyhow::Result<()> {
     let (source, dir) = (tools::root().join("tests/peers"), tools::target_dir().join("peers"));
     std::fs::create_dir_all(&dir)?;
     tools::run(Command::new("cp").arg("-R").arg(source.join(".")).arg(&dir))?;
-    let done = "installed pg, workerd, Hono and Restate from npm";
+    let done = "installed the peers and their packages from npm";
     clients::once("peers", done, &source.join("package.json"), &dir, || clients::npm_install(&dir))
+}
+
+fn install_pekko() -> anyhow::Result<()> {
+    const FOLDER: &str = "tests/peers/pekko";
+    let (pom, dir) =
+        (tools::root().join(FOLDER).join("pom.xml"), tools::target_dir().join("peers"));
+    let fetch = || tools::java::fetch_jars(FOLDER, &[], &dir.join("pekko/jars"));
+    clients::once("peers", "fetched Apache Pekko through Maven", &pom, &dir, fetch)
+}
+
+fn install_python_peer() -> anyhow::Result<()> {
+    tools::ensure_python()?;
+    let list = tools::root().join("tests/peers/compute-python/requirements.txt");
+    let done = "installed uvicorn and the packages of the workloads from PyPI";
+    clients::python("peers", done, &list, &tools::target_dir().join("peers")).map(drop)
 }
 
 /// Simulates clusters of many nodes. Takes some minutes.

@@ -2,6 +2,7 @@
 //! that installs it.
 
 mod debian;
+pub mod java;
 pub mod kafka;
 pub mod nats;
 

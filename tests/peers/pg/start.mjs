@@ -5,22 +5,22 @@ import { ROUTES } from "../cart.mjs";
 import { forkForEachCore } from "../processes.mjs";
 
 const SCHEMA = `
-  CREATE TABLE items (
+  CREATE TABLE IF NOT EXISTS items (
     cart text COLLATE "C",
     product text COLLATE "C",
     name text NOT NULL,
     quantity integer NOT NULL CHECK (quantity > 0),
     PRIMARY KEY (cart, product)
   );
-  CREATE TABLE accounts (id text COLLATE "C" PRIMARY KEY, amount integer NOT NULL CHECK (amount >= 0));
-  CREATE TABLE transfers (
+  CREATE TABLE IF NOT EXISTS accounts (id text COLLATE "C" PRIMARY KEY, amount integer NOT NULL CHECK (amount >= 0));
+  CREATE TABLE IF NOT EXISTS transfers (
     source text COLLATE "C",
     key text COLLATE "C",
     target text NOT NULL,
     amount integer NOT NULL,
     PRIMARY KEY (source, key)
   );
-  CREATE TABLE idempotency_keys (cart text COLLATE "C", key text COLLATE "C", PRIMARY KEY (cart, key))`;
+  CREATE TABLE IF NOT EXISTS idempotency_keys (cart text COLLATE "C", key text COLLATE "C", PRIMARY KEY (cart, key))`;
 
 /**
  * @param {string} _dataDir

@@ -1,12 +1,10 @@
 //! Fetches Apache Kafka's own jars through Maven.
 
-use std::fs;
-use std::process::Command;
-
 use anyhow::ensure;
 
 use crate::steps;
-use crate::tools::{find_or_install, output, root, runs, target_dir};
+use crate::tools::java::{fetch_jars, has_java};
+use crate::tools::{find_or_install, runs, target_dir};
 
 /// The name of a fixture, which is its folder in `target`, and its version.
 pub const CURRENT: (&str, &str) = ("kafka", "4.4.0");
@@ -29,30 +27,6 @@ pub fn install((fixture, version): (&str, &str)) -> anyhow::Result<()> {
         return Ok(());
     }
     steps::short("kafka", &format!("fetched Apache Kafka {version} through Maven"), |_| {
-        let partial = dir.with_extension("partial");
-        for earlier in [&dir, &partial] {
-            _ = fs::remove_dir_all(earlier);
-        }
-        let mut maven = Command::new("mvn");
-        maven.args([
-            "--quiet",
-            "--batch-mode",
-            "--strict-checksums",
-            "dependency:copy-dependencies",
-        ]);
-        maven.args([
-            format!("-Dkafka={version}"),
-            format!("-DoutputDirectory={}", partial.display()),
-        ]);
-        let options = std::env::var("MAVEN_OPTS").unwrap_or_default();
-        maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {options}"));
-        output(maven.current_dir(root().join("tests/kafka")))?;
-        Ok(fs::rename(partial, &dir)?)
+        fetch_jars("tests/kafka", &[format!("-Dkafka={version}")], &dir)
     })
-}
-
-fn has_java() -> bool {
-    let version = output(Command::new("java").arg("--version")).unwrap_or_default();
-    let major = version.split([' ', '.', '-']).nth(1).and_then(|it| it.parse::<u32>().ok());
-    major >= Some(17)
 }

@@ -44,8 +44,8 @@ pub async fn table(settings: &Settings) -> anyhow::Result<String> {
         banks.push(Bank::open(name, host.services.address(), accounts).await?);
         hosts.push(host);
     }
-    let (_process, peer) = peers::start("pg", Some(&server))?;
-    banks.push(Bank::open(&peer.name, &peer.address, accounts).await?);
+    let peer = peers::Peer::start("pg", Some(&server))?;
+    banks.push(Bank::open(&peer.version, &peer.address, accounts).await?);
     for round in 0..settings.rounds {
         eprintln!("  round {} of {}", round + 1, settings.rounds);
         for bank in &mut banks {

@@ -29,7 +29,7 @@ pub struct CartLoad {
     method: &'static str,
     /// What comes before the cart's id, and after it, if the path has one.
     path: (String, Option<String>),
-    body: &'static str,
+    body: String,
     ids: CartIds,
     has_key: bool,
     /// A cart always has the same one.
@@ -38,12 +38,12 @@ pub struct CartLoad {
 
 impl CartLoad {
     /// `{id}` in the path stands for the cart.
-    pub fn new(method: &'static str, path: &str, body: &'static str, ids: CartIds) -> Self {
+    pub fn new(method: &'static str, path: &str, body: &str, ids: CartIds) -> Self {
         let path = match path.split_once("{id}") {
             Some((before, after)) => (before.into(), Some(after.into())),
             None => (path.into(), None),
         };
-        Self { method, path, body, ids, has_key: false, tokens: Arc::default() }
+        Self { method, path, body: body.into(), ids, has_key: false, tokens: Arc::default() }
     }
 
     pub fn add(ids: CartIds) -> Self {

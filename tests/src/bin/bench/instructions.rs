@@ -17,18 +17,22 @@ use stead_tests::{Host, cart};
 use crate::functions::{ACTION, MODEL, post};
 use crate::instructions::callgrind::{LAYERS, Profile};
 use crate::load::Until;
-use crate::measures::{EVENTS_PER_REPLAYED_CART, add, call, get, get_json};
+use crate::measures::{EVENTS_PER_REPLAYED_CART, add, add_product, call, get, get_json};
 use crate::report::thousands;
 
-/// The instructions of the development build on x86-64, in the order of [`count`].
+/// The instructions of the development build on x86-64, in the order of [`count_rust`].
 const BUDGETS: [f64; 8] =
     [200_000.0, 200_000.0, 385_000.0, 280_000.0, 2_100_000.0, 27_300.0, 530_000.0, 810_000.0];
+/// The same for [`count_typescript`]: all instructions, and those of the guest alone. The host of the development build
+/// is so slow that it would hide a slower guest.
+const TYPESCRIPT_BUDGETS: [[f64; 2]; 2] = [[1_780_000.0, 907_000.0], [482_000.0, 92_000.0]];
 /// The share by which a count may be above its budget.
 const SPARE: f64 = 0.05;
 
 /// The lowest count of the rounds is taken: periodic work of the host only adds to it.
 const ROUNDS: usize = 4;
 const CALLS: usize = 40;
+const FULL_CART_READS: usize = 10;
 const REPLAYED_CARTS: usize = 8;
 const ACTIVATED_CARTS: usize = 10;
 
@@ -43,10 +47,22 @@ impl Counted {
     fn total(&self) -> f64 {
         self.profile.total() / self.units
     }
+
+    fn of_guest(&self) -> f64 {
+        self.profile.by_layer()[callgrind::GUEST] / self.units
+    }
 }
 
 pub async fn count() -> anyhow::Result<Vec<Counted>> {
-    let host = start().await?;
+    let mut rows = count_rust().await?;
+    rows.extend(count_typescript().await?);
+    Ok(rows)
+}
+
+async fn count_rust() -> anyhow::Result<Vec<Counted>> {
+    let events = cold_carts().flat_map(|user| vec![add(&user, 1); EVENTS_PER_REPLAYED_CART]);
+    let events: Vec<_> = events.chain(short_carts().map(|user| add(&user, 1))).collect();
+    let host = start(&[cart::GUEST, "tck-every-kind"], &events, 64).await?;
     let emit = json!({"emit": {"value": "x"}});
     let effect = |n| {
         let effect = json!({"id": format!("t{n}"), "actions": [emit], "synchronous": true});
@@ -80,6 +96,21 @@ pub async fn count() -> anyhow::Result<Vec<Counted>> {
     Ok(rows)
 }
 
+/// It has a host of its own, because both carts have the same service.
+async fn count_typescript() -> anyhow::Result<[Counted; 2]> {
+    let items: Vec<_> =
+        (0..50).map(|n| add_product("full", &format!("kettle-{n:02}"), 1)).collect();
+    // One connection keeps the order of the items, on which the instructions of the cart's sort depend.
+    let host = start(&["shopping-cart-ts"], &items, 1).await?;
+    let (reads, writes) = (vec![get_json("full"); FULL_CART_READS], vec![add("cart", 1); CALLS]);
+    call(host.services.address(), &[reads[0].clone(), writes[0].clone()], 1, Until::Sent).await?;
+    callgrind::tell(&host, "instrumentation on")?;
+    Ok([
+        lowest(&host, "TypeScript, read of 50", [&reads[..]; ROUNDS], reads.len()).await?,
+        lowest(&host, "TypeScript, command", [&writes[..]; ROUNDS], writes.len()).await?,
+    ])
+}
+
 fn with_key(request: &[u8], key: usize) -> Bytes {
     let (line, rest) = request.split_at(memchr::memchr(b'\n', request).map_or(0, |at| at + 1));
     [line, format!("idempotency-key: {key:036}\r\n").as_bytes(), rest].concat().into()
@@ -95,15 +126,14 @@ fn cold_carts() -> impl Iterator<Item = String> {
 }
 
 /// Compiles the guests and fills journals at full speed, and starts the host again under callgrind.
-async fn start() -> anyhow::Result<Host> {
-    // Valgrind has little address space, and runs one thread at a time.
+async fn start(guests: &[&str], commands: &[Bytes], connections: usize) -> anyhow::Result<Host> {
+    // Valgrind has under 128 GiB of address space, and runs one thread at a time.
     let options = Options::default().env("STEAD_HOT_ENTITIES", "100");
     let host = options.env("TOKIO_WORKER_THREADS", "1").start().await;
-    host.deploy(cart::GUEST).await;
-    host.deploy("tck-every-kind").await;
-    let events = cold_carts().flat_map(|user| vec![add(&user, 1); EVENTS_PER_REPLAYED_CART]);
-    let events = events.chain(short_carts().map(|user| add(&user, 1)));
-    call(host.services.address(), &events.collect::<Vec<_>>(), 64, Until::Sent).await?;
+    for guest in guests {
+        host.deploy(guest).await;
+    }
+    call(host.services.address(), commands, connections, Until::Sent).await?;
     let clock = build_clock(host.dir())?;
     let mut stopped = host.terminate(PATIENCE).await;
     stopped.options = stopped.options.under(&callgrind::COMMAND).env("LD_PRELOAD", &clock);
@@ -140,17 +170,28 @@ async fn lowest<'a>(
 }
 
 pub fn check_budgets(rows: &[Counted]) -> anyhow::Result<()> {
+    let (rust, typescript) = rows.split_at(BUDGETS.len());
+    let mut lines: Vec<_> = rust
+        .iter()
+        .zip(BUDGETS)
+        .map(|(row, all)| (row.name.to_owned(), row.total(), all))
+        .collect();
+    for (row, [all, of_guest]) in typescript.iter().zip(TYPESCRIPT_BUDGETS) {
+        lines.push((row.name.into(), row.total(), all));
+        lines.push((format!("{}, guest", row.name), row.of_guest(), of_guest));
+    }
     let mut over = Vec::new();
-    println!("{:<26} {:>12} {:>12}", "instructions for each", "counted", "budget");
-    for (row, budget) in rows.iter().zip(BUDGETS) {
-        let (name, more) = (row.name, row.total() / budget - 1.0);
-        let (counted, budget) = (thousands(row.total()), thousands(budget));
-        println!("{name:<26} {counted:>12} {budget:>12} {:>+6.1} %", 100.0 * more);
+    println!("{:<30} {:>12} {:>12}", "instructions for each", "counted", "budget");
+    for (name, counted, budget) in lines {
+        ensure!(counted > 0.0, "callgrind has counted nothing for: {name}");
+        let more = counted / budget - 1.0;
+        let (counted, budget) = (thousands(counted), thousands(budget));
+        println!("{name:<30} {counted:>12} {budget:>12} {:>+6.1} %", 100.0 * more);
         over.extend((more > SPARE).then_some(name));
     }
     ensure!(
         over.is_empty(),
-        "more than {} % over the budget: {}. Make the path cheaper, or raise BUDGETS in {} and say \
+        "more than {} % over the budget: {}. Make the path cheaper, or raise it in {} and say \
          why in the commit.\n\n{}",
         100.0 * SPARE,
         over.join("; "),

@@ -8,6 +8,7 @@ mod checks;
 mod cluster;
 mod commands;
 mod compare;
+mod compute;
 mod deploys;
 mod distance;
 mod dumps;
@@ -33,6 +34,7 @@ mod replicated;
 mod report;
 mod shop;
 mod simulate;
+mod sizing;
 mod tokens;
 mod web;
 mod workflow_list;
@@ -52,6 +54,12 @@ struct Arguments {
     /// Compare with other systems instead
     #[arg(long)]
     peers: bool,
+    /// Compare code that computes with Node.js and CPython instead
+    #[arg(long)]
+    compute: bool,
+    /// Measure what a command costs a node and PostgreSQL instead
+    #[arg(long)]
+    sizing: bool,
     /// Compare atomic commands with transactions of PostgreSQL instead
     #[arg(long)]
     atomic: bool,
@@ -147,6 +155,9 @@ pub struct Settings {
     pub rounds: usize,
     /// The duration of one measurement.
     pub time: Duration,
+    /// For how long a server that is compared with others gets load before it is measured.
+    pub warm_up_s: usize,
+    pub jvm_warm_up_s: usize,
     pub carts: usize,
     /// The numbers of entities in memory for which memory is measured.
     pub populations: &'static [usize],
@@ -167,6 +178,8 @@ pub struct Settings {
 const FULL: Settings = Settings {
     rounds: 5,
     time: Duration::from_secs(2),
+    warm_up_s: 6,
+    jvm_warm_up_s: 160,
     carts: 1_000,
     populations: &[1_000, 10_000, 100_000],
     replay_carts: 2_000,
@@ -185,6 +198,8 @@ const FULL: Settings = Settings {
 const QUICK: Settings = Settings {
     rounds: 1,
     time: Duration::from_secs(1),
+    warm_up_s: 2,
+    jvm_warm_up_s: 10,
     carts: 1_000,
     populations: &[1_000, 10_000],
     replay_carts: 500,
@@ -253,20 +268,19 @@ async fn measure(
     if arguments.budgets {
         return instructions::check_budgets(&instructions::count().await?).map(|()| None);
     }
-    if arguments.instructions {
-        let table = instructions::table(&instructions::count().await?);
+    let own_table = match arguments {
+        Arguments { instructions: true, .. } => {
+            Some(("instructions", instructions::table(&instructions::count().await?)))
+        }
+        Arguments { atomic: true, .. } => Some(("atomic", atomic::table(settings).await?)),
+        Arguments { peers: true, .. } => Some(("peers", peers::table(settings).await?)),
+        Arguments { compute: true, .. } => Some(("compute", compute::table(settings).await?)),
+        Arguments { sizing: true, .. } => Some(("sizing", sizing::table(settings).await?)),
+        _ => None,
+    };
+    if let Some((_, table)) = &own_table {
         print!("\n{table}");
-        return Ok(Some(("instructions", table)));
-    }
-    if arguments.atomic {
-        let table = atomic::table(settings).await?;
-        print!("\n{table}");
-        return Ok(Some(("atomic", table)));
-    }
-    if arguments.peers {
-        let table = peers::table(settings).await?;
-        print!("\n{table}");
-        return Ok(Some(("peers", table)));
+        return Ok(own_table);
     }
     let (results, name) = match arguments {
         Arguments { web: true, .. } => (web::all(settings).await?, Some("web")),

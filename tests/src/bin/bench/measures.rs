@@ -189,7 +189,7 @@ pub fn add(user: &str, quantity: i32) -> Bytes {
     add_product(user, "kettle", quantity)
 }
 
-fn add_product(user: &str, product: &str, quantity: i32) -> Bytes {
+pub fn add_product(user: &str, product: &str, quantity: i32) -> Bytes {
     let item = proto::AddLineItem {
         user_id: user.into(),
         product_id: product.into(),

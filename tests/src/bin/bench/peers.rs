@@ -1,74 +1,88 @@
-//! Measures the cart in TypeScript beside the same cart on what a team would use instead. `tests/peers` has those.
+//! Measures the cart beside the same cart on what a team would use instead. `tests/peers` has those.
+
+mod contestant;
+mod peer;
 
 use std::fmt::Write as _;
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
 
-use anyhow::{Context, ensure};
-use serde_json::Value;
-use stead_tests::postgres::Server;
-use stead_tests::{Client, cart, files};
-use tempfile::TempDir;
+use anyhow::Context;
+use stead_tests::cart;
 
-use crate::carts::{CartId, CartIds, CartLoad, ITEM};
-use crate::report::{Result, Unit, thousands};
+use crate::peers::contestant::{Contestant, LOADS};
+pub use crate::peers::peer::Peer;
+use crate::report::{Result, thousands};
 use crate::{Settings, cluster};
 
-const LOADS: [&str; 5] = ["read", "write", "write with a key", "one hot cart", "new cart"];
-/// Stead and a peer, by their places among the contestants.
-const COMPARED: [(usize, usize, &str); 3] = [
-    (1, 2, "Stead on PostgreSQL ÷ Node.js with `pg`"),
-    (0, 3, "Stead on SQLite ÷ workerd"),
-    (0, 4, "Stead on SQLite ÷ Restate"),
+// The places of the contestants in the table.
+const TYPESCRIPT_SQLITE: usize = 0;
+const TYPESCRIPT: usize = 1;
+const RUST: usize = 2;
+const NODE: usize = 3;
+const PEKKO: usize = 4;
+const WORKERD: usize = 5;
+const RESTATE: usize = 6;
+
+const COMPARED: [(usize, usize, &str); 5] = [
+    (TYPESCRIPT, NODE, "TypeScript on PostgreSQL ÷ Node.js with `pg`"),
+    (TYPESCRIPT, PEKKO, "TypeScript on PostgreSQL ÷ Pekko"),
+    (RUST, PEKKO, "Rust on PostgreSQL ÷ Pekko"),
+    (TYPESCRIPT_SQLITE, WORKERD, "TypeScript on SQLite ÷ workerd"),
+    (TYPESCRIPT_SQLITE, RESTATE, "TypeScript on SQLite ÷ Restate"),
 ];
+/// Those that are compared follow each other, because a machine's speed changes.
+const TURNS: [usize; 7] = [NODE, TYPESCRIPT, PEKKO, RUST, WORKERD, TYPESCRIPT_SQLITE, RESTATE];
 
-pub struct Contestant {
-    pub name: String,
-    pub address: String,
-    read: String,
-    write: String,
-    rates: [Result; LOADS.len()],
-}
-
-/// It stops when its input ends.
-pub struct PeerProcess {
-    child: Child,
-    _data: TempDir,
-}
-
-impl Drop for PeerProcess {
-    fn drop(&mut self) {
-        // Waiting closes its input first.
-        _ = self.child.wait();
-    }
-}
-
-/// The table in Markdown.
+/// The tables in Markdown.
 pub async fn table(settings: &Settings) -> anyhow::Result<String> {
-    let server = cluster::server_with(&[]);
-    let (mut hosts, mut peers, mut all) = (Vec::new(), Vec::new(), Vec::new());
-    for (store, server) in [("SQLite", None), ("PostgreSQL", Some(&server))] {
+    let (server, mut all) = (cluster::server_with(&["max_connections=200"]), Vec::new());
+    for (name, guest, server) in [
+        ("Stead, TypeScript, SQLite", "shopping-cart-ts", None),
+        ("Stead, TypeScript, PostgreSQL", "shopping-cart-ts", Some(&server)),
+        ("Stead, Rust, PostgreSQL", cart::GUEST, Some(&server)),
+    ] {
         let host = cluster::single_node(server, |options| options).await?;
-        host.deploy("shopping-cart-ts").await;
-        let (name, paths) =
-            (format!("Stead, TypeScript, {store}"), ["/carts/{id}", "/cart/{id}/items/add"]);
-        all.push(Contestant::new(&name, host.services.address(), paths));
-        hosts.push(host);
+        host.deploy(guest).await;
+        all.push(Contestant::stead(name, host, settings)?);
     }
-    for name in ["pg", "workerd", "restate"] {
-        let (process, contestant) = start(name, (name == "pg").then_some(&server))?;
-        peers.push(process);
-        all.push(contestant);
+    for (name, server) in
+        [("pg", Some(&server)), ("pekko", Some(&server)), ("workerd", None), ("restate", None)]
+    {
+        all.push(Contestant::peer(Peer::start(name, server)?, settings)?);
+    }
+    for (at, contestant) in all.iter_mut().enumerate() {
+        let seconds = if at == PEKKO { settings.jvm_warm_up_s } else { settings.warm_up_s };
+        eprintln!("  {} warms up for {seconds} s", contestant.name);
+        contestant.warm_up(seconds).await.with_context(|| contestant.name.clone())?;
     }
     for round in 0..settings.rounds {
         eprintln!("  round {} of {}", round + 1, settings.rounds);
-        for contestant in &mut all {
-            let measured = contestant.round(settings).await;
-            measured.with_context(|| contestant.name.clone())?;
+        for at in TURNS {
+            all[at].round(settings.time * 2 / 3).await.with_context(|| all[at].name.clone())?;
         }
     }
     let rows: Vec<_> = all.iter().map(|it| (it.name.as_str(), &it.rates[..])).collect();
-    markdown("requests", &LOADS, &rows, &COMPARED)
+    let tables = markdown("requests", &LOADS, &rows, &COMPARED)? + "\n" + &costs(&all)?;
+    eprintln!("  checking what they have stored");
+    for contestant in all {
+        let name = contestant.name.clone();
+        contestant.check_stored().await.with_context(|| format!("{tables}\n{name}"))?;
+    }
+    Ok(tables)
+}
+
+/// A table with the memory and the warm-up of each contestant, and a sentence on the load generator.
+fn costs(all: &[Contestant]) -> anyhow::Result<String> {
+    let mut table = String::from(
+        "| server | MiB before the load | MiB after it | full speed within |\n|---|---:|---:|---:|\n",
+    );
+    for it in all {
+        let [idle, loaded] =
+            [it.idle_kib, it.memory_kib()?].map(|kib| thousands(kib as f64 / 1024.0));
+        writeln!(table, "| {} | {idle} | {loaded} | {} s |", it.name, it.full_speed_after_s)?;
+    }
+    let busiest = all.iter().map(|it| it.generator_load.median()).fold(0.0, f64::max);
+    writeln!(table, "\nThe load generator took at most {busiest:.0} % of one core.")?;
+    Ok(table)
 }
 
 /// A table with the rates of each contestant, and with the ratios of those that are compared.
@@ -88,68 +102,12 @@ pub fn markdown(
         writeln!(table, "| {name} | {} |", rates.join(" | "))?;
     }
     for &(stead, peer, name) in compared {
-        let ratio = |(own, other): (&Result, _)| format!("{:.1}×", own.share_of(other));
+        let ratio = |(own, other): (&Result, _)| match own.share_of(other) {
+            close @ ..10.0 => format!("{close:.2}×"),
+            far => format!("{far:.0}×"),
+        };
         let ratios: Vec<_> = rows[stead].1.iter().zip(rows[peer].1).map(ratio).collect();
         writeln!(table, "| {name} | {} |", ratios.join(" | "))?;
     }
     Ok(table)
-}
-
-pub fn start(name: &str, server: Option<&Server>) -> anyhow::Result<(PeerProcess, Contestant)> {
-    let (data, mut node) = (tempfile::tempdir()?, Command::new("node"));
-    node.args(["serve.mjs", name]).arg(data.path()).args(server.map(Server::database));
-    node.current_dir(files::peers()).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = node
-        .spawn()
-        .context("cannot start the peers; `cargo xtask bench --peers` installs them")?;
-    let output = child.stdout.take().context("no output")?;
-    let (process, mut line) = (PeerProcess { child, _data: data }, String::new());
-    BufReader::new(output).read_line(&mut line)?;
-    let ready: Value =
-        serde_json::from_str(&line).with_context(|| format!("{name} did not start"))?;
-    let text = |pointer| ready.pointer(pointer).and_then(Value::as_str).context(pointer);
-    let paths = [text("/read/path")?, text("/write/path")?];
-    Ok((process, Contestant::new(text("/version")?, text("/address")?, paths)))
-}
-
-impl Contestant {
-    fn new(name: &str, address: &str, [read, write]: [&str; 2]) -> Self {
-        let rates = LOADS.map(|load| Result::new(load, Unit::PerSecond));
-        Self {
-            name: name.into(),
-            address: address.into(),
-            read: read.into(),
-            write: write.into(),
-            rates,
-        }
-    }
-
-    async fn round(&mut self, settings: &Settings) -> anyhow::Result<()> {
-        let (hot, add) =
-            (settings.carts as u64, |ids| CartLoad::new("POST", &self.write, ITEM, ids));
-        // Its carts may have left the memory while the others had their turns.
-        add(CartIds::Among(hot)).once_each(&self.address, hot).await?;
-        add(CartIds::Among(hot)).run(&self.address, settings.time / 4).await?;
-        let loads = [
-            CartLoad::new("GET", &self.read, "", CartIds::Among(hot)),
-            add(CartIds::Among(hot)),
-            add(CartIds::Among(hot)).with_key(),
-            add(CartIds::Among(1)),
-            add(CartIds::New),
-        ];
-        let client = Client::new(&format!("http://{}", self.address));
-        let first = self.read.replace("{id}", &CartId(0).to_string());
-        let kettles = async || cart::items(&client.get(&first).await.ok())["kettle"];
-        for ((name, load), rate) in LOADS.into_iter().zip(loads).zip(&mut self.rates) {
-            let before = kettles().await;
-            let measured = load.run(&self.address, settings.time).await?;
-            let (added, calls) = (kettles().await - before, measured.calls as i64);
-            ensure!(
-                name != "one hot cart" || added == calls,
-                "{calls} writes have added {added} items"
-            );
-            rate.measured(measured);
-        }
-        Ok(())
-    }
 }

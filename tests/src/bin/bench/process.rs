@@ -1,10 +1,62 @@
 //! Reads figures of a process from the kernel.
 
-use anyhow::Context;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
 
 /// Resident memory in KiB.
 pub fn resident_kib(pid: u32) -> anyhow::Result<u64> {
     field(&format!("/proc/{pid}/status"), "VmRSS:")
+}
+
+/// Resident memory in KiB, in which a page that is mapped several times counts once, also across processes.
+pub fn proportional_kib(pid: u32) -> anyhow::Result<u64> {
+    field(&format!("/proc/{pid}/smaps_rollup"), "Pss:")
+}
+
+/// The processor time of all its threads.
+pub fn own_time(pid: u32) -> anyhow::Result<Duration> {
+    let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    // SAFETY: both functions only write to the variable that they get.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(pid as libc::pid_t, &mut clock) == 0
+            && libc::clock_gettime(clock, &mut time) == 0
+    };
+    ensure!(is_read, "process {pid} has ended");
+    Ok(Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
+}
+
+/// The processor time of a process, of its descendants, and of its children that have ended.
+pub fn family_time(pid: u32) -> anyhow::Result<Duration> {
+    const CHILDREN_USER_TICKS: usize = 16;
+    const CHILDREN_SYSTEM_TICKS: usize = 17;
+    /// `USER_HZ` is 100.
+    const TICK: Duration = Duration::from_millis(10);
+    let running: Duration = descendants(pid)?.into_iter().flat_map(own_time).sum();
+    let ticks = stat(pid, CHILDREN_USER_TICKS)? + stat(pid, CHILDREN_SYSTEM_TICKS)?;
+    Ok(own_time(pid)? + running + TICK * ticks)
+}
+
+pub fn descendants(pid: u32) -> anyhow::Result<Vec<u32>> {
+    const PARENT: usize = 4;
+    let pids = std::fs::read_dir("/proc")?.flatten();
+    let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let parents: Vec<_> = pids.filter_map(|pid| Some((pid, stat(pid, PARENT).ok()?))).collect();
+    let (mut found, mut open) = (Vec::new(), vec![pid]);
+    while let Some(parent) = open.pop() {
+        let children = parents.iter().filter(|(_, of)| *of == parent).map(|(child, _)| *child);
+        found.extend(children.clone());
+        open.extend(children);
+    }
+    Ok(found)
+}
+
+/// The field of `/proc/PID/stat` that has this number in proc(5).
+fn stat(pid: u32, number: usize) -> anyhow::Result<u32> {
+    let text = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    // The second field is a name in parentheses, which may have spaces.
+    let field = text.rsplit_once(") ").and_then(|(_, rest)| rest.split(' ').nth(number - 3));
+    Ok(field.context("too few fields")?.parse()?)
 }
 
 /// The bytes that the process has written to disk.

@@ -193,7 +193,7 @@ pub fn origin<'a>(flags: impl Iterator<Item = &'a str>) -> String {
     format!("`cargo xtask bench{flags}` on {}:", process::machine())
 }
 
-fn median(values: impl Iterator<Item = f64>) -> f64 {
+pub fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<_> = values.collect();
     values.sort_by(f64::total_cmp);
     match values.len() {

@@ -19,7 +19,7 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     host.stead(&["deploy", &project()?.path().to_string_lossy()]).await.ok();
     let (stead, carts) = (host.services.address(), settings.carts as u64);
 
-    let (process, workerd) = peers::start("hono", None)?;
+    let workerd = peers::Peer::start("hono", None)?;
     for address in [stead, &workerd.address] {
         CartLoad::add(CartIds::Among(carts)).once_each(address, carts).await?;
         let path = ROUTE.replace("{id}", &CartId(0).to_string());
@@ -28,9 +28,9 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     }
     let (what, load) =
         ("Hono route that reads an entity", CartLoad::new("GET", ROUTE, "", CartIds::Among(carts)));
-    let servers = [("Stead", stead), (&*workerd.name, &*workerd.address)];
+    let servers = [("Stead", stead), (&*workerd.version, &*workerd.address)];
     let mut rows = Vec::from(compare(settings, what, &load, servers).await?);
-    drop(process);
+    drop(workerd);
 
     for kib in FILES_KIB {
         let (what, bare) = (format!("static file of {kib} KiB"), hello::start_with(kib * 1024)?);

@@ -35,6 +35,8 @@ pub const LAYERS: [(&str, &[&str]); 10] = [
     ("allocator", &["__rust_alloc", "__rust_dealloc", "malloc", "realloc", "free"]),
     ("others", &[]),
 ];
+/// Its place in [`LAYERS`].
+pub const GUEST: usize = 5;
 const OTHERS: usize = LAYERS.len() - 1;
 /// How many callers are looked at to find the layer of a function.
 const CALLERS_MAX: usize = 40;
