@@ -1,5 +1,7 @@
 //! The same entities, served by one language after the other.
 
+mod growth;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;

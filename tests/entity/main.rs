@@ -7,6 +7,7 @@ mod bounds;
 mod deployment;
 mod effects;
 mod forwards;
+mod growth;
 mod histories;
 mod lifecycle;
 mod node;

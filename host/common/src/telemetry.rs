@@ -51,6 +51,12 @@ pub struct DeletionLabels {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct MoveLabels {
+    pub service: Arc<str>,
+    pub reason: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct CrashLabels {
     pub service: Arc<str>,
     pub what: &'static str,
@@ -166,6 +172,8 @@ metrics! {
     activation_seconds: Family<TypeLabels, Histogram, Seconds> = Family::new_with_constructor(Seconds),
     /// Entities that left memory: idle, evicted, or replaced by a newer module.
     passivations: Family<TypeLabels, Counter>,
+    /// Entities that left a shared instance: because they were `busy`, because it had `grown` near its limit, or because it was `full`.
+    instance_moves: Family<MoveLabels, Counter>,
     /// Instances lost, by cause.
     crashes: Family<CrashLabels, Counter>,
     /// Times that the code of a workflow crashed when it was to continue, or could not replay its history.

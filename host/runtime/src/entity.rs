@@ -108,6 +108,7 @@ pub use inspect::StateAt;
 pub use operate::WorkflowEnd;
 pub use remembered::RememberedAnswer;
 pub use schedules::{ScheduleOrder, ScheduleState, ScheduleStatus, StoredRun, schedule_address};
+pub(crate) use sharing::MoveReason;
 pub use trial::{Trial, TrialEnd};
 
 #[derive(Clone, Debug)]

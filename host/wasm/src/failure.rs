@@ -94,6 +94,10 @@ pub enum Failure {
     /// Nobody's fault but a neighbour's: the call did not run.
     #[error("another entity of the same instance failed")]
     Lost,
+    /// The instance holds or held other entities, which may be the cause. Only an instance of its own shows what the
+    /// call needs.
+    #[error("the memory that the entity shares with others is full")]
+    Crowded,
 }
 
 impl Failure {
@@ -116,13 +120,20 @@ impl Failure {
             Failure::Diverged { .. } => "diverged",
             Failure::NoRoom { .. } => "no_room",
             Failure::Lost => "lost",
+            Failure::Crowded => "crowded",
         }
+    }
+
+    /// Whether it cannot happen to an entity in an instance of its own.
+    pub fn comes_from_sharing(&self) -> bool {
+        matches!(self, Failure::Lost | Failure::Crowded)
     }
 
     /// Whether the same call may succeed later, when the machine has more resources.
     pub fn may_pass(&self) -> bool {
         match self {
-            Failure::Deadline { .. } | Failure::NoRoom { .. } | Failure::Lost => true,
+            Failure::Deadline { .. } | Failure::NoRoom { .. } => true,
+            Failure::Lost | Failure::Crowded => true,
             Failure::Trap { .. }
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
@@ -136,7 +147,7 @@ impl Failure {
     pub fn to_status(&self, crashed: impl FnOnce() -> String) -> Status {
         let crash = |message| Status { is_crash: true, ..Status::internal(message) };
         match self {
-            Failure::NoRoom { .. } | Failure::Lost => {
+            Failure::NoRoom { .. } | Failure::Lost | Failure::Crowded => {
                 Status::unavailable("the node has no room for this call; try again later")
             }
             Failure::Trap { .. }

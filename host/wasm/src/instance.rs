@@ -31,6 +31,7 @@ pub struct Instance {
     resource: ResourceAny,
     is_alone: bool,
     spent: bool,
+    is_displaced: bool,
     is_retired: bool,
     has_handled: bool,
     /// Of the random numbers of the last call without a command.
@@ -75,6 +76,7 @@ impl SharedInstance {
             claim: Some(claim),
             is_alone: false,
             spent: false,
+            is_displaced: false,
             is_retired: false,
             has_handled: false,
             seed,
@@ -111,6 +113,11 @@ impl Instance {
     /// or because it was retired.
     pub fn is_lost(&self) -> bool {
         self.is_retired || !self.spent && self.shared.is_lost()
+    }
+
+    /// Whether one of its calls has failed only because it shares the WebAssembly instance.
+    pub fn is_displaced(&self) -> bool {
+        self.is_displaced
     }
 
     /// Has the entity loaded again before its next command.
@@ -266,7 +273,11 @@ impl Instance {
     }
 
     fn check<R>(&mut self, answer: Result<R, Failure>) -> Result<R, Failure> {
-        self.spent |= answer.is_err();
+        match &answer {
+            Ok(_) => {}
+            Err(failure) if failure.comes_from_sharing() => self.is_displaced = true,
+            Err(_) => self.spent = true,
+        }
         answer
     }
 }

@@ -28,6 +28,8 @@ pub struct MemoryLimiter {
     pending_bytes: usize,
     /// Whether a growth was over the limit during this call.
     pub denied: bool,
+    /// Whether the memory may hold the state, the garbage or the gaps of other entities than the one that runs.
+    pub is_shared: bool,
     /// Why the host had no room for a growth during this call.
     pub no_room: Option<String>,
     copies: Option<Box<CopiedPages>>,
@@ -72,6 +74,7 @@ impl MemoryLimiter {
             share: None,
             pending_bytes: 0,
             denied: false,
+            is_shared: false,
             no_room: None,
             copies: None,
         }
@@ -95,6 +98,7 @@ impl MemoryLimiter {
         }
         self.bytes = self.bytes - before + copies.bytes;
         if self.bytes > self.bytes_max {
+            self.denied = true;
             return Err(Failure::Memory { max_bytes: self.bytes_max });
         }
         self.reserve(0)
@@ -126,6 +130,10 @@ impl MemoryLimiter {
     pub(crate) fn count_in(&mut self, mut share: PoolShare) {
         share.resize(self.total_bytes());
         self.share = Some(share);
+    }
+
+    pub(crate) fn take_share(&mut self) -> Option<PoolShare> {
+        self.share.take()
     }
 
     /// Counts the resources that the guest holds. False if it may not have so many.

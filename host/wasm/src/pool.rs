@@ -168,6 +168,13 @@ where
         }
     }
 
+    /// A fresh instance in the place of one that was taken, with its part of the budget.
+    pub async fn replace(&self, mut old: PooledInstance<G>) -> Result<PooledInstance<G>, Failure> {
+        let share = old.store.data_mut().memory.take_share();
+        drop(old);
+        self.start(share.ok_or_else(|| self.inner.account.no_room())?).await
+    }
+
     async fn start(&self, share: PoolShare) -> Result<PooledInstance<G>, Failure> {
         let Inner { component, account, start_bytes, limits, .. } = &*self.inner;
         let mut instance = PooledInstance::start(component, &account.service, *limits).await?;

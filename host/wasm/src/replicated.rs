@@ -27,7 +27,7 @@ impl Pooled for ReplicatedInstance {
 
 impl ReplicatedInstance {
     /// Handles one command. `edit` comes back with the changes, even of a command that was rejected: the caller
-    /// then drops it.
+    /// then drops it. After [`Failure::Crowded`], the command may still fit into a fresh instance.
     pub fn handle(
         &mut self,
         service: &str,
@@ -49,6 +49,7 @@ impl ReplicatedInstance {
         });
         let data = self.store.data_mut();
         data.set_command(0, 0);
+        data.memory.is_shared = true;
         let edit = data.edit.take();
         let outcome = match answer? {
             Ok(outcome) => Ok(convert::replicated_outcome(outcome)?),
@@ -127,6 +128,27 @@ mod tests {
             assert!(instance.handle("test.v1.Counter", "one", &command(b""), edit).is_err());
         }
         assert!(!instance.is_reusable());
+    }
+
+    #[tokio::test]
+    async fn a_command_that_finds_a_used_instance_full_fits_into_a_fresh_one() {
+        let leak = "(if (i32.eq (memory.grow (i32.const 600)) (i32.const -1)) (then unreachable))
+            (i32.const 16)";
+        let module = guest(leak).component();
+        let loaded = engine().load(stead_common::Digest::of(&module), module.into()).await;
+        let pool = crate::Pool::<ReplicatedInstance>::new(
+            loaded.expect("loads"),
+            "test.v1.Counter".into(),
+            instance_limits(),
+        );
+        let failure = |instance: &mut ReplicatedInstance| {
+            let edit = edit(Replicated::default());
+            instance.handle("test.v1.Counter", "one", &command(b""), edit).err()
+        };
+        let (mut used, _permit) = pool.take(stead_common::clock::now()).await.expect("starts");
+        assert_eq!(failure(&mut used), None);
+        assert_eq!(failure(&mut used), Some(Failure::Crowded));
+        assert_eq!(failure(&mut pool.replace(used).await.expect("starts")), None);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! An interpreter takes megabytes, and the state of an entity a few kilobytes. So a module may ask
 //! for many entities in each of its instances. They run one at a time. If one of them traps or
 //! passes a limit, the WebAssembly instance is lost for all: the others have to be made anew
-//! elsewhere.
+//! elsewhere. A call that finds the memory full fails as [`Failure::Crowded`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -39,6 +39,8 @@ struct Inner {
     /// Of the trails of its entities.
     trail_bytes: AtomicUsize,
     entities: AtomicUsize,
+    /// Those that are gone too.
+    entities_ever: AtomicUsize,
     is_lost: AtomicBool,
     /// Entities that are gone. The next call has the guest free them.
     gone: parking_lot::Mutex<Vec<ResourceAny>>,
@@ -81,6 +83,7 @@ impl SharedInstance {
             memory_bytes: AtomicUsize::default(),
             host_bytes: AtomicUsize::default(),
             entities: AtomicUsize::default(),
+            entities_ever: AtomicUsize::default(),
             is_lost: AtomicBool::default(),
             gone: parking_lot::Mutex::default(),
             running: Arc::new(tokio::sync::Mutex::new(running)),
@@ -116,6 +119,8 @@ impl SharedInstance {
         seed: u64,
     ) -> Result<ResourceAny, Failure> {
         let entity_type = &*self.inner.entity_type;
+        self.inner.entities_ever.fetch_add(1, Relaxed);
+        running.store.data_mut().memory.is_shared = self.has_had_several();
         let resource = self.call(running, limits::GUEST_HOSTCALL_BYTES_MAX, |guest, store| {
             store.data_mut().set_command(self.inner.now_ms, seed);
             guest.instance().call_constructor(store, entity_type, entity_id)
@@ -172,6 +177,11 @@ impl SharedInstance {
 
     pub fn entities(&self) -> usize {
         self.inner.entities.load(Relaxed)
+    }
+
+    /// Whether it has had more than one entity, at the same time or not.
+    pub fn has_had_several(&self) -> bool {
+        self.inner.entities_ever.load(Relaxed) > 1
     }
 
     /// Linear memory in use by all entities together, in bytes.
@@ -239,6 +249,23 @@ mod tests {
         assert_eq!(one.handle(&command(b"")).err(), Some(Failure::Lost));
         one.release();
         assert_eq!(shared.add("third").await.err(), Some(Failure::Lost));
+    }
+
+    #[tokio::test]
+    async fn a_want_of_memory_is_the_fault_only_of_an_entity_that_was_always_alone() {
+        let grow = "(drop (memory.grow (i32.const 2048)))";
+        let too_large = Failure::Memory { max_bytes: instance_limits().memory_bytes_max };
+        for (then, alone) in [("unreachable", Some(too_large)), ("(i32.const 16)", None)] {
+            let guest = || Guest::new().with("handle", &format!("{grow} {then}"));
+            let mut only = shared(guest()).await.add("only").await.expect("is added");
+            assert_eq!(only.handle(&command(b"")).err(), alone);
+            let used = shared(guest()).await;
+            drop(used.add("earlier").await.expect("is added"));
+            let mut later = used.add("later").await.expect("is added");
+            assert_eq!(later.handle(&command(b"")).err(), Some(Failure::Crowded));
+            assert!(later.is_displaced() && later.is_lost() && !only.is_displaced());
+            assert_eq!(later.snapshot(), Err(Failure::Lost));
+        }
     }
 
     #[tokio::test]

@@ -197,9 +197,15 @@ pub fn end<R>(store: &mut Store<StoreData>, answer: wasmtime::Result<R>) -> Resu
         true => answer,
         false => answer.and(Err(wasmtime::Error::msg("the instance holds too many resources"))),
     };
-    let answer = answer.map_err(|error| failure(&error, data))?;
-    data.memory.count_copies()?;
-    Ok(answer)
+    let answer = match answer {
+        Ok(answer) => data.memory.count_copies().map(|()| answer),
+        Err(error) => Err(failure(&error, data)),
+    };
+    // Not even an answer counts: the guest may have caught the error, and its result must not depend on others.
+    if data.memory.denied && data.memory.is_shared {
+        return Err(Failure::Crowded);
+    }
+    answer
 }
 
 /// Why a call failed, from wasmtime's error and from what happened in the store.

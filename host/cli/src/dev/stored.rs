@@ -58,7 +58,8 @@ pub async fn check(
             stored.drain(..run);
         }
         match fold_twice(service, &entity.id, &stored).await {
-            Ok(true) => {}
+            // The second fold may find no room beside the garbage of the first.
+            Ok(true) | Err(Failure::Crowded) => {}
             Ok(false) => unsteady.push(name),
             Err(failure) => unreadable.push((name, failure.to_string())),
         }

@@ -10,12 +10,13 @@ use crate::entity::instance::LiveInstance;
 use crate::entity::load::{Home, LoadError, LoadedInstance, Loader};
 use crate::entity::receipts::EntityReceipts;
 use crate::entity::residents::Residents;
+use crate::entity::sharing::MoveReason;
 use crate::limits;
 use crate::request::CallError;
 use stead_common::clock::Instant;
 use stead_common::telemetry::{CrashLabels, Metrics, TypeLabels};
 use stead_common::trace::{SpanKind, Trace};
-use stead_common::{Address, Fence, Status, backoff, clock};
+use stead_common::{Fence, Status, backoff, clock};
 use stead_journal::{EntityWrite, OwnedShards, StoreError, WorkflowRow, WorkflowState};
 use stead_registry::canary::TurnEnd;
 use stead_registry::{Kind, Registry, Service};
@@ -76,7 +77,7 @@ impl Activator {
         };
         let fence = Fence { shard: actor.shard, epoch };
         let replay = span.trace().span(SpanKind::Internal, format_args!("replay"));
-        let loaded = match self.load(&service, &actor.address, is_alone).await {
+        let loaded = match self.load(&service, &actor, is_alone).await {
             Ok(loaded) => loaded,
             Err(error) => {
                 span.fail("load", &error.to_string());
@@ -126,14 +127,19 @@ impl Activator {
     async fn load(
         &self,
         service: &Service,
-        address: &Address,
+        actor: &Actor,
         is_alone: bool,
     ) -> Result<LoadedInstance, LoadError> {
-        let shared = Home::Shared(&self.residents.groups);
+        let (address, shared) = (&actor.address, Home::Shared(&self.residents.groups));
         for _ in 0..if is_alone { 0 } else { limits::SHARED_ACTIVATION_TRIES } {
             match self.loader.load(service, address, None, shared).await {
                 // A neighbour failed meanwhile.
                 Err(LoadError::Guest(Failure::Lost)) => {}
+                Err(LoadError::Guest(Failure::Crowded)) => {
+                    MoveReason::Full.count(&self.metrics, service);
+                    actor.live_alone();
+                    break;
+                }
                 loaded => return loaded,
             }
         }
@@ -279,6 +285,8 @@ fn cause(failure: &Failure) -> String {
             "the live module gave a malformed answer".into()
         }
         Failure::Refused { what, .. } => format!("the live module rejected its stored {what}"),
-        Failure::NoRoom { .. } | Failure::Lost => "the node has no room for it".into(),
+        Failure::NoRoom { .. } | Failure::Lost | Failure::Crowded => {
+            "the node has no room for it".into()
+        }
     }
 }

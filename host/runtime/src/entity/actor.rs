@@ -36,7 +36,7 @@ pub(super) struct Actor {
     /// It is loaded and not deleted. Otherwise only the store can say whether it exists.
     is_present: AtomicBool,
     pub(super) used_at: Mutex<Instant>,
-    /// It kept the entities waiting with which it shared an instance.
+    /// It kept the entities waiting with which it shared an instance, or found no room among them.
     lives_alone: AtomicBool,
     pub(super) listed: Listed,
 }
@@ -356,10 +356,9 @@ impl Actor {
         inner.retire = matches!(inner.phase, Phase::Busy { .. } | Phase::Ready(_));
     }
 
-    /// Has the entity loaded into an instance of its own before the next turn.
-    pub(super) fn move_out(&self) {
+    /// Its next loads are into an instance of its own.
+    pub(super) fn live_alone(&self) {
         self.lives_alone.store(true, Ordering::Relaxed);
-        self.retire();
     }
 
     pub(super) fn lives_alone(&self) -> bool {
@@ -466,6 +465,19 @@ impl TurnGuard {
         let (result, queued) = oneshot::channel();
         self.held = Some(Box::new(HeldChange { change, trace, result }));
         TurnResult { held: Some(queued), ..TurnResult::of(Ok(Answer::None), None) }
+    }
+
+    /// Has a command that ran on the task of its call run again, before those that have arrived since.
+    #[cold]
+    pub(super) fn put_back(
+        &self,
+        request: &Request,
+        permit: &Arc<AdmissionPermit>,
+    ) -> oneshot::Receiver<TurnResult> {
+        let mut inner = self.actor.inner.lock();
+        let result = inner.enqueue(Task::Command(request), permit, Span::default());
+        inner.queue.rotate_right(1);
+        result
     }
 
     /// Lets the entities run with which this one shares an instance.

@@ -278,7 +278,8 @@ impl Commands {
             });
             match (offer, request) {
                 (Offer::Run(guard), Some(request)) => {
-                    return Ok(Offered::Done(runner.run(guard, request)));
+                    let result = runner.run(guard, request, permit);
+                    return Ok(result.map_or_else(Offered::Waits, Offered::Done));
                 }
                 (Offer::Run(_), None) => return Err(Status::internal("a turn without a command")),
                 (Offer::Work(guard, result), _) => {

@@ -39,7 +39,8 @@ impl CrashReport {
             | Failure::Refused { .. }
             | Failure::Diverged { .. }
             | Failure::NoRoom { .. }
-            | Failure::Lost => String::new(),
+            | Failure::Lost
+            | Failure::Crowded => String::new(),
         };
         Self {
             at_ms: clock::unix_ms(),

@@ -103,6 +103,12 @@ impl Loader {
             stored.entity = self.journal.load(address, at).await?;
         }
         let receipt_keys = stored.receipt_keys.take();
+        let state = match is_value {
+            true => stored.newest_events.last().map(|newest| &newest.event),
+            false => stored.entity.snapshot.as_ref().map(|snapshot| &snapshot.state),
+        };
+        let shared_max = service.limits.memory_bytes_max / limits::SHARE_STATE_PART;
+        let home = if state.is_some_and(|it| it.size() > shared_max) { Home::Alone } else { home };
         let loaded = match is_value {
             true => self.load_value(service, address, (at, stored), home).await?,
             false => self.load_events(service, address, (at, stored), home).await?,
@@ -142,7 +148,7 @@ impl Loader {
         if let Some(Snapshot { seq, state }) = stored.snapshot {
             match loaded.restore(service, &state).await {
                 Ok(()) => loaded.seq = seq,
-                Err(failure @ (Failure::NoRoom { .. } | Failure::Lost)) => {
+                Err(failure @ (Failure::NoRoom { .. } | Failure::Lost | Failure::Crowded)) => {
                     return Err(failure.into());
                 }
                 Err(failure) => {
@@ -331,7 +337,9 @@ impl Loader {
                             loaded.replayed += count;
                             continue;
                         }
-                        Err(failure @ (Failure::NoRoom { .. } | Failure::Lost)) => {
+                        Err(
+                            failure @ (Failure::NoRoom { .. } | Failure::Lost | Failure::Crowded),
+                        ) => {
                             return Err(failure.into());
                         }
                         // An operator may have brought the entity back to before these events.
@@ -406,17 +414,34 @@ impl LoadedInstance {
     }
 
     async fn restore(&mut self, service: &Service, state: &Message) -> Result<(), Failure> {
-        self.instance.claim().await;
-        let restored = service.worker_permit().await.run(|| self.instance.restore(state));
-        self.instance.release();
-        restored
+        self.step(service, |instance| instance.restore(state)).await
     }
 
     async fn apply(&mut self, service: &Service, events: &[Message]) -> Result<(), Failure> {
-        self.instance.claim().await;
-        let applied = service.worker_permit().await.run(|| self.instance.apply(events));
-        self.instance.release();
-        applied
+        self.step(service, |instance| instance.apply(events)).await
+    }
+
+    /// A load gives up on a shared instance that has little memory left. It might fill it, or have to leave at once.
+    async fn step(
+        &mut self,
+        service: &Service,
+        run: impl FnOnce(&mut Instance) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let Self { instance, member, .. } = self;
+        let check_room = || match member.as_ref().is_some_and(GroupMember::is_tight) {
+            true => Err(Failure::Crowded),
+            false => Ok(()),
+        };
+        instance.claim().await;
+        let permit = service.worker_permit().await;
+        let done = match instance.is_lost() {
+            true => Err(Failure::Lost),
+            false => check_room().and_then(|()| permit.run(|| run(instance))),
+        };
+        instance.release();
+        // The neighbours keep an instance that this load has made larger.
+        member.iter().for_each(|member| member.count_memory(false));
+        done.and_then(|()| check_room())
     }
 }
 

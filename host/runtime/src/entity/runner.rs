@@ -16,7 +16,8 @@ use tokio::sync::oneshot;
 
 use crate::entity::EntitiesConfig;
 use crate::entity::activation::{ActivationFailure, Activator};
-use crate::entity::actor::{HeldChange, LentGuard, QueuedTask, TurnGuard, TurnResult};
+use crate::entity::actor::{Actor, HeldChange, LentGuard, QueuedTask, TurnGuard, TurnResult};
+use crate::entity::admission::AdmissionPermit;
 use crate::entity::crash::{CrashReport, Crashes};
 use crate::entity::due_timer;
 use crate::entity::endings::{self, Endings};
@@ -26,6 +27,7 @@ use crate::entity::instance::LiveInstance;
 use crate::entity::receipts;
 use crate::entity::receipts::ReceiptLookup;
 use crate::entity::runner::reports::{note_end, turn_end};
+use crate::entity::sharing::MoveReason;
 use crate::entity::store_errors::unreadable;
 use crate::entity::turn::{EntityChange, Turn, TurnOutcome};
 use crate::limits;
@@ -37,7 +39,7 @@ use stead_common::{Address, Fence, Status, clock};
 use stead_journal::{Commit, EffectId, EntityWrite, Journal, NewEffect, OwnedShards, TimerUpdate};
 use stead_registry::kind::{ending, workflow};
 use stead_registry::verification::shadow::ShadowSlot;
-use stead_registry::{Kind, Registry};
+use stead_registry::{Kind, Registry, Service};
 use stead_wasm::{Answer, CallStart, Failure};
 
 pub(super) struct Runner {
@@ -107,9 +109,15 @@ impl Runner {
         let _ = self.follow_up.set(take);
     }
 
-    /// Runs a command on the task of its call.
-    pub(super) fn run(self: &Arc<Self>, mut guard: TurnGuard, request: &Request) -> TurnResult {
+    /// Runs a command on the task of its call. If it has to run again, the error gives the result later.
+    pub(super) fn run(
+        self: &Arc<Self>,
+        mut guard: TurnGuard,
+        request: &Request,
+        permit: &Arc<AdmissionPermit>,
+    ) -> Result<TurnResult, oneshot::Receiver<TurnResult>> {
         let result = self.turn(&mut guard, request, None);
+        let result = result.ok_or_else(|| guard.put_back(request, permit));
         guard.release();
         if let Some(guard) = guard.rest_without_room() {
             self.finish(guard);
@@ -262,7 +270,7 @@ impl Runner {
         Ok(result)
     }
 
-    /// None if the instance was lost, because another entity in it failed.
+    /// None if the instance was lost, because another entity in it failed or its memory is full.
     async fn queued_turn(&self, guard: &mut TurnGuard, task: &QueuedTask) -> Option<TurnResult> {
         // Lasts for as long as the turn of a timer.
         let mut span = Span::default();
@@ -298,7 +306,7 @@ impl Runner {
         let permit = request.service.worker_permit().await;
         let result = permit.run(|| self.turn(guard, &request, further_key));
         drop(span);
-        Some(result)
+        result
     }
 
     /// The command of a timer, or an answer if there is none to run.
@@ -365,21 +373,22 @@ impl Runner {
     }
 
     /// Runs a command on the instance. Never waits. Afterwards there may be no instance.
+    ///
+    /// None if it failed only because the instance is shared. It has changed nothing then, and is to run again. That
+    /// happens once, because the entity is loaded into an instance of its own.
     fn turn(
         &self,
         guard: &mut TurnGuard,
         request: &Request,
         further_key: Option<String>,
-    ) -> TurnResult {
+    ) -> Option<TurnResult> {
         let now = clock::now();
         *guard.actor.used_at.lock() = now;
         if now >= request.deadline {
-            return Status::deadline_exceeded(
-                "the deadline passed while the command waited for its turn; it was not run",
-            )
-            .into();
+            let late = "the deadline passed while the command waited for its turn; it was not run";
+            return Some(Status::deadline_exceeded(late).into());
         }
-        let Some(mut live) = guard.live.take() else { return no_instance() };
+        let Some(mut live) = guard.live.take() else { return Some(no_instance()) };
         // No answer has to wait for a durable write, or to look at it again.
         live.last_write.take_if(|write| matches!(write.outcome(), Some(Ok(()))));
         let shadow = self.shadow.get();
@@ -410,11 +419,31 @@ impl Runner {
             span.text("stead.entity", &guard.actor.address.to_string());
             note_end(&mut span, &outcome);
         }
+        if live.instance.is_displaced() {
+            self.move_out(&guard.actor, &live.service, MoveReason::Full);
+            // Otherwise only a snapshot or a check was left out.
+            if matches!(&outcome, TurnOutcome::Crashed(failure) if failure.comes_from_sharing()) {
+                return None;
+            }
+        }
         if let Some(canary) = &live.canary {
             // The first command after loading is slower than the others.
             let took = (live.turns > 1).then_some(took);
             canary.note(&guard.actor.address, turn_end(request, &outcome, took));
         }
+        Some(self.end_turn(guard, live, request, outcome, &span, now))
+    }
+
+    /// Hands the write to the journal, and gives the instance back to the guard unless it has ended.
+    fn end_turn(
+        &self,
+        guard: &mut TurnGuard,
+        mut live: Box<LiveInstance>,
+        request: &Request,
+        outcome: TurnOutcome,
+        span: &Span,
+        now: Instant,
+    ) -> TurnResult {
         let result = match outcome {
             TurnOutcome::Changed(_) if request.may_only_read() => {
                 // The instance has applied what is not stored.
@@ -470,7 +499,7 @@ impl Runner {
                 self.record_crash(&live, guard, request, &failure, format!("handle {method}"));
                 if live.service.kind == Kind::Workflow
                     && !workflow::is_query(&request.method)
-                    && !matches!(failure, Failure::NoRoom { .. } | Failure::Lost)
+                    && !matches!(failure, Failure::NoRoom { .. })
                 {
                     self.workflow_crashed(guard, &mut live, request);
                 }
@@ -487,11 +516,24 @@ impl Runner {
         };
         let memory_bytes = live.count_memory();
         guard.actor.note_size(live.seq, &live.life, memory_bytes);
-        if live.member.as_mut().is_some_and(|member| member.had_turn(now)) {
-            guard.actor.move_out();
+        if !live.instance.is_displaced()
+            && let Some(reason) = live.member.as_mut().and_then(|member| member.had_turn(now))
+        {
+            self.move_out(&guard.actor, &live.service, reason);
         }
         guard.live = Some(live);
         result
+    }
+
+    /// Has the entity loaded into another instance before its next turn.
+    #[cold]
+    fn move_out(&self, actor: &Actor, service: &Service, reason: MoveReason) {
+        reason.count(&self.metrics, service);
+        match reason {
+            MoveReason::Busy | MoveReason::Full => actor.live_alone(),
+            MoveReason::Grown => {}
+        }
+        actor.retire();
     }
 
     /// Counts what a turn took, for its method and its entity.

@@ -3,6 +3,10 @@
 //! A new entity joins the emptiest of a few instances that have room, so that entities which are
 //! called at the same time run on several processors. One that keeps others waiting, or that crashed
 //! more than once, gets an instance of its own.
+//!
+//! Nobody knows what each entity takes of an instance's memory, which never shrinks. So when little is left, whoever
+//! makes it grow leaves, and the others grow into the gap. If it gets full all the same, it is lost, and the call is
+//! repeated in an instance of the entity's own.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -13,6 +17,7 @@ use parking_lot::Mutex;
 use crate::entity::memory::{MemoryBudget, MemoryShare};
 use crate::limits;
 use stead_common::clock::{self, Instant};
+use stead_common::telemetry::{Metrics, MoveLabels};
 use stead_common::{Address, Digest, FairPermits, JournalName, PoolSizes};
 use stead_registry::Service;
 use stead_wasm::{Failure, Instance, SharedInstance};
@@ -37,6 +42,10 @@ pub(super) struct InstanceGroup {
     members_max: usize,
     /// It takes no more members once its memory has grown to this.
     bytes_max: usize,
+    /// Beyond this, little memory is left.
+    tight_bytes: usize,
+    /// Its memory when the last member had to leave.
+    relieved_at_bytes: AtomicUsize,
     members: Mutex<Vec<Address>>,
     memory: Mutex<MemoryShare>,
     /// The size of its instance when that was counted last.
@@ -60,6 +69,29 @@ pub(super) struct GroupMember {
     address: Address,
     /// The entity's own turns in the window that began then.
     turns: (Instant, u32),
+}
+
+/// Why an entity leaves a shared instance.
+#[derive(Clone, Copy)]
+pub(crate) enum MoveReason {
+    /// It keeps others waiting.
+    Busy,
+    /// It has made an instance grow that has little memory left. Only then may it join another.
+    Grown,
+    /// A command or a load has found no room, and is repeated.
+    Full,
+}
+
+impl MoveReason {
+    pub(crate) fn count(self, metrics: &Metrics, service: &Service) {
+        let reason = match self {
+            Self::Busy => "busy",
+            Self::Grown => "grown",
+            Self::Full => "full",
+        };
+        let labels = MoveLabels { service: service.name.to_arc(), reason };
+        metrics.instance_moves.get_or_create(&labels).inc();
+    }
 }
 
 impl InstanceGroups {
@@ -128,12 +160,15 @@ impl InstanceGroups {
     fn start(&self, service: &Service) -> Result<Arc<InstanceGroup>, Failure> {
         let component = &service.module.component;
         let instance = SharedInstance::start(component, service.name.as_str(), service.limits)?;
+        let limit = service.limits.memory_bytes_max;
         let group = Arc::new(InstanceGroup {
             instance,
             journal: service.journal.clone(),
             module: service.module.digest,
             members_max: service.share,
-            bytes_max: service.limits.memory_bytes_max / limits::SHARE_MEMORY_PART,
+            bytes_max: limit / limits::SHARE_MEMORY_PART,
+            tight_bytes: limit - limit / limits::SHARE_RESERVE_PART,
+            relieved_at_bytes: AtomicUsize::new(0),
             members: Mutex::default(),
             memory: Mutex::new(self.budget.share_of_group(&service.journal)),
             counted_size: AtomicUsize::new(0),
@@ -197,9 +232,25 @@ impl GroupMember {
         self.group.busyness.lock().waits += 1;
     }
 
-    /// Counts a turn. True if the entity should move to an instance of its own, because it has a
-    /// large part of the turns and others wait.
-    pub(super) fn had_turn(&mut self, now: Instant) -> bool {
+    /// Whether the instance has little memory left, and others may be the cause.
+    pub(super) fn is_tight(&self) -> bool {
+        let InstanceGroup { instance, tight_bytes, .. } = &*self.group;
+        instance.memory_bytes() > *tight_bytes && instance.has_had_several()
+    }
+
+    /// Counts a turn. Says why the entity should leave, if it should.
+    pub(super) fn had_turn(&mut self, now: Instant) -> Option<MoveReason> {
+        if self.is_tight() {
+            let bytes = self.group.instance.memory_bytes();
+            if self.group.relieved_at_bytes.fetch_max(bytes, Relaxed) < bytes {
+                return Some(MoveReason::Grown);
+            }
+        }
+        self.keeps_others_waiting(now).then_some(MoveReason::Busy)
+    }
+
+    /// Whether it has a large part of the turns, and others wait.
+    fn keeps_others_waiting(&mut self, now: Instant) -> bool {
         let mut busy = self.group.busyness.lock();
         if now.saturating_duration_since(busy.since) > limits::SHARED_WINDOW {
             *busy = Busyness { since: now, turns: 0, waits: 0 };

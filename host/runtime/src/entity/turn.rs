@@ -103,7 +103,11 @@ impl Turn<'_> {
             Err(failure) => return TurnOutcome::Crashed(failure),
         };
         let command = self.command();
-        let handled = self.handle_command(&command);
+        let handled = match self.handle_command(&command) {
+            // The command runs again, and only the headers and the output of that run count.
+            Err(failure) if failure.comes_from_sharing() => return TurnOutcome::Crashed(failure),
+            handled => handled,
+        };
         let mut headers = self.instance.take_answer_metadata();
         if headers.is_some() && !matches!(handled, Ok(Ok(Outcome { together: Some(_), .. }))) {
             request.add_answer_metadata(headers.take());
@@ -176,7 +180,7 @@ impl Turn<'_> {
     fn handle_command(&mut self, command: &Command) -> Result<GuestResponse, Failure> {
         let request = self.request;
         let handled = self.instance.handle(command);
-        if let Some(shadow) = self.shadow {
+        if let Some(shadow) = self.shadow.filter(|_| !self.instance.is_displaced()) {
             shadow.take(self.service, self.address, self.seq, &request.method, command, &handled);
         }
         handled

@@ -54,6 +54,11 @@ pub(super) struct Checked {
 }
 
 impl Checked {
+    /// The live instance has given no snapshot.
+    fn without_snapshot(failure: Failure) -> Self {
+        Self { failure: Some(failure).filter(|it| !it.comes_from_sharing()), ..Self::default() }
+    }
+
     /// The error is the twin's.
     fn of(compared: Result<Self, Failure>) -> Self {
         compared.unwrap_or_else(|failure| {
@@ -131,7 +136,7 @@ impl Twin<'_> {
     pub(super) fn snapshot(&mut self) -> Checked {
         let snapshot = match self.live.snapshot() {
             Ok(snapshot) => snapshot,
-            Err(failure) => return Checked { failure: Some(failure), ..Checked::default() },
+            Err(failure) => return Checked::without_snapshot(failure),
         };
         let Some(trail) = self.live.trail().cloned() else {
             if snapshot.is_none() || !twins::is_checked(&self.service.module.sdk) {
@@ -246,7 +251,7 @@ impl Twin<'_> {
             None => match self.live.snapshot() {
                 Ok(Some(snapshot)) => Checked::of(self.compare_snapshots(&trail, snapshot)),
                 Ok(None) => Checked::default(),
-                Err(failure) => Checked { failure: Some(failure), ..Checked::default() },
+                Err(failure) => Checked::without_snapshot(failure),
             },
         };
         self.count_time(start);

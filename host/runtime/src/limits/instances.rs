@@ -4,6 +4,10 @@ use std::time::Duration;
 
 /// An instance takes no more entities once its memory has grown to this part of its limit.
 pub const SHARE_MEMORY_PART: usize = 2;
+/// If less than this part of its limit is left, an entity that makes the instance grow leaves it.
+pub const SHARE_RESERVE_PART: usize = 4;
+/// An entity whose stored state is larger than this part of the limit gets an instance of its own.
+pub const SHARE_STATE_PART: usize = 64;
 /// If so many calls wait for other entities of an instance within `SHARED_WINDOW`, the entity that
 /// has most of the turns moves to an instance of its own.
 pub const SHARED_WAITS_MAX: u32 = 100;

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
+use crate::entity::MoveReason;
 use crate::limits::{
     COMMANDS_IN_FLIGHT_MAX, REPLICATED_CONFIRM_MAX, REPLICATED_ENTITY_BYTES_MAX,
     REPLICATED_READS_MAX, REPLICATED_TURNS,
@@ -20,7 +21,7 @@ use stead_common::clock::{self, Instant};
 use stead_common::{Address, Code, Status, has_share};
 use stead_crdt::Edit;
 use stead_registry::descriptor::has_no_side_effects;
-use stead_wasm::{Answer, Effect, Failure, Outcome, PoolError, StateChange};
+use stead_wasm::{Answer, Effect, Failure, Outcome, PoolError, ReplicatedInstance, StateChange};
 
 /// The result of a command, and the change that it made.
 pub struct ReplicaTurn<R> {
@@ -144,6 +145,35 @@ impl Replicated {
             }
             Err(PoolError::Failed(failure)) => return Err(self.crashed(request, address, &failure)),
         };
+        loop {
+            let turn = self.handle_in(&mut instance, request, address, may_change).await;
+            match turn {
+                // Nothing was changed. A fresh instance is never crowded.
+                Ok(ReplicaTurn { result: None, .. }) => {
+                    MoveReason::Full.count(self.metrics(), &request.service);
+                    let fresh = Box::pin(pool.replace(instance)).await;
+                    instance = fresh.map_err(|failure| self.crashed(request, address, &failure))?;
+                }
+                Ok(ReplicaTurn { result: Some(result), change }) => {
+                    place.keep(instance);
+                    return Ok(ReplicaTurn { result, change });
+                }
+                Err(status) => {
+                    place.keep(instance);
+                    return Err(status);
+                }
+            }
+        }
+    }
+
+    /// The result is none if the instance is full, perhaps of what earlier commands have left.
+    async fn handle_in(
+        &self,
+        instance: &mut ReplicatedInstance,
+        request: &Request,
+        address: &Address,
+        may_change: bool,
+    ) -> Result<ReplicaTurn<Option<Result<HandledCommand, Status>>>, Status> {
         let twin = match request.service.module.component.is_strict() {
             true => Box::pin(twin::start(&request.service)).await,
             false => None,
@@ -155,10 +185,13 @@ impl Replicated {
             let (service, id) = (request.service.name.as_str(), address.id.as_str());
             let again = twin.map(|mut twin| twin.handle(service, id, &command, edit.clone()));
             let handled = instance.handle(service, id, &command, edit);
+            if let Err(Failure::Crowded) = handled {
+                return (None, EditEnd::Undo);
+            }
             let handled = twin::agreed(&command, handled, again);
             request.add_answer_metadata(instance.take_answer_metadata());
             request.add_output(address.id.as_str(), instance.take_output());
-            match handled {
+            let (result, end) = match handled {
                 Ok((Ok(outcome), edit)) => match checked(request, &outcome) {
                     Ok(()) if !may_change => (only_read(request, outcome, edit), EditEnd::Undo),
                     Ok(()) => {
@@ -172,11 +205,10 @@ impl Replicated {
                 },
                 Ok((Err(rejection), _)) => (Err(Status::from(rejection)), EditEnd::Undo),
                 Err(failure) => (Err(self.crashed(request, address, &failure)), EditEnd::Undo),
-            }
+            };
+            (Some(result), end)
         });
-        let turn = turn.await;
-        place.keep(instance);
-        turn
+        turn.await
     }
 
     /// Changes the data of an entity, and sends the change to the other nodes.

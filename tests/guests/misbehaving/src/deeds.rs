@@ -18,6 +18,12 @@ pub fn run(state: &mut State, request: &Request) -> Result<Outcome, Rejection> {
         "ok" | "poison" | "snapshot-trap" | "large-snapshot" | "huge-snapshot" => {
             Ok(emit(state, &[&request.what]))
         }
+        // These take so many MiB: for good, during each snapshot, and during the command if they can be had.
+        "hoard" | "snapshot-borrows" => Ok(emit(state, &[&format!("{} {amount}", request.what)])),
+        "borrow" => match black_box(&mut Vec::<u8>::new()).try_reserve_exact(amount << 20) {
+            Ok(()) => Ok(emit(state, &["ok"])),
+            Err(_) => Err(rejection(8, "out of memory".into())),
+        },
         "padded" => {
             let mut padded = Response { count: state.count }.encode_to_vec();
             // A field that readers do not know, and skip.

@@ -17,6 +17,7 @@ pub mod bindings {
 }
 
 use std::cell::RefCell;
+use std::hint::black_box;
 
 use bindings::exports::stead::function::{discovery, entity};
 use bindings::stead::function::types::{Command, Description, Message, Outcome, Rejection};
@@ -43,6 +44,9 @@ struct State {
     poisoned: bool,
     snapshot_traps: bool,
     snapshot_bytes: usize,
+    snapshot_borrows_bytes: usize,
+    /// Untouched, so it costs the host nothing. Stops all snapshots.
+    hoard: Vec<Vec<u8>>,
 }
 
 #[derive(Default)]
@@ -94,7 +98,8 @@ impl entity::GuestInstance for Instance {
         if state.snapshot_traps {
             panic!("as asked");
         }
-        if state.poisoned {
+        black_box(Vec::<u8>::with_capacity(state.snapshot_borrows_bytes));
+        if state.poisoned || !state.hoard.is_empty() {
             return None;
         }
         let mut data = Count { count: state.count }.encode_to_vec();
@@ -106,7 +111,11 @@ impl entity::GuestInstance for Instance {
 impl State {
     fn happened(&mut self, what: &str) {
         self.count += 1;
+        let (what, mib) = what.split_once(' ').unwrap_or((what, ""));
+        let bytes = mib.parse::<usize>().unwrap_or_default() << 20;
         match what {
+            "hoard" => self.hoard.push(black_box(Vec::with_capacity(bytes))),
+            "snapshot-borrows" => self.snapshot_borrows_bytes = bytes,
             "poison" => self.poisoned = true,
             "snapshot-trap" => self.snapshot_traps = true,
             "large-snapshot" => self.snapshot_bytes = 15_000_000,

@@ -99,7 +99,7 @@ impl Worker {
         instance.take_output();
         instance.take_answer_metadata();
         instance.release();
-        if let Err(Failure::NoRoom { .. } | Failure::Lost) = result {
+        if let Err(Failure::NoRoom { .. } | Failure::Lost | Failure::Crowded) = result {
             return None;
         }
         let new = Handled::of(&result);

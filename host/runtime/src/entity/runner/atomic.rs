@@ -7,6 +7,7 @@ use crate::entity::actor::{HeldChange, LentGuard, QueuedTask, TurnGuard, TurnRes
 use crate::entity::calendars::KnownCalendars;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::{FollowUp, Runner, TakeHome};
+use crate::entity::sharing::MoveReason;
 use crate::entity::store_errors::unreadable;
 use crate::entity::turn::EntityChange;
 use crate::request::{CallError, Request, SentBy};
@@ -81,24 +82,34 @@ impl Runner {
         if let Some(write) = lock.last_write() {
             write.ended().await;
         }
-        let address = lock.guard.actor.address.clone();
-        loop {
+        let result = loop {
             self.load_locked(lock, &request.trace).await?;
-            let live = lock.guard.live.as_mut().filter(|live| live.fence == fence);
+            let guard = &mut lock.guard;
+            let live = guard.live.as_mut().filter(|live| live.fence == fence);
             let live = live.ok_or(CallError::NotHere)?;
-            if live.claim().await {
-                let empty = || EntityWrite::new(address, fence, live.seq, clock::unix_ms());
-                let unstored = unstored.get_or_insert_with(empty);
-                catch_up(live, unstored).map_err(|failure| {
-                    failure.to_status(|| "the entity crashed between two calls in together".into())
-                })?;
-                break;
+            if !live.claim().await {
+                continue;
             }
-        }
-        let (permit, guard) = (request.service.worker_permit().await, &mut lock.guard);
-        guard.takes_part = true;
-        let result = permit.run(|| self.turn(guard, request, None));
-        guard.takes_part = false;
+            let address = &guard.actor.address;
+            let empty = || EntityWrite::new(address.clone(), fence, live.seq, clock::unix_ms());
+            let unstored = unstored.get_or_insert_with(empty);
+            if let Err(failure) = catch_up(live, unstored) {
+                if !failure.comes_from_sharing() {
+                    let crashed = || "the entity crashed between two calls in together".into();
+                    return Err(failure.to_status(crashed).into());
+                }
+                self.move_out(&guard.actor, &live.service, MoveReason::Full);
+                continue;
+            }
+            let permit = request.service.worker_permit().await;
+            guard.takes_part = true;
+            let result = permit.run(|| self.turn(guard, request, None));
+            guard.takes_part = false;
+            if let Some(result) = result {
+                break result;
+            }
+        };
+        let guard = &mut lock.guard;
         guard.release();
         let Some(held) = guard.held.take() else {
             return Ok((result.answer?, None, Trace::default()));
