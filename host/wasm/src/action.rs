@@ -32,7 +32,7 @@ impl Pooled for ActionInstance {
         limits: InstanceLimits,
     ) -> Result<Self, Failure> {
         let (pre, indices, waits) = component.action()?;
-        let mut store = component.action_store(limits, service);
+        let mut store = component.action_store(pre.engine(), limits, service);
         store::begin(&mut store, limits::GUEST_HOSTCALL_BYTES_MAX);
         store.data_mut().clock.on_fiber = waits;
         if waits {

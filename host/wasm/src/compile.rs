@@ -15,6 +15,7 @@ use wasmtime::{Config, OptLevel, WasmBacktraceDetails, WasmFeatures};
 use crate::child::{ChildFailure, ChildTask};
 use crate::failure::ModuleError;
 use crate::function_cache::{FunctionCache, join_entry, split_entry};
+use crate::guarded::{Bounds, GUARD_BYTES, RESERVED_BYTES};
 use crate::limits;
 use crate::validate::{self, ModuleInfo};
 
@@ -44,7 +45,7 @@ pub(crate) struct Compiled {
 
 /// The settings that decide what compiled code looks like. The compiler process and the host must
 /// have the same ones, or wasmtime refuses the compiled code.
-pub(crate) fn configuration() -> Config {
+pub(crate) fn configuration(bounds: Bounds) -> Config {
     let mut config = Config::new();
     config.epoch_interruption(true);
     config.max_wasm_stack(limits::GUEST_STACK_BYTES);
@@ -67,11 +68,15 @@ pub(crate) fn configuration() -> Config {
     config.shared_memory(false);
     // The arena reserves no address space beyond a memory, so compiled code has to check every
     // access.
-    config.memory_reservation(0);
+    let (reserved_bytes, guard_bytes) = match bounds {
+        Bounds::Checked => (0, 0),
+        Bounds::Guarded => (RESERVED_BYTES, GUARD_BYTES),
+    };
+    config.memory_reservation(reserved_bytes as u64);
     config.memory_reservation_for_growth(0);
-    config.memory_guard_size(0);
+    config.memory_guard_size(guard_bytes as u64);
     config.guard_before_linear_memory(false);
-    config.memory_may_move(true);
+    config.memory_may_move(bounds == Bounds::Checked);
     // It works only for wasmtime's own memories. `image.rs` does it for those of the arena.
     config.memory_init_cow(false);
     // They speed up a few vector instructions, and valgrind cannot run them.
@@ -117,14 +122,14 @@ pub fn validate_main() -> ExitCode {
 /// `functions` are those of earlier modules.
 pub(crate) async fn compile(
     program: Option<&Path>,
-    engine: &wasmtime::Engine,
+    (engine, bounds): (&wasmtime::Engine, Bounds),
     module: Bytes,
     functions: &[u8],
     memory_bytes: u64,
 ) -> Result<Compiled, ModuleError> {
     if let Some(program) = program {
         let task = COMPILATION.within(memory_bytes);
-        return compile_in_child(&task, program, &module, functions).await;
+        return compile_in_child(&task, program, bounds, &module, functions).await;
     }
     let engine = engine.clone();
     blocking(move || {
@@ -135,15 +140,17 @@ pub(crate) async fn compile(
     .await
 }
 
-/// The child gets the module with its length before it, and then the functions. It answers in the
-/// same way.
+/// The child gets a byte for the bounds, the module with its length before it, and then the functions. It answers with
+/// the code and the functions in the same way.
 async fn compile_in_child(
     task: &ChildTask,
     program: &Path,
+    bounds: Bounds,
     module: &[u8],
     functions: &[u8],
 ) -> Result<Compiled, ModuleError> {
-    let mut input = Vec::with_capacity(module.len() + functions.len() + size_of::<u32>());
+    let mut input = Vec::with_capacity(module.len() + functions.len() + 1 + size_of::<u32>());
+    input.push(bounds as u8);
     join_entry(&mut input, module);
     input.extend(functions);
     let answer = task.run(program, &input).await.map_err(|failure| match failure {
@@ -165,11 +172,13 @@ async fn compile_in_child(
 /// Runs `stead internal-compile`.
 pub fn compile_main() -> ExitCode {
     COMPILATION.serve(|input| {
-        let Some((module, functions)) = split_entry(input) else {
+        let Some((module, functions)) = input.get(1..).and_then(split_entry) else {
             return Err("the module is incomplete".into());
         };
+        let is_guarded = input.first() == Some(&(Bounds::Guarded as u8));
+        let bounds = if is_guarded { Bounds::Guarded } else { Bounds::Checked };
         let describe = |error: wasmtime::Error| format!("{error:#}");
-        let mut configuration = configuration();
+        let mut configuration = configuration(bounds);
         let is_large = module.len() >= limits::FUNCTION_CACHE_MODULE_BYTES_MIN;
         let functions = is_large.then(|| Arc::new(FunctionCache::from_bytes(functions)));
         if let Some(functions) = &functions {
@@ -224,14 +233,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let program = program_of(&dir, script);
         let task = ChildTask { wall_max: wall, ..COMPILATION };
-        compile_in_child(&task, &program, b"module", b"functions").await
+        compile_in_child(&task, &program, Bounds::Checked, b"module", b"functions").await
     }
 
     const LONG: Duration = Duration::from_secs(60);
 
     #[tokio::test]
     async fn a_compiler_gets_the_module_and_gives_the_compiled_form() {
-        let compiled = compile_with("test $1 = internal-compile && exec /bin/cat", LONG).await;
+        let compiled = compile_with("test $1 = internal-compile && exec tail -c +2", LONG).await;
         let Compiled { code, functions } = compiled.expect("compiles");
         assert_eq!((&code[..], functions.as_deref()), (&b"module"[..], Some(&b"functions"[..])));
     }
@@ -279,7 +288,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_compiler_that_is_not_there_is_named() {
-        let refused = compile_in_child(&COMPILATION, Path::new("/nowhere/stead"), b"module", b"");
+        let program = Path::new("/nowhere/stead");
+        let refused = compile_in_child(&COMPILATION, program, Bounds::Checked, b"module", b"");
         let refused = refused.await.expect_err("refused");
         assert!(refused.to_string().contains("/nowhere/stead"), "{refused}");
         assert!(refused.may_pass());

@@ -11,6 +11,7 @@ use crate::contract::{Description, InstanceLimits, Interfaces};
 use crate::convert;
 use crate::failure::{Failure, ModuleError};
 use crate::granted::{Granted, Outside};
+use crate::guarded::CheckedFallback;
 use crate::http::Http;
 use crate::image::Image;
 use crate::limits;
@@ -49,6 +50,8 @@ struct Inner {
     pool_budget: PoolBudget,
     is_strict: bool,
     twins: Twins,
+    /// Only if its memories are guarded.
+    fallback: OnceLock<Arc<CheckedFallback>>,
 }
 
 pub(crate) enum ActionIndices {
@@ -116,6 +119,7 @@ impl Component {
             pool_budget,
             is_strict,
             twins: Twins::default(),
+            fallback: OnceLock::new(),
         };
         Ok(Self { inner: Arc::new(inner) })
     }
@@ -127,6 +131,17 @@ impl Component {
             self.inner.options.get_or_init(|| options);
         }
         Ok(self)
+    }
+
+    pub(crate) fn with_fallback(self, fallback: Arc<CheckedFallback>) -> Self {
+        self.inner.fallback.get_or_init(|| fallback);
+        self
+    }
+
+    /// Whose compiled code and indices the next instance gets.
+    fn code(&self) -> &Inner {
+        let checked = self.inner.fallback.get().and_then(CheckedFallback::if_needed);
+        &checked.unwrap_or(self).inner
     }
 
     /// Whether its one action is the export `wasi:http/incoming-handler`.
@@ -195,40 +210,44 @@ impl Component {
             memory_bytes_max: limits::GUEST_MEMORY_BYTES_DEFAULT,
             deadline: limits::GUEST_DEADLINE_DEFAULT,
         };
-        let Inner { info, discovery, options, action, .. } = &*self.inner;
-        if let (Some(options), Some(ActionIndices::Wasi(indices))) = (options.get(), action) {
+        let code @ Inner { info, discovery, action, .. } = self.code();
+        let options = self.inner.options.get();
+        if let (Some(options), Some(ActionIndices::Wasi(indices))) = (options, action) {
             // Only an instance shows whether the export has the right type. The options may raise its memory.
             let limits =
                 InstanceLimits { memory_bytes_max: limits::GUEST_MEMORY_BYTES_MAX, ..limits };
-            self.start(limits, "discovery", |store, instance| indices.load(store, instance))?;
+            self.start(code, limits, "discovery", |store, instance| indices.load(store, instance))?;
             return Ok(options.description(info.interfaces));
         }
         let Some(discovery) = discovery else { return Err(not_exported("discovery")) };
-        let (_, described) = self.start(limits, "discovery", |store, instance| {
+        let (_, described) = self.start(code, limits, "discovery", |store, instance| {
             discovery.load(&mut *store, instance)?.call_describe(store)
         })?;
         convert::description(described, info.interfaces)
     }
 
     pub(crate) fn entity(&self, limits: InstanceLimits, service: &str) -> Started<entity::Guest> {
-        let Some(indices) = &self.inner.entity else { return Err(not_exported("entity")) };
-        self.start(limits, service, |store, instance| indices.load(store, instance))
+        let code = self.code();
+        let Some(indices) = &code.entity else { return Err(not_exported("entity")) };
+        self.start(code, limits, service, |store, instance| indices.load(store, instance))
     }
 
     /// The last value says whether calls may wait, and so have to run on a fiber.
     pub(crate) fn action(
         &self,
     ) -> Result<(&InstancePre<StoreData>, &ActionIndices, bool), Failure> {
-        let Some(indices) = &self.inner.action else { return Err(not_exported("action")) };
-        Ok(match &self.inner.waiting {
+        let code = self.code();
+        let Some(indices) = &code.action else { return Err(not_exported("action")) };
+        Ok(match &code.waiting {
             Some(waiting) => (waiting, indices, true),
-            None => (&self.inner.synchronous, indices, false),
+            None => (&code.synchronous, indices, false),
         })
     }
 
     pub(crate) fn view(&self, limits: InstanceLimits, service: &str) -> Started<view::Guest> {
-        let Some(indices) = &self.inner.view else { return Err(not_exported("view")) };
-        self.start(limits, service, |store, instance| indices.load(store, instance))
+        let code = self.code();
+        let Some(indices) = &code.view else { return Err(not_exported("view")) };
+        self.start(code, limits, service, |store, instance| indices.load(store, instance))
     }
 
     pub(crate) fn replicated(
@@ -236,27 +255,33 @@ impl Component {
         limits: InstanceLimits,
         service: &str,
     ) -> Started<replicated::Guest> {
-        let Some(indices) = &self.inner.replicated else { return Err(not_exported("replicated")) };
-        self.start(limits, service, |store, instance| indices.load(store, instance))
+        let code = self.code();
+        let Some(indices) = &code.replicated else { return Err(not_exported("replicated")) };
+        self.start(code, limits, service, |store, instance| indices.load(store, instance))
     }
 
     /// A fresh instance whose calls never wait. `load` gets from it what the caller needs.
     fn start<T>(
         &self,
+        code: &Inner,
         limits: InstanceLimits,
         service: &str,
         load: impl FnOnce(&mut Store<StoreData>, &Instance) -> wasmtime::Result<T>,
     ) -> Started<T> {
-        let mut store = self.store(limits, service);
+        let mut store = self.store(code.synchronous.engine(), limits, service);
         let loaded = store::call(&mut store, limits::GUEST_HOSTCALL_BYTES_MAX, |store| {
-            let instance = self.inner.synchronous.instantiate(&mut *store)?;
+            let instance = code.synchronous.instantiate(&mut *store)?;
             load(store, &instance)
         })?;
         Ok((store, loaded))
     }
 
-    fn store(&self, limits: InstanceLimits, service: &str) -> Store<StoreData> {
-        let engine = self.inner.synchronous.engine();
+    fn store(
+        &self,
+        engine: &wasmtime::Engine,
+        limits: InstanceLimits,
+        service: &str,
+    ) -> Store<StoreData> {
         let mut store = store::new(engine, limits, service.into(), self.inner.long_calls.clone());
         store.data_mut().memory.kept_bytes = self.footprint_bytes();
         store.data_mut().memory.begin_with(self.inner.image.as_ref());
@@ -267,9 +292,14 @@ impl Component {
     }
 
     /// A store for actions, which may use what is granted.
-    pub(crate) fn action_store(&self, limits: InstanceLimits, service: &str) -> Store<StoreData> {
+    pub(crate) fn action_store(
+        &self,
+        engine: &wasmtime::Engine,
+        limits: InstanceLimits,
+        service: &str,
+    ) -> Store<StoreData> {
         let Inner { info, granted, .. } = &*self.inner;
-        let mut store = self.store(limits, service);
+        let mut store = self.store(engine, limits, service);
         let data = store.data_mut();
         let granted = granted.for_instance();
         if info.is_wasi_handler {

@@ -1,10 +1,11 @@
 //! Turns a user's module into a [`Component`]: validated, compiled and linked.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::arena::{Arena, ArenaCreator};
@@ -13,12 +14,14 @@ use crate::compile::{self, Compiled, blocking, configuration, stopped, unable};
 use crate::component::Component;
 use crate::failure::ModuleError;
 use crate::granted::Outside;
+use crate::guarded::{Bounds, CheckedFallback, GuardRegions, GuardedCreator};
 use crate::image::Image;
 use crate::limits;
 use crate::linkers::Linkers;
 use crate::long_calls::LongCalls;
 use crate::pool_budget::PoolBudget;
 use crate::sdk;
+use crate::twins::is_interpreted;
 use crate::validate::{self, ModuleInfo};
 use stead_common::Digest;
 use stead_common::config::MemoryLimit;
@@ -41,9 +44,41 @@ pub struct Engine {
     inner: Arc<Inner>,
 }
 
-struct Inner {
+/// An engine of wasmtime, whose settings hold for all of its modules.
+struct Backend {
+    bounds: Bounds,
     wasmtime: wasmtime::Engine,
-    linkers: Linkers,
+    /// Most nodes need only those of one backend.
+    linkers: OnceLock<Result<Linkers, String>>,
+}
+
+impl Backend {
+    fn new(bounds: Bounds, memories: Arc<dyn wasmtime::MemoryCreator>) -> anyhow::Result<Self> {
+        let wasmtime = wasmtime::Engine::new(configuration(bounds).with_host_memory(memories));
+        Ok(Self {
+            bounds,
+            wasmtime: wasmtime.map_err(anyhow::Error::msg)?,
+            linkers: OnceLock::new(),
+        })
+    }
+
+    fn linkers(&self) -> Result<&Linkers, ModuleError> {
+        let link = || Linkers::new(&self.wasmtime).map_err(|error| format!("{error:#}"));
+        self.linkers.get_or_init(link).as_ref().map_err(|reason| unable(reason.clone()))
+    }
+
+    /// What the cache knows the compiled code of a module by.
+    fn key(&self, digest: Digest) -> Digest {
+        match self.bounds {
+            Bounds::Checked => digest,
+            Bounds::Guarded => Digest::of(format!("{digest} with guard regions").as_bytes()),
+        }
+    }
+}
+
+struct Inner {
+    checked: Arc<Backend>,
+    guarded: Option<(Arc<Backend>, Arc<GuardRegions>)>,
     long_calls: Arc<LongCalls>,
     outside: Outside,
     pool_budget: PoolBudget,
@@ -67,17 +102,26 @@ impl Engine {
             slots.saturating_add(limits::GUEST_SLOTS_HEADROOM),
             limits::GUEST_MAPPINGS_MAX,
         )?;
-        let mut configuration = configuration();
-        configuration.with_host_memory(Arc::new(ArenaCreator(arena)));
-        let wasmtime = wasmtime::Engine::new(&configuration).map_err(anyhow::Error::msg)?;
-        let cache = config.cache_dir.map(|dir| Cache::open(&dir, &wasmtime)).transpose()?;
-        let (long_calls, weak) = (Arc::new(LongCalls::new()), wasmtime.weak());
-        // The thread ends when the engine and its stores are gone.
-        let tick = move || weak.upgrade().inspect(wasmtime::Engine::increment_epoch).is_some();
+        let checked = Backend::new(Bounds::Checked, Arc::new(ArenaCreator(arena.clone())))?;
+        let guarded = GuardRegions::new(arena).map(|regions| {
+            let backend = Backend::new(Bounds::Guarded, Arc::new(GuardedCreator(regions.clone())));
+            backend.map(|backend| (Arc::new(backend), regions))
+        });
+        let guarded = guarded.transpose()?;
+        let cache = config.cache_dir.map(|dir| Cache::open(&dir, &checked.wasmtime)).transpose()?;
+        let long_calls = Arc::new(LongCalls::new());
+        let mut engines = vec![checked.wasmtime.weak()];
+        engines.extend(guarded.as_ref().map(|(backend, _)| backend.wasmtime.weak()));
+        // The thread ends when the engines and their stores are gone.
+        let tick = move || {
+            let alive = engines.iter().filter_map(wasmtime::EngineWeak::upgrade);
+            alive.inspect(wasmtime::Engine::increment_epoch).count() > 0
+        };
         long_calls.epoch_clock.start(limits::EPOCH_REST_MAX, tick)?;
         Ok(Self {
             inner: Arc::new(Inner {
-                linkers: Linkers::new(&wasmtime).map_err(anyhow::Error::msg)?,
+                checked: Arc::new(checked),
+                guarded,
                 long_calls,
                 outside: Outside::default(),
                 pool_budget: PoolBudget::default(),
@@ -89,7 +133,6 @@ impl Engine {
                 turn: Semaphore::new(1),
                 cache,
                 is_strict: AtomicBool::default(),
-                wasmtime,
             }),
         })
     }
@@ -126,7 +169,31 @@ impl Engine {
                 max: format!("{} MiB", limits::MODULE_CODE_BYTES_MAX / limits::MIB),
             });
         }
-        if let Some(component) = self.load_cached(digest, image.clone()).await? {
+        let sdk = module.clone();
+        let sdk = blocking(move || Ok(sdk::sdk(&sdk))).await?;
+        let Some((guarded, regions)) = self.inner.guarded.as_ref().filter(|_| is_interpreted(&sdk))
+        else {
+            return self.load_in(&self.inner.checked, digest, module, image).await;
+        };
+        let component = self.load_in(guarded, digest, module.clone(), image.clone()).await?;
+        let engine = self.clone();
+        let load_checked = move || {
+            let (engine, module, image) = (engine.clone(), module.clone(), image.clone());
+            async move { engine.load_in(&engine.inner.checked, digest, module, image).await }
+                .boxed()
+        };
+        Ok(component.with_fallback(CheckedFallback::new(regions.clone(), Box::new(load_checked))))
+    }
+
+    async fn load_in(
+        &self,
+        backend: &Arc<Backend>,
+        digest: Digest,
+        module: Bytes,
+        image: Option<Arc<Image>>,
+    ) -> Result<Component, ModuleError> {
+        let digest = backend.key(digest);
+        if let Some(component) = self.load_cached(backend, digest, image.clone()).await? {
             return Ok(component);
         }
         let Inner { validations, compilations, large_compilations, compiler, .. } = &*self.inner;
@@ -139,27 +206,27 @@ impl Engine {
             false => large_compilations.acquire().await,
         };
         // Another caller may have loaded the same module in the meantime.
-        if let Some(component) = self.load_cached(digest, image.clone()).await? {
+        if let Some(component) = self.load_cached(backend, digest, image.clone()).await? {
             return Ok(component);
         }
         let functions = match module.len() < limits::FUNCTION_CACHE_MODULE_BYTES_MIN {
             true => Vec::new(),
             false => self.cached_functions().await?,
         };
-        let wasmtime = &self.inner.wasmtime;
+        let wasmtime = (&backend.wasmtime, backend.bounds);
         let (turn, memory_bytes) = self.child_memory().await?;
         let compiler = compiler.as_deref();
         let Compiled { mut code, functions } =
             compile::compile(compiler, wasmtime, module.clone(), &functions, memory_bytes).await?;
         drop(turn);
         code.extend(info.to_bytes());
-        let engine = self.clone();
+        let (engine, backend) = (self.clone(), backend.clone());
         blocking(move || {
             if let Some(cache) = &engine.inner.cache {
                 cache.write(&digest, &code);
                 functions.inspect(|functions| cache.write_functions(functions));
             }
-            engine.link(&code, image).map_err(|refusal| sdk::explained(refusal, &module))
+            engine.link(&backend, &code, image).map_err(|refusal| sdk::explained(refusal, &module))
         })
         .await
     }
@@ -209,6 +276,7 @@ impl Engine {
 
     async fn load_cached(
         &self,
+        backend: &Arc<Backend>,
         digest: Digest,
         image: Option<Arc<Image>>,
     ) -> Result<Option<Component>, ModuleError> {
@@ -216,11 +284,11 @@ impl Engine {
             return Ok(None);
         }
         let _permit = self.inner.cache_reads.acquire().await.map_err(stopped)?;
-        let engine = self.clone();
+        let (engine, backend) = (self.clone(), backend.clone());
         blocking(move || {
             let cached = engine.inner.cache.as_ref().and_then(|cache| cache.read(&digest));
             let Some(compiled) = cached else { return Ok(None) };
-            let linked = engine.link(&compiled, image).inspect_err(|error| {
+            let linked = engine.link(&backend, &compiled, image).inspect_err(|error| {
                 tracing::warn!(%digest, %error, "cannot use a cached module: compiling it again");
             });
             Ok(linked.ok())
@@ -229,11 +297,17 @@ impl Engine {
     }
 
     /// The last bytes, after the compiled code, are the module's [`ModuleInfo`].
-    fn link(&self, compiled: &[u8], image: Option<Arc<Image>>) -> Result<Component, ModuleError> {
+    fn link(
+        &self,
+        backend: &Backend,
+        compiled: &[u8],
+        image: Option<Arc<Image>>,
+    ) -> Result<Component, ModuleError> {
         let Some((compiled, info)) = compiled.split_last_chunk() else {
             return Err(unable("the compiled module is empty".into()));
         };
-        let Inner { wasmtime, linkers, long_calls, outside, pool_budget, .. } = &*self.inner;
+        let Inner { long_calls, outside, pool_budget, .. } = &*self.inner;
+        let (wasmtime, linkers) = (&backend.wasmtime, backend.linkers()?);
         // SAFETY: `compiled` comes from our own compiler: this process, our child, or our cache,
         // which authenticates what it reads.
         let component = unsafe { wasmtime::component::Component::deserialize(wasmtime, compiled) }

@@ -27,6 +27,7 @@ mod fetch;
 mod footprint;
 mod function_cache;
 mod granted;
+mod guarded;
 mod http;
 mod image;
 pub mod instance;

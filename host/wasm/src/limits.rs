@@ -72,6 +72,10 @@ pub const GUEST_SLOTS_HEADROOM: usize = 2_048;
 /// Linear memories that outgrew a large slot, each in a mapping of its own. The kernel allows a
 /// process 65,530 mappings.
 pub const GUEST_MAPPINGS_MAX: usize = 32_768;
+/// Linear memories with guard regions. They take a quarter of the address space of x86-64.
+pub const GUARDED_MEMORIES_MAX: usize = 8_192;
+/// After a module could not be compiled to do without guard regions.
+pub const CHECKED_COMPILE_BACKOFF: Duration = Duration::from_secs(30);
 pub const GUEST_BACKTRACE_BYTES_MAX: usize = 4 * KIB;
 pub const GUEST_BACKTRACE_FRAMES_MAX: usize = 32;
 pub const GUEST_WASI_RESOURCES_MAX: usize = 1_000;

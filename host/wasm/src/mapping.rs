@@ -5,7 +5,7 @@ use std::io;
 use std::ptr::NonNull;
 use std::sync::OnceLock;
 
-use rustix::mm::{MapFlags, ProtFlags, mmap};
+use rustix::mm::{MapFlags, MprotectFlags, ProtFlags, mmap, mmap_anonymous, mprotect};
 use stead_common::os::{self, page_size};
 
 /// Whether the kernel can make single pages of a mapping fault.
@@ -41,6 +41,26 @@ unsafe impl Sync for Mapping {}
 impl Mapping {
     pub fn new(bytes: usize) -> io::Result<Self> {
         Ok(Self { base: os::map(bytes)?, bytes })
+    }
+
+    /// Every access faults, until it is allowed.
+    pub fn reserve(bytes: usize) -> io::Result<Self> {
+        let flags = MapFlags::PRIVATE | MapFlags::NORESERVE;
+        // SAFETY: a fresh mapping at an address that the kernel chooses touches nothing else.
+        let base =
+            unsafe { mmap_anonymous(std::ptr::null_mut(), bytes, ProtFlags::empty(), flags) }?;
+        Ok(Self { base: NonNull::new(base.cast()).ok_or(io::ErrorKind::OutOfMemory)?, bytes })
+    }
+
+    /// Lets these pages be read and written.
+    ///
+    /// # Safety
+    ///
+    /// The range is within the mapping.
+    pub unsafe fn allow(&self, offset: usize, bytes: usize) -> io::Result<()> {
+        let access = MprotectFlags::READ | MprotectFlags::WRITE;
+        // SAFETY: the caller's promise.
+        Ok(unsafe { mprotect(self.at(offset).cast(), bytes, access) }?)
     }
 
     pub fn bytes(&self) -> usize {

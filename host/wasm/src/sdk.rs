@@ -48,7 +48,7 @@ fn numbers(version: &str) -> Option<Vec<u32>> {
 }
 
 /// Empty if the module does not say it.
-fn sdk(module: &[u8]) -> String {
+pub(crate) fn sdk(module: &[u8]) -> String {
     let mut sections = Parser::new(0).parse_all(module).map_while(Result::ok);
     let found = sections.find_map(|payload| match payload {
         Payload::CustomSection(section) if section.name() == SECTION => Some(section.data()),

@@ -517,7 +517,9 @@ mod tests {
 
     #[test]
     fn refuses_a_precompiled_module() {
-        let engine = wasmtime::Engine::new(&crate::compile::configuration()).expect("engine");
+        let engine =
+            wasmtime::Engine::new(&crate::compile::configuration(crate::guarded::Bounds::Checked))
+                .expect("engine");
         let compiled = engine.precompile_component(&Guest::new().component()).expect("compiles");
         assert_eq!(refusal(&compiled), ModuleError::Precompiled);
     }
