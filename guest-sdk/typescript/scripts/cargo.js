@@ -3,10 +3,13 @@
 import { spawnSync } from "node:child_process";
 import { homedir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 
 // Projects commit what is built, so it names no folder of this machine.
-const remap = `--remap-path-prefix=${join(process.env.CARGO_HOME ?? join(homedir(), ".cargo"), "registry")}=registry`;
-const flags = `--config=target.wasm32-unknown-unknown.rustflags=${JSON.stringify([remap])}`;
+const registry = join(process.env.CARGO_HOME ?? join(homedir(), ".cargo"), "registry");
+const patched = fileURLToPath(new URL("../../../target/engine", import.meta.url));
+const remaps = [`--remap-path-prefix=${registry}=registry`, `--remap-path-prefix=${patched}=patched`];
+const flags = `--config=target.wasm32-unknown-unknown.rustflags=${JSON.stringify(remaps)}`;
 
 /**
  * @param {string} folder a workspace in this package

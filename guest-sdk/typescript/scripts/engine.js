@@ -2,6 +2,7 @@
 
 import { copyFileSync } from "node:fs";
 import { compile } from "./cargo.js";
+import "./quickjs.js";
 
 const [engine] = compile("engine", ["--locked"]);
 copyFileSync(engine, new URL("../dist/engine.wasm", import.meta.url));

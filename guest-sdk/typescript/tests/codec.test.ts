@@ -182,6 +182,10 @@ describe.each([["Node", inNode], ["the engine", inEngine]] as const)("in %s", (_
       expect(() => Everything.encode(value)).toThrow(`test.Everything.${text}`);
     });
 
+    test("null leaves out a field that may be absent", () => {
+      expect(Everything.encode({ inner: null, optional8: null })).toEqual(new Uint8Array());
+    });
+
     test("a promise is no message, and the error asks for an await", () => {
       const [promise, text] = [Promise.resolve({}), "not a promise: write `await` before it"];
       for (const use of [Everything, Everything.encode]) expect(() => use(promise)).toThrow(`a test.Everything is an object, ${text}`);

@@ -17,7 +17,7 @@ pub fn check() -> anyhow::Result<()> {
     steps::long("licences", "cargo deny", "licences and sources are in order", || {
         let root = tools::root().to_path_buf();
         let others = [root.clone(), root.join("guest-sdk/python/src/stead/build/native/kdf")];
-        others.into_iter().chain(typescript::workspaces()).try_for_each(|workspace| {
+        others.into_iter().chain(typescript::workspaces()?).try_for_each(|workspace| {
             let mut deny = Command::new(&program);
             deny.args(["--workspace", "check", "--allow", "license-exception-not-encountered"]);
             deny.args(["--allow", "license-not-encountered", "--config"])

@@ -4,7 +4,10 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::json;
+
 use crate::languages::TYPESCRIPT;
+use crate::test::skips;
 use crate::{cargo, clients, sources, steps, tools};
 
 const EXAMPLES: &str = "examples/typescript";
@@ -83,9 +86,12 @@ pub fn is_source(file: &str) -> bool {
     TYPESCRIPT.is_sdk_source(file) || sources::is_below(file, &["wit/", "rust-toolchain.toml"])
 }
 
-/// The SDK's own workspaces in Rust.
-pub fn workspaces() -> [PathBuf; 2] {
-    ["engine", "libraries"].map(|folder| sdk().join(folder))
+/// The SDK's own workspaces in Rust. Cargo cannot read the engine's until QuickJS is patched.
+pub fn workspaces() -> anyhow::Result<[PathBuf; 2]> {
+    install_packages()?;
+    let _lock = tools::lock_installations()?;
+    tools::output(Command::new("node").arg(sdk().join("scripts/quickjs.js")))?;
+    Ok(["engine", "libraries"].map(|folder| sdk().join(folder)))
 }
 
 /// Checks the [`workspaces`]. With `--release` it shares the compiled QuickJS with the build of the SDK.
@@ -93,11 +99,33 @@ pub fn check() -> anyhow::Result<()> {
     tools::ensure_clang()?;
     steps::long("typescript", "cargo fmt and clippy", "the engine's source is in order", || {
         let clippy = ["clippy", "--release", "--locked", "--", "--deny", "warnings"];
-        workspaces().iter().try_for_each(|workspace| {
+        workspaces()?.iter().try_for_each(|workspace| {
             tools::run(cargo::cargo(&["fmt", "--all", "--check"]).current_dir(workspace))?;
             tools::run(cargo::cargo(&clippy).current_dir(workspace))
         })
-    })
+    })?;
+    lint_quickjs()
+}
+
+/// Lints our files, as the parts of the patched QuickJS that they are.
+fn lint_quickjs() -> anyhow::Result<()> {
+    tools::install_missing(&[("clang-tidy", "clang-tidy")], "to lint the changes to QuickJS");
+    if !tools::runs("clang-tidy", "--version") {
+        return skips::skipped("quickjs", "its changes need clang-tidy: `apt-get install clang-tidy`");
+    }
+    let patched = tools::root().join("target/engine/rquickjs-sys");
+    let mut ours = Vec::new();
+    for entry in std::fs::read_dir(patched.join("stead"))? {
+        ours.push(json!({ "name": format!("stead/{}", entry?.file_name().display()) }));
+    }
+    let mut tidy = Command::new("clang-tidy");
+    tidy.args(["--quiet", "--config-file=stead/.clang-tidy"]);
+    tidy.arg(format!("--line-filter={}", json!(ours)));
+    tidy.args(["quickjs/quickjs.c", "quickjs/libregexp.c", "--", "--target=wasm32", "-Wall"]);
+    tidy.args(["-DEMSCRIPTEN", "-DNDEBUG", "-D_GNU_SOURCE", "-Istead"]);
+    tidy.args(["-isystemvendor/wasi-libc/include", "-isystemwasm-shim/include"]);
+    tidy.current_dir(patched);
+    steps::run("quickjs", "clang-tidy", "the changes to QuickJS are in order", &mut tidy)
 }
 
 fn link(to: &Path, at: &Path) -> anyhow::Result<()> {

@@ -31,9 +31,6 @@ unsafe extern "C" fn load(script: *mut u8, length: usize) -> bool {
         main.call(std::slice::from_ref(&engine))?;
         js::run_jobs()?;
         command::object()?;
-        for names in [["tag", "val"], ["typeName", "data"], ["name", "value"], ["case", "value"]] {
-            js::keep_shapes(&names.map(Atom::new))?;
-        }
         engine.get(atom!("exports"))
     });
     js::collect_garbage();

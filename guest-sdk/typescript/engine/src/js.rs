@@ -8,15 +8,13 @@ mod coercion;
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_void};
 use std::mem::ManuallyDrop;
-use std::ptr::null_mut;
+use std::ptr::{NonNull, null_mut};
 
 use rquickjs_sys as q;
 
 const STACK_BYTES: u32 = 512 * 1024;
 /// QuickJS throws a RangeError when only this much of the stack is left.
 const STACK_RESERVE_BYTES: u32 = 64 * 1024;
-/// The memory of kept shapes grows with the square of this.
-const KEPT_PROPERTIES_MAX: usize = 8;
 /// A call reports at most so many rejections that nobody has handled.
 const UNHANDLED_MAX: usize = 100;
 
@@ -24,6 +22,11 @@ thread_local! {
     static CONTEXT: Cell<*mut q::JSContext> = const { Cell::new(null_mut()) };
     /// Rejected promises without a handler, and their reasons.
     static UNHANDLED: RefCell<Vec<(Value, Value)>> = const { RefCell::new(Vec::new()) };
+}
+
+unsafe extern "C" {
+    /// In `quickjs/text.c`.
+    fn stead_narrow_text(value: q::JSValue, length: &mut usize) -> *mut u8;
 }
 
 fn context() -> *mut q::JSContext {
@@ -121,16 +124,6 @@ macro_rules! atom {
     }};
 }
 pub(crate) use atom;
-
-/// Makes it faster to build objects with these properties, in this order. QuickJS shares the shape of an
-/// object only while another object has it, and otherwise builds one anew, property by property.
-pub fn keep_shapes(names: &[Atom]) -> Js<()> {
-    for count in 1..=names.len().min(KEPT_PROPERTIES_MAX) {
-        let add = |object: Value, name: &Atom| object.with(*name, Value::UNDEFINED);
-        std::mem::forget(names[..count].iter().try_fold(Value::object()?, add)?);
-    }
-    Ok(())
-}
 
 pub fn error(class: Atom, message: &str) -> Js<Value> {
     global(class)?.construct(&[Value::text(message)?])
@@ -347,8 +340,18 @@ impl Value {
         Some(unsafe { std::slice::from_raw_parts(bytes, length as _) }.to_vec())
     }
 
+    fn as_ascii(&self) -> Option<&str> {
+        let mut length = 0;
+        let start = NonNull::new(unsafe { stead_narrow_text(self.0, &mut length) })?;
+        let bytes = unsafe { std::slice::from_raw_parts(start.as_ptr(), length) };
+        bytes.is_ascii().then(|| unsafe { str::from_utf8_unchecked(bytes) })
+    }
+
     /// Lends `String(value).toWellFormed()`.
     pub fn with_text<T>(&self, read: impl FnOnce(&str) -> T) -> Js<T> {
+        if let Some(text) = self.as_ascii() {
+            return Ok(read(text));
+        }
         let mut length = 0;
         let text = unsafe { q::JS_ToCStringLen2(context(), &mut length, self.0, false) };
         if text.is_null() {

@@ -109,8 +109,9 @@ function refuse(owner: MessageType, [, name]: Field, wanted: string, value: unkn
 
 /** The values that a property has for a field: none, one, or those of a list. */
 function valuesOf(owner: MessageType, field: Field, given: any): unknown[] {
-  const [, name, , label] = field;
-  if (given === undefined) return [];
+  const [, name, type, label] = field;
+  const isOptional = label === "optional" || (!label && typeof type !== "string");
+  if (given === undefined || (given === null && isOptional)) return [];
   if (label === "oneof") return given?.case === name ? [given.value] : [];
   if (label === "map") return given instanceof Map ? Array.from(given, ([key, value]) => ({ key, value })) : refuse(owner, field, "a Map", given);
   if (isList(field)) return Array.isArray(given) ? [...given] : refuse(owner, field, "an array", given);

@@ -30,6 +30,7 @@ impl Writer {
             };
             match field.label {
                 _ if value.is_undefined() => {}
+                Label::Optional if value.is_nullish() => {}
                 Label::Implicit | Label::Optional | Label::Required => one(&value)?,
                 Label::Oneof if field.is_case_of(&value)? => one(&value.get(atom!("value"))?)?,
                 Label::Oneof => {}

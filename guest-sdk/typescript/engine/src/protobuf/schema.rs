@@ -96,10 +96,6 @@ impl Schema {
         for declared in self.declaration.call(&[])?.items()? {
             fields.push(self.field(&declared?, &fields)?);
         }
-        let mut names: Vec<_> = fields.iter().map(|field| field.property).collect();
-        names.dedup();
-        names.push(atom!("$type"));
-        js::keep_shapes(&names)?;
         let fields = self.fields.get_or_init(|| fields);
         for field in fields {
             if let Kind::Message(inner) = field.kind {

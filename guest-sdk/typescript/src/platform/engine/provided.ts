@@ -4,7 +4,6 @@ import type { Provided } from "../provided.js";
 
 export const PROVIDED: readonly Provided[] = [
   { module: "engine/date.js", words: ["Date"] },
-  { module: "engine/sort.js", members: ["sort", "toSorted"] },
   { module: "engine/last-match.js", members: [..."123456789"].map((group) => `$${group}`).concat("lastMatch", "lastParen", "leftContext", "rightContext") },
   { module: "engine/stack.js", members: ["stack"] },
   { module: "engine/call-sites.js", members: ["prepareStackTrace"] },

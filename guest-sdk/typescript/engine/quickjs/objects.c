@@ -1,0 +1,80 @@
+// Builds objects and arrays with less work.
+//
+// QuickJS shares a shape only while an object has it. The shapes on the way to `{ a, b, c }` have none, so it would build them anew
+// for each object. Here the latest steps from one shape to the next keep both alive, until the next collection of garbage.
+
+#define TRANSITIONS_BITS 8
+// An object with more properties is probably a dictionary, for which each kept shape is a useless copy.
+#define KEPT_PROPERTIES_MAX 24
+
+typedef struct Transition {
+    JSShape *from, *to;
+} Transition;
+
+static Transition transitions[1 << TRANSITIONS_BITS];
+
+static void replace_transition(JSRuntime *rt, Transition *transition, Transition next)
+{
+    Transition old = *transition;
+    *transition = next;
+    js_free_shape_null(rt, old.from);
+    js_free_shape_null(rt, old.to);
+}
+
+static void forget_transitions(JSRuntime *rt)
+{
+    for (size_t at = 0; at < countof(transitions); at++)
+        replace_transition(rt, &transitions[at], (Transition){ 0 });
+}
+
+static JSProperty *add_property(JSContext *ctx, JSObject *object, JSAtom name, int flags)
+{
+    JSShape *from = object->shape;
+    if (!from->is_hashed || from->prop_count >= KEPT_PROPERTIES_MAX || __JS_AtomIsTaggedInt(name))
+        return add_property_anew(ctx, object, name, flags);
+    Transition *transition = &transitions[(from->hash + name) * 0x9e3779b1u >> (32 - TRANSITIONS_BITS)];
+    if (transition->from == from) {
+        JSShape *to = transition->to;
+        JSShapeProperty *last = &get_shape_prop(to)[from->prop_count];
+        if (last->atom == name && last->flags == flags) {
+            if (to->prop_size != from->prop_size) {
+                JSProperty *grown = js_realloc(ctx, object->prop, sizeof(JSProperty) * to->prop_size);
+                if (!grown)
+                    return NULL;
+                object->prop = grown;
+            }
+            object->shape = js_dup_shape(to);
+            JS_REF_COUNT(from)--;
+            return &object->prop[from->prop_count];
+        }
+    }
+    // A shape with a second reference is copied instead of changed.
+    js_dup_shape(from);
+    JSProperty *added = add_property_anew(ctx, object, name, flags);
+    if (added)
+        replace_transition(ctx->rt, transition, (Transition){ from, js_dup_shape(object->shape) });
+    else
+        js_free_shape(ctx->rt, from);
+    return added;
+}
+
+// `JS_DefinePropertyValue` for a new property of an ordinary object, or the next element of an array. Returns 0 in other cases.
+static force_inline int define_new(JSContext *ctx, JSValueConst target, JSAtom name, JSValue value, int flags)
+{
+    if (!JS_IsObject(target) || (flags & ~JS_PROP_THROW) != JS_PROP_C_W_E || !JS_VALUE_GET_OBJ(target)->extensible)
+        return 0;
+    JSObject *object = JS_VALUE_GET_OBJ(target);
+    if (object->is_exotic) {
+        bool is_next = object->class_id == JS_CLASS_ARRAY && object->fast_array && name == __JS_AtomFromUInt32(object->u.array.count);
+        return is_next && get_shape_prop(object->shape)->flags & JS_PROP_WRITABLE ? add_fast_array_element(ctx, object, value, flags) : 0;
+    }
+    if (find_own_property1(object, name))
+        return 0;
+    JSProperty *added = add_property(ctx, object, name, JS_PROP_C_W_E);
+    if (!added) {
+        JS_FreeValue(ctx, value);
+        return -1;
+    }
+    added->u.value = value;
+    return 1;
+}
