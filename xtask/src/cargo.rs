@@ -2,7 +2,9 @@
 
 use std::io::{BufReader, IsTerminal, Read, stderr};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{ChildStderr, Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Mutex, PoisonError};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
@@ -82,17 +84,31 @@ pub fn build(command: &mut Command) -> anyhow::Result<()> {
     if stderr().is_terminal() {
         return tools::run(command);
     }
+    build_with_progress_lines(command)
+}
+
+/// For builds with a crate that takes minutes, during which cargo's own display stands still.
+pub fn build_with_progress_lines(command: &mut Command) -> anyhow::Result<()> {
     command.env("CARGO_TERM_PROGRESS_WHEN", "always").env("CARGO_TERM_PROGRESS_WIDTH", "100");
     let mut child = command
         .stderr(Stdio::piped())
         .spawn()
         .with_context(|| format!("cannot start {}", tools::show(command)))?;
     let output = child.stderr.take().context("cargo has no standard error")?;
-    let mut progress = Progress { since: Instant::now(), shown: Instant::now(), line: Vec::new() };
-    for byte in BufReader::new(output).bytes() {
-        progress.push(byte?);
-    }
-    progress.end_line();
+    let (since, count) = (Instant::now(), &Mutex::new(None));
+    let (ended, has_ended) = mpsc::channel();
+    std::thread::scope(|scope| {
+        scope.spawn(move || ended.send(read_progress(output, count)));
+        loop {
+            match has_ended.recv_timeout(PROGRESS_EVERY) {
+                Err(RecvTimeoutError::Timeout) => {}
+                read => return read,
+            }
+            if let Some((done, all)) = *count.lock().unwrap_or_else(PoisonError::into_inner) {
+                steps::detail(&format!("{done} of {all} crates, {}", steps::elapsed(since.elapsed())));
+            }
+        }
+    })??;
     let status = child.wait()?;
     if !status.success() {
         bail!("{} ended with {status}", tools::show(command));
@@ -109,46 +125,29 @@ pub fn build_with_messages(command: &mut Command) -> anyhow::Result<Vec<Value>> 
     Ok(built?.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 
-/// Reads what cargo writes for a terminal.
-struct Progress {
-    since: Instant,
-    shown: Instant,
-    line: Vec<u8>,
-}
-
-impl Progress {
-    fn push(&mut self, byte: u8) {
-        match byte {
-            b'\r' | b'\n' => self.end_line(),
-            _ => self.line.push(byte),
-        }
-    }
-
-    fn end_line(&mut self) {
-        let line = std::mem::take(&mut self.line);
-        let line = String::from_utf8_lossy(&line);
-        let text = line.trim().trim_start_matches("\u{1b}[K");
-        if let Some((done, all)) = units(text) {
-            if self.shown.elapsed() >= PROGRESS_EVERY {
-                self.shown = Instant::now();
-                let time = steps::elapsed(self.since.elapsed());
-                steps::detail(&format!("{done} of {all} crates, {time}"));
+/// Reads what cargo writes for a terminal. Keeps its count of crates, and passes on what is not routine.
+fn read_progress(output: ChildStderr, count: &Mutex<Option<(u32, u32)>>) -> std::io::Result<()> {
+    const ROUTINE: [&str; 7] =
+        ["Compiling", "Checking", "Downloading", "Downloaded", "Fresh", "Building", "Executable"];
+    let mut line = Vec::new();
+    for byte in BufReader::new(output).bytes().chain([Ok(b'\n')]) {
+        match byte? {
+            b'\r' | b'\n' => {}
+            byte => {
+                line.push(byte);
+                continue;
             }
-            return;
         }
-        const ROUTINE: [&str; 7] = [
-            "Compiling",
-            "Checking",
-            "Downloading",
-            "Downloaded",
-            "Fresh",
-            "Building",
-            "Executable",
-        ];
-        if !text.is_empty() && !ROUTINE.iter().any(|word| text.starts_with(word)) {
-            eprintln!("{}", line.trim_end());
+        let whole = String::from_utf8_lossy(&line);
+        let text = whole.trim().trim_start_matches("\u{1b}[K");
+        if let Some(units) = units(text) {
+            *count.lock().unwrap_or_else(PoisonError::into_inner) = Some(units);
+        } else if !text.is_empty() && !ROUTINE.iter().any(|word| text.starts_with(word)) {
+            eprintln!("{}", whole.trim_end());
         }
+        line.clear();
     }
+    Ok(())
 }
 
 /// 12 and 450 of `Building [=>    ] 12/450: syn, quote`.

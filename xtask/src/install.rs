@@ -25,8 +25,9 @@ pub fn run(debug: bool, root: Option<PathBuf>) -> anyhow::Result<()> {
         if debug {
             return cargo::build_host();
         }
-        steps::detail("This takes half an hour on two cores; --debug takes a quarter of that.");
-        cargo::build(&mut cargo::cargo(&["build", "--release", "--locked", "--package", "stead"]))?;
+        steps::detail("This takes about 20 minutes on two cores, a third of them for the last crate.");
+        let mut build = cargo::cargo(&["build", "--release", "--locked", "--package", "stead"]);
+        cargo::build_with_progress_lines(&mut build)?;
         Ok(cargo::host_binary("release"))
     })?;
     // A binary that runs can be replaced, but not written.
