@@ -114,3 +114,9 @@ export function aComparatorThatThrowsLosesNoItem() {
     return [thrown, new Set(list).size];
   });
 }
+
+export function sortWritesEveryItemBack() {
+  const list = [1, 2, 3];
+  list.sort((a, b) => ((list[0] = 9), a - b));
+  return [list, attempt(() => Object.freeze([1, 2]).sort((a, b) => a - b))];
+}
