@@ -3,9 +3,9 @@
 use std::io::{BufReader, IsTerminal, Read, stderr};
 use std::path::PathBuf;
 use std::process::{ChildStderr, Command, Stdio};
+use std::sync::OnceLock;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
-use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -105,7 +105,10 @@ pub fn build_with_progress_lines(command: &mut Command) -> anyhow::Result<()> {
                 read => return read,
             }
             if let Some((done, all)) = *count.lock().unwrap_or_else(PoisonError::into_inner) {
-                steps::detail(&format!("{done} of {all} crates, {}", steps::elapsed(since.elapsed())));
+                steps::detail(&format!(
+                    "{done} of {all} crates, {}",
+                    steps::elapsed(since.elapsed())
+                ));
             }
         }
     })??;

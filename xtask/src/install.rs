@@ -25,7 +25,9 @@ pub fn run(debug: bool, root: Option<PathBuf>) -> anyhow::Result<()> {
         if debug {
             return cargo::build_host();
         }
-        steps::detail("This takes about 20 minutes on two cores, a third of them for the last crate.");
+        steps::detail(
+            "This takes about 20 minutes on two cores, a third of them for the last crate.",
+        );
         let mut build = cargo::cargo(&["build", "--release", "--locked", "--package", "stead"]);
         cargo::build_with_progress_lines(&mut build)?;
         Ok(cargo::host_binary("release"))

@@ -111,7 +111,10 @@ pub fn check() -> anyhow::Result<()> {
 fn lint_quickjs() -> anyhow::Result<()> {
     tools::install_missing(&[("clang-tidy", "clang-tidy")], "to lint the changes to QuickJS");
     if !tools::runs("clang-tidy", "--version") {
-        return skips::skipped("quickjs", "its changes need clang-tidy: `apt-get install clang-tidy`");
+        return skips::skipped(
+            "quickjs",
+            "its changes need clang-tidy: `apt-get install clang-tidy`",
+        );
     }
     let patched = tools::root().join("target/engine/rquickjs-sys");
     let mut ours = Vec::new();
