@@ -1,14 +1,18 @@
 //! Rust allocates from the heap of QuickJS, so that an instance has only one.
 
 use std::alloc::{GlobalAlloc, Layout};
+use std::ffi::c_void;
 
 /// What `malloc` guarantees. No type of this crate needs more.
 const ALIGNMENT: usize = 16;
 
 unsafe extern "C" {
-    safe fn malloc(bytes: usize) -> *mut u8;
-    fn realloc(old: *mut u8, bytes: usize) -> *mut u8;
-    fn free(old: *mut u8);
+    pub safe fn malloc(bytes: usize) -> *mut c_void;
+    pub safe fn calloc(count: usize, bytes: usize) -> *mut c_void;
+    pub fn realloc(old: *mut c_void, bytes: usize) -> *mut c_void;
+    pub fn free(old: *mut c_void);
+    /// 0 for null.
+    pub fn malloc_usable_size(block: *mut c_void) -> usize;
 }
 
 struct Malloc;
@@ -19,14 +23,18 @@ static ALLOCATOR: Malloc = Malloc;
 // SAFETY: these functions of C have the contract of the trait, up to their alignment.
 unsafe impl GlobalAlloc for Malloc {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if layout.align() <= ALIGNMENT { malloc(layout.size()) } else { std::ptr::null_mut() }
+        if layout.align() <= ALIGNMENT {
+            malloc(layout.size()).cast()
+        } else {
+            std::ptr::null_mut()
+        }
     }
 
     unsafe fn realloc(&self, old: *mut u8, _: Layout, bytes: usize) -> *mut u8 {
-        unsafe { realloc(old, bytes) }
+        unsafe { realloc(old.cast(), bytes) }.cast()
     }
 
     unsafe fn dealloc(&self, old: *mut u8, _: Layout) {
-        unsafe { free(old) }
+        unsafe { free(old.cast()) }
     }
 }

@@ -8,7 +8,7 @@ use crate::bindings::stead::function::types::*;
 use crate::convert::{FromJs, ToJs};
 use crate::event_sourced::EventSourced;
 use crate::js::{self, Atom, Js, Value, atom};
-use crate::{ambient, command, imports};
+use crate::{ambient, command, heap, imports};
 
 thread_local! {
     static EXPORTS: RefCell<Value> = const { RefCell::new(Value::UNDEFINED) };
@@ -33,7 +33,7 @@ unsafe extern "C" fn load(script: *mut u8, length: usize) -> bool {
         command::object()?;
         engine.get(atom!("exports"))
     });
-    js::collect_garbage();
+    heap::collect_garbage();
     let report = |error: Value| {
         for part in [error.clone(), error.get(atom!("stack")).unwrap_or(Value::UNDEFINED)] {
             output::print_error(&part.with_text(str::to_owned).unwrap_or_default());
@@ -66,6 +66,7 @@ fn caught<T>(
     for (_, reason) in js::unhandled_rejections() {
         sdk(atom!("unhandled"), &[reason]).map_err(js::Thrown::catch).ok();
     }
+    heap::end_call();
     result
 }
 

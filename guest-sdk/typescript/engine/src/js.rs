@@ -35,7 +35,7 @@ fn context() -> *mut q::JSContext {
 
 pub fn start() {
     unsafe {
-        let runtime = q::JS_NewRuntime();
+        let runtime = crate::heap::new_runtime();
         q::JS_SetMaxStackSize(runtime, STACK_BYTES - STACK_RESERVE_BYTES);
         q::JS_SetHostPromiseRejectionTracker(runtime, Some(track_rejection), null_mut());
         CONTEXT.set(q::JS_NewContext(runtime));
@@ -70,10 +70,6 @@ pub fn evaluate(mut script: Vec<u8>) -> Js<Value> {
     checked(unsafe {
         q::JS_Eval(context(), script.as_ptr().cast(), length, c"<input>".as_ptr(), 0)
     })
-}
-
-pub fn collect_garbage() {
-    unsafe { q::JS_RunGC(q::JS_GetRuntime(context())) }
 }
 
 /// Runs the jobs of promises until none is left.

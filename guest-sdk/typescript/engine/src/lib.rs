@@ -10,6 +10,7 @@ mod contract;
 mod convert;
 mod event_sourced;
 mod exports;
+mod heap;
 mod imports;
 mod js;
 mod library;

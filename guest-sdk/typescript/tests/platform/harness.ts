@@ -15,6 +15,7 @@ export interface InEngine {
   /** What the build has printed. */
   stderr: string;
   bytes: number;
+  memoryBytes(): number;
 }
 
 /** `files` are further ones of the project, such as its package.json. Instead of a URL, `cases` may be the path of one from `src`. */
@@ -38,7 +39,7 @@ export default action(Cases, { service: Notes });`;
     instance = new Component(component);
     throw new Error(`${call[0]} has crashed: ${Object.values(result)[0]}`);
   };
-  return { run, stderr, bytes: component.length };
+  return { run, stderr, bytes: component.length, memoryBytes: () => instance.memoryBytes };
 }
 
 /** A test for each export: the values are equal, or the names of the errors. */

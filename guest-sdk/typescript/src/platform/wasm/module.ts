@@ -13,7 +13,7 @@ for (const [name, { prototype }] of Object.entries({ CompileError, LinkError, Ru
 const NAMES = new WeakMap<object, string>();
 
 export function refuseBytes(): never {
-  throw new CompileError('a function cannot compile WebAssembly; write `import module from "./FILE.wasm"`, and pass that module in place of the bytes');
+  throw new CompileError('a function cannot compile WebAssembly; write `import module from "./FILE.wasm"`, and pass that module in place of the bytes. If a package does this, it may need `"stead": { "conditions": ["workerd"] }` in package.json');
 }
 
 export class Module {

@@ -35,6 +35,13 @@ import memory from "./memory.wasm?module";
 import imports from "./imports.wasm";
 import accesses from "./accesses.wasm";
 export const access = (name, address) => void new WebAssembly.Instance(accesses).exports[name](address);
+export function jobs(count, pages) {
+  while (count-- > 0) {
+    const job = { instance: new WebAssembly.Instance(words) };
+    job.itself = job;
+    job.instance.exports.memory.grow(pages);
+  }
+}
 const { same, inEngine } = casesOf({ words, memory, imports });
 export { countWords } from "./words.ts";
 export const use = (name) => same[name]();
@@ -85,4 +92,13 @@ test("code does not go on in a buffer that JavaScript has taken away", () => {
 
 test.each(["Module", "compile", "instantiate"])("WebAssembly.%s refuses bytes", (how) => {
   expect(engine.run("compile", how)).toEqual({ thrown: "CompileError", message: expect.stringContaining('write `import module from "./FILE.wasm"`') });
+});
+
+test.each([
+  [12, 1, 160, 16],
+  [1, 100, 0, 40],
+])("dropped instances are freed: %d calls with %d, grown by %d pages", (calls, count, pages, mebibytesMax) => {
+  const before = engine.memoryBytes();
+  for (let call = 0; call < calls; call++) expect(engine.run("jobs", count, pages)).toHaveProperty("value");
+  expect(engine.memoryBytes() - before).toBeLessThan(mebibytesMax * 2 ** 20);
 });

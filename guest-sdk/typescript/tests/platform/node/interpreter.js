@@ -120,3 +120,5 @@ export function sortWritesEveryItemBack() {
   list.sort((a, b) => ((list[0] = 9), a - b));
   return [list, attempt(() => Object.freeze([1, 2]).sort((a, b) => a - b))];
 }
+
+export const spreadOfPrimitives = () => ["hi", "", 5, true, null].map((value) => ({ ...value }));
