@@ -82,10 +82,9 @@ pub unsafe fn configure() {
         libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BUFFER_BYTES_MIN as libc::c_int);
         libc::mallopt(libc::M_TRIM_THRESHOLD, HEAP_KEPT_BYTES_MAX as libc::c_int);
         libc::mallopt(libc::M_TOP_PAD, HEAP_GROWTH_BYTES as libc::c_int);
-        // Where they are the system's default, huge pages would make much of mimalloc's reserve resident.
-        let [yes, unused]: [libc::c_ulong; 2] = [1, 0];
-        libc::prctl(libc::PR_SET_THP_DISABLE, yes, unused, unused, unused);
     }
+    // Where they are the system's default, huge pages would make much of mimalloc's reserve resident.
+    stead_common::os::system().avoid_all_huge_pages();
 }
 
 #[cfg(test)]

@@ -130,6 +130,9 @@ pub trait OperatingSystem: Sync {
 
     fn avoid_huge_pages(&self, _base: NonNull<u8>, _bytes: usize) {}
 
+    /// The same for all memory of this process.
+    fn avoid_all_huge_pages(&self) {}
+
     /// How many of these pages are in memory or swapped out. `first` counts pages from address 0.
     fn touched_pages(&self, first: usize, pages: usize) -> Option<usize> {
         let mut states = vec![0_u8; pages];

@@ -15,7 +15,7 @@ use wasmtime::{Config, OptLevel, WasmBacktraceDetails, WasmFeatures};
 use crate::child::{ChildFailure, ChildTask};
 use crate::failure::ModuleError;
 use crate::function_cache::{FunctionCache, join_entry, split_entry};
-use crate::guarded::{Bounds, GUARD_BYTES, RESERVED_BYTES};
+use crate::guarded::{GUARD_BYTES, MemoryBounds, RESERVED_BYTES};
 use crate::limits;
 use crate::validate::{self, ModuleInfo};
 
@@ -45,7 +45,7 @@ pub(crate) struct Compiled {
 
 /// The settings that decide what compiled code looks like. The compiler process and the host must
 /// have the same ones, or wasmtime refuses the compiled code.
-pub(crate) fn configuration(bounds: Bounds) -> Config {
+pub(crate) fn configuration(bounds: MemoryBounds) -> Config {
     let mut config = Config::new();
     config.epoch_interruption(true);
     config.max_wasm_stack(limits::GUEST_STACK_BYTES);
@@ -69,14 +69,14 @@ pub(crate) fn configuration(bounds: Bounds) -> Config {
     // The arena reserves no address space beyond a memory, so compiled code has to check every
     // access.
     let (reserved_bytes, guard_bytes) = match bounds {
-        Bounds::Checked => (0, 0),
-        Bounds::Guarded => (RESERVED_BYTES, GUARD_BYTES),
+        MemoryBounds::Checked => (0, 0),
+        MemoryBounds::Guarded => (RESERVED_BYTES, GUARD_BYTES),
     };
     config.memory_reservation(reserved_bytes as u64);
     config.memory_reservation_for_growth(0);
     config.memory_guard_size(guard_bytes as u64);
     config.guard_before_linear_memory(false);
-    config.memory_may_move(bounds == Bounds::Checked);
+    config.memory_may_move(bounds == MemoryBounds::Checked);
     // It works only for wasmtime's own memories. `image.rs` does it for those of the arena.
     config.memory_init_cow(false);
     // They speed up a few vector instructions, and valgrind cannot run them.
@@ -122,7 +122,7 @@ pub fn validate_main() -> ExitCode {
 /// `functions` are those of earlier modules.
 pub(crate) async fn compile(
     program: Option<&Path>,
-    (engine, bounds): (&wasmtime::Engine, Bounds),
+    (engine, bounds): (&wasmtime::Engine, MemoryBounds),
     module: Bytes,
     functions: &[u8],
     memory_bytes: u64,
@@ -145,7 +145,7 @@ pub(crate) async fn compile(
 async fn compile_in_child(
     task: &ChildTask,
     program: &Path,
-    bounds: Bounds,
+    bounds: MemoryBounds,
     module: &[u8],
     functions: &[u8],
 ) -> Result<Compiled, ModuleError> {
@@ -175,8 +175,8 @@ pub fn compile_main() -> ExitCode {
         let Some((module, functions)) = input.get(1..).and_then(split_entry) else {
             return Err("the module is incomplete".into());
         };
-        let is_guarded = input.first() == Some(&(Bounds::Guarded as u8));
-        let bounds = if is_guarded { Bounds::Guarded } else { Bounds::Checked };
+        let is_guarded = input.first() == Some(&(MemoryBounds::Guarded as u8));
+        let bounds = if is_guarded { MemoryBounds::Guarded } else { MemoryBounds::Checked };
         let describe = |error: wasmtime::Error| format!("{error:#}");
         let mut configuration = configuration(bounds);
         let is_large = module.len() >= limits::FUNCTION_CACHE_MODULE_BYTES_MIN;
@@ -233,7 +233,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let program = program_of(&dir, script);
         let task = ChildTask { wall_max: wall, ..COMPILATION };
-        compile_in_child(&task, &program, Bounds::Checked, b"module", b"functions").await
+        compile_in_child(&task, &program, MemoryBounds::Checked, b"module", b"functions").await
     }
 
     const LONG: Duration = Duration::from_secs(60);
@@ -289,7 +289,8 @@ mod tests {
     #[tokio::test]
     async fn a_compiler_that_is_not_there_is_named() {
         let program = Path::new("/nowhere/stead");
-        let refused = compile_in_child(&COMPILATION, program, Bounds::Checked, b"module", b"");
+        let refused =
+            compile_in_child(&COMPILATION, program, MemoryBounds::Checked, b"module", b"");
         let refused = refused.await.expect_err("refused");
         assert!(refused.to_string().contains("/nowhere/stead"), "{refused}");
         assert!(refused.may_pass());

@@ -51,7 +51,7 @@ struct Inner {
     is_strict: bool,
     twins: Twins,
     /// Only if its memories are guarded.
-    fallback: OnceLock<Arc<CheckedFallback>>,
+    fallback: OnceLock<Arc<CheckedFallback<Component>>>,
 }
 
 pub(crate) enum ActionIndices {
@@ -133,7 +133,7 @@ impl Component {
         Ok(self)
     }
 
-    pub(crate) fn with_fallback(self, fallback: Arc<CheckedFallback>) -> Self {
+    pub(crate) fn with_fallback(self, fallback: Arc<CheckedFallback<Self>>) -> Self {
         self.inner.fallback.get_or_init(|| fallback);
         self
     }

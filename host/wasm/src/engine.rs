@@ -14,7 +14,7 @@ use crate::compile::{self, Compiled, blocking, configuration, stopped, unable};
 use crate::component::Component;
 use crate::failure::ModuleError;
 use crate::granted::Outside;
-use crate::guarded::{Bounds, CheckedFallback, GuardRegions, GuardedCreator};
+use crate::guarded::{CheckedFallback, GuardRegions, GuardedCreator, MemoryBounds};
 use crate::image::Image;
 use crate::limits;
 use crate::linkers::Linkers;
@@ -45,15 +45,18 @@ pub struct Engine {
 }
 
 /// An engine of wasmtime, whose settings hold for all of its modules.
-struct Backend {
-    bounds: Bounds,
+struct BoundsEngine {
+    bounds: MemoryBounds,
     wasmtime: wasmtime::Engine,
-    /// Most nodes need only those of one backend.
+    /// Most nodes need only those of one engine.
     linkers: OnceLock<Result<Linkers, String>>,
 }
 
-impl Backend {
-    fn new(bounds: Bounds, memories: Arc<dyn wasmtime::MemoryCreator>) -> anyhow::Result<Self> {
+impl BoundsEngine {
+    fn new(
+        bounds: MemoryBounds,
+        memories: Arc<dyn wasmtime::MemoryCreator>,
+    ) -> anyhow::Result<Self> {
         let wasmtime = wasmtime::Engine::new(configuration(bounds).with_host_memory(memories));
         Ok(Self {
             bounds,
@@ -70,15 +73,15 @@ impl Backend {
     /// What the cache knows the compiled code of a module by.
     fn key(&self, digest: Digest) -> Digest {
         match self.bounds {
-            Bounds::Checked => digest,
-            Bounds::Guarded => Digest::of(format!("{digest} with guard regions").as_bytes()),
+            MemoryBounds::Checked => digest,
+            MemoryBounds::Guarded => Digest::of(format!("{digest} with guard regions").as_bytes()),
         }
     }
 }
 
 struct Inner {
-    checked: Arc<Backend>,
-    guarded: Option<(Arc<Backend>, Arc<GuardRegions>)>,
+    checked: Arc<BoundsEngine>,
+    guarded: Option<(Arc<BoundsEngine>, Arc<GuardRegions>)>,
     long_calls: Arc<LongCalls>,
     outside: Outside,
     pool_budget: PoolBudget,
@@ -102,9 +105,11 @@ impl Engine {
             slots.saturating_add(limits::GUEST_SLOTS_HEADROOM),
             limits::GUEST_MAPPINGS_MAX,
         )?;
-        let checked = Backend::new(Bounds::Checked, Arc::new(ArenaCreator(arena.clone())))?;
+        let checked =
+            BoundsEngine::new(MemoryBounds::Checked, Arc::new(ArenaCreator(arena.clone())))?;
         let guarded = GuardRegions::new(arena).map(|regions| {
-            let backend = Backend::new(Bounds::Guarded, Arc::new(GuardedCreator(regions.clone())));
+            let backend =
+                BoundsEngine::new(MemoryBounds::Guarded, Arc::new(GuardedCreator(regions.clone())));
             backend.map(|backend| (Arc::new(backend), regions))
         });
         let guarded = guarded.transpose()?;
@@ -148,7 +153,7 @@ impl Engine {
         &self.inner.outside
     }
 
-    /// Bounds the memory of the instances in pools, and counts it. Call it before any of them starts.
+    /// MemoryBounds the memory of the instances in pools, and counts it. Call it before any of them starts.
     pub fn limit_pools(&self, bytes_max: usize, metrics: Metrics) -> PoolBudget {
         self.inner.pool_budget.limit(bytes_max, metrics);
         self.inner.pool_budget.clone()
@@ -187,7 +192,7 @@ impl Engine {
 
     async fn load_in(
         &self,
-        backend: &Arc<Backend>,
+        backend: &Arc<BoundsEngine>,
         digest: Digest,
         module: Bytes,
         image: Option<Arc<Image>>,
@@ -276,7 +281,7 @@ impl Engine {
 
     async fn load_cached(
         &self,
-        backend: &Arc<Backend>,
+        backend: &Arc<BoundsEngine>,
         digest: Digest,
         image: Option<Arc<Image>>,
     ) -> Result<Option<Component>, ModuleError> {
@@ -299,7 +304,7 @@ impl Engine {
     /// The last bytes, after the compiled code, are the module's [`ModuleInfo`].
     fn link(
         &self,
-        backend: &Backend,
+        backend: &BoundsEngine,
         compiled: &[u8],
         image: Option<Arc<Image>>,
     ) -> Result<Component, ModuleError> {

@@ -11,7 +11,6 @@ use futures_util::future::BoxFuture;
 use wasmtime::{LinearMemory, MemoryCreator, MemoryType};
 
 use crate::arena::{self, Arena, Imaged, NO_ROOM, OwnMapping};
-use crate::component::Component;
 use crate::failure::ModuleError;
 use crate::limits;
 use crate::mapping::Mapping;
@@ -26,7 +25,7 @@ const REGION_BYTES: usize = RESERVED_BYTES + GUARD_BYTES;
 
 /// How compiled code is kept within its memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bounds {
+pub enum MemoryBounds {
     Checked,
     Guarded,
 }
@@ -162,27 +161,27 @@ unsafe impl MemoryCreator for GuardedCreator {
     }
 }
 
-type LoadChecked = dyn Fn() -> BoxFuture<'static, Result<Component, ModuleError>> + Send + Sync;
+type LoadChecked<C> = dyn Fn() -> BoxFuture<'static, Result<C, ModuleError>> + Send + Sync;
 
 /// The same module with bounds checks, for a component whose memories are guarded.
-pub struct CheckedFallback {
+pub struct CheckedFallback<C> {
     regions: Arc<GuardRegions>,
-    load: Box<LoadChecked>,
+    load: Box<LoadChecked<C>>,
     /// Instances also start on threads of no runtime.
     runtime: tokio::runtime::Handle,
     is_loading: AtomicBool,
-    loaded: OnceLock<Component>,
+    loaded: OnceLock<C>,
 }
 
-impl CheckedFallback {
-    pub fn new(regions: Arc<GuardRegions>, load: Box<LoadChecked>) -> Arc<Self> {
+impl<C: Send + Sync + 'static> CheckedFallback<C> {
+    pub fn new(regions: Arc<GuardRegions>, load: Box<LoadChecked<C>>) -> Arc<Self> {
         let runtime = tokio::runtime::Handle::current();
         let (is_loading, loaded) = (AtomicBool::new(false), OnceLock::new());
         Arc::new(Self { regions, load, runtime, is_loading, loaded })
     }
 
     /// The component for the next instance, if regions are scarce. The first time, it begins to compile.
-    pub fn if_needed(self: &Arc<Self>) -> Option<&Component> {
+    pub fn if_needed(self: &Arc<Self>) -> Option<&C> {
         if !self.regions.are_scarce() {
             return None;
         }

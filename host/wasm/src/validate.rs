@@ -517,9 +517,10 @@ mod tests {
 
     #[test]
     fn refuses_a_precompiled_module() {
-        let engine =
-            wasmtime::Engine::new(&crate::compile::configuration(crate::guarded::Bounds::Checked))
-                .expect("engine");
+        let engine = wasmtime::Engine::new(&crate::compile::configuration(
+            crate::guarded::MemoryBounds::Checked,
+        ))
+        .expect("engine");
         let compiled = engine.precompile_component(&Guest::new().component()).expect("compiles");
         assert_eq!(refusal(&compiled), ModuleError::Precompiled);
     }

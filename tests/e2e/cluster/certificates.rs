@@ -35,8 +35,13 @@ async fn nodes_with_certificates_of_one_authority_are_a_cluster() {
     let cluster = cluster(&certificates).await;
     let owned = async || (cluster.owned(0), cluster.owned(1));
     until("both own shards", PATIENCE, owned, |(one, other)| *one > 0 && *other > 0).await;
-    // Some of these calls are forwarded between the two nodes.
-    for number in 0..20 {
+    let forwards = async |node| cluster.host(node).metric("stead_forwards_total").await;
+    // The second node may have only a few shards yet.
+    for number in 0.. {
+        if number >= 20 && forwards(0).await > 0.0 && forwards(1).await > 0.0 {
+            break;
+        }
+        assert!(number < 1_000, "one of the nodes forwards no call");
         let user = format!("user-{number}");
         for node in cluster.up() {
             cluster.host(node).add(&user, "tea", 1).await.ok();
@@ -44,9 +49,6 @@ async fn nodes_with_certificates_of_one_authority_are_a_cluster() {
         for node in cluster.up() {
             assert_eq!(cluster.host(node).cart(&user).await["tea"], 2);
         }
-    }
-    for node in cluster.up() {
-        assert!(cluster.host(node).metric("stead_forwards_total").await > 0.0);
     }
     cluster.check_rows();
 }

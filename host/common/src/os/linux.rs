@@ -78,6 +78,12 @@ impl OperatingSystem for Linux {
         }
     }
 
+    fn avoid_all_huge_pages(&self) {
+        let [yes, unused]: [libc::c_ulong; 2] = [1, 0];
+        // SAFETY: this setting changes no contents. After a failure the default stays.
+        unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, yes, unused, unused, unused) };
+    }
+
     fn touched_pages(&self, first: usize, pages: usize) -> Option<usize> {
         count_pages(first, pages, |entry| entry >> 62 != 0)
     }

@@ -25,7 +25,7 @@ const BUDGETS: [f64; 8] =
     [200_000.0, 200_000.0, 385_000.0, 280_000.0, 2_100_000.0, 27_300.0, 530_000.0, 810_000.0];
 /// The same for [`count_typescript`]: all instructions, and those of the guest alone. The host of the development build
 /// is so slow that it would hide a slower guest.
-const TYPESCRIPT_BUDGETS: [[f64; 2]; 2] = [[1_780_000.0, 907_000.0], [482_000.0, 92_000.0]];
+const TYPESCRIPT_BUDGETS: [[f64; 2]; 2] = [[1_240_000.0, 447_000.0], [465_000.0, 77_000.0]];
 /// The share by which a count may be above its budget.
 const SPARE: f64 = 0.05;
 
