@@ -58,6 +58,10 @@ pub fn skip_poison(world: &mut World, _: &[&str]) {
 pub fn read_fresh(world: &mut World, name: &str, mark: &str) {
     let (kind, id) = kind_and_id(name);
     let Some(view) = kind.view else { return };
+    // A fresh query does not wait for a blocked entity, or that one would fail the queries of all others.
+    if world.expected.entity(name).life.marks.iter().any(|it| is_poison(it)) {
+        return;
+    }
     let asked = world.nodes.launch(&Request::call(&format!("{view}/GetFresh"), json!({"id": id})));
     let waited = async { tokio::time::timeout(Duration::from_secs(1), asked).await };
     let Ok(Ok(row)) = world.nodes.runtime.block_on(waited) else { return };
