@@ -26,7 +26,7 @@ pub fn run(debug: bool, root: Option<PathBuf>) -> anyhow::Result<()> {
             return cargo::build_host();
         }
         steps::detail(
-            "This takes about 20 minutes on two cores, a third of them for the last crate.",
+            "This takes about 20 minutes on two cores, nearly half of them for the last crate.",
         );
         let mut build = cargo::cargo(&["build", "--release", "--locked", "--package", "stead"]);
         cargo::build_with_progress_lines(&mut build)?;

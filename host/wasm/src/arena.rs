@@ -292,7 +292,7 @@ pub fn announce(next: Option<Imaged>) {
     NEXT.set(next);
 }
 
-/// What was announced for the memory that wasmtime makes now, with so many bytes.
+/// The image that the limiter has announced for the next memory, if that memory has this size.
 pub fn announced(bytes: usize) -> Option<Imaged> {
     NEXT.take().filter(|next| next.image.memory_bytes == bytes)
 }

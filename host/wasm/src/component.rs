@@ -138,7 +138,7 @@ impl Component {
         self
     }
 
-    /// Whose compiled code and indices the next instance gets.
+    /// The compiled code for the next instance: this component's own, or its fallback with bounds checks.
     fn code(&self) -> &Inner {
         let checked = self.inner.fallback.get().and_then(CheckedFallback::if_needed);
         &checked.unwrap_or(self).inner

@@ -70,7 +70,7 @@ impl BoundsEngine {
         self.linkers.get_or_init(link).as_ref().map_err(|reason| unable(reason.clone()))
     }
 
-    /// What the cache knows the compiled code of a module by.
+    /// The cache key of a module's compiled code.
     fn key(&self, digest: Digest) -> Digest {
         match self.bounds {
             MemoryBounds::Checked => digest,

@@ -17,7 +17,7 @@ use crate::mapping::Mapping;
 use crate::resident::{self, Extent};
 use stead_common::os::page_size;
 
-/// What a guest can address, without the constant offset of an instruction.
+/// The address range of a guest, without the constant offset of an instruction.
 pub const RESERVED_BYTES: usize = 1 << 32;
 /// An instruction with a larger offset still gets a check.
 pub const GUARD_BYTES: usize = 32 * limits::MIB;

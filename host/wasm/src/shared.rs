@@ -39,7 +39,7 @@ struct Inner {
     /// Of the trails of its entities.
     trail_bytes: AtomicUsize,
     entities: AtomicUsize,
-    /// Those that are gone too.
+    /// Counts every entity that the instance has held, also those that have left.
     entities_ever: AtomicUsize,
     is_lost: AtomicBool,
     /// Entities that are gone. The next call has the guest free them.

@@ -11,7 +11,7 @@ use crate::js::{self, Js, Thrown, Value, atom};
 /// As in `src/build/wasm/limits.ts`.
 const VALUES_MAX: usize = 32;
 
-/// What both sides know of a running call. `src/build/wasm/crossing.ts` has the offsets.
+/// The state of a running call, which the engine and the imported code share. `src/build/wasm/crossing.ts` has the offsets.
 #[repr(C)]
 struct Frame {
     memory: *mut u8,

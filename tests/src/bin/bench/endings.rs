@@ -98,7 +98,7 @@ async fn log_in_many(
     log_in(host, Until::Set(&ARE_SENT), counted).await
 }
 
-/// What `look` finds at the end of each part of a time that begins now.
+/// Divides `time` into equal parts, and calls `look` at the end of each.
 async fn after_each_part<T>(time: Duration, look: impl AsyncFn() -> T) -> Vec<T> {
     let (start, mut found) = (tokio::time::Instant::now(), Vec::new());
     for part in 1..=PARTS as u32 {

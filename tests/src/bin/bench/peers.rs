@@ -29,7 +29,7 @@ const COMPARED: [(usize, usize, &str); 5] = [
     (TYPESCRIPT_SQLITE, WORKERD, "TypeScript on SQLite ÷ workerd"),
     (TYPESCRIPT_SQLITE, RESTATE, "TypeScript on SQLite ÷ Restate"),
 ];
-/// Those that are compared follow each other, because a machine's speed changes.
+/// Servers that are compared run one after the other, because a machine's speed changes.
 const TURNS: [usize; 7] = [NODE, TYPESCRIPT, PEKKO, RUST, WORKERD, TYPESCRIPT_SQLITE, RESTATE];
 
 /// The tables in Markdown.
