@@ -35,7 +35,7 @@ pub struct BenchArgs {
     /// Measure a large store against a tenth of it instead
     #[arg(long, group = "part", group = "sized")]
     growth: bool,
-    /// Measure commands beside an open snapshot of PostgreSQL instead; takes 40 minutes
+    /// Measure commands beside an open snapshot of PostgreSQL instead; write no report; takes 40 minutes
     #[arg(long, group = "part", group = "timed")]
     dumps: bool,
     /// Measure reads, replays, memory, functions and clusters instead
@@ -50,16 +50,16 @@ pub struct BenchArgs {
     /// Measure only what the check of the state costs; write no report
     #[arg(long, group = "part")]
     checks: bool,
-    /// Measure only deployments
+    /// Measure only deployments; write no report
     #[arg(long, group = "part")]
     deploys: bool,
     /// Compare Rust, TypeScript and Python instead
     #[arg(long, group = "part")]
     languages: bool,
-    /// Measure replicated entities instead
+    /// Measure replicated entities instead; write no report
     #[arg(long, group = "part")]
     replicated: bool,
-    /// Measure remembered answers and live methods instead
+    /// Measure remembered answers and live methods instead; write no report
     #[arg(long, group = "part")]
     live: bool,
     /// Measure expiry, purging and erasure instead
@@ -81,22 +81,22 @@ pub struct BenchArgs {
     /// Measure commands from Kafka instead; needs Java
     #[arg(long, group = "part")]
     kafka: bool,
-    /// Measure `stead bulk` instead
+    /// Measure `stead bulk` instead; write no report
     #[arg(long, group = "part")]
     bulk: bool,
     /// Measure only the list of workflows; write no report
     #[arg(long, group = "part")]
     workflows: bool,
-    /// Measure one service beside a greedy one instead
+    /// Measure one service beside a greedy one instead; write no report
     #[arg(long, group = "part")]
     neighbours: bool,
-    /// Measure the cost of traces and of the console instead
+    /// Measure the cost of traces and of the console instead; write no report
     #[arg(long, group = "part")]
     observability: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long, group = "part")]
     simulate: bool,
-    /// Count the instructions of each kind of call instead; needs valgrind
+    /// Count the instructions of each kind of call instead; write no report; needs valgrind
     #[arg(long, group = "part")]
     instructions: bool,
     /// Compare the hot path with that of other builds of `stead` instead; write no report
@@ -118,19 +118,11 @@ impl BenchArgs {
     fn page(&self) -> &Path {
         let is_internal = self.shop
             || self.growth
-            || self.dumps
-            || self.deploys
-            || self.replicated
-            || self.live
             || self.endings
             || self.queries
             || self.brokers
             || self.kafka
-            || self.bulk
-            || self.neighbours
-            || self.observability
-            || self.simulate
-            || self.instructions;
+            || self.simulate;
         let default = match is_internal {
             true => "docs/internals/measurements.md",
             false => "docs/reference/benchmarks.md",

@@ -3,7 +3,7 @@
 import { createServer } from "node:http";
 import * as work from "./work.mjs";
 
-const methods = Object.entries({ nothing: () => 1, ...work });
+const methods = Object.entries({ nothing: () => 1, ...work }).filter(([, it]) => typeof it === "function");
 const routes = new Map(methods.map(([name, run]) => [`/compute.Work/${name[0].toUpperCase()}${name.slice(1)}`, run]));
 
 const server = createServer((request, response) => {

@@ -4,7 +4,7 @@ import { action } from "@stead/sdk";
 import { Work } from "./gen/app.js";
 import * as work from "./work.mjs";
 
-class Worker {
+export class Worker {
   nothing() {
     return { value: 1 };
   }

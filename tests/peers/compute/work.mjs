@@ -125,8 +125,8 @@ export function markdown() {
 }
 
 const embedding = () => Array.from({ length: 64 }, () => randomBelow(2001) / 1000 - 1);
-const query = embedding();
-const documents = Array.from({ length: 100 }, embedding);
+export const query = embedding();
+export const documents = Array.from({ length: 100 }, embedding);
 
 /**
  * @param {number[]} a

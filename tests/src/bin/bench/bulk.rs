@@ -1,4 +1,6 @@
 //! Measures `stead bulk` against the same commands with idempotency keys, and its memory at two sizes.
+//!
+//! It adds items to 1,000 carts on SQLite, with its default concurrency. Its time includes reading the file.
 
 use std::fs::File;
 use std::io::{BufWriter, Write as _};

@@ -40,7 +40,7 @@ struct WorkServer {
 
 /// The table in Markdown.
 pub async fn table(settings: &Settings) -> anyhow::Result<String> {
-    let hosts = [typescript_host().await?, python_host().await?];
+    let hosts = [typescript_host("stead.mjs").await?, python_host().await?];
     let peers = [Peer::start("compute", None)?, Peer::start("compute-python", None)?];
     let mut pairs = Vec::new();
     for ((language, host), peer) in ["TypeScript", "Python"].iter().zip(&hosts).zip(&peers) {
@@ -67,7 +67,27 @@ pub async fn table(settings: &Settings) -> anyhow::Result<String> {
             measure_round(pair, settings.time / 6).await?;
         }
     }
-    markdown(&pairs)
+    Ok(markdown(&pairs)? + &imported(&pairs[0][1], settings).await?)
+}
+
+/// A sentence on the last workload in an imported .wasm file.
+async fn imported(node: &WorkServer, settings: &Settings) -> anyhow::Result<String> {
+    let (host, [.., (method, _)]) = (typescript_host("compiled.mjs").await?, WORK);
+    let stead = WorkServer::new("Stead, imported", host.services.address(), host.pid());
+    let (own, other) = (stead.checksum(method).await, node.checksum(method).await);
+    ensure!(own == other, "{method} gives {own} in the .wasm file, and {other} in Node.js");
+    let mut costs = [&stead, node].map(|server| (server, Result::new(method, Unit::Micros)));
+    for _ in 0..3 * settings.rounds {
+        for (server, cost) in &mut costs {
+            cost.value(server.cost_us(method, settings.time / 6).await?);
+        }
+    }
+    let [(_, own), (_, other)] = costs;
+    Ok(format!(
+        "\nWith the dot products in an imported .wasm file, Stead takes {} µs: {:.1}× Node.js.\n",
+        thousands(own.median()),
+        own.share_of(&other)
+    ))
 }
 
 /// The two servers take turns with each workload.
@@ -132,11 +152,17 @@ fn path(method: &str) -> String {
     format!("/compute.Work/{method}")
 }
 
-async fn typescript_host() -> anyhow::Result<Host> {
-    let source = |path| fs::read_to_string(files::source(path));
-    let project = files::script_project(&source(PROTO)?, &source("tests/peers/compute/stead.mjs")?);
+async fn typescript_host(entry: &str) -> anyhow::Result<Host> {
+    let sources = files::source("tests/peers/compute");
+    let proto = fs::read_to_string(files::source(PROTO))?;
+    let project = files::script_project(&proto, &fs::read_to_string(sources.join(entry))?);
     let dir = project.path();
-    fs::write(dir.join("src/work.mjs"), source("tests/peers/compute/work.mjs")?)?;
+    for file in ["work.mjs", "stead.mjs"] {
+        fs::copy(sources.join(file), dir.join("src").join(file))?;
+    }
+    let mut rustc = Command::new("rustc");
+    rustc.args(["--edition=2024", "--target=wasm32-unknown-unknown", "--crate-type=cdylib", "-O"]);
+    run(rustc.arg(sources.join("dots.rs")).arg("-o").arg(dir.join("src/dots.wasm"))).await.ok();
     std::os::unix::fs::symlink(files::peers().join("node_modules"), dir.join("src/node_modules"))?;
     let host = Host::start().await;
     host.stead(&["deploy", &dir.to_string_lossy()]).await.ok();

@@ -1,4 +1,7 @@
 //! Measures what a deployment costs while it verifies, compares and switches.
+//!
+//! A verification replays 200 journals of 2,000 events; shorter journals yield fewer events a second. Under the shadow,
+//! a fifth of the calls are writes. No call may fail.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

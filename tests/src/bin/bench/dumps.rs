@@ -1,4 +1,8 @@
 //! Measures commands beside a transaction that holds a snapshot, as `pg_dump` does.
+//!
+//! One node takes commands for 1,000 carts as fast as it can. Its rate at the end is compared with its rate once that
+//! transaction has ended. Both times it takes turns with a node on a new store, which shows how the machine's speed changes.
+//! Consumers and views catch up after each round, and "until all is consumed" counts that time too.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,7 @@
 //! Measures remembered answers and live methods.
+//!
+//! Callers read JSON lines over HTTP/2. To measure writes, 1,000 carts have ten callers each. They get 5,000 paced changes
+//! a second, and then as many as possible.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};

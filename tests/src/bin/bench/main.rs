@@ -268,10 +268,11 @@ async fn measure(
     if arguments.budgets {
         return instructions::check_budgets(&instructions::count().await?).map(|()| None);
     }
+    if arguments.instructions {
+        print!("\n{}", instructions::table(&instructions::count().await?));
+        return Ok(None);
+    }
     let own_table = match arguments {
-        Arguments { instructions: true, .. } => {
-            Some(("instructions", instructions::table(&instructions::count().await?)))
-        }
         Arguments { atomic: true, .. } => Some(("atomic", atomic::table(settings).await?)),
         Arguments { peers: true, .. } => Some(("peers", peers::table(settings).await?)),
         Arguments { compute: true, .. } => Some(("compute", compute::table(settings).await?)),
@@ -286,25 +287,19 @@ async fn measure(
         Arguments { web: true, .. } => (web::all(settings).await?, Some("web")),
         Arguments { shop: true, .. } => (shop::all(settings).await?, Some("shop")),
         Arguments { growth: true, .. } => (growth::all(settings).await?, Some("growth")),
-        Arguments { dumps: true, .. } => (dumps::all(settings).await?, Some("dumps")),
+        Arguments { dumps: true, .. } => (dumps::all(settings).await?, None),
         Arguments { nodes: true, .. } => (measures::all(settings).await?, Some("nodes")),
         Arguments { languages: true, .. } => (languages::all(settings).await?, Some("languages")),
-        Arguments { replicated: true, .. } => {
-            (replicated::all(settings).await?, Some("replicated"))
-        }
-        Arguments { live: true, .. } => (live::all(settings).await?, Some("live")),
+        Arguments { replicated: true, .. } => (replicated::all(settings).await?, None),
+        Arguments { live: true, .. } => (live::all(settings).await?, None),
         Arguments { endings: true, .. } => (endings::all(settings).await?, Some("endings")),
         Arguments { queries: true, .. } => (queries::all(settings).await?, Some("queries")),
         Arguments { brokers: true, .. } => (brokers::all(settings).await?, Some("brokers")),
         Arguments { kafka: true, .. } => (kafka::all(settings).await?, Some("kafka")),
-        Arguments { bulk: true, .. } => (bulk::all(settings).await?, Some("bulk")),
-        Arguments { neighbours: true, .. } => {
-            (neighbours::all(settings).await?, Some("neighbours"))
-        }
-        Arguments { observability: true, .. } => {
-            (observability::all(settings).await?, Some("observability"))
-        }
-        Arguments { deploys: true, .. } => (deploys::all(settings).await?, Some("deploys")),
+        Arguments { bulk: true, .. } => (bulk::all(settings).await?, None),
+        Arguments { neighbours: true, .. } => (neighbours::all(settings).await?, None),
+        Arguments { observability: true, .. } => (observability::all(settings).await?, None),
+        Arguments { deploys: true, .. } => (deploys::all(settings).await?, None),
         Arguments { workflows: true, .. } => (workflow_list::all().await?, None),
         Arguments { checks: true, .. } => (checks::all(settings).await?, None),
         Arguments { cluster: true, .. } => (cluster::all(settings).await?, None),

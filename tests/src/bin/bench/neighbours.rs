@@ -1,4 +1,7 @@
 //! Measures the calls of one service while another service takes all that it can get.
+//!
+//! The service is called every 5 ms for 10 s. "Quiet" is the same without the overload. A timer or effect is timed until
+//! a read sees its event, which includes two commits.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,7 @@
 //! Measures what traces, the access log and the console cost the host.
+//!
+//! Processor time is the whole host's for a read, with OTLP exports, relative to a host without tracing. A second host
+//! without tracing shows the noise. The first view lasts until headless Chromium draws the list of functions.
 
 use std::convert::Infallible;
 use std::process::Stdio;

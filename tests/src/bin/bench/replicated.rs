@@ -1,4 +1,7 @@
 //! Measures replicated entities: on one node, and between the nodes of a cluster.
+//!
+//! The load increments 1,000 durable counters at consistency `local`. Clusters get a fixed 5,000 updates a second, plus
+//! those of the probes that time visibility. Traffic is all TCP between nodes, with TLS; each node sends to every other.
 
 use std::time::{Duration, Instant};
 
