@@ -132,7 +132,7 @@ impl Commands {
         if request.consistency.is_leased() && !owned_shards.lease_holds() {
             return Err(lease_ended().into());
         }
-        let permit = Arc::new(permit);
+        let mut permit = Arc::new(permit);
         let task = Task::Command(request);
         let result = match self.offer(task, address, &permit, fence)? {
             Offered::Done(result) => result,
@@ -151,9 +151,12 @@ impl Commands {
             }
             stored?;
         }
-        if result.causes_ending && Box::pin(self.runner.endings.pace.delay(request.deadline)).await
-        {
-            self.runner.metrics.retention_delays.inc();
+        if result.causes_ending {
+            // It leaves its shard, so that a hand-over does not wait for the delay.
+            permit = Arc::new(self.admission.count(Some(&request.service), bytes));
+            if Box::pin(self.runner.endings.pace.delay(request.deadline)).await {
+                self.runner.metrics.retention_delays.inc();
+            }
         }
         if result.repeats_atomic
             && let Some(writes) = &request.writes

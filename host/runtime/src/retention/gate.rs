@@ -19,6 +19,8 @@ use stead_registry::kind::ending::{self, Expiry, Reason, TaskDetail};
 use stead_registry::kind::lives::Lives;
 
 pub const FORKED: &str = "forks need their events; they go once the forks are deleted and purged";
+/// An erasure reads when the id's lives began, for its log.
+const BEING_ERASED: &str = "their erasure is not finished yet";
 const FOR_THE_FEED: &str =
     "their ids were deleted within the last day, which readers of the feed may have yet to learn";
 
@@ -123,6 +125,9 @@ impl Forgetting {
     ) -> Result<Option<String>, StoreError> {
         if self.is_forgotten() {
             return Ok(None);
+        }
+        if self.remains.has_erasure {
+            return Ok(Some(BEING_ERASED.into()));
         }
         if let Some(reason) = readers.awaited(journal, &self.task, self.before) {
             return Ok(Some(reason));
@@ -273,4 +278,33 @@ pub async fn keeps_alive(
 ) -> Result<Option<&'static str>, StoreError> {
     let has_due = remains.has_timers && journal.timer_due_by(address, expiry_ms).await?.is_some();
     Ok(has_due.then_some("timers that were due before their expiry have not fired yet; `stead entity get` shows them"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stead_common::telemetry::Metrics;
+    use stead_journal::OwnedShards;
+    use stead_journal::memory::MemoryStore;
+
+    #[tokio::test]
+    async fn a_purge_does_not_overtake_an_erasure() {
+        let journal =
+            Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
+        let task = RetentionTask {
+            address: Address::new("carts", "a"),
+            key: TaskKey { kind: TaskKind::Purge, seq: Seq(3) },
+            due_ms: 0,
+            offset: 0,
+            detail: Default::default(),
+            tries: 0,
+            reason: String::new(),
+        };
+        for (has_erasure, awaited) in [(false, None), (true, Some(BEING_ERASED))] {
+            let remains = Remains { has_erasure, ..Remains::default() };
+            let wish = Forgetting::read(&journal, task.clone(), Seq(3), remains).await.unwrap();
+            let hindrance = wish.hindrance(&journal, &JournalReaders::default()).await.unwrap();
+            assert_eq!(hindrance.as_deref(), awaited);
+        }
+    }
 }

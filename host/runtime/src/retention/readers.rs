@@ -9,6 +9,7 @@ use stead_journal::{Journal, Laggard, RetentionTask, StoreError};
 use stead_registry::Live;
 
 /// The groups of some journals, as the store had them at one time.
+#[cfg_attr(test, derive(Default))]
 pub struct JournalReaders(HashMap<JournalName, Vec<GroupProgress>>);
 
 struct GroupProgress {
