@@ -91,9 +91,8 @@ impl PgStore {
         let database = Database::parse(url)?;
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let mut lanes = vec![Lane::new(&database)];
-        let mut first = lanes[0].take().await.map_err(|error| database.failed(error))?;
-        let count = lane_count(&mut first, processors).await;
-        lanes[0].put_back(first);
+        let count =
+            lane_count(&mut lanes[0], processors).await.map_err(|error| database.failed(error))?;
         lanes.resize_with(count, || Lane::new(&database));
         // Behind a pooler, reads could otherwise take the connections that commits need later.
         for lane in &mut lanes[1..] {

@@ -36,11 +36,10 @@ impl Inner {
         is_import: bool,
     ) -> Result<Vec<Fence>, StoreError> {
         let batch = PgBatch::new(writes, shard_writes, is_import, self.all_read_owners())?;
-        let sent = self.send(&batch).await;
-        for (write, _) in batch.heads.iter().filter(|(_, head)| *head == Seq::ZERO) {
-            self.known_entities.add(write.fence.shard, &write.address);
-        }
-        sent
+        let new = batch.heads.iter().filter(|(_, head)| *head == Seq::ZERO);
+        let _arriving: Vec<_> =
+            new.map(|(it, _)| self.known_entities.add(it.fence.shard, &it.address)).collect();
+        self.send(&batch).await
     }
 
     /// Returns the fences that did not hold.

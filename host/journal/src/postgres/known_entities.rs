@@ -8,6 +8,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -60,6 +61,8 @@ pub struct KnownEntities {
     hasher: RandomState,
     /// By number of the shard.
     shards: Vec<Mutex<ShardEntities>>,
+    /// By number of the shard: its new entities whose commits have not ended.
+    arriving: Vec<AtomicUsize>,
     /// One shard is read at a time.
     reading: Arc<Semaphore>,
 }
@@ -74,6 +77,16 @@ struct ShardEntities {
     in_vain: usize,
     /// That number at the last attempt to read it.
     tried_at: usize,
+}
+
+/// While it lives, no read of the shard begins: that one might neither see the entity's commit nor be told of it.
+#[must_use]
+pub struct ArrivingEntity<'a>(&'a AtomicUsize);
+
+impl Drop for ArrivingEntity<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, SeqCst);
+    }
 }
 
 /// A Bloom filter. The bits of an address are in one word.
@@ -104,6 +117,7 @@ impl KnownEntities {
     pub fn new(owned_shards: OwnedShards, pool: ConnectionPool) -> Arc<Self> {
         Arc::new(Self {
             shards: (0..owned_shards.shards()).map(|_| Mutex::default()).collect(),
+            arriving: (0..owned_shards.shards()).map(|_| AtomicUsize::new(0)).collect(),
             owned_shards,
             pool,
             hasher: RandomState::new(),
@@ -116,16 +130,20 @@ impl KnownEntities {
         let hash = self.hash_of(address);
         let known = self.shards[shard.0 as usize].lock();
         // The lease first: one that was granted anew says nothing about an earlier epoch.
+        // A closing shard may have its next owner already.
         known.all.as_ref().is_some_and(|all| all.lacks(hash))
             && self.owned_shards.lease_holds()
-            && self.owned_shards.epoch(shard) == Some(known.epoch)
+            && self.owned_shards.served(shard) == Some(known.epoch)
     }
 
-    /// Notes an entity that may have got its first rows. Call it after the commit, and before anybody learns of its outcome.
-    pub fn add(&self, shard: Shard, address: &Address) {
-        let Some(known) = self.shards.get(shard.0 as usize) else { return };
-        let (hash, known) = (self.hash_of(address), &mut *known.lock());
+    /// Notes an entity that may get its first rows. Call it before the commit is sent, because others can see the rows
+    /// before its response comes. Keep the result until the commit has ended.
+    pub fn add(&self, shard: Shard, address: &Address) -> Option<ArrivingEntity<'_>> {
+        let (hash, at) = (self.hash_of(address), shard.0 as usize);
+        let known = &mut *self.shards.get(at)?.lock();
         known.all.iter_mut().chain(&mut known.written).for_each(|filter| filter.add(hash));
+        self.arriving[at].fetch_add(1, SeqCst);
+        Some(ArrivingEntity(&self.arriving[at]))
     }
 
     /// Counts a look-up that has found nothing, and now and then has the shard read in the background.
@@ -136,7 +154,9 @@ impl KnownEntities {
             *known = ShardEntities { epoch, ..ShardEntities::default() };
         }
         known.in_vain += 1;
-        if known.in_vain < KNOWN_ENTITIES_READ_AFTER * known.tried_at.max(1) {
+        if known.in_vain < KNOWN_ENTITIES_READ_AFTER * known.tried_at.max(1)
+            || self.arriving[shard.0 as usize].load(SeqCst) > 0
+        {
             return;
         }
         let Ok(turn) = self.reading.clone().try_acquire_owned() else { return };

@@ -20,13 +20,16 @@ const SYNCS_HERE: &str = "SELECT inet_client_addr() IS NOT DISTINCT FROM inet_se
 /// A commit costs as much as a dozen of its writes, half of that for the sync. If the database shares the node's few
 /// processors, a second lane finds none of them free, and only halves the batches. Otherwise lanes work, or wait for the
 /// network, at the same time.
-pub async fn lane_count(connection: &mut PgConnection, processors: usize) -> usize {
-    if processors <= STORE_ONE_LANE_PROCESSORS_MAX
-        && let Ok(Ok(true)) = timeout(STORE_TRY_MAX, is_local(connection)).await
-    {
-        return 1;
+pub async fn lane_count(first: &mut Lane, processors: usize) -> Result<usize, sqlx::Error> {
+    let mut connection = first.take().await?;
+    let is_enough = match processors <= STORE_ONE_LANE_PROCESSORS_MAX {
+        true => timeout(STORE_TRY_MAX, is_local(&mut connection)).await.ok().and_then(Result::ok),
+        false => Some(false),
+    };
+    if is_enough.is_some() {
+        first.put_back(connection);
     }
-    processors.clamp(STORE_LANES_MIN, STORE_LANES_MAX)
+    Ok(if is_enough == Some(true) { 1 } else { processors.clamp(STORE_LANES_MIN, STORE_LANES_MAX) })
 }
 
 pub async fn syncs_here(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {

@@ -163,9 +163,9 @@ async fn lanes_are_given_up_only_for_a_database_that_syncs_its_own_disk_alone() 
     let database = Database::parse(&Secret::new(server.database())).unwrap();
     let mut connection = database.connect().await.unwrap();
     assert!(lane::syncs_here(&mut connection).await.unwrap());
-    assert_eq!(lane_count(&mut connection, 4).await, 4);
+    assert_eq!(lane_count(&mut Lane::new(&database), 4).await.unwrap(), 4);
     server.set("synchronous_standby_names", "other");
-    assert_eq!(lane_count(&mut database.connect().await.unwrap(), 2).await, 2);
+    assert_eq!(lane_count(&mut Lane::new(&database), 2).await.unwrap(), 2);
 }
 
 #[tokio::test]

@@ -72,6 +72,34 @@ async fn a_commit_that_the_read_of_the_shard_does_not_see_is_known() {
 }
 
 #[tokio::test]
+async fn an_entity_is_not_ruled_out_while_its_first_commit_is_on_its_way() {
+    for is_read_before in [true, false] {
+        let opened = leased().await;
+        opened.look_in_vain(if is_read_before { KNOWN_ENTITIES_READ_AFTER } else { 0 }).await;
+        let mut lock = opened.begin("BEGIN; SELECT FROM shard FOR UPDATE").await;
+        let writes = [conformance::write("a", 0, 1)];
+        let meanwhile = async {
+            opened.until_blocked(1).await;
+            opened.look_in_vain(KNOWN_ENTITIES_READ_AFTER).await;
+            assert!(!opened.rules_out("a"));
+            lock.execute("COMMIT").await.unwrap();
+        };
+        tokio::join!(opened.store.commit(&writes, &[]), meanwhile).0.unwrap();
+        opened.look_in_vain(1).await;
+        assert!(opened.rules_out("new") && !opened.rules_out("a"));
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_ruled_out_in_a_shard_that_is_being_handed_over() {
+    let opened = leased().await;
+    opened.look_in_vain(KNOWN_ENTITIES_READ_AFTER).await;
+    assert!(opened.rules_out("a"));
+    opened.owned_shards.close(SHARD, opened.owned_shards.epoch(SHARD).unwrap());
+    assert!(!opened.rules_out("a"));
+}
+
+#[tokio::test]
 async fn nothing_is_ruled_out_while_another_node_may_have_written() {
     let opened = leased().await;
     opened.look_in_vain(KNOWN_ENTITIES_READ_AFTER).await;
