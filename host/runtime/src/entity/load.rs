@@ -166,13 +166,15 @@ impl Loader {
         }
         match self.replay(service, address, &mut loaded, (until, &newest_events), home).await {
             // Whatever is wrong with the events of a workflow, it is over.
-            Err(error @ LoadError::Guest(_)) if service.kind == Kind::Workflow => {
+            Err(LoadError::Guest(failure))
+                if service.kind == Kind::Workflow && !failure.comes_from_sharing() =>
+            {
                 let page =
                     self.journal.events(address, until, 1, limits::REPLAY_BATCH_BYTES).await?;
                 let last = page.events.into_iter().map(|stored| stored.event);
                 let last: Vec<_> = last.filter(workflow::is_terminated).collect();
                 if last.is_empty() {
-                    return Err(error);
+                    return Err(failure.into());
                 }
                 loaded = LoadedInstance {
                     seq: until,
