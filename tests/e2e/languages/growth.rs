@@ -1,6 +1,6 @@
 //! Entities that fill the memory of the interpreter in which they live together.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use stead_common::limits::SHARED_INSTANCES_PER_PROCESSOR;
 use stead_tests::eventually::becomes;
 use stead_tests::model::{EVENT_SOURCED, Model, crash, emit};
@@ -8,7 +8,9 @@ use stead_tests::{Answer, Host, files};
 
 const PROTO: &str = r#"
 syntax = "proto3";
+import "google/api/annotations.proto";
 import "stead/options.proto";
+import "stead/workflow/v1/workflow.proto";
 message Need { string id = 1 [(stead.entity_key) = true]; int32 mib = 2; }
 message Count { int32 count = 1; }
 service Hoards {
@@ -22,12 +24,26 @@ service Senders {
   rpc Together(Need) returns (Count);
 }
 service Leaks { rpc Leak(Need) returns (Count); }
+service Tallies {
+  rpc Keep(Need) returns (Count);
+  rpc Add(Need) returns (Count);
+  rpc Get(Need) returns (Count) { option idempotency_level = NO_SIDE_EFFECTS; }
+  rpc Watch(Need) returns (stream Count) { option (google.api.http).get = "/tallies/{id}"; }
+}
+service Errands {
+  rpc Keep(Need) returns (stead.workflow.v1.Status) { option (stead.workflow_role) = START; }
+  rpc Go(Need) returns (stead.workflow.v1.Status) { option (stead.workflow_role) = SIGNAL; }
+  rpc Outcome(Need) returns (stead.workflow.v1.Status) {
+    option (stead.workflow_role) = QUERY;
+    option (stead.until_ended) = true;
+  }
+}
 "#;
 
 const SOURCE: &str = r#"
-import { eventSourced, replicated, value } from "@stead/sdk";
+import { eventSourced, replicated, value, workflow } from "@stead/sdk";
 import { counter } from "@stead/sdk/replicated";
-import { Count, Hoards, Leaks, Need, Senders } from "./gen/app.js";
+import { Count, Errands, Hoards, Leaks, Need, Senders, Tallies } from "./gen/app.js";
 const take = (mib) => new ArrayBuffer(mib << 20);
 class Hoard {
   kept = [];
@@ -58,10 +74,35 @@ class Leak {
     return { count };
   }
 }
+class Tally {
+  keep(ctx, { mib }) { leaked.push(take(mib)); return this.add(ctx, { mib: 0 }); }
+  add(ctx, { mib }) {
+    const count = (ctx.state?.count ?? 0) + 1;
+    ctx.update({ count });
+    take(mib);
+    return { count };
+  }
+  get(ctx, { mib }) {
+    if (ctx.state.count > 1) take(mib);
+    return ctx.state;
+  }
+}
+class Errand {
+  async run(ctx, { id, mib: kept }) {
+    leaked.push(take(kept));
+    const { mib } = await ctx.signal(Errands.go);
+    if (id === "0") take(mib);
+    const counted = await ctx.step("add", Tallies.add({ id }));
+    try { take(mib); } catch { return { count: -1 }; }
+    return counted;
+  }
+}
 export default [
   eventSourced(Hoard, { service: Hoards, journal: "hoard", events: [Need], memoryMaxMib: 32 }),
   value(Sender, { service: Senders, journal: "sender", state: Count }),
   replicated(Leak, { service: Leaks, journal: "leak", memoryMaxMib: 32 }),
+  value(Tally, { service: Tallies, journal: "tally", state: Count, memoryMaxMib: 32 }),
+  workflow(Errand, { service: Errands, journal: "errand", result: Count, memoryMaxMib: 32 }),
 ];
 "#;
 
@@ -80,11 +121,82 @@ async fn count(host: &Host, method: &str, id: &str, mib: u32) -> i64 {
     call(host, method, id, mib).await.ok()["count"].as_i64().expect("a count")
 }
 
-#[tokio::test]
-async fn in_typescript_only_an_entity_that_is_too_large_by_itself_runs_out_of_memory() {
+async fn deployed() -> Host {
     let host = Host::start().await;
     let project = files::script_project(PROTO, SOURCE);
     host.stead(&["deploy", project.path().to_str().unwrap()]).await.ok();
+    host
+}
+
+/// Fits into an instance, but not beside a neighbour from `crowded`.
+const LARGE_MIB: u32 = 22;
+
+/// Each of the first `spread(1)` entities is in another instance, beside a neighbour that keeps 10 MiB.
+async fn crowded(service: &str) -> Host {
+    let host = deployed().await;
+    for id in 0..spread(2) {
+        let mib = if id < spread(1) { 0 } else { 10 };
+        call(&host, &format!("{service}/Keep"), &id.to_string(), mib).await.ok();
+    }
+    host
+}
+
+async fn moves_and_crashes(host: &Host) -> (f64, f64) {
+    (host.metric("stead_instance_moves_total").await, host.metric("stead_crashes_total").await)
+}
+
+#[tokio::test]
+async fn a_value_entity_that_finds_its_instance_full_is_updated_once() {
+    let host = crowded("Tallies").await;
+    assert_eq!(count(&host, "Tallies/Add", "0", LARGE_MIB).await, 2);
+    assert_eq!(moves_and_crashes(&host).await, (1.0, 0.0));
+    for id in 1..spread(2) {
+        assert_eq!(count(&host, "Tallies/Get", &id.to_string(), 0).await, 1);
+    }
+}
+
+#[tokio::test]
+async fn a_live_method_that_finds_its_instance_full_ends_no_stream() {
+    let host = crowded("Tallies").await;
+    let mut streams = Vec::new();
+    for id in 0..spread(2) {
+        let mib = if id == 0 { LARGE_MIB } else { 0 };
+        streams.push(host.services.lines(&format!("/tallies/{id}?mib={mib}"), &[]).await);
+    }
+    for (id, stream) in streams.iter_mut().enumerate() {
+        let mut next = async || -> Value {
+            serde_json::from_str(&stream.next().await.expect("no end")).expect("JSON")
+        };
+        assert_eq!(next().await, json!({"count": 1}));
+        count(&host, "Tallies/Add", &id.to_string(), 0).await;
+        assert_eq!(next().await, json!({"count": 2}));
+    }
+    assert_eq!(moves_and_crashes(&host).await, (1.0, 0.0));
+}
+
+#[tokio::test]
+async fn a_workflow_that_finds_its_instance_full_calls_its_step_once() {
+    let host = crowded("Errands").await;
+    let finish = async |id: usize, mib| {
+        let id = id.to_string();
+        call(&host, "Errands/Go", &id, mib).await.ok();
+        let status = call(&host, "Errands/Outcome", &id, 0).await.ok();
+        assert_eq!(status["result"]["count"], 1, "{status}");
+        assert_eq!(count(&host, "Tallies/Get", &id, 0).await, 1);
+    };
+    // The first finds no room for its signal, and the second none for the result of its step.
+    finish(0, LARGE_MIB).await;
+    finish(1, LARGE_MIB).await;
+    assert_eq!(moves_and_crashes(&host).await, (2.0, 0.0));
+    for id in 2..spread(2) {
+        finish(id, 0).await;
+    }
+    assert_eq!(host.metric("stead_crashes_total").await, 0.0);
+}
+
+#[tokio::test]
+async fn in_typescript_only_an_entity_that_is_too_large_by_itself_runs_out_of_memory() {
+    let host = deployed().await;
     for id in 0..spread(4) {
         count(&host, "Hoards/Read", &id.to_string(), 0).await;
     }
