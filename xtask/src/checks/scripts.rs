@@ -1,5 +1,5 @@
-//! Lints every file in JavaScript, TypeScript and Python, and checks the types of those that are no tests. A file is
-//! checked wherever it is, unless `tests/lint/unchecked.txt` lists it.
+//! Lints every file in JavaScript, TypeScript, Python and Java, and checks the types of those that are no tests. A file
+//! is checked wherever it is, unless `tests/lint/unchecked.txt` lists it.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -29,16 +29,22 @@ pub fn check() -> anyhow::Result<()> {
         files.iter().map(String::as_str).filter(has_ending).collect()
     };
     let (javascript, typescript, python) = (of(JAVASCRIPT), of(TYPESCRIPT), of(PYTHON));
-    steps::long("scripts", "ESLint, tsc, ruff and mypy", "all scripts are in order", || {
-        steps::all([
-            eslint(&[&javascript[..], &typescript].concat()),
-            // JavaScript has no annotations, so what cannot be inferred may be anything.
-            tsc(&sources(&javascript), false, &unchecked),
-            tsc(&sources(&typescript), true, &unchecked),
-            python::lint(&python),
-            python::check_types(&sources(&python)),
-        ])
-    })
+    steps::long(
+        "scripts",
+        "ESLint, tsc, ruff, mypy and Checkstyle",
+        "all scripts are in order",
+        || {
+            steps::all([
+                eslint(&[&javascript[..], &typescript].concat()),
+                // JavaScript has no annotations, so what cannot be inferred may be anything.
+                tsc(&sources(&javascript), false, &unchecked),
+                tsc(&sources(&typescript), true, &unchecked),
+                python::lint(&python),
+                python::check_types(&sources(&python)),
+                checkstyle(&of(&["java"])),
+            ])
+        },
+    )
 }
 
 /// Those whose types are checked here: no tests, and none that are checked with their project.
@@ -58,6 +64,23 @@ fn eslint(files: &[&str]) -> anyhow::Result<()> {
     let mut eslint = Command::new(modules.join(".bin/eslint"));
     eslint.arg("--config").arg(dir.join("eslint.config.mjs")).arg("--max-warnings=0");
     tools::run(eslint.args(files).current_dir(tools::root())).context("ESLint found faults")
+}
+
+fn checkstyle(files: &[&str]) -> anyhow::Result<()> {
+    tools::java::ensure_kit("Checkstyle")?;
+    let (dir, jars) = (tools::root().join(LINT), tools::target_dir().join("checkstyle"));
+    let fetch = || tools::java::fetch_jars(LINT, &[], &jars);
+    clients::once(
+        "scripts",
+        "fetched Checkstyle through Maven",
+        &dir.join("pom.xml"),
+        &jars,
+        fetch,
+    )?;
+    let mut java = Command::new("java");
+    java.arg("-cp").arg(jars.join("*")).arg("com.puppycrawl.tools.checkstyle.Main");
+    java.arg("-c").arg(dir.join("checkstyle.xml"));
+    tools::run(java.args(files).current_dir(tools::root())).context("Checkstyle found faults")
 }
 
 /// Faults in unchecked files, which these may import, do not count.
