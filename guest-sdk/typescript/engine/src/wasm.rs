@@ -22,6 +22,8 @@ struct Frame {
     context: *const Value,
     /// Arguments, and then results.
     values: [u64; VALUES_MAX],
+    /// So many references belong to outer calls. `call_indirect` can pass off any number as an `externref`.
+    foreign_references: usize,
 }
 
 /// Calls the function in a slot of the table. True if an import has thrown.
@@ -46,6 +48,7 @@ pub fn call([context, entry, slot, signature, values]: &[Value; 5]) -> Js<Value>
             call_import,
             context,
             values: [0; VALUES_MAX],
+            foreign_references: held,
         };
         frame.put(parameters, values)?;
         frame.find_memory(context)?;
@@ -55,7 +58,7 @@ pub fn call([context, entry, slot, signature, values]: &[Value; 5]) -> Js<Value>
         }
         match results {
             [] => Ok(Value::UNDEFINED),
-            [kind] => lift(*kind, frame.values[0]),
+            [kind] => lift(*kind, frame.values[0], held),
             _ => Value::array(frame.take(results)?),
         }
     });
@@ -115,7 +118,8 @@ impl Frame {
     }
 
     fn take(&self, kinds: &[u8]) -> Js<Vec<Value>> {
-        kinds.iter().zip(&self.values).map(|(kind, bits)| lift(*kind, *bits)).collect()
+        let values = kinds.iter().zip(&self.values);
+        values.map(|(kind, bits)| lift(*kind, *bits, self.foreign_references)).collect()
     }
 }
 
@@ -140,14 +144,15 @@ fn lower(kind: u8, value: &Value) -> Js<u64> {
     })
 }
 
-fn lift(kind: u8, bits: u64) -> Js<Value> {
+fn lift(kind: u8, bits: u64, foreign_references: usize) -> Js<Value> {
     Ok(match kind {
         b'i' => Value::number(bits as i32),
         b'l' => Value::signed(bits as i64)?,
         b'f' => Value::number(f32::from_bits(bits as u32)),
         b'd' => Value::number(f64::from_bits(bits)),
+        _ if bits as usize <= foreign_references => Value::NULL,
         _ => REFERENCES.with_borrow(|references| {
-            references.get((bits as usize).wrapping_sub(1)).cloned().unwrap_or(Value::NULL)
+            references.get(bits as usize - 1).cloned().unwrap_or(Value::NULL)
         }),
     })
 }

@@ -184,7 +184,7 @@ function readElements(file: WasmFile, reader: Reader): void {
     return instruction.byte() === 0xd2 ? instruction.number() : undefined;
   });
   if (!table) return;
-  if (first + functions.length > table.initial) throw new Failure(`${file.name} is damaged: it has more elements than its table has room for; compile it again`);
+  if (first + functions.length > table.initial) throw new Failure(`${file.name} has more elements than the declared size of its table; compile it again`);
   functions.forEach((index, at) => (index === undefined ? table.elements?.delete(first + at) : table.elements!.set(first + at, index)));
 }
 

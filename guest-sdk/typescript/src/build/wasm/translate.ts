@@ -189,10 +189,8 @@ class Translation {
         return this.operate("iii:", "table.copy", this.tableOfValues(), this.tableOfValues());
       case 15:
         return this.operate("ei:i", "table.grow", this.tableOfValues());
-      case 16: {
-        const index = reader.number();
-        return file.tables[index]!.elements ? this.write(i32(file.tables[index]!.initial)) : this.operate(":i", "table.size", index);
-      }
+      case 16:
+        return this.operate(":i", "table.size", reader.number());
       case 17:
         return this.operate("iei:", "table.fill", this.tableOfValues());
       default:

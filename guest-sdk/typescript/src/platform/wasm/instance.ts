@@ -9,11 +9,27 @@ export type Imports = Record<string, Record<string, unknown> | undefined>;
 type Callable = (...values: unknown[]) => unknown;
 
 export class Instance {
-  readonly exports: Readonly<Record<string, unknown>>;
+  readonly #exports: Readonly<Record<string, unknown>>;
 
   constructor(module: Module, imports?: Imports) {
-    this.exports = new Parts(...linkedOf(module)).instantiate(imports);
+    this.#exports = new Parts(...linkedOf(module)).instantiate(imports);
   }
+
+  /** On the prototype, since packages such as asyncify-wasm override it. */
+  get exports(): Readonly<Record<string, unknown>> {
+    return this.#exports;
+  }
+}
+
+/** Several results of an import may come in any iterable. */
+function withResults(call: Callable, signature: string): Callable {
+  const count = signature.length - signature.indexOf(":") - 1;
+  if (count < 2) return call;
+  return (...values) => {
+    const results = [...(call(...values) as Iterable<unknown>)];
+    if (results.length !== count) throw new TypeError(`an import has to return ${count} results, but has returned ${results.length}`);
+    return results;
+  };
 }
 
 function fits(size: number, maximum: number | undefined, wanted: Limits): boolean {
@@ -60,7 +76,8 @@ class Parts {
   private take({ kind, index }: Import, value: unknown): string | undefined {
     if (kind === "function") {
       if (typeof value !== "function") return "a function";
-      this.context.imports.push(value);
+      const { imports, signatures } = this.context;
+      imports.push(withResults(value as Callable, signatures[imports.length]!));
     } else if (kind === "memory") {
       const wanted = this.linked.memory!;
       if (!(value instanceof Memory && fits(value.buffer.byteLength / PAGE_BYTES, value[INNER].maximum, wanted))) return `a WebAssembly.Memory within ${JSON.stringify(wanted)}`;

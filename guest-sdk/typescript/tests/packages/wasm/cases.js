@@ -17,6 +17,11 @@ export function casesOf(modules) {
   early.keep(70_000);
   const earlyView = new Int32Array(early.memory.buffer);
 
+  function withPair(pair) {
+    const [memory, sum] = [new WebAssembly.Memory({ initial: 1 }), new WebAssembly.Global({ value: "f64", mutable: true })];
+    return new WebAssembly.Instance(modules.imports, { js: { memory, sum, step: 1, pair } }).exports;
+  }
+
   const same = {
     "an instance of the top level keeps its memory, globals and views": () => [early.load(70_000), early.count.value, earlyView[17_500], earlyView.length],
     "numbers are converted"() {
@@ -64,6 +69,18 @@ export function casesOf(modules) {
       const references = [last.value, hold(thing), held.get(4) === thing, move(4, 0), move(4, 1), held.get(0), pair(3n), hold(undefined), held.get(7), hold(1), held.length];
       return [references, sum.value, new Int32Array(memory.buffer)[0]];
     },
+    "several results of an import are iterated and counted"() {
+      return [new Set([null, 2]), [null], [null, 2, 3], 7].map((results) => attempt(() => withPair(() => results).pair(0n)));
+    },
+    "a table of functions has a size": () => withPair(() => []).size(),
+    "a subclass overrides the exports"() {
+      class Named extends WebAssembly.Instance {
+        get exports() {
+          return Object.keys(super.exports);
+        }
+      }
+      return [new Named(modules.words).exports, Object.setPrototypeOf(new WebAssembly.Instance(modules.words), Named.prototype).exports];
+    },
     async "a module describes itself, and checks its imports"() {
       const wrong = [undefined, { js: {} }, { js: { call: 1 } }].map((imports) => attempt(() => new WebAssembly.Instance(modules.memory, imports)));
       const instance = await WebAssembly.instantiate(modules.words);
@@ -75,6 +92,11 @@ export function casesOf(modules) {
     /** The second instance has memory on both sides of it. */
     call: (name, ...values) => attempt(() => [fresh(), fresh(), fresh()][1][name](...values)),
     compile: (how) => (how === "Module" ? new WebAssembly.Module(new Uint8Array(8)) : WebAssembly[how](new Uint8Array(8))),
+    forge() {
+      const outer = withPair(() => [[1, 2].map(withPair(() => []).forge), 0]);
+      outer.last.value = "of the outer call";
+      return outer.pair(0n)[0];
+    },
     stealBuffer() {
       const own = fresh(() => own.memory.buffer.transfer(8).byteLength);
       own.keep(1000);

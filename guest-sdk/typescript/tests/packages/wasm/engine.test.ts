@@ -45,7 +45,7 @@ export function jobs(count, pages) {
 const { same, inEngine } = casesOf({ words, memory, imports });
 export { countWords } from "./words.ts";
 export const use = (name) => same[name]();
-export const { call, compile, stealBuffer } = inEngine;`;
+export const { call, compile, forge, stealBuffer } = inEngine;`;
   const files = Object.fromEntries(Object.entries(FILES).map(([name, bytes]) => [`src/${name}.wasm`, bytes]));
   engine = inEngine("./files.js", { ...files, "src/files.js": source, "src/words.ts": readFileSync(pathOf("words.ts")) });
 }, 300_000);
@@ -88,6 +88,10 @@ test.each([
 
 test("code does not go on in a buffer that JavaScript has taken away", () => {
   expect(engine.run("stealBuffer")).toMatchObject({ thrown: "TypeError", message: expect.stringContaining("detached") });
+});
+
+test("code cannot make up a reference to a value of another call", () => {
+  expect(engine.run("forge")).toEqual({ value: [null, null] });
 });
 
 test.each(["Module", "compile", "instantiate"])("WebAssembly.%s refuses bytes", (how) => {
