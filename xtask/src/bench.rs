@@ -151,6 +151,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     if args.languages {
         guests::build(&stead, guests::CARTS)?;
         // For new projects.
+        dist::prepare()?;
         dist::build(&stead)?;
     } else if args.peers {
         guests::build(&stead, &[guests::CART, "shopping-cart-ts"])?;

@@ -162,9 +162,9 @@ async fn backlog(store: &MeasuredStore, settings: &Settings) -> anyhow::Result<V
         calm.measured(commands(Until::Elapsed(settings.time)).await?);
     }
 
-    // None should expire before all are created.
+    // None should expire before all are created. The probe is faster, because it needs little new memory.
     let probe = log_in_many(&host, count / 20, move || longest).await?;
-    let needed = Duration::from_secs_f64(count as f64 / probe.per_second() * 1.5 + 2.0);
+    let needed = Duration::from_secs_f64(count as f64 / probe.per_second() * 3.0 + 2.0);
     let due = Instant::now() + needed.min(longest);
     let created =
         log_in_many(&host, count, move || due.saturating_duration_since(Instant::now())).await?;
