@@ -55,10 +55,11 @@ fn restore(world: &mut World, _: &[&str]) {
     let lost = std::mem::replace(&mut world.expected, expected);
     if world.nodes.postgres.is_some() {
         restore_cluster(&mut world.nodes, &file);
-        world.expected.is_paused = false;
     } else {
         restore_single_node(&mut world.nodes, &file);
     }
+    // The cluster was resumed, and the backup of a single node does not have its pause.
+    world.expected.is_paused = false;
     for (name, entity) in &lost.entities {
         // Readers know nothing of the restore.
         world.expected.entity(name).stream.clone_from(&entity.stream);
