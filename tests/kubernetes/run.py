@@ -21,6 +21,9 @@ ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ("qemu-system-x86_64", "mke2fs", "debugfs", "strip", "apt-get", "micromamba")
 NEEDS = """This suite needs Debian on x86-64, micromamba (https://mamba.readthedocs.io), and:
     sudo apt-get install --no-install-recommends qemu-system-x86 e2fsprogs binutils debian-archive-keyring"""
+QEMU = "qemu-system-x86_64 -nodefaults -nic none -display none -no-reboot"
+KVM = "-accel kvm -cpu host -smp 2"
+KVM_BOOT_SECONDS = 30
 
 
 def make_disk(programs: Path, stead: Path, module: Path, scratch: Path) -> Path:
@@ -44,18 +47,29 @@ def make_disk(programs: Path, stead: Path, module: Path, scratch: Path) -> Path:
     return disk
 
 
+def boots_with_kvm(kernel: Path) -> bool:
+    """Inside some virtual machines, /dev/kvm opens but cannot run Linux, and QEMU then waits for ever."""
+    # Without a disk, the kernel panics as soon as it has started.
+    probe = [*f"{QEMU} {KVM} -m 512M".split(), "-kernel", str(kernel), "-append", "panic=-1"]
+    try:
+        return subprocess.run(probe, capture_output=True, timeout=KVM_BOOT_SECONDS, check=False).returncode == 0
+    except subprocess.TimeoutExpired:
+        return False
+
+
 def machine(programs: Path, disk: Path) -> list[str]:
-    if os.access("/dev/kvm", os.R_OK | os.W_OK):
-        processor = "-accel kvm -cpu host -smp 2"
+    (kernel,) = programs.glob("boot/vmlinuz-*")
+    if boots_with_kvm(kernel):
+        processor = KVM
     else:
+        print("KVM does not work here, so QEMU emulates the processor, which is slow.", flush=True)
         # An instruction takes 1 ns of the guest's time, so leases and probes hold however slow the emulator is.
         processor = "-accel tcg,tb-size=2047 -cpu Westmere -icount shift=0 -rtc clock=vm"
-    (kernel,) = programs.glob("boot/vmlinuz-*")
     boot = "root=/dev/nvme0n1 rw rootwait init=/suite/init console=ttyS0 quiet panic=-1"
     # The emulator translates code again for each address at which it runs.
     speed = "norandmaps mitigations=off init_on_alloc=0 apparmor=0"
     return [
-        *f"qemu-system-x86_64 {processor} -m 4G -nodefaults -nic none -display none -serial stdio -no-reboot".split(),
+        *f"{QEMU} {processor} -m 4G -serial stdio".split(),
         *("-drive", f"file={disk},format=raw,if=none,id=disk,cache=unsafe", "-device", "nvme,drive=disk,serial=1"),
         *("-kernel", str(kernel), "-append", f"{boot} {speed}"),
     ]
