@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use stead_common::testing::PATIENCE;
 use stead_tests::Host;
-use stead_tests::eventually::becomes;
+use stead_tests::eventually::{becomes, eventually};
 use stead_tests::nats::{NatsServer, STREAM};
 use stead_tests::postgres::free_port;
 
@@ -89,9 +89,13 @@ async fn a_cluster_has_its_servers_frozen_and_its_leaders_killed_under_load() {
     let Some(mut servers) = NatsServer::cluster(&["t.>"]).await else { return };
     // The host learns of the others from this one.
     let host = rig::start(options(&url(&servers[0]))).await;
-    has_caught_up(&host, NOTES).await;
-    let consumer = servers[0].client().consumer("t.notes");
-    let consumer = format!("CONSUMER.INFO.{STREAM}.{}", consumer["name"].as_str().unwrap());
+    // With an empty stream, the subscription has caught up even before it has a consumer.
+    let consumer = eventually("the consumer exists", async || {
+        let found = servers[0].client().consumer("t.notes");
+        found["name"].as_str().map(str::to_owned).ok_or(found.to_string())
+    })
+    .await;
+    let consumer = format!("CONSUMER.INFO.{STREAM}.{consumer}");
     let stream = format!("STREAM.INFO.{STREAM}");
     let faults =
         [(None, true), (Some(&consumer), false), (Some(&stream), false), (Some(&consumer), true)];

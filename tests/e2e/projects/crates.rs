@@ -45,6 +45,8 @@ fn the_packaged_crates_have_every_file_that_the_host_is_built_from() {
     let generated = &files::target_dir().join("debug");
     let mut sources = files_of_the_binary();
     sources.retain(|file| !file.starts_with(generated) && *file != files::source(CONTRACT));
+    // With --lint, the list has the files in which clippy looks for settings.
+    sources.retain(|file| *file != files::source("Cargo.toml"));
     // The SDKs that the binary carries, which the packaged crate does without.
     let carried = [files::source("host/.."), generated.with_file_name("sdk")];
     sources.retain(|file| !carried.iter().any(|folder| file.starts_with(folder)));

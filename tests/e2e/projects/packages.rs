@@ -24,13 +24,15 @@ fn package(start: &str, end: &str) -> PathBuf {
     found.unwrap_or_else(|| panic!("there is no package {start}*{end}: run `cargo xtask dist`"))
 }
 
-/// A command that finds the installed `stead`, and of this repository only what is compiled already.
+/// A command that finds the installed `stead`, and nothing of this repository.
 fn command(program: impl AsRef<std::ffi::OsStr>, bin: &Path, dir: &Path) -> Command {
     let mut command = Command::new(program);
     let path = std::env::var("PATH").unwrap_or_default();
     command.env("PATH", format!("{}:{path}", bin.display())).current_dir(dir);
     command.env_remove("STEAD_PACKAGES").env_remove("PYTHONPATH");
-    command.env("STEAD_CACHE", files::cache()).env("CARGO_TARGET_DIR", target_dir().join("engine"));
+    // In the folder of the repository's engine, cargo would take the build of one copy for that of the other.
+    command.env("CARGO_TARGET_DIR", target_dir().join("installed"));
+    command.env("STEAD_CACHE", files::cache());
     command
 }
 

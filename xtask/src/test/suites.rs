@@ -424,7 +424,7 @@ pub fn table() -> String {
     ];
     let part = |(tier, title)| {
         let suites = SUITES.iter().filter(|suite| suite.tier == tier);
-        let rows: String = suites.map(|it| format!("  {:<15}{}\n", it.name, it.about)).collect();
+        let rows: String = suites.map(|it| format!("  {:<17}{}\n", it.name, it.about)).collect();
         format!("{title}:\n{rows}")
     };
     titles.map(part).join("\n")
