@@ -18,7 +18,7 @@ import { scripts } from "./script.js";
 import { Sources } from "./sources.js";
 import { type Parsed, treeOf } from "./syntax.js";
 import type { WasmFile } from "./wasm/file.js";
-import { IMPORT_GLOBAL, readWasmFiles, wasmImports, wasmNames } from "./wasm/plugin.js";
+import { IMPORT_GLOBAL, readWasmFiles, wasmAdvice, wasmImports, wasmNames } from "./wasm/plugin.js";
 
 export interface Bundle {
   code: string;
@@ -124,7 +124,7 @@ function sentence({ text, location }: Message): string {
   const missing = /^Could not resolve "(.*)"$/.exec(text)?.[1];
   // esbuild stumbles over the mark, or over the first zero.
   if (location?.line === 1 && location.lineText.includes("\0")) return `${location.file} is saved as UTF-16; save it as UTF-8`;
-  if (!missing) return `${place}${text}`;
+  if (!missing) return `${place}${wasmAdvice(text) ?? text}`;
   if (/^(\.|\/)/.test(missing)) return `${place}there is no file "${missing}"`;
   if (missing.startsWith("node:")) return `${place}a function has no module "${missing}"`;
   return `${place}the package "${missing}" is not installed; run \`npm install ${missing}\``;

@@ -48,6 +48,7 @@ async function main(): Promise<void> {
     loader = freeLoader?.() ?? loader;
   }
   const { project, set } = writeTypes(descriptors);
+  for (const warning of project.warnings) console.error(`warning: ${warning}`);
   const bundled = bundler.bundle(project);
   const component = bundled.then(async (bundle) => {
     for (const warning of bundle.warnings) console.error(`warning: ${warning}`);

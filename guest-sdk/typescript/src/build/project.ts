@@ -15,7 +15,10 @@ export interface Project {
   generated: string;
   /** Further conditions of the `exports` of packages. */
   conditions: string[];
+  warnings: string[];
 }
+
+const SETTINGS = ["entry", "conditions", "locales", "intl"];
 
 const ENTRIES = ["src/index.ts", "src/index.js", "index.ts", "index.js"];
 
@@ -24,10 +27,12 @@ export function readProject(dir: string): Project {
   let said: unknown;
   let conditions: unknown;
   let name: string;
+  let unknown: string[];
   try {
     const fields = JSON.parse(readText(file));
     said = fields.stead?.entry;
     conditions = fields.stead?.conditions ?? [];
+    unknown = typeof fields.stead === "object" ? Object.keys(fields.stead ?? {}).filter((key) => !SETTINGS.includes(key)) : [];
     name = String(fields.name || basename(dir)).replace(/^@/, "").replace(/\W|^(?=\d)/g, "_");
   } catch (error) {
     throw new Failure(`package.json cannot be read: ${(error as Error).message}`);
@@ -40,5 +45,6 @@ export function readProject(dir: string): Project {
     throw new Failure(`there is no ${ENTRIES[0]}; create it, or name another file in package.json: "stead": { "entry": "lib/cart.ts" }`);
   }
   if (!existsSync(join(dir, entry))) throw new Failure(`${entry}, which package.json names as "stead": { "entry" }, does not exist`);
-  return { dir, name, entry, conditions, generated: relative(dir, join(dir, dirname(entry), "gen")) };
+  const warnings = unknown.map((key) => `package.json: "stead": { "${key}" } is ignored; the settings are ${SETTINGS.join(", ")}`);
+  return { dir, name, entry, conditions, warnings, generated: relative(dir, join(dir, dirname(entry), "gen")) };
 }

@@ -53,6 +53,8 @@ export const FEATURES = {
   memories: "64-bit addresses or several memories; compile it for wasm32",
 };
 
+const LINK_IT = "link it, with `--crate-type cdylib` in Rust, or with `-nostdlib -Wl,--no-entry,--export-all` in place of `-c` in clang";
+
 export function refuse({ name }: { name: string }, feature: keyof typeof FEATURES): never {
   throw new Failure(`${name} cannot be imported, because it uses ${FEATURES[feature]}`);
 }
@@ -75,6 +77,7 @@ function faultOf(bytes: Buffer<ArrayBuffer>): string | undefined {
   if (head.startsWith("version https://git-lfs")) return "is a pointer of Git LFS; run `git lfs pull`";
   if (head.startsWith("\x1f\x8b")) return "is compressed with gzip; unpack it";
   if (/^(\xef\xbb\xbf)?\s*(\(\s*module|;;)/.test(head)) return "is WebAssembly as text; convert it with `wat2wasm`";
+  if (head.startsWith("!<arch>")) return `is a static library; ${LINK_IT}`;
   if (!head.startsWith("\0asm")) return "is no WebAssembly: it does not begin with \\0asm; compile or download it again, as a binary file";
   if (head.startsWith("\x01\0", 6)) return "is a component, and only a core module can be imported; compile it for wasm32-unknown-unknown, or convert it with `jco transpile`";
   try {
@@ -191,6 +194,8 @@ function readElements(file: WasmFile, reader: Reader): void {
 function readCustom(file: WasmFile, reader: Reader): void {
   const name = reader.text();
   if (name.startsWith("dylink")) refuse(file, "linking");
+  // A linked file that keeps its relocations has this section too, but also has exports.
+  if (name === "linking" && file.exports.length === 0) throw new Failure(`${file.name} is an object file; ${LINK_IT}`);
   if (name !== "name") return;
   try {
     for (const [id, content] of reader.sections()) {

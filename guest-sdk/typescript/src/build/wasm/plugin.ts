@@ -37,6 +37,14 @@ export function wasmImports(project: Project): Plugin {
   };
 }
 
+/** In place of an error of esbuild about the import of a .wasm file. */
+export function wasmAdvice(error: string): string | undefined {
+  const [, name, imported] = new RegExp(`^No matching export in "${NAMESPACE}:(.*)" for import "(.*)"$`).exec(error) ?? [];
+  if (name) return `${name} gives only a WebAssembly.Module, as its default export; take ${imported} from \`new WebAssembly.Instance(module).exports\``;
+  const suffix = /^No loader is configured for ".wasm" files: .*(\?.*)$/.exec(error)?.[1];
+  return suffix && `a .wasm file cannot be imported with ${suffix}; without it, the default export is a WebAssembly.Module`;
+}
+
 /** As the code does that wasm-bindgen writes for bundlers. */
 function expectsExports(source: string, path: string): boolean {
   const clauses = [...source.matchAll(/\bimport\s*(\*\s*as\s+\w+|\w+)\s+from\s*["']([^"']+)/g)].filter((found) => found[2] === path);

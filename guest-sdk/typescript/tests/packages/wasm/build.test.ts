@@ -35,6 +35,8 @@ const REFUSED: [string, string | Uint8Array][] = [
   ["is compressed with gzip", gzipSync(SUM)],
   ["is WebAssembly as text", "(module)"],
   ["is no WebAssembly", "<!doctype html>"],
+  ["is a static library", "!<arch>\n/               0"],
+  ["is an object file", "\0asm\x01\0\0\0\0\x09\x07linking\x02"],
   ["is a component", "\0asm\x0d\0\x01\0"],
   ["is damaged", SUM.subarray(0, 30)],
   ["uses threads", fromText("(module (memory 1 1 shared))")],
@@ -63,6 +65,9 @@ const WRONG: [string, Record<string, string | Uint8Array>, string | RegExp][] = 
   ["an import that is missing", { "src/x.wasm": fromText('(module (import "js" "log" (func)))') }, "LinkError: src/x.wasm imports js.log, which has to be a function"],
   ["a trap at the top level", { "src/x.wasm": fromText("(module (func $begin unreachable) (start $begin))") }, /RuntimeError: unreachable\n +at .*src\/x.wasm: begin/],
   ["wasm-bindgen's code for bundlers", { "src/x.wasm": SUM, "src/index.js": `import * as wasm from "./x.wasm";\nwasm.sum();\n${FINE}` }, "run wasm-bindgen with `--target web`"],
+  ["the import of a function", { "src/x.wasm": SUM, "src/index.js": `import { sum } from "./x.wasm";\nsum();\n${FINE}` }, "src/index.js:1:10: src/x.wasm gives only a WebAssembly.Module, as its default export; take sum from"],
+  ["a suffix of Vite", { "src/x.wasm": SUM, "src/index.js": `import init from "./x.wasm?init";\ninit();\n${FINE}` }, "src/index.js:1:18: a .wasm file cannot be imported with ?init"],
+  ["a setting that it does not know", { "package.json": '{ "stead": { "condition": [] } }' }, '"stead": { "condition" } is ignored; the settings are entry, conditions'],
   ["conditions that are no list", { "package.json": '{ "stead": { "conditions": "workerd" } }' }, 'has to be a list of names, such as ["workerd"]'],
 ];
 
