@@ -103,6 +103,8 @@ async fn a_receipt_outlives_an_outage_a_dead_letter_a_blocked_consumer_and_the_b
         becomes("a further attempt", true, async || count(&site, "event", "tried").await > tries)
             .await;
         assert!(site.exists(SESSION).await, "the outage may be a wrong clock");
+        let usage = site.stead(&["store", "usage"]).await.ok().stderr;
+        assert!(usage.contains("delayed until --clock-patience is over"), "{usage}");
 
         let store = stop(site).await;
         count_the_outage(&store).await;

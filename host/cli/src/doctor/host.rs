@@ -106,7 +106,7 @@ fn judge_clock(node: &api::Node) -> Option<Check> {
     let (skew, unconfirmed) = (node.clock_skew_seconds, node.clock_unconfirmed_seconds);
     let sentence = if unconfirmed != 0.0 {
         format!(
-            "the store's clock has moved by {unconfirmed:+.0} s in a jump or an outage; if it is wrong, set it before --clock-patience is over"
+            "the store's clock has moved by {unconfirmed:+.0} s in a jump or an outage, so expiries and purges may wait; if it is wrong, set it before --clock-patience is over"
         )
     } else if skew.abs() > limits::CLOCK_STEP_MAX.as_secs_f64() {
         format!(

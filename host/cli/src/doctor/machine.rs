@@ -163,7 +163,9 @@ fn memory_limit(limit: &MemoryLimit, hot_bytes_max: usize) -> Check {
     let compiler = limit.compiler_bytes(0) / limits::MIB as u64;
     Check::ok(
         NAME,
-        format!("{limit}; instances may take {budget} MiB, the compiler at most {compiler} MiB"),
+        format!(
+            "{limit}; instances may take {budget} MiB by the settings of this shell, the compiler at most {compiler} MiB"
+        ),
     )
 }
 

@@ -13,7 +13,7 @@ use tokio::sync::{Notify, mpsc, watch};
 
 use crate::entity::endings::pace::RetentionPace;
 use crate::limits::{
-    ENTITIES_NAMED_MAX, ERASURE_LOOKS_EVERY, ERASURE_WAIT_MAX, ERASURES_QUEUED_MAX,
+    CLOCK_STEP_MAX, ENTITIES_NAMED_MAX, ERASURE_LOOKS_EVERY, ERASURE_WAIT_MAX, ERASURES_QUEUED_MAX,
 };
 use stead_common::{Address, EntityId, Status, clock, wait_until};
 use stead_journal::{Journal, TaskKind};
@@ -89,17 +89,27 @@ impl Endings {
         }
     }
 
-    /// Why nothing expires and nothing is purged, if that is so.
+    /// What holds up all expiries and purges, if anything does.
     pub fn hindrance(&self, journal: &Journal) -> Option<String> {
         match &*self.clearance.borrow() {
             Clearance::OutdatedNodes(nodes) => Some(format!(
                 "nothing expires and nothing is purged while nodes of an earlier release run: {}",
                 nodes.join(", ")
             )),
-            _ => journal
-                .pause()
-                .is_on()
-                .then(|| "nothing expires and nothing is purged while the store is paused".into()),
+            _ if journal.pause().is_on() => {
+                Some("nothing expires and nothing is purged while the store is paused".into())
+            }
+            _ => {
+                let behind_ms = clock::unix_ms().saturating_sub(clock::confirmed_ms());
+                let behind = Duration::from_millis(behind_ms);
+                (behind > CLOCK_STEP_MAX).then(|| {
+                    format!(
+                        "expiries and purges are delayed until --clock-patience is over, because an outage of {} s may \
+                         be a wrong clock",
+                        behind.as_secs()
+                    )
+                })
+            }
         }
     }
 
