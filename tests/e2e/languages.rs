@@ -1,6 +1,7 @@
 //! The same entities, served by one language after the other.
 
 mod growth;
+mod large;
 
 use std::collections::BTreeMap;
 

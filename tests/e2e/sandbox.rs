@@ -13,6 +13,8 @@ use stead_tests::{Host, files, skipped};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
+use crate::bad_guests::{ask, count};
+
 const MIB: f64 = 1024.0 * 1024.0;
 /// What the globals of [`deploy_with_globals`] take in each instance.
 const GLOBALS_MIB: f64 = 6.0;
@@ -59,6 +61,28 @@ async fn entities_with_many_globals_stay_within_the_budget() {
     let counted = host.metric("stead_hot_bytes").await / MIB;
     assert!((entities * GLOBALS_MIB..=64.0).contains(&counted), "{entities} take {counted} MiB");
     assert_eq!(host.cart("user0").await["kettle"], 1);
+}
+
+#[tokio::test]
+async fn entities_that_grow_after_their_load_stay_within_the_budget() {
+    let host = Options::default().argument("--hot-memory=16MiB").start().await;
+    host.deploy("misbehaving").await;
+    let ids = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    for id in ids {
+        ask(&host, id, "ok", 0).await.ok();
+    }
+    assert_eq!(host.metric("stead_hot_entities").await, 8.0);
+    for id in ids {
+        ask(&host, id, "padded", 3_500_000).await.ok();
+    }
+    eventually("the entities fit into the budget", async || {
+        let counted = host.metric("stead_hot_bytes").await / MIB;
+        (counted <= 16.0).then_some(()).ok_or(format!("they take {counted} MiB"))
+    })
+    .await;
+    for id in ids {
+        assert_eq!(count(&host, id).await, "1");
+    }
 }
 
 #[tokio::test]

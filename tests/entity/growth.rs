@@ -77,6 +77,27 @@ async fn a_snapshot_that_finds_no_room_is_no_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_beyond_a_limit_is_a_crash_only_if_the_state_is_small() {
+    for (mib, what, crashed) in
+        [(0, "huge-snapshot", 0.0), (10, "snapshot-borrows", 0.0), (1, "snapshot-borrows", 3.0)]
+    {
+        let node = TestNode::sized(&["misbehaving"], 10).await;
+        assert_eq!(tell(&node, 0, if mib == 0 { "ok" } else { "hoard" }, mib).await, Ok(1));
+        assert_eq!(tell(&node, 0, what, 70).await, Ok(2));
+        for count in 3..=10 {
+            assert_eq!(tell(&node, 0, "ok", 0).await, Ok(count));
+        }
+        // A large state is asked once, and not for each of the three snapshots that were due.
+        let loads = node.metric("stead_activations_total{");
+        assert_eq!(
+            (crashes(&node), loads),
+            (crashed, 1.0 + f64::max(crashed, 1.0)),
+            "{what} {mib}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replay_that_finds_no_room_is_no_crash() {
     let (node, entities) = filled(4, 10).await;
     assert_eq!(tell(&node, entities, "hoard", 1).await, Ok(1));

@@ -1,5 +1,7 @@
 //! Activation, passivation, eviction, looking back in time, draining.
 
+use std::time::Duration;
+
 use serde_json::json;
 use stead_common::{Code, EntityId, Seq};
 use stead_journal::EntityFilter;
@@ -186,4 +188,25 @@ async fn a_command_whose_deadline_has_passed_is_not_run() {
     request.deadline = stead_common::clock::now();
     assert_eq!(node.send(request).await.unwrap_err().code, Code::DeadlineExceeded);
     assert_eq!(node.cart("ada").await.unwrap(), ["kettle x 1"]);
+}
+
+#[tokio::test]
+async fn a_load_waits_briefly_for_an_entity_that_cannot_leave_the_memory_yet() {
+    for (held_ms, expected) in [(10, Ok(())), (1_000, Err(Code::ResourceExhausted))] {
+        let node = shared(TestNode::sized(&["shopping-cart"], 1).await);
+        node.add("ada", "kettle").await.unwrap();
+        let hold = node.store.hold().await;
+        let add = |user: &'static str| {
+            let node = node.clone();
+            spawn(async move { node.add(user, "cup").await.map(drop).map_err(|it| it.code) })
+        };
+        let first = add("ada");
+        eventually("the turn", || node.entities.hot_one(&cart("ada")).unwrap().seq.0 == 2).await;
+        tokio::time::pause();
+        let second = add("alan");
+        tokio::time::sleep(Duration::from_millis(held_ms)).await;
+        drop(hold);
+        assert_eq!((first.await.unwrap(), second.await.unwrap()), (Ok(()), expected));
+        tokio::time::resume();
+    }
 }

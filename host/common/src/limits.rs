@@ -87,6 +87,8 @@ pub const EVENT_BYTES_MAX: usize = MIB;
 pub const EVENTS_PER_COMMAND_MAX: usize = 1_000;
 pub const REPLY_BYTES_MAX: usize = 4 * MIB;
 pub const SNAPSHOT_BYTES_MAX: usize = 16 * MIB;
+/// A state is large if it has this part of its instance's limit. A snapshot needs several times the memory of its state.
+pub const LARGE_STATE_PART: usize = 16;
 pub const REJECTION_MESSAGE_BYTES_MAX: usize = 4 * KIB;
 pub const TIMERS_PER_COMMAND_MAX: usize = 1_000;
 

@@ -37,6 +37,8 @@ pub const SECRETS_MAX: usize = 256;
 // SQLite.
 /// An entity gives its next large snapshot after this many times the time that the last one took.
 pub const LARGE_SNAPSHOT_REST: u32 = 1_000;
+/// An entity that was too large for a snapshot is asked for none for so long. Each attempt costs it a load.
+pub const LARGE_STATE_REST: Duration = Duration::from_mins(10);
 
 // Actions.
 /// Calls of actions that run or wait for an instance.

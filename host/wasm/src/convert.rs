@@ -73,7 +73,16 @@ pub fn refusable(what: &'static str, answer: Result<(), String>) -> Result<(), F
 }
 
 pub fn snapshot(answer: Option<entity::MessageResult>) -> Result<Option<Message>, Failure> {
-    answer.map(|state| message("snapshot", state, limits::SNAPSHOT_BYTES_MAX)).transpose()
+    let state = answer.map(|state| message("snapshot", state, usize::MAX)).transpose()?;
+    match state {
+        Some(state) if state.size() > limits::SNAPSHOT_BYTES_MAX => Err(oversized_snapshot()),
+        state => Ok(state),
+    }
+}
+
+pub fn oversized_snapshot() -> Failure {
+    let reason = format!("the limit is {} MiB", limits::SNAPSHOT_BYTES_MAX / limits::MIB);
+    Failure::LargeState { reason }
 }
 
 pub fn outcome(answer: entity::Outcome) -> Result<Outcome, Failure> {
@@ -379,7 +388,7 @@ mod tests {
         let too_large = entity::Outcome { answer: reply, ..with_events(Vec::new()) };
         assert!(reason(outcome(too_large)).contains("bytes in its reply"));
         let too_large = event("a.B", limits::SNAPSHOT_BYTES_MAX + 1);
-        assert!(reason(snapshot(Some(too_large))).contains("the snapshot a.B"));
+        assert_eq!(snapshot(Some(too_large)), Err(oversized_snapshot()));
         assert_eq!(snapshot(None), Ok(None));
     }
 

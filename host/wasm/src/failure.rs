@@ -78,9 +78,12 @@ pub enum Failure {
     Memory { max_bytes: usize },
     #[error("malformed answer: {reason}")]
     Malformed { reason: String },
-    /// An event or a state is too large to store. The request may be the cause, so the caller learns the limit.
+    /// An event, a state or a whole answer is too large to store. The request may be the cause, so the caller learns the limit.
     #[error("{reason}")]
     Oversized { reason: String },
+    /// No fault of the code: the entity can do without snapshots.
+    #[error("the state is too large for a snapshot: {reason}")]
+    LargeState { reason: String },
     /// The guest cannot read its own state or events.
     #[error("the module cannot read the stored {what}: {reason}")]
     Refused { what: &'static str, reason: String },
@@ -116,6 +119,7 @@ impl Failure {
             Failure::Deadline { .. } => "deadline",
             Failure::Memory { .. } => "memory",
             Failure::Malformed { .. } | Failure::Oversized { .. } => "malformed",
+            Failure::LargeState { .. } => "large_state",
             Failure::Refused { .. } => "refused",
             Failure::Diverged { .. } => "diverged",
             Failure::NoRoom { .. } => "no_room",
@@ -129,6 +133,11 @@ impl Failure {
         matches!(self, Failure::Lost | Failure::Crowded)
     }
 
+    /// Whether the call ran out of the memory or the time that its options allow.
+    pub fn is_at_limit(&self) -> bool {
+        matches!(self, Failure::Memory { .. } | Failure::Deadline { .. })
+    }
+
     /// Whether the same call may succeed later, when the machine has more resources.
     pub fn may_pass(&self) -> bool {
         match self {
@@ -138,6 +147,7 @@ impl Failure {
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
             | Failure::Oversized { .. }
+            | Failure::LargeState { .. }
             | Failure::Diverged { .. }
             | Failure::Refused { .. } => false,
         }
@@ -154,6 +164,7 @@ impl Failure {
             | Failure::Deadline { .. }
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
+            | Failure::LargeState { .. }
             | Failure::Refused { .. } => crash(crashed()),
             Failure::Oversized { .. } => crash(format!(
                 "{self}, so nothing was changed; send less, or have the function divide the data among events or entities"

@@ -228,11 +228,19 @@ impl Instance {
     }
 
     pub fn snapshot(&mut self) -> Result<Option<Message>, Failure> {
+        let is_large = self.shared.has_large_state();
         let answer =
             self.call(limits::SNAPSHOT_BYTES_MAX + limits::KIB, |guest, resource, store| {
                 store.data_mut().set_command(0, 0);
                 guest.call_snapshot(store, resource)
-            })?;
+            });
+        let answer = answer.map_err(|failure| match failure {
+            Failure::Oversized { .. } => convert::oversized_snapshot(),
+            _ if is_large && failure.is_at_limit() => {
+                Failure::LargeState { reason: failure.to_string() }
+            }
+            _ => failure,
+        })?;
         self.check(convert::snapshot(answer))
     }
 
@@ -402,7 +410,7 @@ mod tests {
 
     fn malformed(body: &str) -> String {
         match failure(Guest::new().with("memory", "900").with("handle", body)) {
-            Failure::Malformed { reason } => reason,
+            Failure::Malformed { reason } | Failure::Oversized { reason } => reason,
             other => panic!("malformed is expected: {other}"),
         }
     }
@@ -410,7 +418,7 @@ mod tests {
     #[test]
     fn a_reply_of_many_bytes_is_refused_before_it_is_copied() {
         let there = "(call $pair (i32.const 24) (i32.const 0) (i32.const 50000000)) (i32.const 16)";
-        assert!(malformed(there).contains("too much data"));
+        assert!(malformed(there).contains("result has more than"));
         let not_there =
             "(call $pair (i32.const 24) (i32.const 0) (i32.const 100000000)) (i32.const 16)";
         assert!(malformed(not_there).contains("out of bounds"));
@@ -419,7 +427,7 @@ mod tests {
     #[test]
     fn a_million_events_are_refused_before_they_are_copied() {
         let events = "(call $pair (i32.const 64) (i32.const 0) (i32.const 1000000)) (i32.const 16)";
-        assert!(malformed(events).contains("too much data"));
+        assert!(malformed(events).contains("result has more than"));
     }
 
     #[test]

@@ -33,6 +33,8 @@ struct Inner {
     now_ms: u64,
     running: Arc<tokio::sync::Mutex<Running>>,
     memories: Vec<Arc<Extent>>,
+    /// The size of linear memory beyond which the state counts as large.
+    large_bytes: usize,
     // Read without disturbing a call.
     memory_bytes: AtomicUsize,
     host_bytes: AtomicUsize,
@@ -74,11 +76,14 @@ impl SharedInstance {
     ) -> Result<Self, Failure> {
         let (started, memories) = resident::memories_made(|| component.entity(limits, entity_type));
         let (store, guest) = started?;
+        let large_bytes =
+            store.data().memory.bytes + limits.memory_bytes_max / limits::LARGE_STATE_PART;
         let running = Running { store, guest, calls: 0, has_hoarded: false };
         let inner = Inner {
             entity_type: entity_type.into(),
             now_ms,
             memories,
+            large_bytes,
             trail_bytes: AtomicUsize::default(),
             memory_bytes: AtomicUsize::default(),
             host_bytes: AtomicUsize::default(),
@@ -182,6 +187,11 @@ impl SharedInstance {
     /// Whether it has had more than one entity, at the same time or not.
     pub fn has_had_several(&self) -> bool {
         self.inner.entities_ever.load(Relaxed) > 1
+    }
+
+    /// Whether its only entity has taken so much memory that a copy of the state may exceed a limit.
+    pub(crate) fn has_large_state(&self) -> bool {
+        self.memory_bytes() > self.inner.large_bytes && !self.has_had_several()
     }
 
     /// Linear memory in use by all entities together, in bytes.

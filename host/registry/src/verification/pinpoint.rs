@@ -2,7 +2,7 @@
 
 use crate::history::{History, HistoryStep};
 use crate::kind::{value, workflow};
-use crate::limits::REPLAY_BATCH_BYTES;
+use crate::limits::{LARGE_STATE_PART, REPLAY_BATCH_BYTES};
 use crate::verification::folding::apply;
 use crate::verification::workflows::replayed_after;
 use crate::verify_report::UnreadableJournal;
@@ -94,8 +94,10 @@ pub async fn pinpoint(
     if newest.0 < u64::from(service.snapshot_every) {
         return Ok(None);
     }
-    let reloaded = reload(&mut instance, service, address);
-    reloaded.map_or_else(|failure| unreadable(&last, failure), |()| Ok(None))
+    let Err((step, failure)) = reload(&mut instance, service, address) else { return Ok(None) };
+    let found = unreadable(&last, failure)?;
+    let reason = |it: &UnreadableJournal| format!("after it, `{step}` fails: {}", it.reason);
+    Ok(found.map(|it| UnreadableJournal { reason: reason(&it), ..it }))
 }
 
 /// Folds so many events as before, and then each of the others by itself.
@@ -129,10 +131,21 @@ fn messages(events: &[StoredEvent]) -> Vec<Message> {
     events.iter().map(|stored| stored.event.clone()).collect()
 }
 
-/// The code must be able to read its own snapshots.
-fn reload(instance: &mut Instance, service: &Service, address: &Address) -> Result<(), Failure> {
-    match instance.snapshot()? {
-        Some(state) => service.instantiate(address)?.restore(&state),
-        None => Ok(()),
+/// The code must be able to read its own snapshots, unless the state is too large: a node then replays the events.
+/// The error names the function that fails.
+fn reload(
+    instance: &mut Instance,
+    service: &Service,
+    address: &Address,
+) -> Result<(), (&'static str, Failure)> {
+    let state = match instance.snapshot() {
+        Ok(Some(state)) => state,
+        Ok(None) | Err(Failure::LargeState { .. }) => return Ok(()),
+        Err(failure) => return Err(("snapshot", failure)),
+    };
+    let is_large = state.size() > service.limits.memory_bytes_max / LARGE_STATE_PART;
+    match service.instantiate(address).and_then(|mut fresh| fresh.restore(&state)) {
+        Err(failure) if is_large && failure.is_at_limit() => Ok(()),
+        restored => restored.map_err(|failure| ("restore", failure)),
     }
 }

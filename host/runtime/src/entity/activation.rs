@@ -8,6 +8,7 @@ use crate::entity::crash::{CrashReport, Crashes};
 use crate::entity::endings;
 use crate::entity::instance::LiveInstance;
 use crate::entity::load::{Home, LoadError, LoadedInstance, Loader};
+use crate::entity::memory::MemoryShare;
 use crate::entity::receipts::EntityReceipts;
 use crate::entity::residents::Residents;
 use crate::entity::sharing::MoveReason;
@@ -69,9 +70,10 @@ impl Activator {
             || guard.failures() > 0
             || actor.lives_alone()
             || self.crashes.count(&actor.address) >= limits::SHARED_CRASHES_MAX;
-        let Some(share) = self.residents.admit(&service, is_alone) else {
+        let Some(share) = self.admit(&service, is_alone).await else {
             let status = Status::resource_exhausted(
-                "the node has as many entities in memory as it may, and all are busy; try again later",
+                "the node has as many entities in memory as --hot-memory and --hot-entities allow, and all are busy; try \
+                 again later",
             );
             return Err(passing(guard, status.into()));
         };
@@ -120,8 +122,24 @@ impl Activator {
             receipts: EntityReceipts::new(loaded.receipt_keys),
             share,
         });
+        if actor.take_large_state() {
+            live.next_snapshot += limits::LARGE_STATE_REST;
+            // The checks of the state take snapshots too.
+            live.instance.set_trail(None);
+        }
         live.count_memory();
         Ok(live)
+    }
+
+    /// An entity that has just responded is not at rest yet, and one that is being evicted still has its memory.
+    async fn admit(&self, service: &Service, is_alone: bool) -> Option<MemoryShare> {
+        for pause in limits::ROOM_AWAITED_FOR {
+            match self.residents.admit(service, is_alone) {
+                None => Box::pin(tokio::time::sleep(pause)).await,
+                share => return share,
+            }
+        }
+        self.residents.admit(service, is_alone)
     }
 
     async fn load(
@@ -281,7 +299,7 @@ fn cause(failure: &Failure) -> String {
         Failure::Trap { .. } | Failure::Diverged { .. } => "the live module crashed".into(),
         Failure::Deadline { .. } => "the live module took too long".into(),
         Failure::Memory { .. } => "the live module ran out of memory".into(),
-        Failure::Malformed { .. } | Failure::Oversized { .. } => {
+        Failure::Malformed { .. } | Failure::Oversized { .. } | Failure::LargeState { .. } => {
             "the live module gave a malformed answer".into()
         }
         Failure::Refused { what, .. } => format!("the live module rejected its stored {what}"),

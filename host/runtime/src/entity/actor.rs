@@ -38,6 +38,8 @@ pub(super) struct Actor {
     pub(super) used_at: Mutex<Instant>,
     /// It kept the entities waiting with which it shared an instance, or found no room among them.
     lives_alone: AtomicBool,
+    /// Its last instance was too large for a snapshot.
+    has_large_state: AtomicBool,
     pub(super) listed: Listed,
 }
 
@@ -189,6 +191,7 @@ impl Actor {
             is_present: AtomicBool::new(false),
             used_at: Mutex::new(clock::now()),
             lives_alone: AtomicBool::new(false),
+            has_large_state: AtomicBool::new(false),
             listed: Listed::default(),
         }
     }
@@ -363,6 +366,15 @@ impl Actor {
 
     pub(super) fn lives_alone(&self) -> bool {
         self.lives_alone.load(Ordering::Relaxed)
+    }
+
+    /// Its next instance does without snapshots for a while.
+    pub(super) fn note_large_state(&self) {
+        self.has_large_state.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn take_large_state(&self) -> bool {
+        self.has_large_state.swap(false, Ordering::Relaxed)
     }
 
     /// Makes the actor unusable if it is cold and does not back off, so that the residents may

@@ -36,6 +36,7 @@ impl CrashReport {
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
             | Failure::Oversized { .. }
+            | Failure::LargeState { .. }
             | Failure::Refused { .. }
             | Failure::Diverged { .. }
             | Failure::NoRoom { .. }

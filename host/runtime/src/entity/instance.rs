@@ -57,6 +57,11 @@ impl LiveInstance {
         self.last_write.as_ref().is_some_and(|commit| matches!(commit.outcome(), Some(Err(_))))
     }
 
+    /// Whether all the memory of its WebAssembly instance is due to this entity.
+    pub(super) fn is_alone(&self) -> bool {
+        self.member.as_ref().is_none_or(|member| !member.has_had_others())
+    }
+
     /// Counts the memory that the instance takes, whenever that may have changed much. Returns the
     /// size of its linear memory.
     pub(super) fn count_memory(&mut self) -> usize {

@@ -164,7 +164,17 @@ impl Loader {
                 }
             }
         }
-        match self.replay(service, address, &mut loaded, (until, &newest_events), home).await {
+        let has_snapshot = loaded.seq > run.after;
+        let mut replayed =
+            self.replay(service, address, &mut loaded, (until, &newest_events), home).await;
+        // A restore leaves holes in the memory, which a state near the limit may have no room for.
+        if has_snapshot && matches!(replayed, Err(LoadError::Guest(Failure::Memory { .. }))) {
+            loaded = LoadedInstance::empty(service, address, home).await?;
+            loaded.seq = run.after;
+            replayed =
+                Box::pin(self.replay(service, address, &mut loaded, (until, &[]), home)).await;
+        }
+        match replayed {
             // Whatever is wrong with the events of a workflow, it is over.
             Err(LoadError::Guest(failure))
                 if service.kind == Kind::Workflow && !failure.comes_from_sharing() =>

@@ -57,11 +57,9 @@ impl MemoryBudget {
         self.bytes_max.saturating_sub(self.pools.taken()).max(least)
     }
 
-    /// Whether entities have memory that pools have taken since.
-    pub(super) fn owes_pools(&self) -> bool {
-        self.pools.taken() > 0
-            && self.all.bytes.load(Relaxed) > self.bytes_left()
-            && self.entities() > 1
+    /// Whether entities or pools have grown beyond the budget since the entities were loaded.
+    pub(super) fn is_exceeded(&self) -> bool {
+        self.all.bytes.load(Relaxed) > self.bytes_left() && self.entities() > 1
     }
 
     /// The next instance of this type takes at least so much, even if it is the first.

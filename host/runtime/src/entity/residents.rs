@@ -187,10 +187,10 @@ impl Residents {
         true
     }
 
-    /// Gives pools the memory that they have taken, in steps that do not stall the worker.
-    fn yield_to_pools(&self) {
+    /// Makes up for the growth of entities and pools, in steps that do not stall the worker.
+    fn keep_to_budget(&self) {
         let fewest = self.budget.entities().saturating_sub(limits::EVICTIONS_PER_TICK_MAX);
-        self.make_room(|| !self.budget.owes_pools() || self.budget.entities() <= fewest);
+        self.make_room(|| !self.budget.is_exceeded() || self.budget.entities() <= fewest);
     }
 
     /// Drops the instance that was used longest ago among a sample of those at rest, preferably of a
@@ -282,7 +282,7 @@ pub(super) async fn passivate_idle(residents: Arc<Residents>) {
     for first in (0..limits::FORGET_EVERY_TICKS).cycle() {
         tick.tick().await;
         residents.drop_idle();
-        residents.yield_to_pools();
+        residents.keep_to_budget();
         if first == 0 {
             let actors: usize = residents.actors.iter().map(|actors| actors.lock().len()).sum();
             has_cold = actors != residents.budget.entities();

@@ -5,6 +5,7 @@
 //! reach the journal in the order of its turns, and the next turn may begin at once.
 
 mod atomic;
+mod large;
 mod reports;
 mod workflows;
 mod writes;
@@ -35,7 +36,7 @@ use crate::request::{CallError, Request};
 use stead_common::clock::Instant;
 use stead_common::telemetry::{CrashLabels, Metrics};
 use stead_common::trace::{Span, SpanKind, Trace};
-use stead_common::{Address, Fence, Status, clock};
+use stead_common::{Address, Fence, LogThrottle, Status, clock};
 use stead_journal::{Commit, EffectId, Journal, NewEffect, OwnedShards, TimerUpdate};
 use stead_registry::kind::workflow;
 use stead_registry::verification::shadow::ShadowSlot;
@@ -52,6 +53,8 @@ pub(super) struct Runner {
     pub(super) metrics: Metrics,
     pub(super) heavy: HeavyEntities,
     pub(super) endings: Arc<Endings>,
+    /// By service.
+    size_warnings: LogThrottle<Arc<str>>,
     shadow: ShadowSlot,
     follow_up: OnceLock<TakeFollowUp>,
     coordinator: OnceLock<TakeHome>,
@@ -98,6 +101,7 @@ impl Runner {
             activator,
             ids: Ids::new(),
             heavy: HeavyEntities::new(),
+            size_warnings: LogThrottle::default(),
             follow_up: OnceLock::new(),
             coordinator: OnceLock::new(),
         }
@@ -325,8 +329,9 @@ impl Runner {
 
     /// Runs a command on the instance. Never waits. Afterwards there may be no instance.
     ///
-    /// None if it failed only because the instance is shared. It has changed nothing then, and is to run again. That
-    /// happens once, because the entity is loaded into an instance of its own.
+    /// None if it failed only because the instance is shared, or because a check needed a snapshot of a large state. It
+    /// has changed nothing then, and is to run again. Each happens once, because the entity is loaded into an instance
+    /// of its own, or without checks.
     fn turn(
         &self,
         guard: &mut TurnGuard,
@@ -376,6 +381,10 @@ impl Runner {
             if matches!(&outcome, TurnOutcome::Crashed(failure) if failure.comes_from_sharing()) {
                 return None;
             }
+        }
+        if let TurnOutcome::Crashed(failure @ Failure::LargeState { .. }) = &outcome {
+            self.snapshot_failed(&live, guard, request, failure);
+            return None;
         }
         if let Some(canary) = &live.canary {
             // The first command after loading is slower than the others.
@@ -440,7 +449,7 @@ impl Runner {
                     _ => self.store(guard, &mut live, *change, &span.trace()),
                 };
                 if let Some(failure) = snapshot_crash {
-                    self.record_crash(&live, guard, request, &failure, "snapshot".into());
+                    self.snapshot_failed(&live, guard, request, &failure);
                     return result;
                 }
                 result
@@ -465,7 +474,11 @@ impl Runner {
                 return from_memory(&live, Err(status));
             }
         };
+        let is_first_turn = live.turns == 1;
         let memory_bytes = live.count_memory();
+        if (is_first_turn || memory_bytes > guard.actor.memory_bytes()) && live.is_alone() {
+            self.note_growth(&guard.actor.address, request, memory_bytes);
+        }
         guard.actor.note_size(live.seq, &live.life, memory_bytes);
         if !live.instance.is_displaced()
             && let Some(reason) = live.member.as_mut().and_then(|member| member.had_turn(now))

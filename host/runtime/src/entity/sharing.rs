@@ -232,10 +232,14 @@ impl GroupMember {
         self.group.busyness.lock().waits += 1;
     }
 
+    pub(super) fn has_had_others(&self) -> bool {
+        self.group.instance.has_had_several()
+    }
+
     /// Whether the instance has little memory left, and others may be the cause.
     pub(super) fn is_tight(&self) -> bool {
         let InstanceGroup { instance, tight_bytes, .. } = &*self.group;
-        instance.memory_bytes() > *tight_bytes && instance.has_had_several()
+        instance.memory_bytes() > *tight_bytes && self.has_had_others()
     }
 
     /// Counts a turn. Says why the entity should leave, if it should.

@@ -98,7 +98,8 @@ impl Turn<'_> {
         {
             return TurnOutcome::Outdated;
         }
-        let planned = match self.twin().prepare(&request.method.name) {
+        let next_snapshot = *self.next_snapshot;
+        let planned = match self.twin().prepare(&request.method.name, next_snapshot) {
             Ok(planned) => planned,
             Err(failure) => return TurnOutcome::Crashed(failure),
         };
@@ -407,17 +408,7 @@ impl Turn<'_> {
             // It costs others time, and only makes activations shorter.
             *self.next_snapshot = start + start.elapsed() * limits::LARGE_SNAPSHOT_REST;
         }
-        match snapshot {
-            Some(state) if state.size() <= limits::SNAPSHOT_BYTES_MAX => (Some(state), failure),
-            Some(state) => {
-                tracing::warn!(
-                    address = %self.address, bytes = state.size(), max = limits::SNAPSHOT_BYTES_MAX,
-                    "the snapshot is too large to store; replays get longer"
-                );
-                (None, failure)
-            }
-            None => (None, failure),
-        }
+        (snapshot, failure)
     }
 }
 

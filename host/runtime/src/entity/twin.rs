@@ -62,6 +62,9 @@ impl Checked {
     /// The error is the twin's.
     fn of(compared: Result<Self, Failure>) -> Self {
         compared.unwrap_or_else(|failure| {
+            if let Failure::LargeState { .. } = failure {
+                return Self::without_snapshot(failure);
+            }
             let doubt = format!("its events cannot be applied a second time: {failure}");
             // Else the host is short of something, or the fold is too slow for one call.
             Self { doubt: Some(doubt).filter(|_| !failure.may_pass()), ..Self::default() }
@@ -81,10 +84,14 @@ pub(super) enum PlannedCheck {
 impl Twin<'_> {
     /// Before a command.
     #[inline]
-    pub(super) fn prepare(&mut self, method: &str) -> Result<PlannedCheck, Failure> {
+    pub(super) fn prepare(
+        &mut self,
+        method: &str,
+        next_snapshot: Instant,
+    ) -> Result<PlannedCheck, Failure> {
         let kind = self.service.kind;
         if kind == Kind::EventSourced && self.live.is_replayed() {
-            self.begin_trail()?;
+            self.begin_trail(next_snapshot)?;
         }
         let planned = match self.live.trail() {
             Some(trail) if kind != Kind::Workflow => self.plan(trail, method),
@@ -109,10 +116,13 @@ impl Twin<'_> {
     }
 
     /// A replay may be too long for a trail. Its result is a fold, so a snapshot of it serves.
-    fn begin_trail(&mut self) -> Result<(), Failure> {
+    fn begin_trail(&mut self, next_snapshot: Instant) -> Result<(), Failure> {
         if !twins::is_checked(&self.service.module.sdk) {
             self.live.set_trail(None);
-        } else if self.live.trail().is_none() && self.record(|record| record.has_long_replays) {
+        } else if self.live.trail().is_none()
+            && self.record(|record| record.has_long_replays)
+            && clock::now() >= next_snapshot
+        {
             self.record(|record| record.has_long_replays = false);
             let snapshot = self.live.snapshot()?;
             self.live.set_trail(snapshot.map(Trail::shortened));

@@ -16,6 +16,9 @@ pub const ACTIVATIONS_GUARANTEED: usize = 4;
 /// An entity takes so much beside its linear memory and its tables (measured: 11 KiB for a cart).
 pub const HOT_ENTITY_BYTES: usize = 12 * KIB;
 pub const PASSIVATION_TICK: Duration = Duration::from_millis(50);
+/// A load that finds the memory budget used up looks again after each of these. Busy entities leave after their turn.
+pub const ROOM_AWAITED_FOR: [Duration; 3] =
+    [Duration::from_millis(5), Duration::from_millis(25), Duration::from_millis(125)];
 /// How often, in ticks, actors without an instance are removed.
 pub const FORGET_EVERY_TICKS: usize = 200;
 /// Entries that the lists of residents may have beyond two for each resident.

@@ -8,7 +8,7 @@ use stead_common::limits::{KIB, MIB};
 pub const GUEST_FOOTPRINT_INCLUDED_BYTES: usize = 4 * KIB;
 /// Entities keep this part of the memory budget, however much the pools take.
 pub const ENTITIES_MEMORY_PART: usize = 4;
-/// Entities that are evicted in one `PASSIVATION_TICK`(crate::limits::PASSIVATION_TICK) because pools have grown.
+/// Entities that are evicted in one `PASSIVATION_TICK`(crate::limits::PASSIVATION_TICK) because they or pools have grown.
 pub const EVICTIONS_PER_TICK_MAX: usize = 256;
 /// A larger instance is not kept for the next twin of a service.
 pub const TWIN_SPARE_BYTES_MAX: usize = 32 * MIB;

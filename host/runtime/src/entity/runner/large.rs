@@ -1,0 +1,51 @@
+//! Entities that outgrow their snapshots, or come near their limit of memory.
+
+use crate::entity::actor::TurnGuard;
+use crate::entity::instance::LiveInstance;
+use crate::entity::runner::Runner;
+use crate::limits::{MIB, SHARE_RESERVE_PART};
+use crate::request::Request;
+use stead_common::{Address, clock};
+use stead_wasm::Failure;
+
+impl Runner {
+    /// The instance is spent. That is a crash, unless the state was only too large.
+    #[cold]
+    pub(super) fn snapshot_failed(
+        &self,
+        live: &LiveInstance,
+        guard: &TurnGuard,
+        request: &Request,
+        failure: &Failure,
+    ) {
+        if !matches!(failure, Failure::LargeState { .. }) {
+            return self.record_crash(live, guard, request, failure, "snapshot".into());
+        }
+        guard.actor.note_large_state();
+        let reason = format!("{failure}. The entity goes on without one, so its loads take longer");
+        self.warn_of_size(&guard.actor.address, request, &reason);
+    }
+
+    /// A command or the load before it has made an instance of the entity's own larger.
+    #[cold]
+    pub(super) fn note_growth(&self, address: &Address, request: &Request, bytes: usize) {
+        let most = request.service.limits.memory_bytes_max;
+        if bytes > most - most / SHARE_RESERVE_PART {
+            let reason = format!(
+                "the entity takes {} of its {} MiB. When they are full, its commands fail, and it may not load; raise \
+                 memory_max_mib, or divide its data among entities",
+                bytes / MIB,
+                most / MIB
+            );
+            self.warn_of_size(address, request, &reason);
+        }
+    }
+
+    fn warn_of_size(&self, address: &Address, request: &Request, reason: &str) {
+        let service = request.service.name.to_arc();
+        if let Some(left_out) = self.size_warnings.admit(&service, clock::now()) {
+            tracing::warn!(%address, reason, left_out, "an entity is large");
+            request.add_output(address.id.as_str(), Some(format!("{reason}\n")));
+        }
+    }
+}
