@@ -188,7 +188,6 @@ pub fn begin(store: &mut Store<StoreData>, answer_bytes_max: usize) {
 }
 
 pub fn end<R>(store: &mut Store<StoreData>, answer: wasmtime::Result<R>) -> Result<R, Failure> {
-    let answer_bytes_max = store.hostcall_fuel();
     let data = store.data_mut();
     data.clock.end();
     if let Some(wasi) = &mut data.wasi {
@@ -200,7 +199,7 @@ pub fn end<R>(store: &mut Store<StoreData>, answer: wasmtime::Result<R>) -> Resu
     };
     let answer = match answer {
         Ok(answer) => data.memory.count_copies().map(|()| answer),
-        Err(error) => Err(failure(&error, data, answer_bytes_max)),
+        Err(error) => Err(failure(&error, data)),
     };
     // Not even an answer counts: the guest may have caught the error, and its result must not depend on others.
     if data.memory.denied && data.memory.is_shared {
@@ -210,9 +209,7 @@ pub fn end<R>(store: &mut Store<StoreData>, answer: wasmtime::Result<R>) -> Resu
 }
 
 /// Why a call failed, from wasmtime's error and from what happened in the store.
-fn failure(error: &wasmtime::Error, data: &mut StoreData, answer_bytes_max: usize) -> Failure {
-    /// The type of this error is private to wasmtime.
-    const OUT_OF_FUEL: &str = "fuel allocated for hostcalls";
+fn failure(error: &wasmtime::Error, data: &mut StoreData) -> Failure {
     let printable = |reason: &str| text::printable(reason, limits::GUEST_BACKTRACE_BYTES_MAX);
     if let Some(failure) = error.downcast_ref::<Failure>() {
         return failure.clone();
@@ -242,11 +239,6 @@ fn failure(error: &wasmtime::Error, data: &mut StoreData, answer_bytes_max: usiz
     let backtrace = error.downcast_ref::<WasmBacktrace>();
     // The error came up after the guest returned, while its answer was read.
     if trap.is_none() && backtrace.is_none() && interrupt.is_none() {
-        if root.contains(OUT_OF_FUEL) {
-            let mib = answer_bytes_max / limits::MIB;
-            let reason = format!("the function's result has more than {mib} MiB");
-            return Failure::Oversized { reason };
-        }
         return Failure::Malformed { reason: printable(&root) };
     }
     let reason = trap.map_or(root, Trap::to_string);

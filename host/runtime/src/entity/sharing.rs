@@ -18,7 +18,7 @@ use crate::entity::memory::{MemoryBudget, MemoryShare};
 use crate::limits;
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{Metrics, MoveLabels};
-use stead_common::{Address, Digest, FairPermits, JournalName, PoolSizes};
+use stead_common::{Address, Digest, FairPermits, JournalName, PoolSizes, shrunk};
 use stead_registry::Service;
 use stead_wasm::{Failure, Instance, SharedInstance};
 
@@ -97,7 +97,7 @@ impl MoveReason {
 impl InstanceGroups {
     pub(super) fn new(budget: Arc<MemoryBudget>) -> Self {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let open_min = processors * limits::SHARED_INSTANCES_PER_PROCESSOR;
+        let open_min = (processors * shrunk!(limits::SHARED_INSTANCES_PER_PROCESSOR, 0)).max(1);
         let sizes =
             PoolSizes { total: limits::ACTIVATIONS_AT_ONCE_MAX, per_user: 1, guaranteed: 1 };
         Self { budget, open: Arc::default(), open_min, starting: FairPermits::new(sizes) }

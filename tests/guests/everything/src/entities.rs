@@ -8,6 +8,7 @@ use stead_sdk::{Call, Context, Ctx, EventSourced, Events, Outcome, Rejection, Va
 use crate::api::{Cards, Files, Jobs, Ledgers, Logs, Notes, Sinks, Traces};
 use crate::api::{CardsClient, FilesClient, LedgersClient, LogsClient, NotesClient, TracesClient};
 use crate::api::{Command, Found, Key, Marks, PacedClient, Plan, SinksClient, TargetClient, Token};
+use crate::crowd::crowd;
 use crate::variant::is;
 
 /// Calls the service that handles the command.
@@ -31,6 +32,7 @@ fn obey<E: 'static>(
     state: &Marks,
     own: Own,
 ) -> Outcome<E, Found> {
+    crowd(&command.id, &(command.marks.clone() + &command.orders.concat()));
     let mut marks = state.marks.clone();
     for order in &command.orders {
         match first_word(order) {
@@ -152,6 +154,7 @@ impl Files for Page {
 impl Sinks for Page {
     fn put(&self, ctx: &mut Context<Self>, token: Token) -> Outcome<Self, Found> {
         emit(ctx, &token.token, 0);
+        crowd(&token.id, &token.token);
         if token.id == "tokens" && token.token.ends_with(['1', '4', '7']) {
             let copy =
                 Token { id: "mirror".into(), token: token.token.clone(), is_witnessed: false };

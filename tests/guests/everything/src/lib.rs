@@ -1,5 +1,6 @@
 //! Uses all features at once, for the model test: see docs/internals/model.md.
 
+mod crowd;
 mod entities;
 mod readers;
 mod sagas;
@@ -28,15 +29,18 @@ impl stead_sdk::__private::Module for Module {
         let version = 1 + u32::from(is("newer"));
         let idle = if is("newer") { Duration::from_hours(30 * 24) } else { Duration::from_secs(4) };
         let mut types = vec![
-            EntityType::event_sourced(Ledgers::<Page>(), "ledger").snapshot_every(5),
-            EntityType::event_sourced(Logs::<Page>(), "log").keep_events(4).snapshot_every(10_000),
+            EntityType::event_sourced(Ledgers::<Page>(), "ledger").snapshot_every(5).share(8),
+            EntityType::event_sourced(Logs::<Page>(), "log")
+                .keep_events(4)
+                .snapshot_every(10_000)
+                .share(8),
             EntityType::event_sourced(Traces::<Page>(), "trace").keep_events(4).snapshot_every(7),
             EntityType::event_sourced(Files::<Page>(), "file"),
-            EntityType::value(Notes::<Note>(), "note").history(3),
+            EntityType::value(Notes::<Note>(), "note").history(3).share(8),
             EntityType::value(Cards::<Note>(), "card").expire_after(idle),
             EntityType::workflow(Jobs::<Job>(), "job").retention(Duration::from_secs(1)),
             EntityType::workflow(api::Sagas::<sagas::Saga>(), "saga"),
-            EntityType::event_sourced(Sinks::<Page>(), "sink"),
+            EntityType::event_sourced(Sinks::<Page>(), "sink").share(8),
             EntityType::action(Target::<Reporter>()),
             EntityType::action(api::Paced::<Reporter>()),
             HandlerType::new::<Reporter>("everything.Web", "/outlast").into(),

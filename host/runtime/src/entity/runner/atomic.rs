@@ -35,7 +35,7 @@ impl Runner {
     ) -> (TurnResult, bool) {
         let has_ended = change.write.ends_timers || change.snapshot_crash.is_some();
         if let Some(failure) = change.snapshot_crash.take() {
-            self.snapshot_failed(live, guard, request, &failure);
+            self.record_crash(live, guard, request, &failure, "snapshot".into());
         }
         if let Some(atomic) = &mut change.atomic {
             atomic.seen_write.clone_from(&live.last_write);
