@@ -78,7 +78,7 @@ pub enum Failure {
     Memory { max_bytes: usize },
     #[error("malformed answer: {reason}")]
     Malformed { reason: String },
-    /// An event, a state or a whole answer is too large to store. The request may be the cause, so the caller learns the limit.
+    /// An event or a state is too large to store. The request may be the cause, so the caller learns the limit.
     #[error("{reason}")]
     Oversized { reason: String },
     /// No fault of the code: the entity can do without snapshots.
@@ -110,6 +110,11 @@ impl Failure {
             reason: "the instance failed before and must not be used again".into(),
             backtrace: String::new(),
         }
+    }
+
+    pub(crate) fn too_large_to_copy() -> Self {
+        let reason = "it is too large to be copied; return and store less in one call";
+        Self::Malformed { reason: reason.into() }
     }
 
     /// The word for it in metrics and in the CLI.

@@ -33,6 +33,7 @@ pub struct Instance {
     spent: bool,
     is_displaced: bool,
     is_retired: bool,
+    large_state: Option<Box<Failure>>,
     has_handled: bool,
     /// Of the random numbers of the last call without a command.
     seed: u64,
@@ -78,6 +79,7 @@ impl SharedInstance {
             spent: false,
             is_displaced: false,
             is_retired: false,
+            large_state: None,
             has_handled: false,
             seed,
             trail: Some(Trail::default()),
@@ -228,20 +230,38 @@ impl Instance {
     }
 
     pub fn snapshot(&mut self) -> Result<Option<Message>, Failure> {
-        let is_large = self.shared.has_large_state();
+        if let Some(failure) = self.large_state() {
+            return Err(failure.clone());
+        }
+        let is_large = self.shared.is_large();
         let answer =
             self.call(limits::SNAPSHOT_BYTES_MAX + limits::KIB, |guest, resource, store| {
                 store.data_mut().set_command(0, 0);
                 guest.call_snapshot(store, resource)
             });
-        let answer = answer.map_err(|failure| match failure {
-            Failure::Oversized { .. } => convert::oversized_snapshot(),
-            _ if is_large && failure.is_at_limit() => {
-                Failure::LargeState { reason: failure.to_string() }
+        let failure = match answer.and_then(convert::snapshot) {
+            Ok(state) => return Ok(state),
+            Err(failure) if failure == Failure::too_large_to_copy() => {
+                convert::oversized_snapshot()
             }
-            _ => failure,
-        })?;
-        self.check(convert::snapshot(answer))
+            Err(failure) if !is_large || !failure.is_at_limit() => failure,
+            // Only an instance of its own shows whose state is large.
+            Err(_) if self.shared.has_had_several() => {
+                self.spent = false;
+                Failure::Crowded
+            }
+            Err(failure) => Failure::LargeState { reason: failure.to_string() },
+        };
+        if let Failure::LargeState { .. } = failure {
+            self.large_state = Some(Box::new(failure.clone()));
+            return Err(failure);
+        }
+        self.check(Err(failure))
+    }
+
+    /// Set once a snapshot has failed with [`Failure::LargeState`].
+    pub fn large_state(&self) -> Option<&Failure> {
+        self.large_state.as_deref()
     }
 
     /// Linear memory in use, in bytes. An equal part of it, if others share it.
@@ -410,7 +430,7 @@ mod tests {
 
     fn malformed(body: &str) -> String {
         match failure(Guest::new().with("memory", "900").with("handle", body)) {
-            Failure::Malformed { reason } | Failure::Oversized { reason } => reason,
+            Failure::Malformed { reason } => reason,
             other => panic!("malformed is expected: {other}"),
         }
     }
@@ -418,7 +438,7 @@ mod tests {
     #[test]
     fn a_reply_of_many_bytes_is_refused_before_it_is_copied() {
         let there = "(call $pair (i32.const 24) (i32.const 0) (i32.const 50000000)) (i32.const 16)";
-        assert!(malformed(there).contains("result has more than"));
+        assert!(malformed(there).contains("too large to be copied"));
         let not_there =
             "(call $pair (i32.const 24) (i32.const 0) (i32.const 100000000)) (i32.const 16)";
         assert!(malformed(not_there).contains("out of bounds"));
@@ -427,7 +447,7 @@ mod tests {
     #[test]
     fn a_million_events_are_refused_before_they_are_copied() {
         let events = "(call $pair (i32.const 64) (i32.const 0) (i32.const 1000000)) (i32.const 16)";
-        assert!(malformed(events).contains("result has more than"));
+        assert!(malformed(events).contains("too large to be copied"));
     }
 
     #[test]

@@ -189,9 +189,9 @@ impl SharedInstance {
         self.inner.entities_ever.load(Relaxed) > 1
     }
 
-    /// Whether its only entity has taken so much memory that a copy of the state may exceed a limit.
-    pub(crate) fn has_large_state(&self) -> bool {
-        self.memory_bytes() > self.inner.large_bytes && !self.has_had_several()
+    /// Whether its entities have taken so much memory that a copy of a state may exceed a limit.
+    pub(crate) fn is_large(&self) -> bool {
+        self.memory_bytes() > self.inner.large_bytes
     }
 
     /// Linear memory in use by all entities together, in bytes.

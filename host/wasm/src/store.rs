@@ -210,6 +210,8 @@ pub fn end<R>(store: &mut Store<StoreData>, answer: wasmtime::Result<R>) -> Resu
 
 /// Why a call failed, from wasmtime's error and from what happened in the store.
 fn failure(error: &wasmtime::Error, data: &mut StoreData) -> Failure {
+    /// The type of this error is private to wasmtime.
+    const OUT_OF_FUEL: &str = "fuel allocated for hostcalls";
     let printable = |reason: &str| text::printable(reason, limits::GUEST_BACKTRACE_BYTES_MAX);
     if let Some(failure) = error.downcast_ref::<Failure>() {
         return failure.clone();
@@ -239,6 +241,9 @@ fn failure(error: &wasmtime::Error, data: &mut StoreData) -> Failure {
     let backtrace = error.downcast_ref::<WasmBacktrace>();
     // The error came up after the guest returned, while its answer was read.
     if trap.is_none() && backtrace.is_none() && interrupt.is_none() {
+        if root.contains(OUT_OF_FUEL) {
+            return Failure::too_large_to_copy();
+        }
         return Failure::Malformed { reason: printable(&root) };
     }
     let reason = trap.map_or(root, Trap::to_string);

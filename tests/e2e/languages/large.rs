@@ -1,6 +1,7 @@
 //! Entities in TypeScript that outgrow their snapshots.
 
 use serde_json::json;
+use stead_tests::cli::Ended;
 use stead_tests::{Host, files};
 
 const PROTO: &str = r#"
@@ -25,7 +26,7 @@ class Album {
   read() { return { count: this.layers.length }; }
   apply({ mib }) { this.layers.push(new Uint8Array(mib << 20).fill(7)); }
   snapshot() { return { layers: this.layers }; }
-  restore({ layers }) { this.layers = layers; wasted ??= new ArrayBuffer(WASTED_MIB << 20); }
+  restore({ layers }) { RESTORE }
 }
 export default eventSourced(Album, {
   service: Albums, journal: "album", events: [Layer], snapshot: Layers, snapshotEvery: 4, memoryMaxMib: 32,
@@ -35,11 +36,9 @@ export default eventSourced(Album, {
 /// Two events with such a caption are too much for the checks of a state, which then begin with a snapshot.
 const LONG_CAPTION: usize = 600_000;
 
-/// The module's `restore` wastes so much memory.
-async fn deploy(host: &Host, wasted_mib: u32) {
-    let project =
-        files::script_project(PROTO, &SOURCE.replace("WASTED_MIB", &wasted_mib.to_string()));
-    host.stead(&["deploy", project.path().to_str().unwrap()]).await.ok();
+async fn deploy(host: &Host, restore: &str) -> Ended {
+    let project = files::script_project(PROTO, &SOURCE.replace("RESTORE", restore));
+    host.stead(&["deploy", project.path().to_str().unwrap()]).await
 }
 
 async fn add(host: &Host, id: &str, mibs: &[u32], caption: usize) {
@@ -56,7 +55,7 @@ async fn read(host: &Host, id: &str) -> serde_json::Value {
 #[tokio::test]
 async fn an_entity_that_is_too_large_for_a_snapshot_fails_no_command_and_no_deploy() {
     let host = Host::start().await;
-    deploy(&host, 0).await;
+    deploy(&host, "this.layers = layers").await.ok();
     add(&host, "large", &[0, 0, 0, 0, 6, 6, 6], 0).await;
     add(&host, "large", &[0, 3, 3], LONG_CAPTION).await;
 
@@ -71,8 +70,12 @@ async fn an_entity_that_is_too_large_for_a_snapshot_fails_no_command_and_no_depl
     assert!(logs.contains("the state is too large for a snapshot"), "{logs}");
     assert!(logs.contains("of its 32 MiB"), "{logs}");
 
+    let refused = deploy(&host, "this.layers = Object.freeze(layers)").await.stderr;
+    let fault = "event 10 (Layer): up to it, an event fails after the stored snapshot";
+    assert!(refused.contains(fault), "{refused}");
+
     // With this module, only the events alone leave room for the state.
-    deploy(&host, 16).await;
+    deploy(&host, "this.layers = layers; wasted ??= new ArrayBuffer(16 << 20)").await.ok();
     assert_eq!(read(&host, "large").await, 10);
     assert_eq!(host.metric("stead_crashes_total").await, 0.0);
 }

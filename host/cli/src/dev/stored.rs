@@ -59,7 +59,7 @@ pub async fn check(
         }
         match fold_twice(service, &entity.id, &stored).await {
             // The second fold may find no room beside the garbage of the first.
-            Ok(true) | Err(Failure::Crowded) => {}
+            Ok(true) | Err(Failure::Crowded | Failure::LargeState { .. }) => {}
             Ok(false) => unsteady.push(name),
             Err(failure) => unreadable.push((name, failure.to_string())),
         }

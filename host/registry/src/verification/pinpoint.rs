@@ -94,9 +94,17 @@ pub async fn pinpoint(
     if newest.0 < u64::from(service.snapshot_every) {
         return Ok(None);
     }
-    let Err((step, failure)) = reload(&mut instance, service, address) else { return Ok(None) };
+    let reloaded = reload(&mut instance, service, address);
+    drop(instance);
+    let (when, failure) = match reloaded {
+        Err(failed) => failed,
+        Ok(()) => match fault_after_snapshot(journal, service, address).await? {
+            Some(failure) => ("up to it, an event fails after the stored snapshot", failure),
+            None => return Ok(None),
+        },
+    };
     let found = unreadable(&last, failure)?;
-    let reason = |it: &UnreadableJournal| format!("after it, `{step}` fails: {}", it.reason);
+    let reason = |it: &UnreadableJournal| format!("{when}: {}", it.reason);
     Ok(found.map(|it| UnreadableJournal { reason: reason(&it), ..it }))
 }
 
@@ -127,12 +135,36 @@ async fn first_fault(
     Ok(None)
 }
 
+/// Loads the entity as a node does, which ignores a snapshot that it cannot restore or that leaves too little memory.
+async fn fault_after_snapshot(
+    journal: &Journal,
+    service: &Service,
+    address: &Address,
+) -> Result<Option<Failure>, StoreError> {
+    let stored = journal.load(address, None).await?;
+    let Some(snapshot) = stored.snapshot else { return Ok(None) };
+    let Ok(mut instance) = service.instantiate(address) else { return Ok(None) };
+    if instance.restore(&snapshot.state).is_err() {
+        return Ok(None);
+    }
+    let mut history = History::new(journal, address, snapshot.seq, stored.seq);
+    while let Some(HistoryStep::Events(events)) = history.next().await? {
+        match apply(service.kind, &mut instance, &messages(&events)) {
+            Ok(()) => {}
+            Err(Failure::Memory { .. }) => break,
+            Err(_) if history.start_again().await? => break,
+            Err(failure) => return Ok(Some(failure)),
+        }
+    }
+    Ok(None)
+}
+
 fn messages(events: &[StoredEvent]) -> Vec<Message> {
     events.iter().map(|stored| stored.event.clone()).collect()
 }
 
 /// The code must be able to read its own snapshots, unless the state is too large: a node then replays the events.
-/// The error names the function that fails.
+/// The error says what fails.
 fn reload(
     instance: &mut Instance,
     service: &Service,
@@ -141,11 +173,11 @@ fn reload(
     let state = match instance.snapshot() {
         Ok(Some(state)) => state,
         Ok(None) | Err(Failure::LargeState { .. }) => return Ok(()),
-        Err(failure) => return Err(("snapshot", failure)),
+        Err(failure) => return Err(("after it, `snapshot` fails", failure)),
     };
     let is_large = state.size() > service.limits.memory_bytes_max / LARGE_STATE_PART;
     match service.instantiate(address).and_then(|mut fresh| fresh.restore(&state)) {
         Err(failure) if is_large && failure.is_at_limit() => Ok(()),
-        restored => restored.map_err(|failure| ("restore", failure)),
+        restored => restored.map_err(|failure| ("after it, `restore` fails", failure)),
     }
 }

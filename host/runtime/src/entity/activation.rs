@@ -17,7 +17,7 @@ use crate::request::CallError;
 use stead_common::clock::Instant;
 use stead_common::telemetry::{CrashLabels, Metrics, TypeLabels};
 use stead_common::trace::{SpanKind, Trace};
-use stead_common::{Fence, Status, backoff, clock};
+use stead_common::{FairPermit, Fence, JournalName, Status, backoff, clock};
 use stead_journal::{EntityWrite, OwnedShards, StoreError, WorkflowRow, WorkflowState};
 use stead_registry::canary::TurnEnd;
 use stead_registry::{Kind, Registry, Service};
@@ -65,12 +65,11 @@ impl Activator {
         if let Some(write) = guard.last_write() {
             write.ended().await;
         }
-        let permit = self.loader.permit(&actor.address).await;
         let is_alone = service.share == 1
             || guard.failures() > 0
             || actor.lives_alone()
             || self.crashes.count(&actor.address) >= limits::SHARED_CRASHES_MAX;
-        let Some(share) = self.admit(&service, is_alone).await else {
+        let Some((permit, share)) = self.admit(&service, &actor, is_alone).await else {
             let status = Status::resource_exhausted(
                 "the node has as many entities in memory as --hot-memory and --hot-entities allow, and all are busy; try \
                  again later",
@@ -131,15 +130,23 @@ impl Activator {
         Ok(live)
     }
 
-    /// An entity that has just responded is not at rest yet, and one that is being evicted still has its memory.
-    async fn admit(&self, service: &Service, is_alone: bool) -> Option<MemoryShare> {
-        for pause in limits::ROOM_AWAITED_FOR {
-            match self.residents.admit(service, is_alone) {
-                None => Box::pin(tokio::time::sleep(pause)).await,
-                share => return share,
+    /// The right to load, and the memory for it. There may be room in a moment: an entity that has just responded is
+    /// not at rest yet, and one that is being evicted still has its memory.
+    async fn admit(
+        &self,
+        service: &Service,
+        actor: &Actor,
+        is_alone: bool,
+    ) -> Option<(FairPermit<JournalName>, MemoryShare)> {
+        let mut pauses = limits::ROOM_AWAITED_FOR.iter();
+        loop {
+            let permit = self.loader.permit(&actor.address).await;
+            if let Some(share) = self.residents.admit(service, is_alone) {
+                return Some((permit, share));
             }
+            drop(permit);
+            Box::pin(tokio::time::sleep(*pauses.next()?)).await;
         }
-        self.residents.admit(service, is_alone)
     }
 
     async fn load(

@@ -104,7 +104,7 @@ impl Endings {
                 let behind = Duration::from_millis(behind_ms);
                 (behind > CLOCK_STEP_MAX).then(|| {
                     format!(
-                        "expiries and purges are delayed until --clock-patience is over, because an outage of {} s may \
+                        "expiries and purges are delayed until --clock-patience is over, because an outage or a jump of {} s may \
                          be a wrong clock",
                         behind.as_secs()
                     )

@@ -382,9 +382,11 @@ impl Runner {
                 return None;
             }
         }
-        if let TurnOutcome::Crashed(failure @ Failure::LargeState { .. }) = &outcome {
-            self.snapshot_failed(&live, guard, request, failure);
-            return None;
+        if let Some(failure) = live.instance.large_state() {
+            self.forgo_snapshots(&guard.actor, request, failure);
+            if matches!(&outcome, TurnOutcome::Crashed(Failure::LargeState { .. })) {
+                return None;
+            }
         }
         if let Some(canary) = &live.canary {
             // The first command after loading is slower than the others.
@@ -449,7 +451,7 @@ impl Runner {
                     _ => self.store(guard, &mut live, *change, &span.trace()),
                 };
                 if let Some(failure) = snapshot_crash {
-                    self.snapshot_failed(&live, guard, request, &failure);
+                    self.record_crash(&live, guard, request, &failure, "snapshot".into());
                     return result;
                 }
                 result

@@ -56,18 +56,18 @@ pub(super) struct Checked {
 impl Checked {
     /// The live instance has given no snapshot.
     fn without_snapshot(failure: Failure) -> Self {
-        Self { failure: Some(failure).filter(|it| !it.comes_from_sharing()), ..Self::default() }
+        let is_crash =
+            !failure.comes_from_sharing() && !matches!(failure, Failure::LargeState { .. });
+        Self { failure: is_crash.then_some(failure), ..Self::default() }
     }
 
     /// The error is the twin's.
     fn of(compared: Result<Self, Failure>) -> Self {
         compared.unwrap_or_else(|failure| {
-            if let Failure::LargeState { .. } = failure {
-                return Self::without_snapshot(failure);
-            }
             let doubt = format!("its events cannot be applied a second time: {failure}");
-            // Else the host is short of something, or the fold is too slow for one call.
-            Self { doubt: Some(doubt).filter(|_| !failure.may_pass()), ..Self::default() }
+            // Else the host is short of something, or the state is too large for one call.
+            let is_harmless = failure.may_pass() || matches!(failure, Failure::LargeState { .. });
+            Self { doubt: Some(doubt).filter(|_| !is_harmless), ..Self::default() }
         })
     }
 }

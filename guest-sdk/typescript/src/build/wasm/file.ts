@@ -102,6 +102,7 @@ function readSection(file: WasmFile, id: number, reader: Reader): void {
     case SECTION.import:
       return void reader.list(() => {
         const [module, name, kind] = [reader.text(), reader.text(), KINDS[reader.byte()] ?? refuse(file, "exceptions")];
+        if (module === "env" && name === "__linear_memory") throw new Failure(`${file.name} is an object file; ${LINK_IT}`);
         file.imports.push({ module, name, kind, index: declare(file, kind, reader) });
       });
     case SECTION.function:
@@ -194,8 +195,6 @@ function readElements(file: WasmFile, reader: Reader): void {
 function readCustom(file: WasmFile, reader: Reader): void {
   const name = reader.text();
   if (name.startsWith("dylink")) refuse(file, "linking");
-  // A linked file that keeps its relocations has this section too, but also has exports.
-  if (name === "linking" && file.exports.length === 0) throw new Failure(`${file.name} is an object file; ${LINK_IT}`);
   if (name !== "name") return;
   try {
     for (const [id, content] of reader.sections()) {

@@ -36,7 +36,7 @@ const REFUSED: [string, string | Uint8Array][] = [
   ["is WebAssembly as text", "(module)"],
   ["is no WebAssembly", "<!doctype html>"],
   ["is a static library", "!<arch>\n/               0"],
-  ["is an object file", "\0asm\x01\0\0\0\0\x09\x07linking\x02"],
+  ["is an object file", fromText('(module (import "env" "__linear_memory" (memory 0)))')],
   ["is a component", "\0asm\x0d\0\x01\0"],
   ["is damaged", SUM.subarray(0, 30)],
   ["uses threads", fromText("(module (memory 1 1 shared))")],

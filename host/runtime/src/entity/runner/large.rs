@@ -1,7 +1,6 @@
 //! Entities that outgrow their snapshots, or come near their limit of memory.
 
-use crate::entity::actor::TurnGuard;
-use crate::entity::instance::LiveInstance;
+use crate::entity::actor::Actor;
 use crate::entity::runner::Runner;
 use crate::limits::{MIB, SHARE_RESERVE_PART};
 use crate::request::Request;
@@ -9,21 +8,14 @@ use stead_common::{Address, clock};
 use stead_wasm::Failure;
 
 impl Runner {
-    /// The instance is spent. That is a crash, unless the state was only too large.
+    /// Has the entity loaded again, into an instance that is asked for no snapshot for a while.
     #[cold]
-    pub(super) fn snapshot_failed(
-        &self,
-        live: &LiveInstance,
-        guard: &TurnGuard,
-        request: &Request,
-        failure: &Failure,
-    ) {
-        if !matches!(failure, Failure::LargeState { .. }) {
-            return self.record_crash(live, guard, request, failure, "snapshot".into());
-        }
-        guard.actor.note_large_state();
+    pub(super) fn forgo_snapshots(&self, actor: &Actor, request: &Request, failure: &Failure) {
+        actor.note_large_state();
+        actor.live_alone();
+        actor.retire();
         let reason = format!("{failure}. The entity goes on without one, so its loads take longer");
-        self.warn_of_size(&guard.actor.address, request, &reason);
+        self.warn_of_size(&actor.address, request, &reason);
     }
 
     /// A command or the load before it has made an instance of the entity's own larger.

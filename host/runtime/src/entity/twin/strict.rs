@@ -4,7 +4,7 @@
 use super::{GuestResponse, RULE_OF_SNAPSHOTS, Twin, picture};
 use crate::entity::difference::{self, Fields, StateDifference};
 use crate::limits;
-use stead_common::{clock, random::mix};
+use stead_common::{Message, clock, random::mix};
 use stead_wasm::{Command, Failure, Instance, SharedInstance, Trail, twins};
 
 /// A command that the live entity has handled.
@@ -79,13 +79,21 @@ impl Twin<'_> {
         }
         // Only the twin may crash over a snapshot: that costs a command nothing.
         if let Ok(Some(folded)) = twin.snapshot()
-            && let Some(live) = self.live.snapshot().inspect_err(|_| self.live.retire())?
+            && let Some(live) = self.live_snapshot()?
             && let Some(found) =
                 difference::between_snapshots(&self.service.module.pool, &live, &folded)
         {
             return Err(self.diverged(&found));
         }
         Ok(())
+    }
+
+    /// None if the state is too large for one.
+    fn live_snapshot(&mut self) -> Result<Option<Message>, Failure> {
+        match self.live.snapshot() {
+            Err(Failure::LargeState { .. }) => Ok(None),
+            taken => taken.inspect_err(|_| self.live.retire()),
+        }
     }
 
     /// Finds what no field shows, such as globals and closures, and what a snapshot leaves out.
