@@ -230,6 +230,22 @@ async fn a_brief_start_with_a_fast_clock_postpones_no_expiry_and_no_trim() {
 }
 
 #[tokio::test]
+async fn a_command_after_a_restore_does_not_pass_for_undone_if_the_clock_has_gone_back() {
+    let test = async |kind| {
+        let (site, client) = (deployed(kind, 3_600).await, Of("Ledgers", "client"));
+        site.run(client, &["emit:undone;"]).await;
+        site.act(client, "restore", json!({"at": "0"})).await.ok();
+        let store = stop(site).await;
+        move_clocks(&store, 0).await;
+        let site = node(store, 0, "0s").await;
+        assert_eq!(pay(&site).await, 1);
+        site.reloaded(client).await;
+        assert_eq!(pay(&site).await, 1);
+    };
+    tokio::join!(test(StoreKind::Sqlite), test(StoreKind::Postgres));
+}
+
+#[tokio::test]
 async fn after_an_outage_only_timers_fire_that_were_due_before_the_expiry() {
     let site = deployed(StoreKind::Sqlite, 0).await;
     let [expired, renewed] = ["expired", "renewed"].map(|id| Of("Files", id));

@@ -78,7 +78,7 @@ impl Activator {
         };
         let fence = Fence { shard: actor.shard, epoch };
         let replay = span.trace().span(SpanKind::Internal, format_args!("replay"));
-        let loaded = match self.load(&service, &actor, is_alone).await {
+        let mut loaded = match self.load(&service, &actor, is_alone).await {
             Ok(loaded) => loaded,
             Err(error) => {
                 span.fail("load", &error.to_string());
@@ -90,6 +90,9 @@ impl Activator {
                 return Err(failure);
             }
         };
+        let keys = loaded.receipt_keys.take();
+        let receipts = EntityReceipts::load(&self.loader.journal, &actor.address, keys).await;
+        let receipts = receipts.map_err(|error| self.failed(guard, &service, error.into()))?;
         drop(replay);
         drop(permit);
         if loaded.life.is_erased {
@@ -118,7 +121,7 @@ impl Activator {
             fence,
             last_write: None,
             calendars: Default::default(),
-            receipts: EntityReceipts::new(loaded.receipt_keys),
+            receipts,
             share,
         });
         if actor.take_large_state() {

@@ -42,12 +42,15 @@ pub(super) struct LiveInstance {
 }
 
 impl LiveInstance {
-    /// Adds to the new state of a value entity the stored fields that its module does not know.
+    /// Dates the receipt of a turn, and adds to the new state of a value entity the stored fields that its module does
+    /// not know.
     #[inline]
-    pub(super) fn keep_unknown_fields(&mut self, outcome: &mut TurnOutcome) {
-        if let TurnOutcome::Changed(change) = outcome
-            && let Err(reason) = self.unknown.keep_in(&mut change.write.events)
-        {
+    pub(super) fn complete_write(&mut self, outcome: &mut TurnOutcome) {
+        let TurnOutcome::Changed(change) = outcome else { return };
+        if let Some(receipt) = &mut change.write.receipt {
+            self.receipts.date(receipt);
+        }
+        if let Err(reason) = self.unknown.keep_in(&mut change.write.events) {
             *outcome = TurnOutcome::Crashed(Failure::Malformed { reason });
         }
     }

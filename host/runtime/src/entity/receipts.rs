@@ -28,6 +28,8 @@ pub(super) struct EntityReceipts {
     /// On their way to the journal, until they can be read there. The oldest is first.
     pending: VecDeque<(Receipt, Commit)>,
     pub(super) keys: ReceiptKeys,
+    /// A new receipt with an earlier expiry might pass for one that a restore has undone.
+    earliest_expiry_ms: u64,
 }
 
 /// What the receipts say of a command.
@@ -109,8 +111,19 @@ async fn read(
 
 impl EntityReceipts {
     /// `keys` are those of all stored receipts, if they were read.
-    pub(super) fn new(keys: Option<Vec<String>>) -> Self {
-        Self { pending: VecDeque::new(), keys: ReceiptKeys::of(keys) }
+    pub(super) async fn load(
+        journal: &Journal,
+        address: &Address,
+        keys: Option<Vec<String>>,
+    ) -> Result<Self, StoreError> {
+        let earliest_expiry_ms =
+            Undone::earliest_expiry_ms(journal, address, keys.as_deref()).await?;
+        Ok(Self { pending: VecDeque::new(), keys: ReceiptKeys::of(keys), earliest_expiry_ms })
+    }
+
+    /// For the receipt of each turn, before it is stored.
+    pub(super) fn date(&self, receipt: &mut Receipt) {
+        receipt.expires_at_ms = receipt.expires_at_ms.max(self.earliest_expiry_ms);
     }
 
     pub(super) fn push(&mut self, receipt: Receipt, commit: Commit) {

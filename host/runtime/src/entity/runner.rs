@@ -367,7 +367,7 @@ impl Runner {
         };
         let start = CallStart::now();
         let mut outcome = turn.run();
-        live.keep_unknown_fields(&mut outcome);
+        live.complete_write(&mut outcome);
         let took = clock::now() - now;
         request.service.call_ended(start, took);
         self.note_costs(guard, request, &outcome, now, took);

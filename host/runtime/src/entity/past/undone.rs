@@ -1,7 +1,8 @@
 //! The commands that restores have undone, whose receipts no longer prove anything.
 //!
 //! A receipt has the time of its events, but not their numbers. So a restore stores the times of the events that do not
-//! count any more, as a receipt of its own, which outlasts all receipts from before it.
+//! count any more, as a receipt of its own, which outlasts all receipts from before it. Later receipts are dated after
+//! these times, even if the clock has gone back.
 
 use bytes::{Buf, BufMut};
 use stead_proto::history::v1::EventRange;
@@ -36,6 +37,19 @@ impl Undone {
         let mut bytes = stored.map(|receipt| receipt.reply).unwrap_or_default();
         let spans = std::iter::from_fn(|| bytes.try_get_u64().ok().zip(bytes.try_get_u64().ok()));
         Ok(Self { spans: spans.collect(), ..Self::default() })
+    }
+
+    /// The earliest expiry of a receipt that does not pass for undone. `keys` are those of all receipts, if they are known.
+    pub(in crate::entity) async fn earliest_expiry_ms(
+        journal: &Journal,
+        address: &Address,
+        keys: Option<&[String]>,
+    ) -> Result<u64, StoreError> {
+        if keys.is_some_and(|keys| keys.is_empty() || !keys.contains(&key())) {
+            return Ok(0);
+        }
+        let spans = Box::pin(Self::read(journal, address)).await?.spans;
+        Ok(spans.iter().map(|(_, last)| last.saturating_add(KEPT_MS + 1)).max().unwrap_or(0))
     }
 
     /// What is undone once the entity is as it was after event `at`. `counting` are the events of that state, unless it
