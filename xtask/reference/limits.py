@@ -4,7 +4,7 @@ import math
 import re
 
 SIZES = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"), (1, "bytes")]
-MICROS = {"secs": 1_000_000, "millis": 1_000, "micros": 1}
+MICROS = {"mins": 60_000_000, "secs": 1_000_000, "millis": 1_000, "micros": 1}
 TIMES = [(3_600_000_000, "h"), (60_000_000, "min"), (1_000_000, "s"), (1_000, "ms"), (1, "µs")]
 
 
