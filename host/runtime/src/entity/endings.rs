@@ -89,7 +89,7 @@ impl Endings {
         }
     }
 
-    /// What holds up all expiries and purges, if anything does.
+    /// Returns the reason for which this node delays all expiries and purges: older nodes, a pause or an unconfirmed clock.
     pub fn hindrance(&self, journal: &Journal) -> Option<String> {
         match &*self.clearance.borrow() {
             Clearance::OutdatedNodes(nodes) => Some(format!(
