@@ -1,11 +1,10 @@
-//! Stead: a host for stateful functions in WebAssembly. This crate has the gateway, and joins it with the node and the
-//! command line. ARCHITECTURE.md is the map.
+//! Stead: a host for stateful functions in WebAssembly. This crate joins the gateway, the node and the command line.
+//! ARCHITECTURE.md is the map.
 
 #[cfg(target_env = "gnu")]
 mod allocator;
-mod gateway;
+#[cfg(target_env = "gnu")]
 mod limits;
-mod ports;
 
 const SDKS: stead_cli::Sdks = include!(concat!(env!("OUT_DIR"), "/sdks.rs"));
 
@@ -17,6 +16,6 @@ fn main() -> std::process::ExitCode {
     }
     // SAFETY: no thread has been started.
     unsafe {
-        stead_cli::main(|config, started| stead_node::run(config, ports::open, started), &SDKS)
+        stead_cli::main(|config, started| stead_node::run(config, stead_gateway::open, started), &SDKS)
     }
 }

@@ -21,8 +21,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// A self-signed certificate for localhost.
-const CERTIFICATE: &str = "host/src/gateway/testing/certificate.pem";
-const KEY: &str = "host/src/gateway/testing/key.pem";
+const CERTIFICATE: &str = "host/gateway/src/testing/certificate.pem";
+const KEY: &str = "host/gateway/src/testing/key.pem";
 const SHOP: &str = "https://shop.example";
 
 #[tokio::test]

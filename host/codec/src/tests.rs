@@ -10,7 +10,7 @@ use prost_reflect::{DescriptorPool, MessageDescriptor};
 
 static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let folders = [root.join("../src/gateway/testing"), root.join("../../proto")];
+    let folders = [root.join("../gateway/src/testing"), root.join("../../proto")];
     let mut compiler = protox::Compiler::new(folders).unwrap();
     compiler.include_imports(true).open_file("edge.proto").unwrap();
     compiler.descriptor_pool()

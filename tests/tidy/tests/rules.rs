@@ -27,6 +27,7 @@ const CRATES: &[&str] = &[
     "host/node/src",
     "host/tokens/src",
     "host/cli/src",
+    "host/gateway/src",
     "host/src",
     "guest-sdk/src",
 ];

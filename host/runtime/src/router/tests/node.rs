@@ -114,7 +114,7 @@ pub fn with_keys(key: &str, previous: &str) -> PeerIdentity {
 
 pub fn with_certificates() -> PeerIdentity {
     let file = |name: &str| {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/gateway/testing").join(name)
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../gateway/src/testing").join(name)
     };
     let files = TlsFiles { certificate: file("certificate.pem"), key: file("key.pem") };
     let files = PeerTls { files, ca: file("certificate.pem") };

@@ -26,7 +26,7 @@ pub const COMMAND: [&str; 8] = [
 pub const LAYERS: [(&str, &[&str]); 10] = [
     ("HTTP (hyper)", &["hyper", "httparse::", "h2::"]),
     ("tasks and sockets (tokio)", &["tokio::runtime", "tokio::net", "tokio::io", "mio::"]),
-    ("gateway", &["stead::gateway::", "stead_codec::"]),
+    ("gateway", &["stead_gateway::", "stead_codec::"]),
     ("router, entities, actions", &["stead_runtime::", "stead_registry::", "stead_cluster::"]),
     ("calls into the guest (wasmtime)", &["stead_wasm::", "wasmtime"]),
     ("the guest", &["0x0"]),
@@ -151,8 +151,8 @@ mod tests {
     #[test]
     fn a_function_of_no_layer_counts_for_its_callers() {
         let profile = "summary: 157\nfn=memcpy\n0 40\nfn=main\n3 7\n\
-                       fn=<hyper::Conn<stead::gateway::Io>>::poll\n1 100\ncfn=memcpy\ncalls=3 0\n+1 30\n\
-                       fn=stead::gateway::handle\ncfn=memcpy\ncalls=1 0\n* 10\n-2 10\n";
+                       fn=<hyper::Conn<stead_gateway::Io>>::poll\n1 100\ncfn=memcpy\ncalls=3 0\n+1 30\n\
+                       fn=stead_gateway::handle\ncfn=memcpy\ncalls=1 0\n* 10\n-2 10\n";
         let mut counts = Counts::default();
         add(&mut counts, profile);
         assert_eq!(counts, [130.0, 0.0, 20.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 7.0]);

@@ -1,0 +1,165 @@
+//! Replies that are sent as they are: `google.api.HttpBody`, and `google.rpc.HttpResponse` with `raw_response`.
+
+use bytes::Bytes;
+use http::header::{
+    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG, VARY,
+};
+use http::request::Parts;
+use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
+use prost::Message as _;
+use stead_proto::google::api::HttpBody;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::answer_metadata::{self, Slot};
+use crate::body::Body;
+use crate::etag::{self, AnswerTag};
+use crate::limits::{COMPRESS_BYTES_MIN, HEADER_BYTES_MAX, HEADERS_MAX};
+use stead_codec::compression;
+use stead_common::{Code, Status, text};
+use stead_wasm::AnswerMetadata;
+
+const UNKNOWN_TYPE: HeaderValue = HeaderValue::from_static("application/octet-stream");
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct RpcHttpResponse {
+    #[prost(int32, tag = "1")]
+    status: i32,
+    #[prost(message, repeated, tag = "3")]
+    headers: Vec<RpcHttpHeader>,
+    #[prost(bytes = "bytes", tag = "4")]
+    body: Bytes,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct RpcHttpHeader {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(string, tag = "2")]
+    value: String,
+}
+
+pub fn content_type(body: &HttpBody) -> HeaderValue {
+    let content_type = HeaderValue::try_from(body.content_type.as_str());
+    content_type.ok().filter(|value| !value.is_empty()).unwrap_or(UNKNOWN_TYPE)
+}
+
+/// The command may be stored, so this is no INTERNAL, which promises that nothing was.
+pub fn unsendable(fault: String) -> Status {
+    Status::new(Code::Unknown, format!("the method has run, but {fault}"))
+}
+
+pub fn of_body(reply: Bytes) -> Result<Response<Bytes>, Status> {
+    let body = HttpBody::decode(reply)
+        .map_err(|_| Status::internal("the reply is not a valid google.api.HttpBody"))?;
+    let content_type = content_type(&body);
+    let mut response = Response::new(body.data.into());
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
+    Ok(response)
+}
+
+pub fn of_response(reply: Bytes) -> Result<Response<Bytes>, Status> {
+    let RpcHttpResponse { status, headers, body } = RpcHttpResponse::decode(reply)
+        .map_err(|_| unsendable("its reply is not a valid google.rpc.HttpResponse".into()))?;
+    let has_content = !matches!(status, 204 | 205 | 304) && !body.is_empty();
+    let mut response = Response::new(if has_content { body } else { Bytes::new() });
+    *response.status_mut() = match status {
+        0 | 200..=599 => StatusCode::from_u16(status as u16).unwrap_or_default(),
+        _ => return Err(unsendable(format!("its status {status} is not 200 to 599"))),
+    };
+    let bytes: usize = headers.iter().map(|it| it.key.len() + it.value.len()).sum();
+    if headers.len() > HEADERS_MAX || bytes > HEADER_BYTES_MAX {
+        return Err(unsendable(format!(
+            "its response has more than {HEADERS_MAX} headers, or more than {HEADER_BYTES_MAX} bytes in them"
+        )));
+    }
+    for RpcHttpHeader { key, value } in headers {
+        let (Ok(name), Ok(value)) = (HeaderName::try_from(&key), HeaderValue::try_from(value))
+        else {
+            let name = text::printable(&key, 64);
+            return Err(unsendable(format!(
+                "its header {name:?} has a character that HTTP forbids, such as a line end"
+            )));
+        };
+        if name == CONTENT_TYPE
+            || name == CONTENT_ENCODING
+            || !AnswerMetadata::is_reserved(name.as_str())
+        {
+            response.headers_mut().append(name, value);
+        }
+    }
+    if has_content {
+        // Otherwise a browser would guess, and might run a user's text.
+        response.headers_mut().entry(CONTENT_TYPE).or_insert(UNKNOWN_TYPE);
+    }
+    Ok(response)
+}
+
+/// Compresses the body, or leaves it out for a client that has it. The function's `own` headers are added later.
+pub fn transfer(
+    response: Response<Bytes>,
+    request: &Parts,
+    accept_encoding: Option<&str>,
+    own: &Slot,
+) -> Response<Body> {
+    let (mut head, mut body) = response.into_parts();
+    let names = [CONTENT_TYPE, CACHE_CONTROL, ETAG, ACCEPT_RANGES];
+    let [kind, caching, mut tag, ranges] = names.map(|name| {
+        head.headers.get(&name).cloned().or_else(|| answer_metadata::header(own, &name))
+    });
+    let [kind, caching] =
+        [&kind, &caching].map(|it| it.as_ref().and_then(|it| it.to_str().ok()).unwrap_or_default());
+    let may_compress = body.len() >= COMPRESS_BYTES_MIN
+        && is_compressible(kind)
+        && !caching.contains("no-transform")
+        && !head.headers.contains_key(CONTENT_ENCODING)
+        // A client that resumes would append a range of the plain bytes to compressed ones.
+        && ranges.is_none_or(|unit| unit == "none")
+        && head.status != StatusCode::PARTIAL_CONTENT;
+    if may_compress {
+        head.headers.append(VARY, HeaderValue::from_static("accept-encoding"));
+    }
+    if head.status == StatusCode::OK && matches!(request.method, Method::GET | Method::HEAD) {
+        if tag.is_none() && !body.is_empty() && !caching.contains("no-store") {
+            let hash = xxh3_64_with_seed(&body, xxh3_64(kind.as_bytes()));
+            tag = AnswerTag::of_hash(hash).map(AnswerTag::into_value);
+            head.headers.extend(tag.clone().map(|tag| (ETAG, tag)));
+        }
+        if tag.is_some_and(|tag| etag::is_known(&tag, &request.headers)) {
+            head.status = StatusCode::NOT_MODIFIED;
+            return Response::from_parts(head, Body::empty());
+        }
+    }
+    if may_compress
+        && compression::accepts_gzip(accept_encoding)
+        && let Some(compressed) = compression::gzip(&body)
+    {
+        head.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+        head.headers.remove(CONTENT_LENGTH);
+        body = compressed.into();
+    }
+    Response::from_parts(head, Body::full(body))
+}
+
+/// Most other types are compressed already.
+fn is_compressible(content_type: &str) -> bool {
+    let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    essence.starts_with("text/")
+        || ["json", "xml", "javascript", "yaml", "wasm"].iter().any(|end| essence.ends_with(end))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_of_which_ranges_are_served_is_not_compressed() {
+        let (request, ()) = http::Request::new(()).into_parts();
+        for (unit, is_compressed) in [("none", true), ("bytes", false)] {
+            let response = Response::builder().header(CONTENT_TYPE, "text/plain");
+            let response =
+                response.header(ACCEPT_RANGES, unit).body(Bytes::from(vec![b'a'; 10_000]));
+            let sent = transfer(response.unwrap(), &request, Some("gzip"), &None);
+            assert_eq!(sent.headers().contains_key(CONTENT_ENCODING), is_compressed, "{unit}");
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! The head of a request, as an HTTP handler gets it.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use http::header::{COOKIE, EXPECT, HOST};
+use http::request::Parts;
+use http::uri::Authority;
+use http::{HeaderValue, Version};
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
+use stead_proto::web::v1::{HandlerRequest, Header};
+
+use crate::pages::AllowedHosts;
+use crate::remote::RemoteEnd;
+use stead_common::Status;
+use stead_runtime::action::is_kept_from_handlers;
+
+/// Parsers of URLs take a backslash for a slash, and would see another path than the host.
+const IN_PATH: &AsciiSet = &CONTROLS.add(b'\\');
+
+/// Code that resolved such a path would leave its prefix or its folder.
+pub fn check_path(path: &str) -> Result<(), Status> {
+    let decoded = Cow::<[u8]>::from(percent_decode_str(path));
+    let mut segments = decoded.split(|byte| matches!(byte, b'/' | b'\\'));
+    match segments.any(|segment| matches!(segment, b"." | b"..") || segment.contains(&0)) {
+        true => Err(Status::invalid_argument(
+            "the path has a segment `.` or `..`, or a zero byte; send it without them",
+        )),
+        false => Ok(()),
+    }
+}
+
+pub fn read(
+    parts: &Parts,
+    remote: &RemoteEnd,
+    scheme: &str,
+    hosts: &AllowedHosts,
+) -> Result<HandlerRequest, Status> {
+    let authority = authority(parts, remote, hosts)?;
+    let header = |name: &str, value: &[u8]| Header {
+        name: name.into(),
+        value: Bytes::copy_from_slice(value),
+    };
+    let mut headers = Vec::with_capacity(parts.headers.len() + 1);
+    headers.push(header(HOST.as_str(), authority.as_bytes()));
+    for (name, value) in &parts.headers {
+        if !(name == HOST || name == COOKIE || name == EXPECT || is_kept_from_handlers(name)) {
+            headers.push(header(name.as_str(), value.as_bytes()));
+        }
+    }
+    // HTTP/2 may send each cookie on a line of its own.
+    let cookies: Vec<_> = parts.headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
+    if !cookies.is_empty() {
+        headers.push(header(COOKIE.as_str(), &cookies.join(&b"; "[..])));
+    }
+    let mut target: String = utf8_percent_encode(parts.uri.path(), IN_PATH).collect();
+    if let Some(query) = parts.uri.query() {
+        target.push('?');
+        target.extend(utf8_percent_encode(query, CONTROLS));
+    }
+    let version = match parts.version {
+        Version::HTTP_10 => "1.0",
+        Version::HTTP_2 => "2",
+        _ => "1.1",
+    };
+    Ok(HandlerRequest {
+        method: parts.method.as_str().into(),
+        scheme: scheme.into(),
+        authority: authority.into(),
+        target,
+        headers,
+        client_address: remote.client_address(&parts.headers).to_string(),
+        version: version.into(),
+        ..HandlerRequest::default()
+    })
+}
+
+/// The handler makes a URL of it, so it must be no more than a name and a port.
+fn authority<'a>(
+    parts: &'a Parts,
+    remote: &RemoteEnd,
+    hosts: &AllowedHosts,
+) -> Result<&'a str, Status> {
+    let called = match (remote.forwarded_host(&parts.headers), parts.uri.authority()) {
+        (Some(forwarded), _) => hosts.check(forwarded).map(|()| forwarded)?,
+        (None, Some(authority)) => authority.as_str(),
+        // HTTP/1.0 needs none.
+        (None, None) => {
+            parts.headers.get(HOST).map_or("localhost", |it| it.to_str().unwrap_or_default())
+        }
+    };
+    let is_plain =
+        called.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte));
+    let is_whole =
+        |it: Authority| !it.host().is_empty() && (it.host() == called || it.port_u16().is_some());
+    match is_plain && called.parse().is_ok_and(is_whole) {
+        true => Ok(called),
+        false => Err(Status::invalid_argument(
+            "header host must be a name or address, with a port if needed",
+        )),
+    }
+}
