@@ -16,6 +16,9 @@ fn main() -> std::process::ExitCode {
     }
     // SAFETY: no thread has been started.
     unsafe {
-        stead_cli::main(|config, started| stead_node::run(config, stead_gateway::open, started), &SDKS)
+        stead_cli::main(
+            |config, started| stead_node::run(config, stead_gateway::open, started),
+            &SDKS,
+        )
     }
 }

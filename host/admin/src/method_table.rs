@@ -13,7 +13,8 @@ use stead_common::config::AdminRole::{Deploy, Everything, Read};
 use stead_common::{Address, Status};
 use stead_registry::kind::workflow::StepAct;
 use stead_runtime::action::Replies;
-use stead_runtime::entity::{ScheduleOrder, WorkflowEnd, schedule_address};
+use stead_runtime::entity::WorkflowEnd;
+use stead_runtime::schedules::{ScheduleOrder, schedule_address};
 use stead_runtime::topic::subscription_address;
 
 type MethodHandler<T> = for<'a> fn(&'a Admin, Bytes) -> BoxFuture<'a, Result<T, Status>>;

@@ -9,8 +9,8 @@ use crate::errors::from_store;
 use stead_common::{Status, text};
 use stead_journal::{OutboxRow, WorkflowState};
 use stead_registry::{Live, Schedule};
-use stead_runtime::entity::{ScheduleOrder, ScheduleStatus, StoredRun};
 use stead_runtime::request::CallError;
+use stead_runtime::schedules::{ScheduleOrder, ScheduleStatus, StoredRun};
 
 impl Admin {
     pub(crate) async fn list_schedules(&self) -> Result<api::ListSchedulesResponse, Status> {

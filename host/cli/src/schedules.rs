@@ -10,7 +10,7 @@ use crate::output::{Printer, printable};
 use crate::render;
 use stead_common::clock;
 use stead_registry::calendar::Calendar;
-use stead_runtime::entity::ScheduleOrder;
+use stead_runtime::schedules::ScheduleOrder;
 
 pub async fn run(command: SchedulesCommand, out: &Printer) -> Result<(), Failed> {
     match command {

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::wire::Wire;
 use crate::limits;
+use crate::wire::Wire;
 use stead_common::clock::{self, Instant};
 
 /// Nearly always only the task of the connection uses it.

@@ -12,8 +12,8 @@ use http::{HeaderMap, HeaderValue};
 use http_body::{Frame, SizeHint};
 
 use crate::connections::ConnectionNumber;
-use crate::unread::{UnreadAnswer, UnreadAnswers};
 use crate::limits;
+use crate::unread::{UnreadAnswer, UnreadAnswers};
 use stead_codec::frame::GRPC_STATUS;
 use stead_common::Status;
 

@@ -24,9 +24,9 @@ use crate::durable_stream::position::{ReadMode, ReadQuery, ReadStart, StreamOffs
 use crate::durable_stream::reader::StreamReader;
 use crate::etag::AnswerTag;
 use crate::exchange::Exchange;
+use crate::limits;
 use crate::route::Endpoint;
 use crate::{connect, error};
-use crate::limits;
 use stead_common::trace::Trace;
 use stead_common::{Status, clock};
 use stead_runtime::request::Consistency;

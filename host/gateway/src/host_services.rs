@@ -7,8 +7,8 @@ use stead_proto::grpc::health::v1::HealthCheckRequest;
 
 use crate::backend::Streamed;
 use crate::health::Health;
-use crate::route::{Callee, Endpoint};
 use crate::limits::HEALTH_REQUEST_BYTES_MAX;
+use crate::route::{Callee, Endpoint};
 use stead_admin::reflection::{Reflection, host_files};
 use stead_codec::transcode;
 use stead_common::Status;

@@ -7,8 +7,8 @@ use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, Value};
 
 use crate::answer_metadata::{self, Slot};
-use crate::raw_body::unsendable;
 use crate::limits::HEADER_BYTES_MAX;
+use crate::raw_body::unsendable;
 use stead_codec::transcode;
 use stead_common::Status;
 use stead_registry::{EdgeOptions, LocationPart};

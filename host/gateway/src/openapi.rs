@@ -18,12 +18,12 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use crate::body::Body;
+use crate::limits::{IDEMPOTENCY_KEY_BYTES_MAX, OPENAPI_BYTES_MAX};
 use crate::openapi::object::{ObjectText, list};
 use crate::openapi::operations::{Described, DescribedRoute, Operation, PathNames};
 use crate::openapi::schemas::{DescribedModule, Schemas, ambiguous};
 use crate::route::{Callee, Endpoint, Routes};
 use crate::{connect, error, head};
-use crate::limits::{IDEMPOTENCY_KEY_BYTES_MAX, OPENAPI_BYTES_MAX};
 use stead_common::{Code, Digest, Status};
 use stead_registry::{Live, Service};
 

@@ -6,11 +6,11 @@ use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;
 
 use crate::admin::{AdminBackend, OperatorCalls};
+use crate::limits;
 use crate::pages::AllowedHosts;
 use crate::server::{self, ServerOptions};
 use crate::services::Services;
 use crate::tls;
-use crate::limits;
 use stead_common::config::Config;
 use stead_node::{Gateway, NodeParts, ServingPort, ServingPorts};
 use stead_outgoing::Outgoing;

@@ -9,9 +9,9 @@ use prost::Message as _;
 use prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 use stead_proto::google::api::HttpRule;
 
+use crate::limits;
 use crate::mounts::Mount;
 use crate::template::{Template, Tree, Variable};
-use crate::limits;
 use stead_codec::json_direct::JsonWriter;
 use stead_codec::json_write::EnumFormat;
 use stead_codec::transcode;

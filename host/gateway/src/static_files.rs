@@ -18,8 +18,8 @@ use http_body::Frame;
 use percent_encoding::percent_decode_str;
 
 use crate::body::Body;
-use crate::{error, head};
 use crate::limits::ANSWER_PIECE_BYTES;
+use crate::{error, head};
 use stead_codec::compression;
 use stead_common::{Code, Status};
 use stead_registry::static_folder::{self, StaticFile, StaticFolder};

@@ -23,6 +23,7 @@ use crate::connections::ConnectionNumber;
 use crate::edge_span::EdgeSpan;
 use crate::head::{self, X_REQUEST_ID};
 use crate::incoming::RequestContent;
+use crate::limits;
 use crate::mounts::{Mount, MountedHandler};
 use crate::protocol::Protocol;
 use crate::remote::RemoteEnd;
@@ -33,7 +34,6 @@ use crate::web::upload::RequestUpload;
 use crate::{
     answer_metadata, error, exchange, pages, raw_body, static_files, template, write_tokens,
 };
-use crate::limits;
 use stead_common::telemetry::HttpLabels;
 use stead_common::{Status, clock, text};
 use stead_runtime::action::HandlerBody;

@@ -1,5 +1,4 @@
-//! The life of an entity: its mailbox, its turns, activation and passivation, its effects and
-//! timers.
+//! The life of an entity: its mailbox, its turns, activation and passivation.
 //!
 //! An entity in memory has an `Actor`. The task that runs its turns holds its instance: the task of
 //! the call if the entity was idle, otherwise one task that works through the mailbox. Between turns
@@ -13,7 +12,7 @@
 //! durable; timers wait for their time. A command that waits for other functions leaves its shard
 //! first, so that no shard waits for another.
 //!
-//! The outbox and the timers belong here because they stop and move with the entities of a shard.
+//! The outbox and the timers are modules beside this one, and stop and move with the entities of a shard.
 //! The runner hands them each write within its turn, not by a queue, which keeps the order of
 //! effects and the bounds on memory.
 //!
@@ -50,33 +49,25 @@ mod load;
 mod difference;
 mod twin;
 
-mod turn;
+pub(crate) mod turn;
 
-mod admission;
+pub(crate) mod admission;
 
-mod actor;
+pub(crate) mod actor;
 
 mod residents;
 
 mod activation;
 
-mod due_timer;
+pub(crate) mod due_timer;
 
-mod runner;
+pub(crate) mod runner;
 
 mod remembered;
 
-mod commands;
+pub(crate) mod commands;
 
-pub(crate) mod atomic;
-
-mod schedules;
-
-mod outbox;
-
-mod timers;
-
-mod entities;
+pub(crate) mod entities;
 
 mod handoff;
 
@@ -107,7 +98,6 @@ pub use heavy::{HeavyEntity, TurnCosts};
 pub use inspect::StateAt;
 pub use operate::WorkflowEnd;
 pub use remembered::RememberedAnswer;
-pub use schedules::{ScheduleOrder, ScheduleState, ScheduleStatus, StoredRun, schedule_address};
 pub(crate) use sharing::MoveReason;
 pub use trial::{Trial, TrialEnd};
 

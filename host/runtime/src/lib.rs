@@ -19,6 +19,14 @@ pub mod rollout;
 
 pub mod entity;
 
+mod atomic;
+
+pub mod schedules;
+
+mod outbox;
+
+mod timers;
+
 pub mod action;
 
 pub mod replicated;

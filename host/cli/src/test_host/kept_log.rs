@@ -25,8 +25,7 @@ impl KeptLog {
     /// Takes the log of this process.
     pub fn begin() -> Self {
         let kept = Self::default();
-        let filter =
-            format!("{},stead_node=error,stead_runtime::entity::outbox=info", lines::FILTER);
+        let filter = format!("{},stead_node=error,stead_runtime::outbox=info", lines::FILTER);
         log::init_into(true, &filter, kept.clone());
         kept
     }

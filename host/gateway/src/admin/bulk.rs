@@ -14,9 +14,9 @@ use stead_proto::admin::v1::call_in_bulk_request::Call;
 use stead_proto::admin::v1::call_in_bulk_response::{CallResult, Outcome};
 
 use crate::backend::CallContext;
+use crate::limits;
 use crate::route::{Callee, Endpoint};
 use crate::services::Services;
-use crate::limits;
 use stead_common::clock::{self, Instant};
 use stead_common::failure_rule::Verdict;
 use stead_common::{Repeater, Status, text};

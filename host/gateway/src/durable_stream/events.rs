@@ -12,8 +12,8 @@ use serde_json::json;
 use crate::body::Body;
 use crate::durable_stream::reader::StreamReader;
 use crate::journal_pages::PageFormat;
-use crate::stream::keep_alive;
 use crate::limits;
+use crate::stream::keep_alive;
 use stead_common::clock;
 
 /// The protocol has no event for an error. The answer ends, and the client learns the reason from its next request.

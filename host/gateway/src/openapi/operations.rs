@@ -5,16 +5,14 @@ use std::collections::{HashMap, VecDeque};
 use prost_reflect::{FieldDescriptor, Kind};
 use serde_json::{Value, json};
 
-use crate::openapi::example;
-use crate::openapi::object::{ObjectText, list};
-use crate::openapi::schemas::{DescribedModule, Schemas};
-use crate::route::{
-    Binding, Callee, Endpoint, RequestBody, is_http_body, is_http_body_field,
-};
-use crate::template::{PathSegment, Variable};
 use crate::limits::{
     OPENAPI_FIELDS_VISITED_MAX, OPENAPI_PARAMETER_DEPTH_MAX, OPENAPI_PARAMETERS_MAX,
 };
+use crate::openapi::example;
+use crate::openapi::object::{ObjectText, list};
+use crate::openapi::schemas::{DescribedModule, Schemas};
+use crate::route::{Binding, Callee, Endpoint, RequestBody, is_http_body, is_http_body_field};
+use crate::template::{PathSegment, Variable};
 use stead_codec::json_write::SpecialForm;
 use stead_codec::transcode;
 use stead_registry::{EdgeOptions, Kind as FunctionKind};

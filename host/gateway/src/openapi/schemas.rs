@@ -8,8 +8,8 @@ use prost_reflect::{
 };
 use serde_json::{Value, json};
 
-use crate::openapi::object::{ObjectText, list};
 use crate::limits::{OPENAPI_BYTES_MAX, OPENAPI_ONEOF_MAX};
+use crate::openapi::object::{ObjectText, list};
 use stead_codec::json_write::SpecialForm;
 use stead_registry::Module;
 use stead_registry::comments::Comments;

@@ -14,13 +14,13 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
 
 use crate::backend::{Backend, CallContext};
+use crate::limits;
 use crate::protocol::Codec;
 use crate::route::Endpoint;
 use crate::socket::metered::ArrivingBytes;
 use crate::socket::transport::{self, Broken, Socket, SocketSink};
 use crate::stream::format::StreamFormat;
 use crate::stream::source::{AnswerSource, SentMessage};
-use crate::limits;
 use stead_codec::transcode;
 use stead_common::budget::Budget;
 use stead_common::{Code, Status, clock};

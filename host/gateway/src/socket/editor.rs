@@ -12,9 +12,9 @@ use tokio::time::MissedTickBehavior;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
 
+use crate::limits;
 use crate::socket::metered::ArrivingBytes;
 use crate::socket::transport::{self, Broken, Socket, SocketSink};
-use crate::limits;
 use stead_common::budget::Budget;
 use stead_common::{Status, clock};
 use stead_runtime::document::{DocumentSession, ToEditor};

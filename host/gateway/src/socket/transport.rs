@@ -14,8 +14,8 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, O
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
 
-use crate::socket::metered::{ArrivingBytes, MeteredIo};
 use crate::limits;
+use crate::socket::metered::{ArrivingBytes, MeteredIo};
 use stead_common::Status;
 use stead_common::budget::Budget;
 

@@ -15,12 +15,12 @@ use stead_proto::google::api::HttpBody;
 
 use crate::body::Body;
 use crate::exchange::{Exchange, log_failure};
+use crate::limits;
 use crate::route::Endpoint;
 use crate::stream::format::StreamFormat;
 use crate::stream::keep_alive;
 use crate::stream::source::{AnswerSource, SentMessage};
 use crate::{answer_metadata, error, raw_body, write_tokens};
-use crate::limits;
 use stead_common::{Code, Status};
 use stead_runtime::request::KnownWrites;
 

@@ -1,8 +1,8 @@
 use http::Request;
 use serde_json::json;
 
-use crate::testing::{all, gunzip, open};
 use crate::limits;
+use crate::testing::{all, gunzip, open};
 use stead_codec::compression;
 
 const PROTO: (&str, &str) = ("content-type", "application/proto");

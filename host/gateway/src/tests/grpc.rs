@@ -6,8 +6,8 @@ use http::Request;
 use prost::Message as _;
 use serde_json::json;
 
-use crate::testing::{Port, all, framed, open, unframe};
 use crate::limits;
+use crate::testing::{Port, all, framed, open, unframe};
 use stead_codec::compression;
 use stead_codec::frame;
 

@@ -1,8 +1,8 @@
 use http::Request;
 use serde_json::json;
 
-use crate::testing::open;
 use crate::limits;
+use crate::testing::open;
 
 #[tokio::test]
 async fn every_binding_of_a_method_works() {

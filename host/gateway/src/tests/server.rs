@@ -6,9 +6,9 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::limits::{self, KIB};
 use crate::server::ServerOptions;
 use crate::testing::{LARGE_ANSWER_BYTES, Port, open, open_with};
-use crate::limits::{self, KIB};
 use stead_common::testing::HeldClock;
 
 const SHORT: Duration = Duration::from_millis(60);

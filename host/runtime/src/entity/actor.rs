@@ -22,33 +22,33 @@ use stead_journal::{Commit, DueTimer};
 use stead_registry::Service;
 use stead_wasm::Answer;
 
-pub(super) use lending::{LentGuard, LockOffer};
+pub(crate) use lending::{LentGuard, LockOffer};
 
 /// An entity in memory. The residents forget it only while it is at rest, cold, and has no write on
 /// its way.
-pub(super) struct Actor {
-    pub(super) address: Address,
-    pub(super) shard: Shard,
+pub(crate) struct Actor {
+    pub(crate) address: Address,
+    pub(crate) shard: Shard,
     inner: Mutex<Inner>,
     // Read by operators and the eviction without disturbing a turn.
     seq: AtomicU64,
     memory_bytes: AtomicUsize,
     /// It is loaded and not deleted. Otherwise only the store can say whether it exists.
     is_present: AtomicBool,
-    pub(super) used_at: Mutex<Instant>,
+    pub(crate) used_at: Mutex<Instant>,
     /// It kept the entities waiting with which it shared an instance, or found no room among them.
     lives_alone: AtomicBool,
     /// Its last instance was too large for a snapshot.
     has_large_state: AtomicBool,
-    pub(super) listed: Listed,
+    pub(crate) listed: Listed,
 }
 
 /// In which lists of the residents the actor is: at most once in each.
 #[derive(Default)]
-pub(super) struct Listed {
-    pub(super) in_ring: AtomicBool,
-    pub(super) has_idle_check: AtomicBool,
-    pub(super) passivate_after_ms: AtomicU64,
+pub(crate) struct Listed {
+    pub(crate) in_ring: AtomicBool,
+    pub(crate) has_idle_check: AtomicBool,
+    pub(crate) passivate_after_ms: AtomicU64,
 }
 
 struct Inner {
@@ -79,13 +79,13 @@ const COLD: Phase = Phase::Cold { failures: 0, retry_at: None };
 
 /// A request to an actor.
 #[derive(Clone, Copy)]
-pub(super) enum Task<'a> {
+pub(crate) enum Task<'a> {
     Command(&'a Request),
     Timer(&'a DueTimer),
 }
 
 /// A task in a mailbox.
-pub(super) enum QueuedTask {
+pub(crate) enum QueuedTask {
     Command(Request),
     /// The turn reads the timer's command from the store.
     Timer(DueTimer),
@@ -95,7 +95,7 @@ pub(super) enum QueuedTask {
 
 impl QueuedTask {
     /// Empty for a timer, whose trace begins with its turn.
-    pub(super) fn trace(&self) -> Trace {
+    pub(crate) fn trace(&self) -> Trace {
         match self {
             Self::Command(request) => request.trace.clone(),
             Self::Timer(_) | Self::Lock(_) => Trace::default(),
@@ -103,36 +103,36 @@ impl QueuedTask {
     }
 }
 
-pub(super) struct Envelope {
-    pub(super) task: QueuedTask,
+pub(crate) struct Envelope {
+    pub(crate) task: QueuedTask,
     /// Counts the task for as long as it waits, even if its caller goes away.
     _permit: Arc<AdmissionPermit>,
     /// Ends when the task has its turn. Empty if none was before it.
-    pub(super) wait: Span,
-    pub(super) result: oneshot::Sender<TurnResult>,
+    pub(crate) wait: Span,
+    pub(crate) result: oneshot::Sender<TurnResult>,
 }
 
 /// What a turn answers, and what must be true before that may leave.
-pub(super) struct TurnResult {
-    pub(super) answer: Result<Answer, CallError>,
+pub(crate) struct TurnResult {
+    pub(crate) answer: Result<Answer, CallError>,
     /// The newest write that the answer could have seen. It must be durable.
-    pub(super) after_commit: Option<Commit>,
+    pub(crate) after_commit: Option<Commit>,
     /// Of an answer from memory: the fence that must still stand.
-    pub(super) leased_fence: Option<Fence>,
+    pub(crate) leased_fence: Option<Fence>,
     /// Synchronous effects: each ends when it was tried once.
-    pub(super) sync_effects: Vec<oneshot::Receiver<()>>,
+    pub(crate) sync_effects: Vec<oneshot::Receiver<()>>,
     /// The command's write is held. This result counts instead, and comes once the write is queued.
-    pub(super) held: Option<oneshot::Receiver<TurnResult>>,
+    pub(crate) held: Option<oneshot::Receiver<TurnResult>>,
     /// The write begins an erasure.
-    pub(super) erases: bool,
+    pub(crate) erases: bool,
     /// The answer is from the receipt of an atomic command.
-    pub(super) repeats_atomic: bool,
+    pub(crate) repeats_atomic: bool,
     /// The write brings an expiry or a purge.
-    pub(super) causes_ending: bool,
+    pub(crate) causes_ending: bool,
 }
 
 impl TurnResult {
-    pub(super) fn of(answer: Result<Answer, CallError>, after_commit: Option<Commit>) -> Self {
+    pub(crate) fn of(answer: Result<Answer, CallError>, after_commit: Option<Commit>) -> Self {
         Self {
             answer,
             after_commit,
@@ -159,7 +159,7 @@ impl From<Status> for TurnResult {
 }
 
 /// What became of a task that was offered to an actor.
-pub(super) enum Offer {
+pub(crate) enum Offer {
     /// The entity was at rest: the caller runs the turn.
     Run(TurnGuard),
     /// The entity was at rest, but the turn has to wait for something. The caller has the mailbox
@@ -173,7 +173,7 @@ pub(super) enum Offer {
 }
 
 impl Actor {
-    pub(super) fn new(address: Address, shard: Shard) -> Self {
+    pub(crate) fn new(address: Address, shard: Shard) -> Self {
         let (queue, last_write, retire) = (VecDeque::new(), None, false);
         Self {
             address,
@@ -198,7 +198,7 @@ impl Actor {
 
     /// Takes a task in. `can_run_now` says whether its turn can run on this instance without
     /// waiting.
-    pub(super) fn offer(
+    pub(crate) fn offer(
         self: &Arc<Self>,
         task: Task<'_>,
         permit: &Arc<AdmissionPermit>,
@@ -239,7 +239,7 @@ impl Actor {
     }
 
     /// The right to load the entity, if it is cold and does not back off.
-    pub(super) fn load(self: &Arc<Self>) -> Option<TurnGuard> {
+    pub(crate) fn load(self: &Arc<Self>) -> Option<TurnGuard> {
         let mut inner = self.inner.lock();
         if !matches!(inner.phase, Phase::Cold { retry_at: None, .. }) {
             return None;
@@ -250,14 +250,14 @@ impl Actor {
 
     /// The right to do something in an entity's place that is not in memory, whether it backs off or
     /// not.
-    pub(super) fn seize(self: &Arc<Self>) -> Option<TurnGuard> {
+    pub(crate) fn seize(self: &Arc<Self>) -> Option<TurnGuard> {
         self.forgive();
         self.load()
     }
 
     /// The right to act in an entity's place, ahead of its mailbox. The error gives it after the turn that runs, or ends
     /// if it is to be asked for again.
-    pub(super) fn interrupt(self: &Arc<Self>) -> Result<TurnGuard, oneshot::Receiver<LentGuard>> {
+    pub(crate) fn interrupt(self: &Arc<Self>) -> Result<TurnGuard, oneshot::Receiver<LentGuard>> {
         let mut inner = self.inner.lock();
         if matches!(inner.phase, Phase::Busy { .. } | Phase::Gone) {
             let (holder, lent) = oneshot::channel();
@@ -275,7 +275,7 @@ impl Actor {
     }
 
     /// Ends the pause after failed activations: their cause may be gone.
-    pub(super) fn forgive(&self) {
+    pub(crate) fn forgive(&self) {
         let mut inner = self.inner.lock();
         if matches!(inner.phase, Phase::Cold { .. }) {
             inner.phase = COLD;
@@ -283,35 +283,35 @@ impl Actor {
     }
 
     /// For operators.
-    pub(super) fn note_size(&self, seq: Seq, life: &Life, memory_bytes: usize) {
+    pub(crate) fn note_size(&self, seq: Seq, life: &Life, memory_bytes: usize) {
         self.is_present.store(!life.is_new || seq == Seq::ZERO, Ordering::Relaxed);
         self.seq.store(seq.0, Ordering::Relaxed);
         self.memory_bytes.store(memory_bytes, Ordering::Relaxed);
     }
 
     /// The host acts in its place, and may delete it.
-    pub(super) fn note_held(&self) {
+    pub(crate) fn note_held(&self) {
         self.is_present.store(false, Ordering::Relaxed);
     }
 
-    pub(super) fn is_present(&self) -> bool {
+    pub(crate) fn is_present(&self) -> bool {
         self.is_present.load(Ordering::Relaxed)
     }
 
-    pub(super) fn seq(&self) -> Seq {
+    pub(crate) fn seq(&self) -> Seq {
         Seq(self.seq.load(Ordering::Relaxed))
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         self.memory_bytes.load(Ordering::Relaxed)
     }
 
     /// How many commands wait.
-    pub(super) fn queued(&self) -> usize {
+    pub(crate) fn queued(&self) -> usize {
         self.inner.lock().queue.len()
     }
 
-    pub(super) fn is_hot(&self) -> bool {
+    pub(crate) fn is_hot(&self) -> bool {
         match self.inner.lock().phase {
             Phase::Ready(_) | Phase::Busy { .. } => true,
             Phase::Cold { .. } | Phase::Gone => false,
@@ -319,7 +319,7 @@ impl Actor {
     }
 
     /// The service of the instance, if the entity is at rest.
-    pub(super) fn service_at_rest(&self) -> Option<Arc<Service>> {
+    pub(crate) fn service_at_rest(&self) -> Option<Arc<Service>> {
         match &self.inner.lock().phase {
             Phase::Ready(live) => Some(live.service.clone()),
             Phase::Cold { .. } | Phase::Busy { .. } | Phase::Gone => None,
@@ -327,14 +327,14 @@ impl Actor {
     }
 
     /// The newest write, unless it and all before it are known to have ended.
-    pub(super) fn pending_write(&self) -> Option<Commit> {
+    pub(crate) fn pending_write(&self) -> Option<Commit> {
         let inner = self.inner.lock();
         inner.last_write.clone().filter(|commit| !commit.has_ended())
     }
 
     /// Takes the instance out, if the entity is at rest, has not been used after `idle_since`, and
     /// its writes have ended.
-    pub(super) fn evict(&self, idle_since: Option<Instant>) -> Option<Box<LiveInstance>> {
+    pub(crate) fn evict(&self, idle_since: Option<Instant>) -> Option<Box<LiveInstance>> {
         let mut inner = self.inner.lock();
         let used = idle_since.is_some_and(|since| *self.used_at.lock() > since);
         if used || !inner.writes_ended() {
@@ -354,32 +354,32 @@ impl Actor {
     }
 
     /// Has the instance dropped before the next turn.
-    pub(super) fn retire(&self) {
+    pub(crate) fn retire(&self) {
         let mut inner = self.inner.lock();
         inner.retire = matches!(inner.phase, Phase::Busy { .. } | Phase::Ready(_));
     }
 
     /// Its next loads are into an instance of its own.
-    pub(super) fn live_alone(&self) {
+    pub(crate) fn live_alone(&self) {
         self.lives_alone.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn lives_alone(&self) -> bool {
+    pub(crate) fn lives_alone(&self) -> bool {
         self.lives_alone.load(Ordering::Relaxed)
     }
 
     /// Its next instance does without snapshots for a while.
-    pub(super) fn note_large_state(&self) {
+    pub(crate) fn note_large_state(&self) {
         self.has_large_state.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn take_large_state(&self) -> bool {
+    pub(crate) fn take_large_state(&self) -> bool {
         self.has_large_state.swap(false, Ordering::Relaxed)
     }
 
     /// Makes the actor unusable if it is cold and does not back off, so that the residents may
     /// forget it.
-    pub(super) fn bury(&self) -> bool {
+    pub(crate) fn bury(&self) -> bool {
         let mut inner = self.inner.lock();
         let can_go = match &inner.phase {
             Phase::Cold { retry_at, .. } => {
@@ -439,23 +439,23 @@ impl Inner {
 }
 
 /// A write that waits: it belongs to an atomic command, erases the entity, or sets a timer with a calendar.
-pub(super) struct HeldChange {
-    pub(super) change: EntityChange,
-    pub(super) trace: Trace,
-    pub(super) result: oneshot::Sender<TurnResult>,
+pub(crate) struct HeldChange {
+    pub(crate) change: EntityChange,
+    pub(crate) trace: Trace,
+    pub(crate) result: oneshot::Sender<TurnResult>,
 }
 
 /// The right to run an entity's turns. Exactly one exists while the actor is busy.
 #[must_use]
-pub(super) struct TurnGuard {
-    pub(super) actor: Arc<Actor>,
-    pub(super) live: Option<Box<LiveInstance>>,
+pub(crate) struct TurnGuard {
+    pub(crate) actor: Arc<Actor>,
+    pub(crate) live: Option<Box<LiveInstance>>,
     /// The node had no room for the last turn: others are refused for a while.
-    pub(super) no_room: Option<Status>,
+    pub(crate) no_room: Option<Status>,
     /// The write of the last turn, which is checked and stored before the next turn.
-    pub(super) held: Option<Box<HeldChange>>,
+    pub(crate) held: Option<Box<HeldChange>>,
     /// The turn is a call of an atomic command, so any write is held.
-    pub(super) takes_part: bool,
+    pub(crate) takes_part: bool,
     is_finished: bool,
 }
 
@@ -473,7 +473,7 @@ impl TurnGuard {
 
     /// Leaves a write to the task that works through the mailbox.
     #[cold]
-    pub(super) fn hold(&mut self, change: EntityChange, trace: Trace) -> TurnResult {
+    pub(crate) fn hold(&mut self, change: EntityChange, trace: Trace) -> TurnResult {
         let (result, queued) = oneshot::channel();
         self.held = Some(Box::new(HeldChange { change, trace, result }));
         TurnResult { held: Some(queued), ..TurnResult::of(Ok(Answer::None), None) }
@@ -481,7 +481,7 @@ impl TurnGuard {
 
     /// Has a command that ran on the task of its call run again, before those that have arrived since.
     #[cold]
-    pub(super) fn put_back(
+    pub(crate) fn put_back(
         &self,
         request: &Request,
         permit: &Arc<AdmissionPermit>,
@@ -493,14 +493,14 @@ impl TurnGuard {
     }
 
     /// Lets the entities run with which this one shares an instance.
-    pub(super) fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         if let Some(live) = &mut self.live {
             live.instance.release();
         }
     }
 
     /// Ends the right if the node had no room for the last turn.
-    pub(super) fn rest_without_room(mut self) -> Option<Self> {
+    pub(crate) fn rest_without_room(mut self) -> Option<Self> {
         let Some(status) = self.no_room.take() else { return Some(self) };
         let failures = self.failures();
         self.give_up(failures, Some(clock::now() + limits::NO_ROOM_PAUSE), &status.into());
@@ -508,7 +508,7 @@ impl TurnGuard {
     }
 
     /// The next task of the mailbox. None: the mailbox was empty, and the right has ended.
-    pub(super) fn next(&mut self) -> Option<Envelope> {
+    pub(crate) fn next(&mut self) -> Option<Envelope> {
         let mut inner = self.actor.inner.lock();
         let next = inner.queue.pop_front();
         if next.is_none() {
@@ -519,7 +519,7 @@ impl TurnGuard {
     }
 
     /// Ends the right, unless tasks wait: then it comes back, for the mailbox to be worked through.
-    pub(super) fn finish(mut self) -> Option<Self> {
+    pub(crate) fn finish(mut self) -> Option<Self> {
         let mut inner = self.actor.inner.lock();
         if inner.queue.is_empty() && self.held.is_none() {
             inner.rest(&mut self.live);
@@ -529,32 +529,32 @@ impl TurnGuard {
         (!self.is_finished).then_some(self)
     }
 
-    pub(super) fn take_holder(&self) -> Option<oneshot::Sender<LentGuard>> {
+    pub(crate) fn take_holder(&self) -> Option<oneshot::Sender<LentGuard>> {
         self.actor.inner.lock().holder.take()
     }
 
     /// Whether the instance is to be dropped before the next turn.
-    pub(super) fn take_retire(&self) -> bool {
+    pub(crate) fn take_retire(&self) -> bool {
         std::mem::take(&mut self.actor.inner.lock().retire)
     }
 
-    pub(super) fn last_write(&self) -> Option<Commit> {
+    pub(crate) fn last_write(&self) -> Option<Commit> {
         self.actor.inner.lock().last_write.clone()
     }
 
-    pub(super) fn note_write(&self, commit: &Commit) {
+    pub(crate) fn note_write(&self, commit: &Commit) {
         self.actor.inner.lock().last_write = Some(commit.clone());
     }
 
     /// Activations that failed in a row before this one.
-    pub(super) fn failures(&self) -> u32 {
+    pub(crate) fn failures(&self) -> u32 {
         match self.actor.inner.lock().phase {
             Phase::Busy { failures } | Phase::Cold { failures, .. } => failures,
             Phase::Ready(_) | Phase::Gone => 0,
         }
     }
 
-    pub(super) fn activated(&self) {
+    pub(crate) fn activated(&self) {
         if let Phase::Busy { failures } = &mut self.actor.inner.lock().phase {
             *failures = 0;
         }
@@ -562,7 +562,7 @@ impl TurnGuard {
 
     /// The entity cannot be loaded: answers everything that waits, and everything that comes before
     /// `retry_at`, with `error`.
-    pub(super) fn give_up(mut self, failures: u32, retry_at: Option<Instant>, error: &CallError) {
+    pub(crate) fn give_up(mut self, failures: u32, retry_at: Option<Instant>, error: &CallError) {
         self.is_finished = true;
         let waiting = {
             let mut inner = self.actor.inner.lock();

@@ -10,7 +10,7 @@ use stead_common::{Fence, InFlight, InFlightPermit, Shard, Status, has_share};
 use stead_journal::OwnedShards;
 use stead_registry::{InHand, Service};
 
-pub(super) struct Admission {
+pub(crate) struct Admission {
     owned_shards: OwnedShards,
     in_flight: InFlight,
     bytes: AtomicUsize,
@@ -19,7 +19,7 @@ pub(super) struct Admission {
 }
 
 /// Counts a command until it is dropped.
-pub(super) struct AdmissionPermit {
+pub(crate) struct AdmissionPermit {
     admission: Arc<Admission>,
     /// None for a timer.
     in_hand: Option<InHand>,
@@ -30,14 +30,14 @@ pub(super) struct AdmissionPermit {
 }
 
 impl Admission {
-    pub(super) fn new(owned_shards: OwnedShards, metrics: Metrics) -> Arc<Self> {
+    pub(crate) fn new(owned_shards: OwnedShards, metrics: Metrics) -> Arc<Self> {
         let (bytes, draining) = (AtomicUsize::new(0), AtomicBool::new(false));
         let in_flight = InFlight::default();
         Arc::new(Self { owned_shards, in_flight, bytes, draining, metrics })
     }
 
     /// UNAVAILABLE while the node drains, RESOURCE_EXHAUSTED if too many commands are in hand.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         self: &Arc<Self>,
         service: Option<&Arc<Service>>,
         bytes: usize,
@@ -65,7 +65,7 @@ impl Admission {
     }
 
     /// Counts what was admitted before.
-    pub(super) fn count(
+    pub(crate) fn count(
         self: &Arc<Self>,
         service: Option<&Arc<Service>>,
         bytes: usize,
@@ -78,24 +78,24 @@ impl Admission {
         AdmissionPermit { admission, in_hand, bytes, shard: None, _in_flight: in_flight }
     }
 
-    pub(super) fn is_draining(&self) -> bool {
+    pub(crate) fn is_draining(&self) -> bool {
         self.draining.load(Ordering::SeqCst)
     }
 
     /// Refuses commands of clients from now on.
-    pub(super) fn start_draining(&self) {
+    pub(crate) fn start_draining(&self) {
         self.draining.store(true, Ordering::SeqCst);
     }
 
     /// Returns when no command is in hand.
-    pub(super) async fn emptied(&self) {
+    pub(crate) async fn emptied(&self) {
         self.in_flight.emptied().await;
     }
 }
 
 impl AdmissionPermit {
     /// Enters the shard until the permit is dropped.
-    pub(super) fn enter(&mut self, shard: Shard) -> Result<Fence, CallError> {
+    pub(crate) fn enter(&mut self, shard: Shard) -> Result<Fence, CallError> {
         let entered = self.admission.owned_shards.enter(shard);
         let epoch = entered.map_err(|_| CallError::NotHere)?;
         self.shard = Some(shard);

@@ -27,19 +27,19 @@ use stead_registry::kind::call::{IdempotencyKey, KEY};
 use stead_registry::{Kind, Live};
 use stead_wasm::{Answer, AnswerMetadata, Call};
 
-pub(super) struct Commands {
-    pub(super) runner: Arc<Runner>,
-    pub(super) residents: Arc<Residents>,
-    pub(super) admission: Arc<Admission>,
-    pub(super) remembered: RememberedAnswers,
+pub(crate) struct Commands {
+    pub(crate) runner: Arc<Runner>,
+    pub(crate) residents: Arc<Residents>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) remembered: RememberedAnswers,
     /// Without one, calls of functions reach the entities of this process.
-    pub(super) caller: OnceLock<Arc<dyn Caller>>,
-    pub(super) message_caller: OnceLock<Arc<dyn MessageCaller>>,
-    pub(super) limiter: OnceLock<Arc<MethodLimiter>>,
+    pub(crate) caller: OnceLock<Arc<dyn Caller>>,
+    pub(crate) message_caller: OnceLock<Arc<dyn MessageCaller>>,
+    pub(crate) limiter: OnceLock<Arc<MethodLimiter>>,
 }
 
 impl Commands {
-    pub(super) fn new(
+    pub(crate) fn new(
         runner: Arc<Runner>,
         residents: Arc<Residents>,
         admission: Arc<Admission>,
@@ -57,7 +57,7 @@ impl Commands {
     }
 
     /// Runs a command on the entity that its payload names.
-    pub(super) async fn call(self: &Arc<Self>, request: &Request) -> Result<Bytes, CallError> {
+    pub(crate) async fn call(self: &Arc<Self>, request: &Request) -> Result<Bytes, CallError> {
         match request.address() {
             Ok(address) => self.deliver(request, &address).await,
             Err(status) => self.counted(request, clock::now(), Err(status.into())),
@@ -65,7 +65,7 @@ impl Commands {
     }
 
     /// Runs a command on the entity at `address`.
-    pub(super) async fn deliver(
+    pub(crate) async fn deliver(
         self: &Arc<Self>,
         request: &Request,
         address: &Address,
@@ -103,7 +103,7 @@ impl Commands {
 
     /// Counts a command that was answered: one that is routed again is counted where it is
     /// answered.
-    pub(super) fn counted(
+    pub(crate) fn counted(
         &self,
         request: &Request,
         started: Instant,
@@ -215,7 +215,7 @@ impl Commands {
     }
 
     /// Empty for a response from memory that need not wait. A command's own commit has one, however soon it has ended.
-    pub(super) fn commit_span(
+    pub(crate) fn commit_span(
         &self,
         commit: &Commit,
         is_from_memory: bool,
@@ -233,7 +233,7 @@ impl Commands {
 
     /// Fires a timer of an entity whose shard is held here. Returns when its command is durable. A forward is
     /// one of its effects then.
-    pub(super) async fn fire(&self, due: &DueTimer, deadline: Instant) -> Result<(), CallError> {
+    pub(crate) async fn fire(&self, due: &DueTimer, deadline: Instant) -> Result<(), CallError> {
         let mut permit = self.admission.admit(None, 0, &SentBy::Function)?;
         let fence = permit.enter(self.runner.owned_shards.shard_of(&due.address))?;
         let (permit, task) = (Arc::new(permit), Task::Timer(due));
@@ -410,7 +410,7 @@ impl Commands {
     }
 
     /// Calls a function, on whichever node it is.
-    pub(super) fn reach(self: &Arc<Self>, request: Request) -> ReplyFuture {
+    pub(crate) fn reach(self: &Arc<Self>, request: Request) -> ReplyFuture {
         if let Some(caller) = self.caller.get() {
             return caller.call(request);
         }
@@ -422,7 +422,7 @@ impl Commands {
     }
 
     /// Whether effects and timers of a shard may be acted upon here.
-    pub(super) fn serves(&self, fence: Fence) -> bool {
+    pub(crate) fn serves(&self, fence: Fence) -> bool {
         self.runner.owned_shards.served(fence.shard) == Some(fence.epoch)
             && !self.admission.is_draining()
     }
@@ -506,7 +506,7 @@ fn lease_ended() -> Status {
     )
 }
 
-pub(super) fn append_error(error: &AppendError) -> CallError {
+pub(crate) fn append_error(error: &AppendError) -> CallError {
     let status = match error {
         AppendError::Fenced => return CallError::NotHere,
         AppendError::Unavailable => Status::unavailable(

@@ -16,7 +16,7 @@ use stead_registry::kind::timer;
 const TIMER: &str = "stead-timer";
 
 /// None if the timer was set again or cancelled.
-pub(super) async fn request(
+pub(crate) async fn request(
     service: &Arc<Service>,
     due: &DueTimer,
     journal: &Journal,
@@ -59,6 +59,6 @@ pub(super) async fn request(
 }
 
 /// Whether the row is still the timer that was due, and not a later one of the same name.
-pub(super) fn is_same(row: &TimerRow, due: &DueTimer) -> bool {
+pub(crate) fn is_same(row: &TimerRow, due: &DueTimer) -> bool {
     row.timer.token == due.token && row.timer.due_ms == due.due_ms
 }

@@ -7,27 +7,27 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::atomic::home;
+use crate::atomic::node::AtomicNode;
 use crate::driver::{DrivenWork, StopStage, WorkDriver};
 use crate::entity::activation::Activator;
 use crate::entity::actor::Actor;
 use crate::entity::admission::Admission;
-use crate::entity::atomic::home;
-use crate::entity::atomic::node::AtomicNode;
 use crate::entity::commands::Commands;
 use crate::entity::crash::{CrashReport, Crashes};
 use crate::entity::heavy::HeavyEntity;
 use crate::entity::load::Loader;
 use crate::entity::memory::MemoryBudget;
-use crate::entity::outbox::{self, Outbox};
 use crate::entity::receipts::{self, ReceiptLookup};
 use crate::entity::remembered::{RememberedAnswer, RememberedAnswers};
 use crate::entity::residents::{self, Residents};
 use crate::entity::runner::Runner;
-use crate::entity::schedules::{self, Schedules};
-use crate::entity::timers::Timers;
 use crate::entity::{EntitiesConfig, HotEntity};
 use crate::limits;
+use crate::outbox::{self, Outbox};
 use crate::request::{CallError, Caller, MessageCaller, Request};
+use crate::schedules::{self, Schedules};
+use crate::timers::Timers;
 use stead_common::telemetry::Metrics;
 use stead_common::{
     Address, Code, FairPermits, JournalName, PoolSizes, Revision, clock, spawn_essential,
@@ -38,27 +38,27 @@ use stead_registry::{Method, Registry, Service};
 /// Cheap to clone.
 #[derive(Clone)]
 pub struct Entities {
-    pub(super) inner: Arc<Inner>,
+    pub(crate) inner: Arc<Inner>,
 }
 
 /// Does not keep the entities alive.
 #[derive(Clone)]
 pub struct WeakEntities(Weak<Inner>);
 
-pub(super) struct Inner {
-    pub(super) commands: Arc<Commands>,
+pub(crate) struct Inner {
+    pub(crate) commands: Arc<Commands>,
     atomic: Arc<AtomicNode>,
-    pub(super) residents: Arc<Residents>,
-    pub(super) loader: Arc<Loader>,
-    pub(super) outbox: Arc<Outbox>,
-    pub(super) schedules: Arc<Schedules>,
+    pub(crate) residents: Arc<Residents>,
+    pub(crate) loader: Arc<Loader>,
+    pub(crate) outbox: Arc<Outbox>,
+    pub(crate) schedules: Arc<Schedules>,
     /// The task that follows writes has only a weak reference.
     _timers: Arc<Timers>,
     /// Permits to evaluate live methods.
-    pub(super) live_reads: Arc<FairPermits<JournalName>>,
-    pub(super) live_every: Duration,
+    pub(crate) live_reads: Arc<FairPermits<JournalName>>,
+    pub(crate) live_every: Duration,
     /// Spares the evaluation that would only find the answer that the caller has.
-    pub(super) live_answer_ids: RememberedAnswers,
+    pub(crate) live_answer_ids: RememberedAnswers,
     workflow_waits: Semaphore,
     driver: WorkDriver,
     _loops: Vec<DrivenWork>,

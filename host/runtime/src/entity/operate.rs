@@ -3,10 +3,10 @@
 mod workflows;
 
 use crate::entity::entities::Entities;
-use crate::entity::outbox;
-use crate::entity::schedules::{ScheduleOrder, ScheduleStatus, ScheduleStep, schedule_address};
 use crate::entity::store_errors::{unconfirmed, unreadable};
+use crate::outbox;
 use crate::request::CallError;
+use crate::schedules::{ScheduleOrder, ScheduleStatus, ScheduleStep, schedule_address};
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, Status};
 use stead_journal::{EffectId, OutboxRow, ShardChange, ShardWrite, TimerRow};

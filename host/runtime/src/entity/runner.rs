@@ -43,16 +43,16 @@ use stead_registry::verification::shadow::ShadowSlot;
 use stead_registry::{Kind, Registry, Service};
 use stead_wasm::{Answer, CallStart, Failure};
 
-pub(super) struct Runner {
-    pub(super) registry: Registry,
-    pub(super) journal: Journal,
-    pub(super) owned_shards: OwnedShards,
-    pub(super) activator: Activator,
-    pub(super) crashes: Arc<Crashes>,
-    pub(super) ids: Ids,
-    pub(super) metrics: Metrics,
-    pub(super) heavy: HeavyEntities,
-    pub(super) endings: Arc<Endings>,
+pub(crate) struct Runner {
+    pub(crate) registry: Registry,
+    pub(crate) journal: Journal,
+    pub(crate) owned_shards: OwnedShards,
+    pub(crate) activator: Activator,
+    pub(crate) crashes: Arc<Crashes>,
+    pub(crate) ids: Ids,
+    pub(crate) metrics: Metrics,
+    pub(crate) heavy: HeavyEntities,
+    pub(crate) endings: Arc<Endings>,
     /// By service.
     size_warnings: LogThrottle<Arc<str>>,
     shadow: ShadowSlot,
@@ -61,30 +61,30 @@ pub(super) struct Runner {
 }
 
 /// Effects and timers of a write that is on its way to the journal.
-pub(super) struct FollowUp {
-    pub(super) source: Address,
-    pub(super) fence: Fence,
-    pub(super) commit: Commit,
-    pub(super) effects: Vec<NewEffect>,
+pub(crate) struct FollowUp {
+    pub(crate) source: Address,
+    pub(crate) fence: Fence,
+    pub(crate) commit: Commit,
+    pub(crate) effects: Vec<NewEffect>,
     /// The command waits for the first try of these effects.
-    pub(super) synchronous: Vec<EffectId>,
-    pub(super) timers: Vec<TimerUpdate>,
+    pub(crate) synchronous: Vec<EffectId>,
+    pub(crate) timers: Vec<TimerUpdate>,
     /// A workflow withdraws its steps that have not begun.
-    pub(super) stops_steps: bool,
+    pub(crate) stops_steps: bool,
     /// When the command ran, milliseconds since 1970.
-    pub(super) now_ms: u64,
+    pub(crate) now_ms: u64,
 }
 
 /// Returns one receiver for each synchronous effect: it ends once the effect was tried, or will not
 /// be tried here. MUST NOT wait: it is called within turns, so that it hears of an entity's writes
 /// in their order.
-pub(super) type TakeFollowUp = Box<dyn Fn(FollowUp) -> Vec<oneshot::Receiver<()>> + Send + Sync>;
+pub(crate) type TakeFollowUp = Box<dyn Fn(FollowUp) -> Vec<oneshot::Receiver<()>> + Send + Sync>;
 
 /// Takes over a home whose guard holds the write of an atomic command. It must not wait.
-pub(super) type TakeHome = Box<dyn Fn(LentGuard) + Send + Sync>;
+pub(crate) type TakeHome = Box<dyn Fn(LentGuard) + Send + Sync>;
 
 impl Runner {
-    pub(super) fn new(
+    pub(crate) fn new(
         registry: Registry,
         journal: Journal,
         activator: Activator,
@@ -109,12 +109,12 @@ impl Runner {
 
     /// Says who delivers effects and fires timers. Only the first call counts; without it, they
     /// stay in the store.
-    pub(super) fn set_follow_up(&self, take: TakeFollowUp) {
+    pub(crate) fn set_follow_up(&self, take: TakeFollowUp) {
         let _ = self.follow_up.set(take);
     }
 
     /// Runs a command on the task of its call. If it has to run again, the error gives the result later.
-    pub(super) fn run(
+    pub(crate) fn run(
         self: &Arc<Self>,
         mut guard: TurnGuard,
         request: &Request,
@@ -130,19 +130,19 @@ impl Runner {
     }
 
     /// Ends the right to run turns, or passes it to a task if others wait.
-    pub(super) fn finish(self: &Arc<Self>, guard: TurnGuard) {
+    pub(crate) fn finish(self: &Arc<Self>, guard: TurnGuard) {
         if let Some(guard) = guard.finish() {
             self.spawn(guard);
         }
     }
 
     /// Drops the instance, because the host acts in the entity's place.
-    pub(super) fn lend(self: &Arc<Self>, mut guard: TurnGuard) -> LentGuard {
+    pub(crate) fn lend(self: &Arc<Self>, mut guard: TurnGuard) -> LentGuard {
         guard.live = None;
         self.lend_loaded(guard)
     }
 
-    pub(super) fn lend_loaded(self: &Arc<Self>, guard: TurnGuard) -> LentGuard {
+    pub(crate) fn lend_loaded(self: &Arc<Self>, guard: TurnGuard) -> LentGuard {
         let runner = self.clone();
         LentGuard::new(guard, move |guard| {
             let cold = guard.live.is_none().then(|| guard.actor.clone());
@@ -153,12 +153,12 @@ impl Runner {
     }
 
     /// Has a task work through the mailbox.
-    pub(super) fn spawn(self: &Arc<Self>, guard: TurnGuard) {
+    pub(crate) fn spawn(self: &Arc<Self>, guard: TurnGuard) {
         tokio::spawn(self.clone().work(guard));
     }
 
     /// Loads an entity for which no command waits yet.
-    pub(super) async fn warm(self: Arc<Self>, mut guard: TurnGuard) {
+    pub(crate) async fn warm(self: Arc<Self>, mut guard: TurnGuard) {
         match self.activator.activate(&mut guard, &Trace::default()).await {
             Ok(live) => guard.live = Some(live),
             Err(ActivationFailure { error, failures, retry_at }) => {
@@ -307,7 +307,7 @@ impl Runner {
     }
 
     /// Whether no receipt can exist for a command.
-    pub(super) fn has_no_receipt(&self, request: &Request) -> bool {
+    pub(crate) fn has_no_receipt(&self, request: &Request) -> bool {
         let Some(fence) = request.fresh else { return request.idempotency_key.is_none() };
         // If the shard whose outbox the effect came from has another owner, that one may have sent
         // it too.

@@ -28,7 +28,7 @@ use stead_wasm::{
 };
 
 /// What a turn leads to.
-pub(super) enum TurnOutcome {
+pub(crate) enum TurnOutcome {
     /// Nothing is to be stored.
     Answered(Result<Answer, Status>),
     Changed(Box<EntityChange>),
@@ -40,58 +40,58 @@ pub(super) enum TurnOutcome {
 }
 
 /// The write of a turn, and the answer that leaves once the write is durable.
-pub(super) struct EntityChange {
-    pub(super) write: EntityWrite,
-    pub(super) answer: Answer,
+pub(crate) struct EntityChange {
+    pub(crate) write: EntityWrite,
+    pub(crate) answer: Answer,
     /// The answer waits until these effects of the write have been tried once.
-    pub(super) synchronous: Vec<EffectId>,
+    pub(crate) synchronous: Vec<EffectId>,
     /// The instance crashed when it gave its snapshot, or that was not its twin's. That costs the
     /// command nothing.
-    pub(super) snapshot_crash: Option<Failure>,
+    pub(crate) snapshot_crash: Option<Failure>,
     /// The write erases the entity, which something may forbid.
-    pub(super) erases: bool,
-    pub(super) atomic: Option<Box<AtomicTurn>>,
+    pub(crate) erases: bool,
+    pub(crate) atomic: Option<Box<AtomicTurn>>,
 }
 
 /// What a command that uses `together` needs after its turn.
-pub(super) struct AtomicTurn {
-    pub(super) together: Together,
-    pub(super) request: Request,
+pub(crate) struct AtomicTurn {
+    pub(crate) together: Together,
+    pub(crate) request: Request,
     /// The caller gets them only if this turn is stored.
-    pub(super) headers: Option<Box<AnswerMetadata>>,
+    pub(crate) headers: Option<Box<AnswerMetadata>>,
     /// What the command of a timer stores if a participant rejects it.
-    pub(super) fired: Vec<TimerUpdate>,
+    pub(crate) fired: Vec<TimerUpdate>,
     /// The newest write that the turn could have seen.
-    pub(super) seen_write: Option<Commit>,
+    pub(crate) seen_write: Option<Commit>,
 }
 
 /// A command, and the entity as it finds it.
-pub(super) struct Turn<'a> {
-    pub(super) request: &'a Request,
+pub(crate) struct Turn<'a> {
+    pub(crate) request: &'a Request,
     /// The place of what the function does.
-    pub(super) trace: Trace,
-    pub(super) address: &'a Address,
-    pub(super) instance: &'a mut Instance,
-    pub(super) service: &'a Arc<Service>,
-    pub(super) seq: Seq,
-    pub(super) life: &'a mut Life,
+    pub(crate) trace: Trace,
+    pub(crate) address: &'a Address,
+    pub(crate) instance: &'a mut Instance,
+    pub(crate) service: &'a Arc<Service>,
+    pub(crate) seq: Seq,
+    pub(crate) life: &'a mut Life,
     /// The node's, for a type that has none.
-    pub(super) purge_after: Duration,
+    pub(crate) purge_after: Duration,
     /// The shard, and the epoch under which the entity was loaded.
-    pub(super) fence: Fence,
-    pub(super) ids: &'a Ids,
+    pub(crate) fence: Fence,
+    pub(crate) ids: &'a Ids,
     /// Milliseconds since 1970.
-    pub(super) now_ms: u64,
+    pub(crate) now_ms: u64,
     /// When the entity may give its next snapshot.
-    pub(super) next_snapshot: &'a mut Instant,
+    pub(crate) next_snapshot: &'a mut Instant,
     /// Newer code that gets the same command.
-    pub(super) shadow: Option<&'a Shadow>,
+    pub(crate) shadow: Option<&'a Shadow>,
     /// Replaces the command's idempotency key, which another caller has used at this entity.
-    pub(super) further_key: Option<String>,
+    pub(crate) further_key: Option<String>,
 }
 
 impl Turn<'_> {
-    pub(super) fn run(mut self) -> TurnOutcome {
+    pub(crate) fn run(mut self) -> TurnOutcome {
         let request = self.request;
         if let SentBy::Effect(_, fence) = request.sent_by
             && fence != self.fence
@@ -157,7 +157,7 @@ impl Turn<'_> {
     }
 
     /// Has the function answer, with these settings in place of those of its module.
-    pub(super) fn handle(&mut self, settings: &ModuleSettings) -> Result<GuestResponse, Failure> {
+    pub(crate) fn handle(&mut self, settings: &ModuleSettings) -> Result<GuestResponse, Failure> {
         let mut command = self.command();
         if self.service.kind.has_settings() {
             settings.put_into(&mut command.metadata);
@@ -188,7 +188,7 @@ impl Turn<'_> {
     }
 
     /// Works out the changes that the function's answer asks for.
-    pub(super) fn conclude(
+    pub(crate) fn conclude(
         mut self,
         handled: Result<Result<Outcome, Rejection>, Failure>,
         headers: Option<Box<AnswerMetadata>>,
@@ -413,7 +413,7 @@ impl Turn<'_> {
 }
 
 /// Returns whether the rejection is for good, so that the timer has fired.
-pub(super) fn report_rejected_timer(
+pub(crate) fn report_rejected_timer(
     request: &Request,
     address: &Address,
     timer: &str,

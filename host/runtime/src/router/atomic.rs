@@ -11,7 +11,7 @@ use stead_proto::peer::v1::handed_shard::Entity;
 use stead_proto::peer::v1::peer_message::Kind;
 use stead_proto::peer::v1::{AtomicReply, AtomicRequest};
 
-use crate::entity::atomic::protocol::{AtomicPeers, AttemptName, Preparation, PreparedWrites};
+use crate::atomic::protocol::{AtomicPeers, AttemptName, Preparation, PreparedWrites};
 use crate::limits;
 use crate::request::{CallError, Request};
 use crate::router::server::Follow;

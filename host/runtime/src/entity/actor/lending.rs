@@ -16,15 +16,15 @@ use stead_common::{Status, clock};
 use stead_journal::Commit;
 
 /// The right goes back when this is dropped.
-pub(in crate::entity) struct LentGuard {
-    pub(in crate::entity) guard: TurnGuard,
+pub(crate) struct LentGuard {
+    pub(crate) guard: TurnGuard,
     /// The instance has applied what is not stored, so it does not go back.
-    pub(in crate::entity) is_ahead: bool,
+    pub(crate) is_ahead: bool,
     give_back: Box<dyn Fn(TurnGuard) + Send>,
 }
 
 /// An actor responds with this when an atomic command asks for its lock.
-pub(in crate::entity) enum LockOffer {
+pub(crate) enum LockOffer {
     Taken(TurnGuard),
     Queued {
         /// The entity was cold. The caller has the mailbox worked through.
@@ -38,7 +38,7 @@ pub(in crate::entity) enum LockOffer {
 }
 
 impl Actor {
-    pub(in crate::entity) fn lock(
+    pub(crate) fn lock(
         self: &Arc<Self>,
         permit: &Arc<AdmissionPermit>,
     ) -> Result<LockOffer, Status> {
@@ -65,7 +65,7 @@ impl Actor {
     }
 
     /// Returns once an atomic command waits for the entity. Only the holder of the right may ask.
-    pub(in crate::entity) async fn wanted(&self) {
+    pub(crate) async fn wanted(&self) {
         let (unwanted, wanted) = oneshot::channel();
         {
             let mut inner = self.inner.lock();
@@ -82,7 +82,7 @@ impl Actor {
 
 impl TurnGuard {
     /// Moves the right out, and leaves one that has ended.
-    pub(in crate::entity) fn take(&mut self) -> Self {
+    pub(crate) fn take(&mut self) -> Self {
         let mut ended = Self::new(&self.actor, None);
         ended.is_finished = true;
         std::mem::replace(self, ended)
@@ -90,23 +90,20 @@ impl TurnGuard {
 }
 
 impl LentGuard {
-    pub(in crate::entity) fn new(
-        guard: TurnGuard,
-        give_back: impl Fn(TurnGuard) + Send + 'static,
-    ) -> Self {
+    pub(crate) fn new(guard: TurnGuard, give_back: impl Fn(TurnGuard) + Send + 'static) -> Self {
         Self { guard, is_ahead: false, give_back: Box::new(give_back) }
     }
 
-    pub(in crate::entity) fn last_write(&self) -> Option<Commit> {
+    pub(crate) fn last_write(&self) -> Option<Commit> {
         self.guard.last_write()
     }
 
-    pub(in crate::entity) fn note_write(&self, commit: &Commit) {
+    pub(crate) fn note_write(&self, commit: &Commit) {
         self.guard.note_write(commit);
     }
 
     /// The write of the last turn, if that has used `together`.
-    pub(in crate::entity) fn take_atomic(&mut self) -> Option<(HeldChange, Box<AtomicTurn>)> {
+    pub(crate) fn take_atomic(&mut self) -> Option<(HeldChange, Box<AtomicTurn>)> {
         let atomic = self.guard.held.as_mut()?.change.atomic.take()?;
         let held = self.guard.held.take()?;
         let write = &held.change.write;

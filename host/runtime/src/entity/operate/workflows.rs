@@ -6,10 +6,10 @@ use std::time::Duration;
 use prost::Message as _;
 
 use crate::entity::entities::Entities;
-use crate::entity::outbox;
 use crate::entity::runner::Runner;
 use crate::entity::store_errors::unreadable;
 use crate::limits::{CALL_DEADLINE_DEFAULT, LIST_PAGE_MAX, TERMINATION_BY_CODE_MAX};
+use crate::outbox;
 use crate::request::{CallError, Request};
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Code, Seq, Status, clock};

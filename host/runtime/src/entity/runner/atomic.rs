@@ -19,7 +19,7 @@ use stead_wasm::{Answer, Failure};
 
 impl Runner {
     /// Only the first call counts.
-    pub(in crate::entity) fn set_coordinator(&self, take: TakeHome) {
+    pub(crate) fn set_coordinator(&self, take: TakeHome) {
         let _ = self.coordinator.set(take);
     }
 
@@ -44,11 +44,7 @@ impl Runner {
     }
 
     /// Runs a home's command as if it came from the mailbox: it may have a receipt by now, or its timer may be gone.
-    pub(in crate::entity) async fn run_again(
-        &self,
-        lock: &mut LentGuard,
-        request: &Request,
-    ) -> TurnResult {
+    pub(crate) async fn run_again(&self, lock: &mut LentGuard, request: &Request) -> TurnResult {
         let task = match &request.sent_by {
             SentBy::Timer(row) => QueuedTask::Timer(DueTimer {
                 shard: lock.guard.actor.shard,
@@ -71,7 +67,7 @@ impl Runner {
     }
 
     /// Runs a call of a participant, behind what its earlier calls have put into `unstored`. The first call begins that.
-    pub(in crate::entity) async fn take_part(
+    pub(crate) async fn take_part(
         &self,
         lock: &mut LentGuard,
         fence: Fence,
@@ -138,7 +134,7 @@ impl Runner {
     }
 
     /// Completes a write that sets timers with a calendar.
-    pub(in crate::entity) async fn keep_due_runs(
+    pub(crate) async fn keep_due_runs(
         &self,
         guard: &mut TurnGuard,
         write: &mut EntityWrite,
@@ -161,7 +157,7 @@ impl Runner {
     }
 
     /// From here on the home's write is like that of any turn.
-    pub(in crate::entity) fn store_home(
+    pub(crate) fn store_home(
         &self,
         lock: &mut LentGuard,
         change: EntityChange,
@@ -181,12 +177,7 @@ impl Runner {
     }
 
     /// Counts a participant's write, once it is committed.
-    pub(in crate::entity) fn note_applied(
-        &self,
-        guard: &TurnGuard,
-        write: &EntityWrite,
-        trace: &Trace,
-    ) {
+    pub(crate) fn note_applied(&self, guard: &TurnGuard, write: &EntityWrite, trace: &Trace) {
         self.note_events(guard.live.as_deref(), write, trace);
         if let Some(live) = &guard.live {
             guard.actor.note_size(live.seq, &live.life, live.instance.memory_bytes());
@@ -198,7 +189,7 @@ impl Runner {
     }
 
     /// Has the effects and timers of a participant's write followed, which `commit` stores.
-    pub(in crate::entity) fn follow_participant(
+    pub(crate) fn follow_participant(
         &self,
         write: &EntityWrite,
         commit: &Commit,

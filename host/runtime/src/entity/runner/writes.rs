@@ -49,7 +49,7 @@ impl Runner {
         }
     }
 
-    pub(in crate::entity) fn count_deletion(&self, write: &EntityWrite) {
+    pub(crate) fn count_deletion(&self, write: &EntityWrite) {
         if let Some(reason) = write.events.last().and_then(ending::reason) {
             let live = self.registry.live();
             let service = live.by_journal(&write.address.journal).map(|it| it.name.to_arc());
@@ -104,7 +104,7 @@ impl Runner {
     }
 
     /// Queues a write that belongs to no turn, and has its effects and timers followed.
-    pub(in crate::entity) fn append_for_host(&self, write: EntityWrite) -> Commit {
+    pub(crate) fn append_for_host(&self, write: EntityWrite) -> Commit {
         let (source, fence, now_ms) = (write.address.clone(), write.fence, write.at_ms);
         let (effects, timers) = (write.effects.clone(), write.timers.clone());
         let stops_steps = workflow::stops_steps(&write);

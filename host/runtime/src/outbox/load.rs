@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
-use crate::entity::outbox::effect::{EffectBatch, PendingEffect};
-use crate::entity::outbox::lanes::enqueue;
-use crate::entity::outbox::memory::{Outbox, State};
-use crate::entity::outbox::shard::ShardLoading;
 use crate::limits;
+use crate::outbox::effect::{EffectBatch, PendingEffect};
+use crate::outbox::lanes::enqueue;
+use crate::outbox::memory::{Outbox, State};
+use crate::outbox::shard::ShardLoading;
 use stead_common::{Epoch, Fence, JournalName, Shard, clock};
 use stead_journal::{Commit, EffectId, OutboxRow, ShardEvent, StoreError};
 

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::timeout_at;
 
-use crate::entity::actor::{LentGuard, LockOffer};
-use crate::entity::admission::AdmissionPermit;
-use crate::entity::atomic::node::AtomicNode;
-use crate::entity::atomic::protocol::{
+use crate::atomic::node::AtomicNode;
+use crate::atomic::protocol::{
     Preparation, PreparedWrites, check_size, named, not_allowed, too_late,
 };
+use crate::entity::actor::{LentGuard, LockOffer};
+use crate::entity::admission::AdmissionPermit;
 use crate::entity::commands::{Commands, append_error};
 use crate::entity::runner::Runner;
 use crate::request::{CallError, Request, SentBy};

@@ -10,13 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 
-use crate::entity::outbox::awaited_steps;
-use crate::entity::outbox::effect::PendingEffect;
-use crate::entity::outbox::memory::Outbox;
-use crate::entity::outbox::shard::before;
-use crate::entity::schedules::{ScheduleStep, is_schedule};
 use crate::limits;
+use crate::outbox::awaited_steps;
+use crate::outbox::effect::PendingEffect;
+use crate::outbox::memory::Outbox;
+use crate::outbox::shard::before;
 use crate::request::{CallError, Request, SentBy};
+use crate::schedules::{ScheduleStep, is_schedule};
 use stead_common::trace::SpanKind;
 use stead_common::{Address, CallChain, Repeater, Status, Verdict, clock, text};
 use stead_journal::{AttemptError, FailureKind, ShardChange, ShardWrite, StoreError, StoredCall};

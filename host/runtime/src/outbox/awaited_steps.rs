@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::entity::outbox::deliver::deliver;
-use crate::entity::outbox::effect::PendingEffect;
-use crate::entity::outbox::memory::Outbox;
 use crate::limits::{EFFECT_BACKOFF_MAX, EFFECT_BACKOFF_MIN, LIVE_READ_MAX, LIVE_RETRY_MAX};
+use crate::outbox::deliver::deliver;
+use crate::outbox::effect::PendingEffect;
+use crate::outbox::memory::Outbox;
 use crate::request::{LiveRead, Request};
 use stead_common::{Code, Status, backoff, clock};
 use stead_journal::{OutboxRow, StoreError, StoredCall};

@@ -2,8 +2,8 @@
 
 use tokio::time::{sleep, timeout_at};
 
-use crate::entity::atomic::node::AtomicNode;
-use crate::entity::atomic::protocol::AttemptName;
+use crate::atomic::node::AtomicNode;
+use crate::atomic::protocol::AttemptName;
 use crate::limits::{ATOMIC_INQUIRY_EVERY, ATOMIC_SILENCE_MAX};
 use stead_common::telemetry::ResultLabels;
 use stead_common::test_hooks::{self, Safeguard};

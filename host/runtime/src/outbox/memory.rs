@@ -10,20 +10,20 @@ use tokio::sync::{Notify, RwLock, Semaphore};
 
 use crate::entity::EntitiesConfig;
 use crate::entity::commands::Commands;
-use crate::entity::outbox::effect::{EffectBatch, EffectRef, PendingEffect, WaitingEffect};
-use crate::entity::outbox::shard::{ShardEffects, ShardLoading};
-use crate::entity::schedules::Schedules;
 use crate::limiter::MethodLimiter;
 use crate::limits;
+use crate::outbox::effect::{EffectBatch, EffectRef, PendingEffect, WaitingEffect};
+use crate::outbox::shard::{ShardEffects, ShardLoading};
+use crate::schedules::Schedules;
 use stead_common::clock::Instant;
 use stead_common::telemetry::{Metrics, ResultLabels};
 use stead_common::{Address, Epoch, Fence, JournalName, Shard, has_share};
 use stead_journal::EffectId;
 
-pub(in crate::entity) struct Outbox {
+pub(crate) struct Outbox {
     pub(super) commands: Arc<Commands>,
     pub(super) schedules: Arc<Schedules>,
-    pub(in crate::entity) limiter: Arc<MethodLimiter>,
+    pub(crate) limiter: Arc<MethodLimiter>,
     /// Bounds the effects that come back into memory after a wait for a limit.
     pub(super) resumed_bytes: Semaphore,
     pub(super) state: Mutex<State>,
@@ -124,7 +124,7 @@ impl Outbox {
     }
 
     /// Nothing is delivered from now on; commands that wait for effects go on.
-    pub(in crate::entity) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.stopped.store(true, Ordering::SeqCst);
         let dropped = std::mem::take(&mut *self.state.lock());
         drop(dropped);
@@ -141,12 +141,12 @@ impl Outbox {
     }
 
     /// Returns when no dead letter that the store has shown is in memory any more.
-    pub(in crate::entity) async fn dead_letters_forgotten(&self) {
+    pub(crate) async fn dead_letters_forgotten(&self) {
         drop(self.giving_up.write().await);
     }
 
     /// How many effects are in memory.
-    pub(in crate::entity) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.state.lock().known.len()
     }
 
@@ -163,7 +163,7 @@ impl Outbox {
     }
 
     /// Keeps effects that the store no longer has from being tried, or tried again.
-    pub(in crate::entity) fn cancel(&self, fence: Fence, ids: &[EffectId]) {
+    pub(crate) fn cancel(&self, fence: Fence, ids: &[EffectId]) {
         let mut state = self.state.lock();
         for id in ids {
             state.waiting.remove(id);

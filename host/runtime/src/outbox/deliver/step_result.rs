@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::entity::outbox::effect::{OfferedResult, PendingEffect};
-use crate::entity::outbox::memory::Outbox;
+use crate::outbox::effect::{OfferedResult, PendingEffect};
+use crate::outbox::memory::Outbox;
 use stead_common::{Code, Message, Status, Verdict};
 use stead_journal::StoredCall;
 use stead_proto::workflow::v1::{self, StepResult};

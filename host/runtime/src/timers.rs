@@ -24,15 +24,15 @@ use crate::driver::{
 };
 use crate::entity::commands::Commands;
 use crate::entity::runner::FollowUp;
-use crate::entity::schedules::Schedules;
-use crate::entity::timers::queue::{TimerEntry, TimerQueue};
-use crate::entity::timers::scans::TimerScans;
 use crate::limits;
+use crate::schedules::Schedules;
+use crate::timers::queue::{TimerEntry, TimerQueue};
+use crate::timers::scans::TimerScans;
 use stead_common::clock::{self, Instant};
 use stead_common::{JournalName, Shard};
 use stead_journal::{DueTimer, StoreError};
 
-pub(super) struct Timers {
+pub(crate) struct Timers {
     commands: Arc<Commands>,
     schedules: Arc<Schedules>,
     queue: TimerQueue,
@@ -43,7 +43,7 @@ pub(super) struct Timers {
 
 impl Timers {
     /// Starts the loops, which end with their handles.
-    pub(super) fn start(
+    pub(crate) fn start(
         driver: &WorkDriver,
         commands: &Arc<Commands>,
         schedules: &Arc<Schedules>,
@@ -65,7 +65,7 @@ impl Timers {
     }
 
     /// Takes timers of a write that is on its way.
-    pub(super) fn note(&self, write: &FollowUp) {
+    pub(crate) fn note(&self, write: &FollowUp) {
         let soon = write.now_ms + limits::TIMERS_AHEAD.as_millis() as u64;
         for change in &write.timers {
             let Some(timer) = change.set.as_ref().filter(|timer| timer.due_ms <= soon) else {

@@ -14,10 +14,10 @@ use tokio::sync::{Mutex, Notify};
 
 use crate::entity::commands::Commands;
 use crate::entity::due_timer;
-use crate::entity::schedules::state::{NEVER_MS, TIMER};
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits;
 use crate::request::{CallError, SentBy};
+use crate::schedules::state::{NEVER_MS, TIMER};
 use stead_common::telemetry::CommandLabels;
 use stead_common::{Address, Fence, Revision, Seq, Status, clock};
 use stead_journal::{
@@ -27,7 +27,7 @@ use stead_registry::calendar::PLANNED;
 use stead_registry::kind::{timer, workflow};
 use stead_registry::{SCHEDULES_JOURNAL, Schedule};
 
-pub(super) use revisions::start;
+pub(crate) use revisions::start;
 pub use state::{ScheduleState, StoredRun, schedule_address};
 
 /// An operator's order to run, pause or resume a schedule.
@@ -45,7 +45,7 @@ pub struct ScheduleStatus {
 }
 
 /// Why a schedule is looked at. Each step but the last first makes it match the live revision.
-pub(super) enum ScheduleStep {
+pub(crate) enum ScheduleStep {
     Match,
     Due(DueTimer),
     Ordered(ScheduleOrder),
@@ -55,21 +55,21 @@ pub(super) enum ScheduleStep {
 /// The new state, none if the schedule has ended, and the result to count.
 type AfterStep = (Option<ScheduleState>, Option<&'static str>);
 
-pub(super) struct Schedules {
+pub(crate) struct Schedules {
     commands: Arc<Commands>,
     /// By shard. A step holds one from its read until its write has ended.
     locks: [Mutex<()>; limits::SCHEDULES_CHANGED_AT_ONCE_MAX],
     /// The revision that all schedules were last made to match.
     matched: parking_lot::Mutex<Option<Revision>>,
-    pub(super) clock_set_back: Notify,
+    pub(crate) clock_set_back: Notify,
 }
 
-pub(super) fn is_schedule(address: &Address) -> bool {
+pub(crate) fn is_schedule(address: &Address) -> bool {
     address.journal.as_str() == SCHEDULES_JOURNAL
 }
 
 impl Schedules {
-    pub(super) fn new(commands: Arc<Commands>) -> Arc<Self> {
+    pub(crate) fn new(commands: Arc<Commands>) -> Arc<Self> {
         Arc::new(Self {
             commands,
             locks: Default::default(),
@@ -79,7 +79,7 @@ impl Schedules {
     }
 
     /// As any node sees it. A schedule that its owner has not stored yet looks as it will then.
-    pub(super) async fn status(
+    pub(crate) async fn status(
         &self,
         name: &str,
         schedule: &Schedule,
@@ -107,7 +107,7 @@ impl Schedules {
     }
 
     /// Returns once the step is durable. It has a task of its own, because the lock must outlast a caller that goes away.
-    pub(super) async fn take(
+    pub(crate) async fn take(
         self: &Arc<Self>,
         address: &Address,
         step: ScheduleStep,

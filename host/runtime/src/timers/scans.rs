@@ -8,10 +8,10 @@ use futures_util::future::join_all;
 use tokio::sync::watch;
 
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
-use crate::entity::timers::Timers;
-use crate::entity::timers::queue::TimerEntry;
 use crate::limits;
 use crate::limits::TIMERS_PLANNED_AT_ONCE_MAX;
+use crate::timers::Timers;
+use crate::timers::queue::TimerEntry;
 use stead_common::clock::{self, Instant};
 use stead_common::{Fence, Revision, Shard};
 use stead_journal::{DueTimer, ShardChange, ShardEvent, ShardWrite, TimerRow};

@@ -10,11 +10,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout, timeout_at};
 
+use crate::atomic::attempt::AtomicAttempt;
+use crate::atomic::calls::{self, AdmittedCalls, ParticipantCall};
+use crate::atomic::node::AtomicNode;
+use crate::atomic::protocol::{check_size, named, not_allowed, too_late};
 use crate::entity::actor::{HeldChange, LentGuard, TurnResult};
-use crate::entity::atomic::attempt::AtomicAttempt;
-use crate::entity::atomic::calls::{self, AdmittedCalls, ParticipantCall};
-use crate::entity::atomic::node::AtomicNode;
-use crate::entity::atomic::protocol::{check_size, named, not_allowed, too_late};
 use crate::entity::commands::{Commands, append_error};
 use crate::entity::turn::{AtomicTurn, EntityChange, report_rejected_timer};
 use crate::limits;
@@ -28,7 +28,7 @@ use stead_journal::{AppendError, AtomicRole, EntityWrite};
 use stead_wasm::{Answer, AnswerMetadata};
 
 /// Has the runner pass each home on after its turn.
-pub(in crate::entity) fn start(commands: &Arc<Commands>) -> Arc<AtomicNode> {
+pub(crate) fn start(commands: &Arc<Commands>) -> Arc<AtomicNode> {
     let node = Arc::new(AtomicNode::new(commands.clone()));
     // It holds the runner.
     let weak = Arc::downgrade(&node);

@@ -24,19 +24,19 @@ use tokio::sync::{mpsc, oneshot};
 use crate::driver::{DrivenWork, WorkDriver, WorkKind};
 use crate::entity::EntitiesConfig;
 use crate::entity::commands::Commands;
-use crate::entity::outbox::effect::{EffectBatch, PendingEffect};
-use crate::entity::outbox::shard::ShardLoading;
 use crate::entity::runner::FollowUp;
-use crate::entity::schedules::Schedules;
 use crate::limiter::MethodLimiter;
+use crate::outbox::effect::{EffectBatch, PendingEffect};
+use crate::outbox::shard::ShardLoading;
+use crate::schedules::Schedules;
 use stead_common::Fence;
 use stead_journal::{NewEffect, OutboxRow};
 
-pub(super) use lanes::retry_now;
-pub(super) use memory::Outbox;
+pub(crate) use lanes::retry_now;
+pub(crate) use memory::Outbox;
 
 /// Starts the loops of the outbox. They end with their handles.
-pub(super) fn start(
+pub(crate) fn start(
     driver: &WorkDriver,
     commands: &Arc<Commands>,
     schedules: &Arc<Schedules>,
@@ -61,7 +61,7 @@ pub(super) fn start(
 
 /// Takes the effects of a command whose write is on its way. Returns a receiver for each
 /// synchronous one.
-pub(super) fn take(outbox: &Arc<Outbox>, write: FollowUp) -> Vec<oneshot::Receiver<()>> {
+pub(crate) fn take(outbox: &Arc<Outbox>, write: FollowUp) -> Vec<oneshot::Receiver<()>> {
     let FollowUp { source, fence, commit, effects, synchronous, stops_steps, .. } = write;
     if stops_steps {
         outbox.note_withdrawal(fence.shard);
@@ -117,7 +117,7 @@ pub(super) fn take(outbox: &Arc<Outbox>, write: FollowUp) -> Vec<oneshot::Receiv
 }
 
 /// Delivers a dead letter after all. The store knows already.
-pub(super) fn revive(outbox: &Arc<Outbox>, row: OutboxRow, fence: Fence) {
+pub(crate) fn revive(outbox: &Arc<Outbox>, row: OutboxRow, fence: Fence) {
     // All effects are read when the pause ends.
     if outbox.is_paused() {
         return;

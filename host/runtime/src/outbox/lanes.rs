@@ -15,10 +15,10 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
-use crate::entity::outbox::deliver::deliver;
-use crate::entity::outbox::effect::{EffectBatch, PendingEffect};
-use crate::entity::outbox::memory::{Outbox, State};
 use crate::limits::LIMIT_SYNC_WAIT_MAX;
+use crate::outbox::deliver::deliver;
+use crate::outbox::effect::{EffectBatch, PendingEffect};
+use crate::outbox::memory::{Outbox, State};
 use stead_common::{Address, clock};
 use stead_journal::{EffectId, StoredCall};
 use stead_registry::{Kind, Method, SUBSCRIPTIONS_JOURNAL, Service};
@@ -187,7 +187,7 @@ impl ShardWork for EffectRetries {
 }
 
 /// Starts an effect again, if it waits after so many failed tries.
-pub(in crate::entity) fn retry_now(outbox: &Arc<Outbox>, id: EffectId, tries: u32) {
+pub(crate) fn retry_now(outbox: &Arc<Outbox>, id: EffectId, tries: u32) {
     let is_it = |_: &_, effect: &mut PendingEffect| effect.id == id && effect.tries == tries;
     let found = outbox.state.lock().retries.extract_if(.., is_it).next();
     if let Some((_, effect)) = found {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 
-use crate::entity::atomic::node::{AtomicNode, HomeOrder};
-use crate::entity::atomic::participants::LockedEntities;
-use crate::entity::atomic::protocol::{AttemptName, Preparation, PreparedWrites};
+use crate::atomic::node::{AtomicNode, HomeOrder};
+use crate::atomic::participants::LockedEntities;
+use crate::atomic::protocol::{AttemptName, Preparation, PreparedWrites};
 use crate::request::CallError;
 use stead_journal::{AtomicId, AtomicOutcome};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{HashSet, VecDeque};
 
-use crate::entity::outbox::effect::EffectBatch;
+use crate::outbox::effect::EffectBatch;
 use stead_common::{Epoch, JournalName};
 use stead_journal::{Commit, EffectId};
 

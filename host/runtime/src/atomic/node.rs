@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::entity::atomic::protocol::{AtomicPeers, Preparation, PreparedWrites};
+use crate::atomic::protocol::{AtomicPeers, Preparation, PreparedWrites};
 use crate::entity::commands::Commands;
 use crate::request::CallError;
 use stead_common::{Address, Fence};
@@ -29,7 +29,7 @@ pub(super) enum HomeOrder {
 }
 
 impl AtomicNode {
-    pub(in crate::entity) fn new(commands: Arc<Commands>) -> Self {
+    pub(crate) fn new(commands: Arc<Commands>) -> Self {
         let (peers, outcomes, holders) = Default::default();
         Self { commands, peers, outcomes, holders }
     }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
-use crate::entity::outbox::deliver::deliver;
-use crate::entity::outbox::effect::{PendingEffect, WaitingEffect};
-use crate::entity::outbox::lanes::retry_now;
-use crate::entity::outbox::memory::Outbox;
-use crate::entity::outbox::shard::before;
 use crate::limiter::{EffectTurn, LimitPermit};
 use crate::limits::{LIMIT_EFFECTS_BYTES_MAX, STEPS_WITHDRAWN_AT_ONCE_MAX};
+use crate::outbox::deliver::deliver;
+use crate::outbox::effect::{PendingEffect, WaitingEffect};
+use crate::outbox::lanes::retry_now;
+use crate::outbox::memory::Outbox;
+use crate::outbox::shard::before;
 use stead_common::Address;
 use stead_journal::{Commit, EffectId};
 use stead_registry::kind::workflow;

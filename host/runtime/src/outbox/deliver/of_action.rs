@@ -4,11 +4,11 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use crate::entity::entities::Entities;
-use crate::entity::outbox::deliver::failed;
-use crate::entity::outbox::effect::PendingEffect;
-use crate::entity::outbox::memory::Outbox;
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits::{ACTION_EFFECT_SOURCES_MIN, RECENT_ERASURES_MAX};
+use crate::outbox::deliver::failed;
+use crate::outbox::effect::PendingEffect;
+use crate::outbox::memory::Outbox;
 use crate::request::Request;
 use stead_common::{Address, Fence, Seq, Status, clock};
 use stead_journal::{EffectId, EntityWrite, NewEffect, NodeFeature, ShardChange, ShardWrite};

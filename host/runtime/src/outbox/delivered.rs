@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
-use crate::entity::outbox::effect::EffectRef;
-use crate::entity::outbox::memory::Outbox;
 use crate::limits;
+use crate::outbox::effect::EffectRef;
+use crate::outbox::memory::Outbox;
 use stead_common::Fence;
 use stead_journal::{AppendError, ShardChange, ShardWrite};
 

@@ -7,7 +7,7 @@ pub(crate) mod protocol;
 
 mod calls;
 
-pub(super) mod node;
+pub(crate) mod node;
 
 mod participants;
 
@@ -17,4 +17,4 @@ mod owner;
 
 mod attempt;
 
-pub(super) mod home;
+pub(crate) mod home;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
 
-use crate::entity::atomic::calls::ParticipantCall;
-use crate::entity::atomic::node::AtomicNode;
-use crate::entity::atomic::participants::LockedEntities;
-use crate::entity::atomic::protocol::{AtomicPeers, AttemptName, Preparation, PreparedWrites};
+use crate::atomic::calls::ParticipantCall;
+use crate::atomic::node::AtomicNode;
+use crate::atomic::participants::LockedEntities;
+use crate::atomic::protocol::{AtomicPeers, AttemptName, Preparation, PreparedWrites};
 use crate::limits::ATOMIC_SILENCE_MAX;
 use crate::request::CallError;
 use stead_common::clock::{self, Instant};

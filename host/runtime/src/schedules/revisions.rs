@@ -11,15 +11,15 @@ use crate::driver::{
     DrivenWork, DueWork, NextStep, ShardWork, StopStage, WorkBacklog, WorkDriver, WorkError,
     WorkKind, WorkStep,
 };
-use crate::entity::schedules::state::NEVER_MS;
-use crate::entity::schedules::{ScheduleStep, Schedules, schedule_address};
 use crate::entity::store_errors::unreadable;
 use crate::limits;
 use crate::request::CallError;
+use crate::schedules::state::NEVER_MS;
+use crate::schedules::{ScheduleStep, Schedules, schedule_address};
 use stead_common::{Revision, Shard, Status, clock};
 use stead_registry::SCHEDULES_JOURNAL;
 
-pub(in crate::entity) fn start(driver: &WorkDriver, schedules: &Arc<Schedules>) -> DrivenWork {
+pub(crate) fn start(driver: &WorkDriver, schedules: &Arc<Schedules>) -> DrivenWork {
     driver.watch(WorkKind::Schedules, schedules);
     let revisions = schedules.commands.runner.registry.watch();
     driver.drive(ScheduleMatching { schedules: schedules.clone(), revisions })

@@ -8,12 +8,12 @@ use futures_util::future::BoxFuture;
 use crate::driver::{
     DueWork, NextStep, ShardWork, StopStage, WorkBacklog, WorkError, WorkKind, WorkStep,
 };
-use crate::entity::outbox::awaited_steps::is_at_rest;
-use crate::entity::outbox::lanes::retry_now;
-use crate::entity::outbox::memory::Outbox;
-use crate::entity::outbox::shard::before;
 use crate::limits;
 use crate::limits::{DEAD_LETTERS_COUNTED_MAX, WORK_MEASURED_EVERY};
+use crate::outbox::awaited_steps::is_at_rest;
+use crate::outbox::lanes::retry_now;
+use crate::outbox::memory::Outbox;
+use crate::outbox::shard::before;
 use stead_common::{Shard, clock};
 
 pub(super) struct EffectBacklog(pub(super) Arc<Outbox>);

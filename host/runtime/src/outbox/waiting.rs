@@ -5,9 +5,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::entity::outbox::effect::{PendingEffect, WaitingEffect};
-use crate::entity::outbox::memory::Outbox;
 use crate::limits::{EFFECT_BACKOFF_MAX, WAITING_EFFECTS_MAX};
+use crate::outbox::effect::{PendingEffect, WaitingEffect};
+use crate::outbox::memory::Outbox;
 use stead_common::{Code, Shard, Status, clock, has_share, jittered};
 use stead_journal::{EffectId, ShardChange, ShardWrite, StoreError, StoredCall};
 use stead_registry::MethodLimit;
@@ -41,7 +41,7 @@ impl Outbox {
     }
 
     /// Keeps the effects that wait for a limit: that of their target, or of its forward.
-    pub(in crate::entity) fn retain_waiting(&self, rows: &mut Vec<stead_journal::OutboxRow>) {
+    pub(crate) fn retain_waiting(&self, rows: &mut Vec<stead_journal::OutboxRow>) {
         let state = self.state.lock();
         let later = state.retries.values().filter(|it| it.has_waited && it.result.is_none());
         let postponed: std::collections::BTreeSet<_> = later.map(|it| it.id).collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::entity::atomic::protocol::{named, not_allowed};
+use crate::atomic::protocol::{named, not_allowed};
 use crate::limiter::{LimitPermit, MethodLimiter};
 use crate::request::{CallError, Request};
 use stead_common::Address;
