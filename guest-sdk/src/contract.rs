@@ -7,5 +7,5 @@ mod convert;
 /// again.
 #[allow(clippy::all)]
 pub mod bindings {
-    include!("../wit/bindings.rs");
+    include!("contract/bindings.rs");
 }

@@ -1,4 +1,4 @@
-//! `wit/bindings.rs` is what `wit-bindgen` generates from `wit/function.wit`, and
+//! `src/contract/bindings.rs` is what `wit-bindgen` generates from `wit/function.wit`, and
 //! `src/random/bindings.rs` from the file beside it.
 //!
 //! The SDK contains the generated file, so that a guest does not compile a parser and an encoder of
@@ -48,7 +48,7 @@ fn check(folder: &str, world: &str, bindings_folder: &str) {
 
 #[test]
 fn the_bindings_fit_the_contract() {
-    check("wit", "all-functions", "wit");
+    check("wit", "all-functions", "src/contract");
 }
 
 #[test]

@@ -69,5 +69,5 @@ fn a_file_of_another_crate_does_not_count_as_packaged() {
     assert!(is("guest-sdk/build/src/../proto/stead/options.proto"));
     assert!(!is("guest-sdk/build/src/../../../proto/stead/options.proto"));
     assert!(!is("host/src/../../README.md"));
-    assert!(!is("wit/bindings.rs"));
+    assert!(!is("wit/function.wit"));
 }

@@ -83,7 +83,11 @@ pub fn install() -> anyhow::Result<()> {
 
 /// Whether the SDK is compiled from this file.
 pub fn is_source(file: &str) -> bool {
-    TYPESCRIPT.is_sdk_source(file) || sources::is_below(file, &["wit/", "rust-toolchain.toml"])
+    TYPESCRIPT.is_sdk_source(file)
+        || sources::is_below(
+            file,
+            &["wit/", "guest-sdk/src/contract/bindings.rs", "rust-toolchain.toml"],
+        )
 }
 
 /// The SDK's own workspaces in Rust. Cargo cannot read the engine's until QuickJS is patched.

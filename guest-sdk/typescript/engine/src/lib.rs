@@ -19,7 +19,7 @@ mod wasm;
 
 #[allow(clippy::all, dead_code, unused_imports)]
 mod bindings {
-    include!("../../../../wit/bindings.rs");
+    include!("../../../src/contract/bindings.rs");
 }
 
 use exports::Engine;
