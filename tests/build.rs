@@ -11,7 +11,7 @@ const SETS: &[(&str, &[&str])] = &[
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let includes = [
         "../examples/shopping-cart/proto",
-        "../examples/tck-model/proto",
+        "guests/tck-model/proto",
         "../examples/fraud-check/proto",
         "guests/interop/proto",
         "../proto",

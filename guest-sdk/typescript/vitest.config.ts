@@ -2,7 +2,7 @@ import { configDefaults, defineConfig } from "vitest/config";
 
 export default defineConfig({
   test: {
-    include: ["tests/**/*.test.ts", "../../examples/typescript/*/tests/**/*.test.ts"],
+    include: ["tests/**/*.test.ts", "../../{examples,tests/guests}/typescript/*/tests/**/*.test.ts"],
     // `cargo xtask packages` runs the long tests.
     exclude: [...configDefaults.exclude, ...(process.env["STEAD_TEST_LONG"] === "1" ? [] : ["../../examples/**/*.long.test.ts"])],
     // Node loads them, with the hook of `@stead/sdk/testing/wasm`.

@@ -112,7 +112,7 @@ async fn data_steps(host: &Host, id: &str, steps: &str) -> Value {
 
 #[tokio::test]
 async fn replicated_data_are_handed_from_language_to_language() {
-    let cases = include_str!("../../examples/tck-model/tests/data.json");
+    let cases = include_str!("../guests/tck-model/tests/data.json");
     let cases: BTreeMap<String, Vec<(String, Value)>> = serde_json::from_str(cases).expect("cases");
     let host = Host::start().await;
     // Each language begins every case on an entity of its own, and the next language ends it.

@@ -1,4 +1,4 @@
-//! Calls the model entities of `examples/tck-model` over HTTP/JSON. They do what a command tells
+//! Calls the model entities of `tests/guests/tck-model` over HTTP/JSON. They do what a command tells
 //! them.
 //!
 //! The same models exist in other languages. `STEAD_TEST_LANGUAGE` selects one by the ending of its guest: with `ts`

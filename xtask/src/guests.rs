@@ -30,6 +30,9 @@ pub const FOR_LOADS: &[&str] = &[
     "misbehaving-neighbour",
 ];
 
+/// The folders with guests. Those in another language than Rust are in a folder with the language's name.
+pub const PARENTS: [&str; 2] = ["examples", "tests/guests"];
+
 /// The variants that a host is meant to refuse begin like this.
 const REFUSED: &str = "misbehaving-";
 
@@ -102,9 +105,7 @@ pub fn all() -> anyhow::Result<Vec<Guest>> {
     let mut all = Vec::new();
     let mut add =
         |name, folder: &str, recipe| all.push(Guest { name, folder: folder.into(), recipe });
-    for (name, folder) in
-        [projects("examples", "Cargo.toml")?, projects("tests/guests", "Cargo.toml")?].concat()
-    {
+    for (name, folder) in projects("", "Cargo.toml")? {
         add(name.clone(), &folder, Recipe::Rust { feature: None });
         for feature in features(&folder) {
             let name = format!("{}-{feature}", name.trim_end_matches("-model"));
@@ -113,7 +114,7 @@ pub fn all() -> anyhow::Result<Vec<Guest>> {
     }
     add(format!("{CART}-wasip2"), &format!("examples/{CART}/"), Recipe::Wasi);
     for language in LANGUAGES {
-        for (name, folder) in projects(&format!("examples/{}", language.folder), "proto")? {
+        for (name, folder) in projects(language.folder, "proto")? {
             if folder != python::EXAMPLE_WITH_PACKAGES {
                 add(format!("{name}-{}", language.ending), &folder, Recipe::Script(language));
             }
@@ -125,13 +126,42 @@ pub fn all() -> anyhow::Result<Vec<Guest>> {
     Ok(all)
 }
 
-/// The names and folders of the projects in a folder: those that have this file.
-fn projects(parent: &str, file: &str) -> anyhow::Result<Vec<(String, String)>> {
-    let entries = fs::read_dir(tools::root().join(parent))?.flatten();
-    let found = entries.filter(|entry| entry.path().join(file).exists());
-    let mut names: Vec<_> = found.map(|it| it.file_name().to_string_lossy().into_owned()).collect();
-    names.sort();
-    Ok(names.into_iter().map(|name| (name.clone(), format!("{parent}/{name}/"))).collect())
+/// The names and folders of the projects in a language's folders: those that have this file.
+pub fn projects(language: &str, file: &str) -> anyhow::Result<Vec<(String, String)>> {
+    let mut projects = Vec::new();
+    for parent in PARENTS {
+        let parent = Path::new(parent).join(language);
+        for entry in fs::read_dir(tools::root().join(&parent))? {
+            let entry = entry?;
+            if entry.path().join(file).exists() {
+                let name = entry.file_name().to_string_lossy().into_owned();
+                let folder = format!("{}/", parent.join(&name).display());
+                projects.push((name, folder));
+            }
+        }
+    }
+    projects.sort();
+    Ok(projects)
+}
+
+/// A file of an example or a test guest in another language than Rust.
+pub struct ProjectFile<'a> {
+    pub language: &'a str,
+    pub project: &'a str,
+    /// The project's folder, from the root.
+    pub folder: &'a str,
+    /// The file's path in that folder.
+    pub path: &'a str,
+}
+
+impl<'a> ProjectFile<'a> {
+    pub fn of(file: &'a str) -> Option<Self> {
+        let below = PARENTS.iter().find_map(|parent| file.strip_prefix(parent))?;
+        let (language, below) = below.strip_prefix('/')?.split_once('/')?;
+        let (project, path) = below.split_once('/')?;
+        let folder = file.strip_suffix(path)?.trim_end_matches('/');
+        Some(Self { language, project, folder, path })
+    }
 }
 
 fn features(folder: &str) -> Vec<String> {

@@ -1,4 +1,4 @@
-"""Replicated entities. `examples/python/tck-model` tests each type of data."""
+"""Replicated entities. `tests/guests/python/tck-model` tests each type of data."""
 
 from __future__ import annotations
 

@@ -6,13 +6,13 @@ import { service } from "@stead/sdk/protobuf";
 import { counter, map, register, set } from "@stead/sdk/replicated";
 import { replicatedScenario } from "@stead/sdk/testing";
 import { expect, test } from "vitest";
-import { Article } from "../../../examples/typescript/tck-model/src/data.js";
-import "../../../examples/typescript/tck-model/src/index.js";
+import { Article } from "../../../tests/guests/typescript/tck-model/src/data.js";
+import "../../../tests/guests/typescript/tck-model/src/index.js";
 import { withEventTypes } from "../src/event-types.js";
 import { encodingOf } from "../src/replicated/encoding.js";
 
 /** A scenario answers as a host does: the end-to-end tests have the same cases. */
-const CASES: Record<string, [string, unknown][]> = JSON.parse(readFileSync("../../examples/tck-model/tests/data.json", "utf8"));
+const CASES: Record<string, [string, unknown][]> = JSON.parse(readFileSync("../../tests/guests/tck-model/tests/data.json", "utf8"));
 const CODES: Record<string, Code> = { invalid_argument: Code.InvalidArgument, not_found: Code.NotFound, resource_exhausted: Code.ResourceExhausted };
 const OPTIONS = { service: { $type: "test.Nothing" }, journal: "nothing" };
 

@@ -1,4 +1,4 @@
-// What the test kit refuses of atomic commands, beyond the cases of examples/tck-model.
+// What the test kit refuses of atomic commands, beyond the cases of tests/guests/tck-model.
 
 import { expect, test } from "vitest";
 import { Code, value } from "../src/index.js";

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use stead_common::Code;
 use stead_tests::model::{EVENT_SOURCED, Model, crash, emit, fail, forward, values};
 
-const CASES: &str = include_str!("../../../examples/tck-model/tests/together.txt");
+const CASES: &str = include_str!("../../guests/tck-model/tests/together.txt");
 
 fn steps(words: &str) -> Vec<Value> {
     let of_word = |word: &str| match (word.split_once('*'), word.split_once(':'), word) {

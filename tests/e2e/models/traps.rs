@@ -192,7 +192,8 @@ async fn a_crash_is_shown_with_its_message_and_the_line_of_the_source() {
         }
         _ => ("tck-model/src/event_sourced.rs", "event_sourced.rs:"),
     };
-    let source = std::fs::read_to_string(files::source("examples").join(file)).expect("the source");
+    let source =
+        std::fs::read_to_string(files::source("tests/guests").join(file)).expect("the source");
     let line = source.lines().position(|line| line.contains("as told")).expect("a crash") + 1;
     for command in [&["logs"][..], &["entity", "get", MODEL, "e1"]] {
         let shown = model.host.stead(command).await.ok().stdout;

@@ -6,7 +6,8 @@ use std::process::Command;
 use crate::{clients, steps, tools};
 
 pub const SDK: &str = "guest-sdk/python";
-const EXAMPLES: &str = "examples/python";
+/// The folders that are formatted.
+const FOLDERS: [&str; 3] = [SDK, "examples/python", "tests/guests/python"];
 /// This example needs the packages of `tests/long`, so only `test_examples.py` there builds it.
 pub const EXAMPLE_WITH_PACKAGES: &str = "examples/python/profiles/";
 const RUFF: [&str; 2] = ["--config", "guest-sdk/python/ruff.toml"];
@@ -56,9 +57,9 @@ pub fn check() -> anyhow::Result<()> {
     install()?;
     steps::long("python", "ruff and mypy", "the Python source is in order", || {
         let root = tools::root();
-        let format = ["format", "--check", "--quiet", SDK, EXAMPLES];
-        tool("ruff", &[&format[..], &RUFF].concat(), &root)?;
-        lint(&[SDK, EXAMPLES])?;
+        let format = ["format", "--check", "--quiet"];
+        tool("ruff", &[&format[..], &FOLDERS, &RUFF].concat(), &root)?;
+        lint(&FOLDERS)?;
         tool("mypy", &["src"], &root.join(SDK))
     })
 }

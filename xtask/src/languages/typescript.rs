@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::languages::TYPESCRIPT;
 use crate::test::skips;
-use crate::{cargo, clients, sources, steps, tools};
+use crate::{cargo, clients, guests, sources, steps, tools};
 
 const EXAMPLES: &str = "examples/typescript";
 /// The packages of the manual's table. The examples use some of them.
@@ -62,14 +62,10 @@ pub fn install() -> anyhow::Result<()> {
     let modules = install_packages()?;
     // The examples use the package by its name, as everybody does.
     link(Path::new("../.."), &modules.join("@stead/sdk"))?;
-    for entry in std::fs::read_dir(tools::root().join(EXAMPLES))? {
-        let example = entry?.path();
-        if example.join("package.json").is_file() {
-            link(
-                Path::new("../../../guest-sdk/typescript/node_modules"),
-                &example.join("node_modules"),
-            )?;
-        }
+    for (_, folder) in guests::projects(TYPESCRIPT.folder, "package.json")? {
+        let to_root = "../".repeat(folder.matches('/').count());
+        let from_project = Path::new(&to_root).join("guest-sdk/typescript/node_modules");
+        link(&from_project, &tools::root().join(folder).join("node_modules"))?;
     }
     install_tested_packages()?;
     sources::build_if_changed("typescript", &sdk().join("dist/engine.wasm"), is_source, || {

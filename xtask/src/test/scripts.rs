@@ -7,37 +7,51 @@ use anyhow::bail;
 
 use super::Test;
 use super::rust::TEMPLATES;
+use crate::guests::{self, ProjectFile};
 use crate::languages::{python, typescript};
 use crate::{sources, tools};
 
 /// The end-to-end tests run these.
 const CLIENTS: &str = "tests/clients/";
+const KUBERNETES: &str = "tests/kubernetes/run.py";
 
 /// Fails if a file of tests is in a place where nothing runs it.
 pub fn tests() -> anyhow::Result<Vec<Test>> {
     let mut tests = Vec::new();
     for file in sources::all()?.iter().filter(|it| !sources::is_below(it, &[TEMPLATES, CLIENTS])) {
-        let needs_packages = file.starts_with(python::EXAMPLE_WITH_PACKAGES);
-        tests.push(match file.split('/').collect::<Vec<_>>()[..] {
-            ["examples", "typescript", example, "package.json"] => tsc(example),
-            ["examples", "python", example, "pyproject.toml"] if needs_packages => {
-                without_build(example)
-            }
-            _ if needs_packages => continue,
-            ["examples", "python", example, "pyproject.toml"] => mypy(example),
-            ["tests", "kubernetes", "run.py"] => kubernetes(file),
-            [.., name] if !is_test(name) => continue,
-            ["guest-sdk", "typescript", "tests", ..] | ["examples", "typescript", ..] => {
-                vitest(file)
-            }
-            ["guest-sdk", "python", "tests", ..] => pytest(file, None),
-            ["examples", "python", example, ..] => pytest(file, Some(example)),
-            _ => {
-                bail!("{file} has tests, but xtask/src/test/scripts.rs does not know how to run it")
-            }
-        });
+        tests.extend(test_of(file)?);
     }
     Ok(tests)
+}
+
+fn test_of(file: &str) -> anyhow::Result<Option<Test>> {
+    let project = ProjectFile::of(file);
+    let needs_packages = file.starts_with(python::EXAMPLE_WITH_PACKAGES);
+    if let Some(project) = &project {
+        match (project.language, project.path) {
+            ("typescript", "package.json") => return Ok(Some(tsc(project))),
+            ("python", "pyproject.toml") if needs_packages => {
+                return Ok(Some(without_build(project)));
+            }
+            ("python", "pyproject.toml") => return Ok(Some(mypy(project))),
+            _ => {}
+        }
+    }
+    if file == KUBERNETES {
+        return Ok(Some(kubernetes(file)));
+    }
+    let name = file.rsplit('/').next().unwrap_or(file);
+    if needs_packages || !is_test(name) {
+        return Ok(None);
+    }
+    let language = project.as_ref().map(|project| project.language);
+    if file.starts_with("guest-sdk/typescript/tests/") || language == Some("typescript") {
+        return Ok(Some(vitest(file)));
+    }
+    if file.starts_with("guest-sdk/python/tests/") || language == Some("python") {
+        return Ok(Some(pytest(file, project.as_ref())));
+    }
+    bail!("{file} has tests, but xtask/src/test/scripts.rs does not know how to run it")
 }
 
 fn is_test(name: &str) -> bool {
@@ -53,8 +67,12 @@ fn is_test(name: &str) -> bool {
 fn vitest(file: &str) -> Test {
     // An example has its generated messages once it is built.
     let text = format!("{file} {}", sources::text(file));
-    let examples = text.split("examples/typescript/").skip(1).filter_map(|it| it.split_once('/'));
-    let guests: BTreeSet<_> = examples.map(|(example, _)| format!("{example}-ts")).collect();
+    let mut guests = BTreeSet::new();
+    for parent in guests::PARENTS {
+        for rest in text.split(&format!("{parent}/typescript/")).skip(1) {
+            guests.extend(rest.split_once('/').map(|(project, _)| format!("{project}-ts")));
+        }
+    }
     Test {
         name: file.into(),
         is_long: file.contains(".long.test."),
@@ -75,17 +93,17 @@ fn vitest(file: &str) -> Test {
     }
 }
 
-fn tsc(example: &str) -> Test {
+fn tsc(file: &ProjectFile) -> Test {
     Test {
-        name: format!("examples/typescript/{example}/types"),
+        name: format!("{}/types", file.folder),
         program: typescript::sdk().join("node_modules/.bin/tsc"),
-        dir: tools::root().join("examples/typescript").join(example),
-        needs: vec![format!("{example}-ts")],
+        dir: tools::root().join(file.folder),
+        needs: vec![format!("{}-ts", file.project)],
         ..Test::default()
     }
 }
 
-fn pytest(file: &str, example: Option<&str>) -> Test {
+fn pytest(file: &str, example: Option<&ProjectFile>) -> Test {
     let is_long = file.contains("/tests/long/");
     let (environment, need) = match is_long {
         true => (python::packages_environment(), "python-packages"),
@@ -104,23 +122,23 @@ fn pytest(file: &str, example: Option<&str>) -> Test {
     }
 }
 
-fn mypy(example: &str) -> Test {
+fn mypy(example: &ProjectFile) -> Test {
     Test {
-        name: format!("examples/python/{example}/types"),
+        name: format!("{}/types", example.folder),
         arguments: vec!["--strict".into(), "src".into()],
         ..python_tool("mypy", python::environment(), "python", Some(example))
     }
 }
 
 /// The types and the short tests of an example whose build takes minutes.
-fn without_build(example: &str) -> Test {
+fn without_build(example: &ProjectFile) -> Test {
     const SCRIPT: &str = r#""$STEAD_BINARY" generate && "$VIRTUAL_ENV/bin/mypy" --strict src &&
         "$VIRTUAL_ENV/bin/pytest" --quiet -pno:cacheprovider"#;
     Test {
-        name: format!("examples/python/{example}/types-and-scenarios"),
+        name: format!("{}/types-and-scenarios", example.folder),
         program: "sh".into(),
         arguments: vec!["-c".into(), SCRIPT.into()],
-        dir: tools::root().join("examples/python").join(example),
+        dir: tools::root().join(example.folder),
         ..python_tool("pytest", python::packages_environment(), "python-packages", None)
     }
 }
@@ -137,7 +155,12 @@ fn kubernetes(file: &str) -> Test {
     }
 }
 
-fn python_tool(tool: &str, environment: PathBuf, need: &str, example: Option<&str>) -> Test {
+fn python_tool(
+    tool: &str,
+    environment: PathBuf,
+    need: &str,
+    example: Option<&ProjectFile>,
+) -> Test {
     let sdk = tools::root().join(python::SDK);
     Test {
         program: environment.join("bin").join(tool),
@@ -145,8 +168,11 @@ fn python_tool(tool: &str, environment: PathBuf, need: &str, example: Option<&st
             ("VIRTUAL_ENV".into(), environment.into()),
             ("PYTHONPATH".into(), sdk.join("src").into()),
         ],
-        dir: example.map_or(sdk, |example| tools::root().join("examples/python").join(example)),
-        needs: [need.into()].into_iter().chain(example.map(|it| format!("{it}-py"))).collect(),
+        dir: example.map_or(sdk, |example| tools::root().join(example.folder)),
+        needs: [need.into()]
+            .into_iter()
+            .chain(example.map(|file| format!("{}-py", file.project)))
+            .collect(),
         ..Test::default()
     }
 }

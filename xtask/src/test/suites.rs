@@ -56,7 +56,13 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "sdks",
         about: "the SDKs and examples in TypeScript and Python",
-        tests: &["guest-sdk/", "examples/", "e2e::manual::", "e2e::outgoing::sdks::"],
+        tests: &[
+            "guest-sdk/",
+            "examples/",
+            "tests/guests/",
+            "e2e::manual::",
+            "e2e::outgoing::sdks::",
+        ],
         needs: &["python", "manual-ts", "manual-py"],
         ..CI
     },

@@ -1,4 +1,4 @@
-"""The models of the compatibility tests: each command lists the steps to take. `examples/tck-model` is the same in Rust."""
+"""The models of the compatibility tests: each command lists the steps to take. `tests/guests/tck-model` is the same in Rust."""
 
 from .action import Acting, Other, Passing
 from .data import Article

@@ -1,4 +1,4 @@
-// The models of the compatibility tests, as in examples/tck-model: each command lists the steps to take.
+// The models of the compatibility tests, as in tests/guests/tck-model: each command lists the steps to take.
 
 import { action, eventSourced, replicated, value, view, workflow } from "@stead/sdk";
 import { Acting, Other, Passing } from "./action.js";
