@@ -16,7 +16,7 @@ pub fn chromium() -> Option<PathBuf> {
     found
 }
 
-/// Runs a script of `tests/clients`, which prints `ok` at its end. `test` tells copies of the script apart.
+/// Runs a script of `tests/support/clients`, which prints `ok` at its end. `test` tells copies of the script apart.
 pub async fn run_script(
     script: &str,
     test: &str,
@@ -26,7 +26,7 @@ pub async fn run_script(
 ) {
     // Node resolves packages relative to the script, so the script is copied beside them.
     let copy = files::clients().join(format!("{script}-{test}.mjs"));
-    std::fs::copy(files::source(&format!("tests/clients/{script}.mjs")), &copy)
+    std::fs::copy(files::source(&format!("tests/support/clients/{script}.mjs")), &copy)
         .expect("the script is copied");
     let mut node = Command::new("node");
     node.arg(copy).arg(chromium).args(arguments).envs(environment.iter().copied());

@@ -10,7 +10,7 @@ async fn grpcio_works_with_reflection_alone() {
     let host = Host::with_guest(GUEST).await;
     let mut python = Command::new(files::clients().join("venv/bin/python"));
     let ended = run(python
-        .arg(files::source("tests/clients/grpcio_client.py"))
+        .arg(files::source("tests/support/clients/grpcio_client.py"))
         .arg(host.services.address()))
     .await
     .ok();
@@ -41,7 +41,7 @@ async fn connect_node(protocol: &str) {
     let host = Host::with_guest(GUEST).await;
     // Node resolves packages relative to the script, so the script is copied beside them.
     let script = files::clients().join(format!("{protocol}.mjs"));
-    std::fs::copy(files::source("tests/clients/connect.mjs"), &script)
+    std::fs::copy(files::source("tests/support/clients/connect.mjs"), &script)
         .expect("the script is copied");
     let descriptors = host.dir().join("cart.binpb");
     std::fs::write(&descriptors, stead_tests::CART_DESCRIPTORS).expect("descriptors are written");
@@ -74,7 +74,9 @@ async fn buf_curl(host: &Host, protocol: &str, method: &str, data: &str) -> Stri
 async fn the_typed_client_survives_lost_responses_and_restarts_in_node_and_chromium() {
     let Some(chromium) = crate::browser::chromium() else { return };
     let mut node = Command::new("node");
-    node.arg(files::source("tests/clients/typed_client.mjs")).arg(chromium).arg(files::binary());
+    node.arg(files::source("tests/support/clients/typed_client.mjs"))
+        .arg(chromium)
+        .arg(files::binary());
     node.arg(files::clients()).args(["manual", "tck-every-kind"].map(files::guest));
     run(node.env("STEAD_CACHE", files::cache())).await.ok();
 }

@@ -125,10 +125,11 @@ fn the_sdks_read_every_encoding_as_prost_does_and_agree_on_one() {
     let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let cases: Vec<_> = (0..CASES).map(|_| hex(writer.message(&thing, 0))).collect();
     fs::write(folder.join("cases"), cases.join("\n")).unwrap();
-    let typescript = lines(Command::new("node").arg(tests.join("clients/codecs.mjs")).arg(folder));
+    let typescript =
+        lines(Command::new("node").arg(tests.join("support/clients/codecs.mjs")).arg(folder));
     let mut python = Command::new("python3");
     python.env("PYTHONPATH", tests.join("../guest-sdk/python/src"));
-    let python = lines(python.arg(tests.join("clients/codecs_python.py")).arg(folder));
+    let python = lines(python.arg(tests.join("support/clients/codecs_python.py")).arg(folder));
 
     // JSON has no unknown fields, and its NaN equals itself.
     let read = |hex: &str| {

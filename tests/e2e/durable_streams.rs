@@ -23,7 +23,7 @@ const STREAM: &str = "/v1/stream/notes";
 async fn node(script: &str, arguments: &[&str], services: &str) -> Ended {
     let dir =
         tempfile::Builder::new().prefix("run").tempdir_in(files::clients()).expect("a folder");
-    let source = files::source(&format!("tests/clients/{script}"));
+    let source = files::source(&format!("tests/support/clients/{script}"));
     std::fs::copy(source, dir.path().join(script)).expect("the script is copied");
     let mut node = Command::new("node");
     node.args(arguments).current_dir(&dir).env("SERVICES", services).env("NO_COLOR", "1");

@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 async fn python(script: &str, address: &str) {
     let mut python = Command::new(files::clients().join("venv/bin/python"));
-    python.arg(files::source(&format!("tests/clients/{script}"))).arg(address);
+    python.arg(files::source(&format!("tests/support/clients/{script}"))).arg(address);
     let ended = run(&mut python).await.ok();
     assert_eq!(ended.stdout.trim().lines().last(), Some("ok"), "{}", ended.stdout);
 }
@@ -22,7 +22,7 @@ async fn node(script: &str) {
     let host = Host::with_guest("interop").await;
     // Node resolves packages relative to the script, so the script is copied beside them.
     let copy: PathBuf = files::clients().join(script);
-    std::fs::copy(files::source(&format!("tests/clients/{script}")), &copy)
+    std::fs::copy(files::source(&format!("tests/support/clients/{script}")), &copy)
         .expect("the script is copied");
     let descriptors = host.dir().join("interop.binpb");
     std::fs::write(&descriptors, stead_tests::INTEROP_DESCRIPTORS)

@@ -12,7 +12,6 @@ mod browser;
 
 mod models;
 
-mod budgets;
 mod bulk;
 
 mod canary;

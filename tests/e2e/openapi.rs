@@ -14,7 +14,10 @@ async fn a_client_generated_from_the_document_calls_the_cart() {
     let host = Host::with_guest(GUEST).await;
     host.deploy("hot-items").await;
     let mut python = Command::new(files::clients().join("venv/bin/python"));
-    python.arg(files::source("tests/clients/openapi.py")).arg(host.services.base()).arg(host.dir());
+    python
+        .arg(files::source("tests/support/clients/openapi.py"))
+        .arg(host.services.base())
+        .arg(host.dir());
     let ended = run(&mut python).await.ok();
     assert_eq!(ended.stdout.trim(), "ok", "{}", ended.stderr);
 

@@ -81,7 +81,7 @@ async fn the_commands_of_the_console_work_for_every_id() {
             request.to_string()
         };
         let mut node = Command::new("node");
-        node.arg(files::source("tests/clients/console_commands.mjs"));
+        node.arg(files::source("tests/support/clients/console_commands.mjs"));
         node.args([host.admin.base(), host.services.base(), SERVICE, method])
             .args(ids.map(request));
         let shown = run(&mut node).await.ok().json();

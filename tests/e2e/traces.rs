@@ -46,7 +46,7 @@ impl Collector {
     async fn with_files(protocol: &'static str, tls: &[PathBuf]) -> Self {
         let scheme = if tls.is_empty() { "http" } else { "https" };
         let mut process = Command::new(files::clients().join("venv/bin/python"))
-            .arg(files::source("tests/clients/otlp_receiver.py"))
+            .arg(files::source("tests/support/clients/otlp_receiver.py"))
             .arg(protocol)
             .args(tls)
             .stdout(Stdio::piped())

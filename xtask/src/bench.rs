@@ -243,7 +243,7 @@ fn build(args: &BenchArgs) -> anyhow::Result<PathBuf> {
         false => ("building the host and the benchmark (release)", "host and benchmark are built"),
     };
     steps::long("build", doing, done, || {
-        let packages = ["--package", "stead", "--package", "stead-tests"];
+        let packages = ["--package", "stead", "--package", "stead-bench"];
         let mut build = cargo::cargo(&["build", "--release", "--bin", "bench"]);
         build.args(packages).args((!args.pgo).then_some("--bin=stead"));
         // Callgrind and perf need the names of functions.
@@ -257,16 +257,17 @@ fn built_elsewhere(host: &Path) -> anyhow::Result<PathBuf> {
         ensure!(
             program.is_file(),
             "there is no {}; --host needs the programs of `cargo build --bin stead --bin bench \
-             --package stead --package stead-tests` in one folder",
+             --package stead --package stead-bench` in one folder",
             program.display()
         );
     }
     Ok(std::path::absolute(host)?)
 }
 
-/// Copies `tests/peers` to `target/peers`, and installs their packages there.
+/// Copies `tests/bench/peers` to `target/peers`, and installs their packages there.
 fn install_peers() -> anyhow::Result<()> {
-    let (source, dir) = (tools::root().join("tests/peers"), tools::target_dir().join("peers"));
+    let (source, dir) =
+        (tools::root().join("tests/bench/peers"), tools::target_dir().join("peers"));
     std::fs::create_dir_all(&dir)?;
     tools::run(Command::new("cp").arg("-R").arg(source.join(".")).arg(&dir))?;
     let done = "installed the peers and their packages from npm";
@@ -274,7 +275,7 @@ fn install_peers() -> anyhow::Result<()> {
 }
 
 fn install_pekko() -> anyhow::Result<()> {
-    const FOLDER: &str = "tests/peers/pekko";
+    const FOLDER: &str = "tests/bench/peers/pekko";
     let (pom, dir) =
         (tools::root().join(FOLDER).join("pom.xml"), tools::target_dir().join("peers"));
     let fetch = || tools::java::fetch_jars(FOLDER, &[], &dir.join("pekko/jars"));
@@ -283,7 +284,7 @@ fn install_pekko() -> anyhow::Result<()> {
 
 fn install_python_peer() -> anyhow::Result<()> {
     tools::ensure_python()?;
-    let list = tools::root().join("tests/peers/compute-python/requirements.txt");
+    let list = tools::root().join("tests/bench/peers/compute-python/requirements.txt");
     let done = "installed uvicorn and the packages of the workloads from PyPI";
     clients::python("peers", done, &list, &tools::target_dir().join("peers")).map(drop)
 }
@@ -293,7 +294,7 @@ fn simulate(quick: bool, out: &Path) -> anyhow::Result<()> {
     steps::title("Membership and placement, simulated");
     tools::ensure_toolchain()?;
     let mut build =
-        cargo::cargo(&["build", "--release", "--package", "stead-tests", "--bin", "bench"]);
+        cargo::cargo(&["build", "--release", "--package", "stead-bench", "--bin", "bench"]);
     steps::run("build", "building the benchmark (release)", "the benchmark is built", &mut build)?;
     let mut bench = Command::new(cargo::host_binary("release").with_file_name("bench"));
     bench.arg("--simulate");

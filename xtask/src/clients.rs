@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::{steps, tools};
 
-const SOURCE: &str = "tests/clients";
+const SOURCE: &str = "tests/support/clients";
 
 pub fn dir() -> PathBuf {
     tools::target_dir().join("clients")

@@ -196,7 +196,7 @@ fn seed_of_commit() -> u64 {
 
 /// Builds the host, and the programs `bench` and `record`, with what the tests have compiled.
 pub fn build() -> Command {
-    let mut build = rust::cargo("build", ["stead-tests"]);
+    let mut build = rust::cargo("build", ["stead-bench", "stead-tests"]);
     build.args(["--bins", rust::AS_FOR_TESTS]);
     build
 }

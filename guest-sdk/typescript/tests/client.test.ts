@@ -1,4 +1,4 @@
-// The client against a scripted server. tests/clients/typed_client.mjs runs it with a real host and in a browser.
+// The client against a scripted server. tests/support/clients/typed_client.mjs runs it with a real host and in a browser.
 
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { constants, createServer as createHttp2Server, type ServerHttp2Stream } from "node:http2";

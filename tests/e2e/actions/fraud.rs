@@ -25,7 +25,9 @@ async fn grpcio_has_its_payments_judged_as_they_come() {
     let host = Host::with_guest(GUEST).await;
     let mut python = Command::new(files::clients().join("venv/bin/python"));
     says_ok(
-        python.arg(files::source("tests/clients/grpcio_fraud.py")).arg(host.services.address()),
+        python
+            .arg(files::source("tests/support/clients/grpcio_fraud.py"))
+            .arg(host.services.address()),
     )
     .await;
     payments_are_kept(&host, 8).await;
@@ -52,7 +54,8 @@ async fn connect_node(protocol: &str) {
     let host = Host::with_guest(GUEST).await;
     // Node resolves packages relative to the script, so the script is copied beside them.
     let script = files::clients().join(format!("fraud-{protocol}.mjs"));
-    std::fs::copy(files::source("tests/clients/fraud.mjs"), &script).expect("the script is copied");
+    std::fs::copy(files::source("tests/support/clients/fraud.mjs"), &script)
+        .expect("the script is copied");
     let descriptors = host.dir().join("fraud.binpb");
     std::fs::write(&descriptors, stead_tests::FRAUD_DESCRIPTORS).expect("descriptors are written");
     let mut node = Command::new("node");

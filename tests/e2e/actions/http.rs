@@ -171,7 +171,7 @@ async fn connect_node(protocol: &str) {
     let host = Host::with_guest(GUEST).await;
     // Node resolves packages relative to the script, so the script is copied beside them.
     let script = files::clients().join(format!("streams-{protocol}.mjs"));
-    std::fs::copy(files::source("tests/clients/streams.mjs"), &script)
+    std::fs::copy(files::source("tests/support/clients/streams.mjs"), &script)
         .expect("the script is copied");
     let descriptors = host.dir().join("tck.binpb");
     std::fs::write(&descriptors, stead_tests::TCK_DESCRIPTORS).expect("descriptors are written");
@@ -186,7 +186,7 @@ async fn grpcio_streams_with_reflection_alone() {
     let host = Host::with_guest(GUEST).await;
     let mut python = Command::new(files::clients().join("venv/bin/python"));
     let ended = run(python
-        .arg(files::source("tests/clients/grpcio_streams.py"))
+        .arg(files::source("tests/support/clients/grpcio_streams.py"))
         .arg(host.services.address()));
     let ended = tokio::time::timeout(PATIENCE, ended).await.expect("it ends");
     assert_eq!(ended.ok().stdout.trim(), "ok");

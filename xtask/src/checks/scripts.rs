@@ -1,5 +1,5 @@
 //! Lints every file in JavaScript, TypeScript, Python and Java, and checks the types of those that are no tests. A file
-//! is checked wherever it is, unless `tests/lint/unchecked.txt` lists it.
+//! is checked wherever it is, unless `xtask/lint/unchecked.txt` lists it.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -10,8 +10,8 @@ use serde_json::json;
 use crate::languages::{python, typescript};
 use crate::{clients, steps, tools};
 
-const LINT: &str = "tests/lint";
-const UNCHECKED: &str = "tests/lint/unchecked.txt";
+const LINT: &str = "xtask/lint";
+const UNCHECKED: &str = "xtask/lint/unchecked.txt";
 const JAVASCRIPT: &[&str] = &["js", "mjs", "cjs", "jsx"];
 const TYPESCRIPT: &[&str] = &["ts", "mts", "cts", "tsx"];
 const PYTHON: &[&str] = &["py", "pyi"];

@@ -100,7 +100,7 @@ impl Target {
     /// The crates of the host and the repository's own tools test themselves without the binary.
     pub fn runs_host(&self) -> bool {
         let is_in = |dir| self.root.starts_with(tools::root().join(dir));
-        !["host", "proto", "xtask", "tests/tidy", "tests/postgres"].into_iter().any(is_in)
+        !["host", "proto", "xtask", "tests/support/postgres"].into_iter().any(is_in)
     }
 
     fn test(&self, name: &str, program: &Path, arguments: &[&str]) -> Test {
@@ -123,7 +123,7 @@ impl Target {
         let own_guest =
             (is_example && self.source.contains("STEAD_TEST_GUESTS")).then_some(&self.package);
         // The test kit finds a project by this variable. A cargo that inherited it would rebuild ring.
-        let manifest_dir = (self.package != "stead-tests")
+        let manifest_dir = (!["stead-bench", "stead-tests"].contains(&self.package.as_str()))
             .then(|| ("CARGO_MANIFEST_DIR".into(), self.package_dir.clone().into()));
         let test = |name: &String| Test {
             is_long: ignored.contains(name),

@@ -12,8 +12,8 @@ use crate::languages::{python, typescript};
 use crate::{sources, tools};
 
 /// The end-to-end tests run these.
-const CLIENTS: &str = "tests/clients/";
-const KUBERNETES: &str = "tests/kubernetes/run.py";
+const CLIENTS: &str = "tests/support/clients/";
+const KUBERNETES: &str = "tests/deploy/kubernetes/run.py";
 
 /// Fails if a file of tests is in a place where nothing runs it.
 pub fn tests() -> anyhow::Result<Vec<Test>> {

@@ -69,7 +69,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "budgets",
         about: "instructions for each kind of call, counted by valgrind",
-        tests: &["e2e::budgets::"],
+        tests: &["budgets::", "bench::"],
         ..CI
     },
     Suite {
@@ -298,7 +298,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "kubernetes",
         about: "the Helm chart under load, in a virtual machine; needs QEMU and micromamba",
-        long_tests: &["tests/kubernetes/"],
+        long_tests: &["tests/deploy/kubernetes/"],
         limit: Duration::from_mins(120),
         ..LONG
     },

@@ -27,6 +27,6 @@ pub fn install((fixture, version): (&str, &str)) -> anyhow::Result<()> {
         return Ok(());
     }
     steps::short("kafka", &format!("fetched Apache Kafka {version} through Maven"), |_| {
-        fetch_jars("tests/kafka", &[format!("-Dkafka={version}")], &dir)
+        fetch_jars("tests/support/kafka", &[format!("-Dkafka={version}")], &dir)
     })
 }

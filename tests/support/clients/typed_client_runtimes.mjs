@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
-const SDK = fileURLToPath(new URL('../../guest-sdk/typescript', import.meta.url));
+const SDK = fileURLToPath(new URL('../../../guest-sdk/typescript', import.meta.url));
 
 const TOOLS = `
 import * as client from "@stead/sdk/client";

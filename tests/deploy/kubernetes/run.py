@@ -17,7 +17,7 @@ import images
 import system
 from system import run
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 TOOLS = ("qemu-system-x86_64", "mke2fs", "debugfs", "strip", "apt-get", "micromamba")
 NEEDS = """This suite needs Debian on x86-64, micromamba (https://mamba.readthedocs.io), and:
     sudo apt-get install --no-install-recommends qemu-system-x86 e2fsprogs binutils debian-archive-keyring"""

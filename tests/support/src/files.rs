@@ -117,7 +117,7 @@ pub fn source(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ has a parent").join(path)
 }
 
-/// Where `cargo xtask bench --peers` has installed `tests/peers`.
+/// Where `cargo xtask bench --peers` has installed `tests/bench/peers`.
 pub fn peers() -> PathBuf {
     target_dir().join("peers")
 }

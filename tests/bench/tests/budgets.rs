@@ -1,4 +1,4 @@
-//! The budgets of instructions in `tests/src/bin/bench/instructions.rs`.
+//! The budgets of instructions in `tests/bench/src/instructions.rs`.
 
 use stead_tests::cli::run;
 use stead_tests::{files, skipped};

@@ -120,7 +120,7 @@ async fn console(settings: &Settings) -> anyhow::Result<Vec<Result>> {
     fill(&crowded, carts).await?;
     fill(&host, settings.carts).await?;
     let mut node = Command::new("node");
-    node.arg(files::source("tests/clients/console_bench.mjs"))
+    node.arg(files::source("tests/support/clients/console_bench.mjs"))
         .args([host.admin.base(), crowded.admin.base()])
         .arg(settings.starts.to_string());
     let mut browser = node.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;

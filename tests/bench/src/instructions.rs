@@ -142,7 +142,7 @@ async fn start(guests: &[&str], commands: &[Bytes], connections: usize) -> anyho
 
 /// Returns the path of the library.
 fn build_clock(dir: &Path) -> anyhow::Result<String> {
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/bin/bench/instructions/clock.c");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/instructions/clock.c");
     let library = dir.join("clock.so").display().to_string();
     let built =
         Command::new("cc").args(["-O2", "-shared", "-fPIC", "-o", &library, source]).status();

@@ -1,4 +1,4 @@
-//! Measures the cart beside the same cart on what a team would use instead. `tests/peers` has those.
+//! Measures the cart beside the same cart on what a team would use instead. `tests/bench/peers` has those.
 
 mod contestant;
 mod peer;

@@ -36,7 +36,7 @@ pub fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 
 pub fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2);
-    root.expect("tests/tidy has two parents").to_owned()
+    root.expect("xtask/tidy has two parents").to_owned()
 }
 
 pub fn all_sources() -> Vec<Source> {

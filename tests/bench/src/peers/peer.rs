@@ -1,4 +1,4 @@
-//! A server of `tests/peers`.
+//! A server of `tests/bench/peers`.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

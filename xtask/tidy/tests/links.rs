@@ -7,7 +7,7 @@ use stead_tidy::markdown::{Part, parts};
 use stead_tidy::{root, text_files};
 
 /// Recordings keep the names of their release, and this file has broken links on purpose.
-const EXEMPT: &[&str] = &["tests/releases/", "tests/tidy/tests/links.rs"];
+const EXEMPT: &[&str] = &["tests/releases/", "xtask/tidy/tests/links.rs"];
 
 #[test]
 fn links_and_named_pages_exist() {
@@ -122,6 +122,6 @@ fn anchors_are_those_of_github() {
 
 #[test]
 fn a_missing_file_or_anchor_does_not_exist() {
-    assert!(exists("tests/tidy") && exists("CONTRIBUTING.md#contributing"));
+    assert!(exists("xtask/tidy") && exists("CONTRIBUTING.md#contributing"));
     assert!(!exists("docs/none.md") && !exists("CONTRIBUTING.md#none"));
 }

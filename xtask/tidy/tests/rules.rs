@@ -327,7 +327,7 @@ fn sqlite_does_not_plan_by_the_value_of_a_limit() {
 fn nothing_is_left_for_later() {
     let mut faults = String::new();
     for file in all_sources() {
-        if file.path == "tests/tidy/tests/rules.rs" {
+        if file.path == "xtask/tidy/tests/rules.rs" {
             continue;
         }
         if file.path.ends_with("/mod.rs") {

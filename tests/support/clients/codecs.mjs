@@ -1,17 +1,17 @@
 // node codecs.mjs FOLDER: decodes and encodes each line of FOLDER/cases with the TypeScript SDK. Prints for each the
 // result of Node, that of the engine, and the canonical encoding.
 import { readFileSync } from "node:fs";
-import { link } from "../../guest-sdk/typescript/dist/build/engine.js";
-import { generate, readDescriptors } from "../../guest-sdk/typescript/dist/build/generate.js";
-import { canonical } from "../../guest-sdk/typescript/dist/protobuf/canonical.js";
-import { message } from "../../guest-sdk/typescript/dist/protobuf/codec.js";
+import { link } from "../../../guest-sdk/typescript/dist/build/engine.js";
+import { generate, readDescriptors } from "../../../guest-sdk/typescript/dist/build/generate.js";
+import { canonical } from "../../../guest-sdk/typescript/dist/protobuf/canonical.js";
+import { message } from "../../../guest-sdk/typescript/dist/protobuf/codec.js";
 
 const folder = process.argv[2];
 const generated = generate(readDescriptors(`${folder}/descriptors`)).get("every.js");
 const declare = `(($message) => { ${generated.replace(/^import .*|^export /gm, "")}; return Thing; })`;
 const Thing = new Function(`return ${declare}`)()(message);
 
-const { exports, printed, put } = link(readFileSync(new URL("../../guest-sdk/typescript/dist/engine.wasm", import.meta.url)));
+const { exports, printed, put } = link(readFileSync(new URL("../../../guest-sdk/typescript/dist/engine.wasm", import.meta.url)));
 const text = (value) => put(new TextEncoder().encode(value));
 exports.load(
   ...text(`(engine) => {

@@ -1,4 +1,4 @@
-//! Apache Kafka, and librdkafka as a client that shares no code with the host's. `tests/kafka` runs both.
+//! Apache Kafka, and librdkafka as a client that shares no code with the host's. `tests/support/kafka` runs both.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -51,7 +51,7 @@ impl KafkaClient {
         let mut python = Command::new(files::clients().join("venv/bin/python"));
         python
             .arg("-B")
-            .arg(files::source("tests/kafka/client.py"))
+            .arg(files::source("tests/support/kafka/client.py"))
             .arg(jars)
             .arg(kind)
             .arg(argument);
@@ -64,7 +64,7 @@ impl KafkaClient {
         Self { facts, pipes: Mutex::new((input, output)), _process: process }
     }
 
-    /// Calls a method of `Client` in `tests/kafka/client.py`.
+    /// Calls a method of `Client` in `tests/support/kafka/client.py`.
     pub async fn call(&self, method: &str, arguments: Value) -> Value {
         let (input, output) = &mut *self.pipes.lock().await;
         let line = format!("{}\n", json!([method, arguments]));

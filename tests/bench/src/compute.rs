@@ -16,7 +16,7 @@ use crate::peers::Peer;
 use crate::report::{Result, Unit, thousands};
 use crate::{Settings, process};
 
-/// The methods of `tests/peers/compute/work.proto`, and their rows. The mean leaves out the first.
+/// The methods of `tests/bench/peers/compute/work.proto`, and their rows. The mean leaves out the first.
 const WORK: [(&str, &str); 6] = [
     ("Nothing", "nothing"),
     ("Statistics", "statistics over 500 payments"),
@@ -26,7 +26,7 @@ const WORK: [(&str, &str); 6] = [
     ("Similarity", "100 dot products of 64 numbers"),
 ];
 const MEAN: &str = "geometric mean of these five";
-const PROTO: &str = "tests/peers/compute/work.proto";
+const PROTO: &str = "tests/bench/peers/compute/work.proto";
 /// Enough to keep a server awake. More would measure how many instances fit in the processor's caches.
 const CONNECTIONS: usize = 4;
 
@@ -153,7 +153,7 @@ fn path(method: &str) -> String {
 }
 
 async fn typescript_host(entry: &str) -> anyhow::Result<Host> {
-    let sources = files::source("tests/peers/compute");
+    let sources = files::source("tests/bench/peers/compute");
     let proto = fs::read_to_string(files::source(PROTO))?;
     let project = files::script_project(&proto, &fs::read_to_string(sources.join(entry))?);
     let dir = project.path();
@@ -175,9 +175,9 @@ async fn python_host() -> anyhow::Result<Host> {
     fs::write(dir.join("pyproject.toml"), "[project]\nname = \"app\"\nversion = \"1\"\n")?;
     for (from, to) in [
         (PROTO, "proto/app.proto"),
-        ("tests/peers/compute-python/action.py", "src/app/__init__.py"),
-        ("tests/peers/compute-python/work.py", "src/app/work.py"),
-        ("tests/peers/compute-python/article.txt", "src/app/article.txt"),
+        ("tests/bench/peers/compute-python/action.py", "src/app/__init__.py"),
+        ("tests/bench/peers/compute-python/work.py", "src/app/work.py"),
+        ("tests/bench/peers/compute-python/article.txt", "src/app/article.txt"),
     ] {
         fs::create_dir_all(dir.join(to).with_file_name(""))?;
         fs::copy(files::source(from), dir.join(to))?;

@@ -45,9 +45,9 @@ pub async fn all(settings: &Settings) -> anyhow::Result<Vec<Result>> {
 fn project() -> anyhow::Result<TempDir> {
     let source = |path| fs::read_to_string(files::source(path));
     let proto = source("examples/shopping-cart/proto/shoppingcart/shoppingcart.proto")?;
-    let project = files::script_project(&proto, &source("tests/peers/hono/stead.mjs")?);
+    let project = files::script_project(&proto, &source("tests/bench/peers/hono/stead.mjs")?);
     let dir = project.path();
-    fs::write(dir.join("src/app.mjs"), source("tests/peers/hono/app.mjs")?)?;
+    fs::write(dir.join("src/app.mjs"), source("tests/bench/peers/hono/app.mjs")?)?;
     std::os::unix::fs::symlink(files::peers().join("node_modules"), dir.join("src/node_modules"))?;
     fs::write(dir.join("stead.project.toml"), "[static]\nfolder = \"public\"\n")?;
     fs::create_dir(dir.join("public"))?;
