@@ -1,4 +1,14 @@
-//! Clients from PyPI and npm, and the typed client of the TypeScript SDK.
+//! Clients and collectors from PyPI and npm, and real proxies.
+
+mod console_commands;
+pub mod durable_streams;
+mod fraud;
+mod interop;
+mod openapi;
+mod proto_files;
+mod proxies;
+mod streams;
+mod traces;
 
 use stead_tests::cart::{GUEST, SERVICE};
 use stead_tests::cli::run;
@@ -68,15 +78,4 @@ async fn buf_curl(host: &Host, protocol: &str, method: &str, data: &str) -> Stri
         .arg(format!("{}/{SERVICE}/{method}", host.services.base()))
         .current_dir(host.dir());
     run(&mut buf).await.ok().stdout
-}
-
-#[tokio::test]
-async fn the_typed_client_survives_lost_responses_and_restarts_in_node_and_chromium() {
-    let Some(chromium) = crate::browser::chromium() else { return };
-    let mut node = Command::new("node");
-    node.arg(files::source("tests/support/clients/typed_client.mjs"))
-        .arg(chromium)
-        .arg(files::binary());
-    node.arg(files::clients()).args(["manual", "tck-every-kind"].map(files::guest));
-    run(node.env("STEAD_CACHE", files::cache())).await.ok();
 }

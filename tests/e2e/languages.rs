@@ -1,7 +1,15 @@
 //! The same entities, served by one language after the other.
 
+mod callers;
 mod growth;
+mod indexes;
 mod large;
+mod own_fields;
+mod sandbox;
+mod sections;
+mod state;
+mod tasks;
+mod wasi;
 
 use std::collections::BTreeMap;
 

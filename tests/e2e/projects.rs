@@ -1,9 +1,5 @@
 //! From `stead new` to a function that answers: what users do in their first minutes.
 
-mod crates;
-mod git;
-mod packages;
-
 use std::path::Path;
 
 use serde_json::json;
@@ -16,7 +12,7 @@ use tokio::process::Command;
 /// Begins a Rust project.
 ///
 /// Each test has a name of its own, because cargo writes the components into one folder.
-async fn rust_project(parent: &Path, name: &str, flags: &[&str]) -> std::path::PathBuf {
+pub async fn rust_project(parent: &Path, name: &str, flags: &[&str]) -> std::path::PathBuf {
     let dir = parent.join(name);
     let name = dir.display().to_string();
     stead(&[&["new", &name, "--lang", "rust"], flags].concat()).await.ok();
@@ -26,13 +22,13 @@ async fn rust_project(parent: &Path, name: &str, flags: &[&str]) -> std::path::P
 }
 
 /// Builds in the folder of this repository, where most dependencies are compiled already.
-fn stead_for_rust() -> Command {
+pub fn stead_for_rust() -> Command {
     let mut command = Command::new(files::binary());
     command.env("CARGO_TARGET_DIR", target_dir()).env("STEAD_CACHE", files::cache());
     command
 }
 
-fn replace(file: &Path, from: &str, to: &str) {
+pub fn replace(file: &Path, from: &str, to: &str) {
     let text = std::fs::read_to_string(file).expect("a file");
     assert!(text.contains(from), "{} has no {from:?}", file.display());
     std::fs::write(file, text.replace(from, to)).expect("the file is written");

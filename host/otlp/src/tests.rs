@@ -1,4 +1,4 @@
-//! With a collector that answers in the ways that real ones do on bad days. Good days are in `tests/e2e/traces.rs`.
+//! With a collector that answers in the ways that real ones do on bad days. Good days are in `tests/e2e/clients/traces.rs`.
 
 use std::time::Duration;
 

@@ -49,7 +49,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "old-examples",
         about: "the examples of every release build with today's SDKs",
-        tests: &["e2e::releases::examples::"],
+        tests: &["e2e::old_examples::"],
         limit: LONG.limit,
         ..CI
     },
@@ -80,7 +80,7 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "languages",
-        about: "an entity in each language",
+        about: "guests in TypeScript, Python, C and Go",
         tests: &["e2e::languages::"],
         needs: &[
             "shopping-cart-ts",
@@ -90,55 +90,39 @@ pub const SUITES: &[Suite] = &[
             "tck-model-ts",
             "tck-model-py",
         ],
-        ..Suite::PLAIN
+        ..CI
+    },
+    Suite {
+        name: "clients",
+        about: "clients and collectors from PyPI and npm, and nginx",
+        tests: &["e2e::clients::"],
+        needs: &[RUST_GUESTS, "clients"],
+        ..CI
     },
     Suite {
         name: "browsers",
         about: "the console, the pages of examples and the tutorial, in Chromium",
-        tests: &[
-            "e2e::console::",
-            "e2e::pages::",
-            "e2e::tutorial::",
-            "e2e::queries::auction::",
-            "e2e::clients::the_typed_client",
-        ],
+        tests: &["e2e::browsers::"],
         needs: &[RUST_GUESTS, "clients", "auction-ts"],
         ..CI
     },
     Suite {
         name: "failover",
         about: "a cluster in which a node is killed",
-        tests: &["e2e::cluster::functions::a_node_that_is_killed"],
+        tests: &["e2e::failover::"],
         ..Suite::PLAIN
     },
     Suite {
         name: "clusters",
         about: "several nodes, and PostgreSQL",
-        tests: &[
-            "e2e::cluster::",
-            "e2e::postgresql::",
-            "e2e::live::faults::",
-            "e2e::outgoing::collectors::",
-            "e2e::replicated::acceptance::",
-        ],
+        tests: &["e2e::clusters::"],
         needs: &[RUST_GUESTS],
         ..CI
     },
     Suite {
         name: "stores",
         about: "deletion, queries, schedules and backups, on SQLite and in clusters",
-        tests: &[
-            "e2e::atomic::",
-            "e2e::backups::",
-            "e2e::clocks::",
-            "e2e::endings::",
-            "e2e::queries::",
-            "e2e::query_database::",
-            "e2e::schedules::",
-            "e2e::sql::",
-            "e2e::store_copy::",
-            "e2e::write_tokens::",
-        ],
+        tests: &["e2e::stores::"],
         needs: &[RUST_GUESTS],
         ..CI
     },
@@ -166,14 +150,14 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "node",
         about: "one node, end to end",
-        tests: &["e2e::"],
-        needs: &[RUST_GUESTS, "clients"],
+        tests: &["e2e::node::"],
+        needs: &[RUST_GUESTS],
         ..Suite::PLAIN
     },
     Suite {
         name: "typescript",
         about: "the tests of the models, with the guest in TypeScript",
-        repeats: &["e2e::models::"],
+        repeats: &["e2e::node::models::"],
         environment: &[("STEAD_TEST_LANGUAGE", "ts")],
         needs: &["tck-model-ts"],
         ..CI
@@ -181,7 +165,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "python",
         about: "the tests of the models, with the guest in Python",
-        repeats: &["e2e::models::"],
+        repeats: &["e2e::node::models::"],
         environment: &[("STEAD_TEST_LANGUAGE", "py")],
         needs: &["tck-model-py"],
         ..CI
@@ -196,15 +180,15 @@ pub const SUITES: &[Suite] = &[
             "stead-cluster::identity::tests::",
             "stead-cli::doctor::machine::",
             "stead-journal::sqlite::tests::",
-            "e2e::crash::",
-            "e2e::bad_disks::a_deleted_log",
-            "e2e::bad_disks::a_second_node",
-            "e2e::bad_guests::queued_commands_survive",
-            "e2e::idempotency::a_key_is_remembered_over",
-            "e2e::lifecycle::a_terminal_that_is_gone",
-            "e2e::sandbox::entities_with_many_globals",
-            "e2e::postgresql::the_primary_is_found",
-            "e2e::cluster::functions::a_node_that_is_killed",
+            "e2e::node::crash::",
+            "e2e::node::bad_disks::a_deleted_log",
+            "e2e::node::bad_disks::a_second_node",
+            "e2e::node::bad_guests::queued_commands_survive",
+            "e2e::node::idempotency::a_key_is_remembered_over",
+            "e2e::node::lifecycle::a_terminal_that_is_gone",
+            "e2e::node::sandbox::entities_with_many_globals",
+            "e2e::clusters::postgresql::the_primary_is_found",
+            "e2e::failover::",
         ],
         environment: &[("STEAD_TEST_PORTABLE", "1")],
         ..CI
@@ -226,7 +210,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "conformance",
         about: "the conformance suite of Durable Streams",
-        tests: &["e2e::durable_streams::the_conformance_suite"],
+        tests: &["e2e::conformance::"],
         // Its cases are not ours, and give a server only a moment.
         is_alone: true,
         ..CI
@@ -241,9 +225,9 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "install",
         about: "new projects from the packages of `dist`, and from cargo install --git",
-        tests: &["e2e::projects::packages::", "e2e::projects::crates::"],
+        tests: &["e2e::install::"],
         needs: &["packages"],
-        long_tests: &["e2e::projects::git::"],
+        long_tests: &["e2e::install::git::"],
         ..LONG
     },
     Suite {
@@ -255,13 +239,13 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "long-workflows",
         about: "workflows at each of their limits, with a restart",
-        long_tests: &["e2e::models::workflows::", "e2e::operated_workflows::"],
+        long_tests: &["e2e::node::models::workflows::", "e2e::node::operated_workflows::"],
         ..LONG
     },
     Suite {
         name: "long-typescript",
         about: "the same with the guest in TypeScript",
-        long_repeats: &["e2e::models::workflows::"],
+        long_repeats: &["e2e::node::models::workflows::"],
         environment: &[("STEAD_TEST_LANGUAGE", "ts")],
         needs: &["tck-model-ts"],
         ..LONG
@@ -269,7 +253,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "long-python",
         about: "the same with the guest in Python",
-        long_repeats: &["e2e::models::workflows::"],
+        long_repeats: &["e2e::node::models::workflows::"],
         environment: &[("STEAD_TEST_LANGUAGE", "py")],
         needs: &["tck-model-py"],
         ..LONG
@@ -450,8 +434,8 @@ mod tests {
             let found = SUITES.iter().filter(|suite| suite.has(&test(name, is_long), SUITES));
             found.map(|suite| suite.name).collect()
         };
-        assert_eq!(suites("e2e::cluster::new", false), ["clusters"]);
-        assert_eq!(suites("e2e::models::new", false), ["node", "typescript", "python"]);
+        assert_eq!(suites("e2e::clusters::new", false), ["clusters"]);
+        assert_eq!(suites("e2e::node::models::new", false), ["node", "typescript", "python"]);
         assert_eq!(suites("faults::kills::new", false), ["faults"]);
         assert_eq!(suites("faults::kills::new", true), ["long-kills"]);
         assert_eq!(suites("new-crate::tests::new", false), ["unit"]);

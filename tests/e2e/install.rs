@@ -1,0 +1,5 @@
+//! New projects from installed packages.
+
+mod crates;
+mod git;
+mod packages;

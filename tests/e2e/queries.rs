@@ -1,9 +1,0 @@
-//! The tables of views and their declared queries, on hosts.
-
-mod answers;
-mod auction;
-mod declarations;
-mod losses;
-mod lots;
-mod outages;
-mod rebuilds;

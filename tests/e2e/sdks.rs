@@ -1,0 +1,5 @@
+//! The SDKs in TypeScript and Python, beside the one in Rust.
+
+mod codecs;
+mod fetch;
+mod manual;

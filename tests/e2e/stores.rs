@@ -1,0 +1,12 @@
+//! Deletion, queries, schedules and backups, on SQLite and in clusters.
+
+pub mod atomic;
+mod backups;
+mod clocks;
+mod endings;
+mod queries;
+mod query_database;
+mod schedules;
+mod sql;
+mod store_copy;
+mod write_tokens;
