@@ -1,11 +1,12 @@
 //! Log filters may name a part of the host by the target that it has in an earlier release.
 
 /// The start of such a target, and the target that the lines have.
-const TARGETS: [(&str, &str); 17] = [
+const TARGETS: [(&str, &str); 18] = [
     ("stead::action", "stead_runtime::action"),
     ("stead::cluster", "stead_cluster"),
     ("stead::consumer", "stead_runtime::consumer"),
     ("stead::entity", "stead_runtime::entity"),
+    ("stead::gateway", "stead_gateway"),
     ("stead::gateway::admin", "stead_admin"),
     ("stead::guest", "stead::output"),
     ("stead::journal", "stead_journal"),
@@ -21,6 +22,9 @@ const TARGETS: [(&str, &str); 17] = [
     ("stead_runtime::registry", "stead_registry"),
 ];
 
+/// Modules of the runtime that earlier releases have inside `entity`.
+const FROM_ENTITY: [&str; 4] = ["atomic", "outbox", "schedules", "timers"];
+
 /// The clients of brokers log each attempt to connect, and their traces may have passwords. The host reports their faults.
 pub fn without_broker_clients(filter: &str) -> String {
     format!("async_nats=off,krafka=off,{filter}")
@@ -28,13 +32,34 @@ pub fn without_broker_clients(filter: &str) -> String {
 
 /// The filter, with a further directive for each one that names such a module.
 pub fn with_present_targets(filter: &str) -> String {
-    let further = filter.split(',').flat_map(|directive| {
-        TARGETS.iter().filter_map(move |(module, target)| {
-            directive.trim().strip_prefix(module).map(|rest| format!("{target}{rest}"))
-        })
-    });
-    // These come first, so a directive that names the target itself overrides them.
-    further.chain([filter.to_owned()]).collect::<Vec<_>>().join(",")
+    let mut directives = Vec::new();
+    for (earlier, present) in moved_targets() {
+        for directive in filter.split(',') {
+            if let Some(rest) = directive.trim().strip_prefix(&earlier) {
+                directives.push(format!("{present}{rest}"));
+            }
+        }
+    }
+    // Of two directives for one target, the later one counts. So the filter's own come last.
+    directives.push(filter.to_owned());
+    directives.join(",")
+}
+
+/// Earlier targets with the present ones. A module comes after its parent, and so overrides it.
+fn moved_targets() -> Vec<(String, String)> {
+    let mut targets = Vec::new();
+    for (earlier, present) in TARGETS {
+        targets.push((earlier.to_owned(), present.to_owned()));
+    }
+    for entity in ["stead::entity", "stead_runtime::entity"] {
+        for module in FROM_ENTITY {
+            let present = format!("stead_runtime::{module}");
+            targets.push((entity.to_owned(), present.clone()));
+            targets.push((format!("{entity}::{module}"), present));
+        }
+    }
+    targets.sort_by_key(|(earlier, _)| earlier.matches("::").count());
+    targets
 }
 
 #[cfg(test)]
@@ -57,6 +82,28 @@ mod tests {
         }
         for filter in ["info", "stead=debug", "stead::output=debug,stead_wasm=warn"] {
             assert_eq!(with_present_targets(filter), filter);
+        }
+    }
+
+    /// The last directive for exactly this target.
+    fn level_of(target: &str, filter: &str) -> Option<String> {
+        let directives = with_present_targets(filter);
+        let start = format!("{target}=");
+        directives.rsplit(',').find_map(|directive| directive.strip_prefix(&start)).map(Into::into)
+    }
+
+    #[test]
+    fn a_module_that_left_its_parent_is_selected_by_both() {
+        for (filter, target, level) in [
+            ("stead::gateway=debug", "stead_gateway", "debug"),
+            ("stead::gateway::exchange=off", "stead_gateway::exchange", "off"),
+            ("stead::entity=debug", "stead_runtime::timers", "debug"),
+            ("stead_runtime::entity=debug", "stead_runtime::outbox", "debug"),
+            ("stead_runtime::entity::outbox::load=off", "stead_runtime::outbox::load", "off"),
+            ("stead::entity::atomic=warn,stead::entity=debug", "stead_runtime::atomic", "warn"),
+            ("stead_runtime::outbox=off,stead::entity=debug", "stead_runtime::outbox", "off"),
+        ] {
+            assert_eq!(level_of(target, filter).as_deref(), Some(level), "{filter}");
         }
     }
 }

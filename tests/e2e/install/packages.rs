@@ -8,11 +8,11 @@ use std::time::Duration;
 use serde_json::json;
 use stead_tests::cli::run;
 use stead_tests::dev::Dev;
-use stead_tests::files;
+use stead_tests::files::{self, target_dir};
 use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 
-use crate::projects::{replace, rust_project, stead_for_rust, target_dir};
+use crate::projects::{replace, rust_project, stead_for_rust};
 
 /// The packages whose names begin and end like this.
 fn package(start: &str, end: &str) -> PathBuf {
