@@ -12,7 +12,7 @@ pub fn run(dir: &Path) -> anyhow::Result<()> {
     let mut files: Vec<PathBuf> =
         std::fs::read_dir(dir)?.filter_map(|entry| Some(entry.ok()?.path())).collect();
     files.sort();
-    // `stead-0.2.0.tgz` comes last, because it needs the others.
+    // `stead-0.3.0.tgz` comes last, because it needs the others.
     files.sort_by_key(|file| file.file_name().map(|name| std::cmp::Reverse(name.len())));
     for file in files {
         let extension = file.extension().unwrap_or_default();

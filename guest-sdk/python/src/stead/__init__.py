@@ -59,6 +59,6 @@ __all__ = [
     "encode",
 ]
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 _clients.install()
