@@ -23,7 +23,7 @@ use stead_registry::canary::TurnEnd;
 use stead_registry::{Kind, Registry, Service};
 use stead_wasm::Failure;
 
-pub(super) struct Activator {
+pub(crate) struct Activator {
     pub(super) registry: Registry,
     pub(super) owned_shards: OwnedShards,
     pub(super) loader: Arc<Loader>,

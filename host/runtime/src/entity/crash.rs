@@ -74,10 +74,10 @@ fn clip(text: &str) -> String {
 
 /// The newest crash of each entity, for the entities that crashed most recently.
 #[derive(Default)]
-pub(super) struct Crashes {
+pub(crate) struct Crashes {
     /// The oldest first, each with how often its entity crashed since it is in the list.
     reports: Mutex<IndexMap<Address, (CrashReport, u32)>>,
-    pub(super) stuck: StuckWorkflows,
+    pub(crate) stuck: StuckWorkflows,
     /// By service.
     pub(super) warnings: LogThrottle<Arc<str>>,
 }

@@ -28,7 +28,7 @@ pub struct HeavyEntity {
 }
 
 /// An entity is always in the same sketch, so threads rarely meet there.
-pub(super) struct HeavyEntities {
+pub(crate) struct HeavyEntities {
     since: Instant,
     sketches: [Mutex<Sketch>; HEAVY_SKETCHES],
 }

@@ -8,7 +8,7 @@ use stead_common::clock;
 use stead_common::random::Seeds;
 use stead_journal::EffectId;
 
-pub(super) struct Ids {
+pub(crate) struct Ids {
     seeds: Seeds,
     /// Nanoseconds of the clock at the start, stepped with each effect.
     effects: AtomicU64,
@@ -20,7 +20,7 @@ impl Ids {
         Self { seeds, effects: AtomicU64::new(unix_nanos()) }
     }
 
-    pub(super) fn random(&self) -> u64 {
+    pub(crate) fn random(&self) -> u64 {
         self.seeds.next_u64()
     }
 
@@ -33,7 +33,7 @@ impl Ids {
     }
 
     /// Ids of effects only go up.
-    pub(super) fn effect_id(&self) -> EffectId {
+    pub(crate) fn effect_id(&self) -> EffectId {
         self.effects.fetch_max(unix_nanos(), Ordering::Relaxed);
         EffectId::new(self.effects.fetch_add(1, Ordering::Relaxed), self.random())
     }

@@ -17,7 +17,7 @@ use stead_registry::canary::Canary;
 use stead_registry::kind::value::UnknownFields;
 use stead_wasm::{Failure, Instance};
 
-pub(super) struct LiveInstance {
+pub(crate) struct LiveInstance {
     pub(super) instance: Instance,
     /// If it shares a WebAssembly instance with others.
     pub(super) member: Option<GroupMember>,

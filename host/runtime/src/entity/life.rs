@@ -10,7 +10,7 @@ use stead_registry::kind::ending::{self, Expiry, HostOrders};
 use stead_registry::kind::workflow::WorkflowProgress;
 
 #[derive(Debug, Default)]
-pub(super) struct Life {
+pub(crate) struct Life {
     /// The tombstone behind which the entity has begun again, if its load has passed one or it has a durable stream.
     pub(super) began: Seq,
     /// Of an entity with a durable stream: its oldest event that readers get; 0 if that is the first.

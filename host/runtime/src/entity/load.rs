@@ -20,7 +20,7 @@ use stead_registry::output::OutputEntry;
 use stead_registry::{Kind, Service};
 use stead_wasm::{Failure, Instance};
 
-pub(super) struct Loader {
+pub(crate) struct Loader {
     pub(super) journal: Journal,
     crashes: Arc<Crashes>,
     at_once: Arc<FairPermits<JournalName>>,

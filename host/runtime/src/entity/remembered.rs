@@ -20,7 +20,7 @@ use stead_registry::Method;
 
 const PARTS: usize = 64;
 
-pub(super) struct RememberedAnswers {
+pub(crate) struct RememberedAnswers {
     owned_shards: OwnedShards,
     changes: ChangeWatchers,
     /// Need not withstand attacks: a collision only replaces an answer, and a part has some hundred at most.
@@ -73,7 +73,7 @@ impl RememberedAnswers {
     }
 
     /// The answer, if it holds. `revision` is the generation of the live modules.
-    pub(super) fn find(
+    pub(crate) fn find(
         &self,
         method: &Method,
         payload: &[u8],

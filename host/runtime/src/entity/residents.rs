@@ -23,7 +23,7 @@ use stead_common::{Address, Shard, clock};
 use stead_journal::OwnedShards;
 use stead_registry::Service;
 
-pub(super) struct Residents {
+pub(crate) struct Residents {
     owned_shards: OwnedShards,
     /// By shard.
     actors: Vec<Mutex<HashMap<Address, Arc<Actor>>>>,
@@ -60,7 +60,7 @@ impl Residents {
         }
     }
 
-    pub(super) fn find(&self, address: &Address) -> Option<Arc<Actor>> {
+    pub(crate) fn find(&self, address: &Address) -> Option<Arc<Actor>> {
         let Shard(shard) = self.owned_shards.shard_of(address);
         self.actors[shard as usize].lock().get(address).cloned()
     }
@@ -71,7 +71,7 @@ impl Residents {
     }
 
     /// The same for a caller that knows the entity's shard.
-    pub(super) fn actor_in(&self, shard: Shard, address: &Address) -> Arc<Actor> {
+    pub(crate) fn actor_in(&self, shard: Shard, address: &Address) -> Arc<Actor> {
         let mut actors = self.actors[shard.0 as usize].lock();
         if let Some(actor) = actors.get(address) {
             return actor.clone();

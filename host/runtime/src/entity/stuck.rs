@@ -13,19 +13,19 @@ use stead_journal::{EffectId, Journal, OutboxRow};
 
 /// The oldest first. Each has the step whose result it crashes on, if it is a result.
 #[derive(Default)]
-pub(super) struct StuckWorkflows(Mutex<IndexMap<Address, (Fence, Option<EffectId>)>>);
+pub(crate) struct StuckWorkflows(Mutex<IndexMap<Address, (Fence, Option<EffectId>)>>);
 
 impl StuckWorkflows {
-    pub(super) fn contains(&self, address: &Address, fence: Fence) -> bool {
+    pub(crate) fn contains(&self, address: &Address, fence: Fence) -> bool {
         self.0.lock().get(address).is_some_and(|(known, _)| *known == fence)
     }
 
-    pub(super) fn crashed(&self, address: &Address, fence: Fence, sent_by: &SentBy) {
+    pub(crate) fn crashed(&self, address: &Address, fence: Fence, sent_by: &SentBy) {
         self.add(address, fence, result_of(sent_by));
     }
 
     /// The workflow has stored something. A result that it crashed on is still missing, unless this was it.
-    pub(super) fn continued(&self, address: &Address, sent_by: &SentBy) {
+    pub(crate) fn continued(&self, address: &Address, sent_by: &SentBy) {
         let mut stuck = self.0.lock();
         let is_over = |result: Option<EffectId>| result.is_none() || result == result_of(sent_by);
         if stuck.get(address).is_some_and(|(_, result)| is_over(*result)) {
@@ -33,14 +33,14 @@ impl StuckWorkflows {
         }
     }
 
-    pub(super) fn read_effect(&self, row: &OutboxRow, fence: Fence) {
+    pub(crate) fn read_effect(&self, row: &OutboxRow, fence: Fence) {
         if row.error.is_crash() {
             self.add(&row.source, fence, Some(row.id));
         }
     }
 
     /// Reads the dead letters of shards that this node has gained. No index finds them by entity.
-    pub(super) async fn read_dead_letters(&self, journal: &Journal, gained: &[Fence]) {
+    pub(crate) async fn read_dead_letters(&self, journal: &Journal, gained: &[Fence]) {
         let (mut after, mut count) = (None, 0);
         while count < limits::STUCK_WORKFLOWS_MAX
             && let Ok(rows) = journal.dead_letters(after, limits::EFFECTS_LOADED_AT_ONCE_MAX).await
@@ -55,7 +55,7 @@ impl StuckWorkflows {
         }
     }
 
-    pub(super) async fn read_timers(&self, journal: &Journal, address: &Address, fence: Fence) {
+    pub(crate) async fn read_timers(&self, journal: &Journal, address: &Address, fence: Fence) {
         // Otherwise the timer's next attempt tells.
         let timers = journal.timers_of(address, limits::TIMERS_PER_COMMAND_MAX).await;
         if timers.is_ok_and(|rows| rows.iter().any(|row| row.error.is_crash())) {
