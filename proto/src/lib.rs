@@ -5,6 +5,8 @@ pub mod time;
 /// A `google.protobuf.FileDescriptorSet` of everything in this crate but [`peer`] and [`web`].
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
+include!(concat!(env!("OUT_DIR"), "/unary_admin_methods.rs"));
+
 tonic::include_proto!("stead");
 
 pub mod admin {

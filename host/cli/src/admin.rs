@@ -1,12 +1,10 @@
 //! A connection to the admin API, with the admin token.
 
+mod client;
+
 use std::error::Error as _;
 
 use stead_proto::admin::v1 as api;
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::service::Interceptor;
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
 
 use crate::args::AdminPort;
 use crate::failed::Failed;
@@ -15,27 +13,12 @@ use crate::remote::{self, Remote};
 use stead_common::Code;
 use stead_common::names;
 
-pub type AdminApi = api::admin_client::AdminClient<InterceptedService<Channel, AdminToken>>;
+pub use client::AdminApi;
 
 pub struct AdminConnection {
     pub client: AdminApi,
     remote: Remote,
     has_token: bool,
-}
-
-#[derive(Clone)]
-pub struct AdminToken(Option<MetadataValue<Ascii>>);
-
-impl Interceptor for AdminToken {
-    fn call(
-        &mut self,
-        mut request: tonic::Request<()>,
-    ) -> Result<tonic::Request<()>, tonic::Status> {
-        if let Some(value) = &self.0 {
-            request.metadata_mut().insert("authorization", value.clone());
-        }
-        Ok(request)
-    }
 }
 
 /// Asks for pages until there are `limit` items. Returns them with the token of the next page, which is empty at the
@@ -63,9 +46,7 @@ impl AdminConnection {
         let given = port.admin_token.as_deref().filter(|token| !token.is_empty());
         let token = given.map(remote::bearer).transpose()?;
         let remote = Remote::admin(port).await?;
-        let channel = InterceptedService::new(remote.channel.clone(), AdminToken(token));
-        let client =
-            AdminApi::new(channel).max_decoding_message_size(limits::CLIENT_ANSWER_BYTES_MAX);
+        let client = AdminApi::new(remote.channel.clone(), token);
         Ok(Self { client, remote, has_token: given.is_some() })
     }
 

@@ -315,7 +315,7 @@ pub async fn upload(
         }
         api::UploadModuleRequest { part: Some(part) }
     }));
-    let answer = admin.client.upload_module(stream).await.map_err(|status| {
+    let answer = admin.client.generated().upload_module(stream).await.map_err(|status| {
         let failed = admin.failed(status);
         Failed { message: format!("{}: {}", file.path, failed.message), ..failed }
     });

@@ -65,6 +65,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
+use futures_util::future::LocalBoxFuture;
 use tokio::sync::oneshot;
 
 use crate::args::{Cli, CliCommand};
@@ -179,6 +180,11 @@ fn run(
 
 /// Two threads are enough, because clients mostly wait.
 fn on_runtime(work: impl Future<Output = Result<(), Failed>>) -> Result<(), Failed> {
+    block_on(Box::pin(work))
+}
+
+/// Not generic, or tokio's scheduler would be compiled again for each command.
+fn block_on(work: LocalBoxFuture<'_, Result<(), Failed>>) -> Result<(), Failed> {
     tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
