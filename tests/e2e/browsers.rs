@@ -6,21 +6,11 @@ mod pages;
 mod tutorial;
 mod typed_client;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use stead_tests::cli::run;
 use stead_tests::files;
 use tokio::process::Command;
-
-/// Skips the test if there is no Chromium.
-pub fn chromium() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).map(|dir| dir.join("chromium")).find(|it| it.exists());
-    if found.is_none() {
-        stead_tests::skipped("this test needs a browser: `apt-get install chromium`");
-    }
-    found
-}
 
 /// Runs a script of `tests/support/clients`, which prints `ok` at its end. `test` tells copies of the script apart.
 pub async fn run_script(

@@ -2,7 +2,6 @@
 
 use crate::clients::durable_streams::node;
 use crate::node::durable_streams::GUEST;
-use stead_tests::cli::run;
 use stead_tests::host::Options;
 
 #[tokio::test]

@@ -18,28 +18,18 @@ use futures_util::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
 use stead_common::limits::SHARED_INSTANCES_PER_PROCESSOR;
+use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
-use stead_tests::{Host, files};
 
 /// The endings of the guests: `shopping-cart-ts`. The cart in Rust is before and after each of them.
 const ENDINGS: [&str; 2] = ["ts", "py"];
-/// Without an SDK. They are built only where their tools are.
+/// Without an SDK.
 const BY_CONTRACT: [&str; 2] = ["c", "go"];
 /// A snapshot is taken after every hundredth event.
 const NAILS: i64 = 120;
 
 fn guests() -> Vec<String> {
-    let mut guests: Vec<_> = ENDINGS.iter().map(|ending| format!("{GUEST}-{ending}")).collect();
-    for ending in BY_CONTRACT {
-        let guest = format!("{GUEST}-{ending}");
-        match files::is_built(&guest) {
-            true => guests.push(guest),
-            false => {
-                stead_tests::skipped(&format!("{guest} is missing; `cargo xtask guests` says why"))
-            }
-        }
-    }
-    guests
+    ENDINGS.iter().chain(&BY_CONTRACT).map(|ending| format!("{GUEST}-{ending}")).collect()
 }
 
 /// What no cart takes.

@@ -86,7 +86,7 @@ async fn models_build(language: &str) {
             continue;
         }
         if project.join("package.json").exists() {
-            let packages = files::source("guest-sdk/typescript/node_modules");
+            let packages = files::typescript_sdk().join("node_modules");
             std::os::unix::fs::symlink(packages, project.join("node_modules")).expect("a link");
         }
         let mut build = Command::new(files::binary());

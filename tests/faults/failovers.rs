@@ -83,9 +83,6 @@ async fn after_a_switch_over_nothing_is_read_from_the_old_primary() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn open_connections_through_a_pooler_leave_a_primary_that_was_made_read_only() {
-    if let Some(reason) = Pooler::missing() {
-        return stead_tests::skipped(reason);
-    }
     let old = server();
     let new = old.standby(false);
     let poolers = [&new, &old].map(|server| Pooler::start(server, server.port(), &[]));

@@ -20,8 +20,6 @@ use tokio::task::JoinHandle;
 
 use crate::clock::Clock;
 
-const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
-
 #[derive(Clone)]
 pub struct Request {
     pub method: &'static str,
@@ -116,7 +114,6 @@ impl Nodes {
         has_jumps: bool,
         logs: &Path,
     ) -> Self {
-        assert!(Path::new(FAKETIME).exists(), "{FAKETIME} is missing: `apt-get install faketime`");
         let postgres = (store == StoreKind::Postgres).then(|| {
             let server = Server::start(&["fsync=off", "autovacuum=off", "max_connections=300"]);
             let url = server.url("postgres");
@@ -170,7 +167,7 @@ impl Nodes {
     fn faketime(&self, file: &Path, skew_ms: i64) -> Vec<(&'static str, String)> {
         write_clock(file, (self.outages_ms + skew_ms) / 1_000);
         vec![
-            ("LD_PRELOAD", FAKETIME.into()),
+            ("LD_PRELOAD", files::faketime()),
             ("FAKETIME_TIMESTAMP_FILE", file.display().to_string()),
             ("FAKETIME_CACHE_DURATION", "1".into()),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into()),

@@ -7,6 +7,7 @@ use anyhow::ensure;
 use clap::Args;
 
 use crate::languages::typescript;
+use crate::tools::programs;
 use crate::{cargo, clients, dist, guests, pgo, steps, test, tools};
 
 #[derive(Args)]
@@ -138,10 +139,10 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     steps::title("Benchmarks of Stead");
     tools::ensure_toolchain()?;
     if args.instructions {
-        tools::ensure_valgrind()?;
+        programs::require(&[&programs::VALGRIND])?;
     }
     if args.peers {
-        tools::java::ensure_kit("Apache Pekko")?;
+        programs::require(&[&programs::JDK, &programs::MAVEN])?;
     }
     let plain = match &args.host {
         Some(host) => built_elsewhere(host)?,
@@ -181,7 +182,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         guests::build(&stead, &["readings", "topics"])?;
     } else if args.kafka {
         tools::kafka::install(tools::kafka::CURRENT)?;
-        tools::install_missing(&[("openssl", "openssl"), ("ss", "iproute2")], "for the benchmark");
+        programs::require(&[&programs::IP, &programs::OPENSSL])?;
         guests::build(&stead, &["readings"])?;
     } else if args.queries {
         guests::build(&stead, &["lots", "lots-without-view"])?;
@@ -268,10 +269,13 @@ fn built_elsewhere(host: &Path) -> anyhow::Result<PathBuf> {
 fn install_peers() -> anyhow::Result<()> {
     let (source, dir) =
         (tools::root().join("tests/bench/peers"), tools::target_dir().join("peers"));
-    std::fs::create_dir_all(&dir)?;
-    tools::run(Command::new("cp").arg("-R").arg(source.join(".")).arg(&dir))?;
+    let copy = || tools::run(Command::new("cp").arg("-R").arg(source.join(".")).arg(&dir));
     let done = "installed the peers and their packages from npm";
-    clients::once("peers", done, &source.join("package.json"), &dir, || clients::npm_install(&dir))
+    clients::once("peers", done, &source.join("package.json"), &dir, || {
+        copy()?;
+        clients::npm_install(&dir)
+    })?;
+    copy()
 }
 
 fn install_pekko() -> anyhow::Result<()> {
@@ -283,7 +287,6 @@ fn install_pekko() -> anyhow::Result<()> {
 }
 
 fn install_python_peer() -> anyhow::Result<()> {
-    tools::ensure_python()?;
     let list = tools::root().join("tests/bench/peers/compute-python/requirements.txt");
     let done = "installed uvicorn and the packages of the workloads from PyPI";
     clients::python("peers", done, &list, &tools::target_dir().join("peers")).map(drop)

@@ -1,9 +1,12 @@
 //! Runs cargo.
 
+use std::collections::BTreeSet;
 use std::io::{BufReader, IsTerminal, Read, stderr};
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{ChildStderr, Command, Stdio};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -11,11 +14,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use serde_json::Value;
 
-use crate::{steps, tools};
+use crate::{checks, steps, tools};
 
 /// About what the host takes to compile on an empty cache, in seconds of one slow core.
 const FIRST_BUILD_CORE_SECONDS: u64 = 1_800;
 const PROGRESS_EVERY: Duration = Duration::from_secs(20);
+
+/// Whether clippy is the compiler. Every build of a run must agree on this, or cargo compiles the workspace again.
+pub static LINTS: AtomicBool = AtomicBool::new(false);
+static IS_INCREMENTAL: AtomicBool = AtomicBool::new(true);
 
 /// The npm package of the SDK, once this process has built it. Each later build puts it into the binary.
 pub static TYPESCRIPT_PACKAGE: OnceLock<PathBuf> = OnceLock::new();
@@ -33,6 +40,9 @@ pub fn plugin(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
     command.current_dir(tools::root());
     command.envs(TYPESCRIPT_PACKAGE.get().map(|file| ("STEAD_TYPESCRIPT_PACKAGE", file)));
+    if !IS_INCREMENTAL.load(Ordering::Relaxed) && std::env::var_os("CARGO_INCREMENTAL").is_none() {
+        command.env("CARGO_INCREMENTAL", "0");
+    }
     // With huge pages, rustc's allocator saves it a tenth of its time.
     if cfg!(target_os = "linux") && std::env::var_os("MALLOC_CONF").is_none() {
         command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
@@ -48,6 +58,17 @@ pub fn plugin(program: impl AsRef<std::ffi::OsStr>) -> Command {
     command
 }
 
+/// Lets other builds have the processors first.
+pub fn at_low_priority(command: &mut Command) -> &mut Command {
+    // SAFETY: nice takes a number, and neither allocates nor locks.
+    unsafe {
+        command.pre_exec(|| {
+            libc::nice(10);
+            Ok(())
+        })
+    }
+}
+
 /// The packages of the workspace, as `cargo metadata` describes them.
 pub fn packages() -> anyhow::Result<Vec<Value>> {
     let metadata = tools::output(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
@@ -55,11 +76,38 @@ pub fn packages() -> anyhow::Result<Vec<Value>> {
     metadata["packages"].as_array().cloned().context("cargo metadata lists no packages")
 }
 
-/// Builds the `stead` binary in the development profile. Its dependencies are most of what the tests need too.
+/// A build of the development profile that compiles the host in the same way, whichever other packages it selects.
+pub fn selecting<'a>(verb: &str, packages: impl IntoIterator<Item = &'a str>) -> Command {
+    // See `tests/support/features`.
+    let packages: BTreeSet<_> = packages.into_iter().chain(["stead"]).collect();
+    let mut command = cargo(&[verb]);
+    command.args(packages.iter().map(|package| format!("--package={package}")));
+    if verb == "build" {
+        // There are no such targets, but the flag enables the features of dev-dependencies, as a build of tests does.
+        command.arg("--examples");
+    }
+    if LINTS.load(Ordering::Relaxed) {
+        checks::rust::lint_while_building(&mut command);
+    }
+    command
+}
+
+/// For commands that compile everything. The cache would cost them time and gigabytes, and only helps after an edit.
+pub fn without_incremental_cache() {
+    IS_INCREMENTAL.store(false, Ordering::Relaxed);
+}
+
+/// Builds the `stead` binary in the development profile. The tests use the same build.
 pub fn build_host() -> anyhow::Result<PathBuf> {
     announce_first_build();
-    build(&mut cargo(&["build", "--package", "stead", "--bin", "stead"]))?;
+    build(&mut host_build())?;
     Ok(host_binary("debug"))
+}
+
+fn host_build() -> Command {
+    let mut build = selecting("build", []);
+    build.arg("--bin=stead");
+    build
 }
 
 pub fn host_binary(profile: &str) -> PathBuf {
@@ -67,7 +115,7 @@ pub fn host_binary(profile: &str) -> PathBuf {
 }
 
 /// Says how long the first build takes, unless there was one.
-pub fn announce_first_build() {
+fn announce_first_build() {
     if host_binary("debug").exists() {
         return;
     }
@@ -162,7 +210,57 @@ fn units(line: &str) -> Option<(u32, u32)> {
 
 #[cfg(test)]
 mod tests {
+    use std::hash::{DefaultHasher, Hash, Hasher};
+
     use super::*;
+
+    /// A hash of each unit that the command would compile, over its settings and all its dependencies, with its package.
+    fn units_of(mut command: Command) -> BTreeSet<(String, u64)> {
+        // Cargo prints the graph, and compiles nothing.
+        command.args(["--unit-graph", "-Zunstable-options"]).env("RUSTC_BOOTSTRAP", "1");
+        let graph: Value = serde_json::from_str(&tools::output(&mut command).unwrap()).unwrap();
+        let units = graph["units"].as_array().unwrap();
+        let mut hashes = vec![None; units.len()];
+        let hashed =
+            |index: usize| (units[index]["pkg_id"].to_string(), hash_of(index, units, &mut hashes));
+        (0..units.len()).map(hashed).collect()
+    }
+
+    fn hash_of(index: usize, units: &[Value], hashes: &mut [Option<u64>]) -> u64 {
+        if let Some(hash) = hashes[index] {
+            return hash;
+        }
+        let mut unit = units[index].clone();
+        let mut below = BTreeSet::new();
+        for dependency in unit["dependencies"].take().as_array().unwrap() {
+            below.insert(hash_of(dependency["index"].as_u64().unwrap() as usize, units, hashes));
+        }
+        // The profile `test` has the settings of `dev`.
+        unit["profile"]["name"].take();
+        let mut hasher = DefaultHasher::new();
+        (unit.to_string(), below).hash(&mut hasher);
+        *hashes[index].insert(hasher.finish())
+    }
+
+    #[test]
+    fn the_demo_and_every_selection_of_tests_compile_the_same_host() {
+        let host = units_of(host_build());
+        let packages = packages().unwrap();
+        let names = packages.iter().map(|package| package["name"].as_str().unwrap());
+        // Selected itself, a macro changes how cargo shares syn with build scripts. It has no tests.
+        let all: Vec<_> = names.filter(|name| *name != "stead-sdk-macros").collect();
+        let mut commands = vec![selecting("build", all), cargo(&["build"])];
+        for package in ["stead-tests", "stead-gateway", "stead-sdk", "xtask"] {
+            commands.push(selecting("build", [package]));
+        }
+        for mut command in commands {
+            command.arg("--all-targets");
+            let shown = tools::show(&command);
+            let units = units_of(command);
+            let again: Vec<_> = host.difference(&units).map(|(package, _)| package).collect();
+            assert!(again.is_empty(), "{shown} compiles these again: {again:#?}");
+        }
+    }
 
     #[test]
     fn the_progress_of_cargo_is_understood() {

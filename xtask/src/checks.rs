@@ -8,6 +8,7 @@ use std::process::Command;
 
 use crate::languages::{python, typescript};
 use crate::test::skips;
+use crate::tools::programs;
 use crate::{cargo, clients, steps, tools};
 
 pub fn run() -> anyhow::Result<()> {
@@ -28,9 +29,10 @@ pub fn run() -> anyhow::Result<()> {
 
 /// Validates the files in `deploy/` with the tools that read them, and compares them with the host.
 fn deploy() -> anyhow::Result<()> {
-    tools::ensure_python()?;
-    let programs = [("promtool", "prometheus"), ("systemd-analyze", "systemd")];
-    tools::install_missing(&programs, "to check the alerts and the unit");
+    // The script reports the checks that it skips without them.
+    if let Err(error) = programs::require(&[&programs::PROMTOOL, &programs::SYSTEMD]) {
+        steps::detail(&format!("{error:#}"));
+    }
     let checks = tools::root().join("tests/deploy");
     let python = clients::python(
         "deploy",

@@ -23,7 +23,6 @@ pub fn run(platforms: &[Platform], release: bool) -> anyhow::Result<()> {
 
 /// Returns the binary, which has no symbols.
 pub fn build_host(platform: Platform, release: bool) -> anyhow::Result<PathBuf> {
-    tools::ensure_python()?;
     tools::ensure_target(platform.target())?;
     let requirements = tools::root().join("xtask/cross/requirements.txt");
     let dir = tools::target_dir().join("cross");

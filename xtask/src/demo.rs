@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use serde_json::{Value, json};
 
+use crate::guests::Purpose;
 use crate::host::Host;
+use crate::tools::programs;
 use crate::{cargo, guests, http, steps, tools};
 
 const SERVICE: &str = "com.example.shoppingcart.ShoppingCart";
@@ -16,16 +18,20 @@ const CUSTOMER: &str = "ada";
 /// Builds the host and the cart; returns the paths of both.
 fn build() -> anyhow::Result<(PathBuf, PathBuf)> {
     tools::ensure_toolchain()?;
-    let stead =
-        steps::long("host", "cargo build --package stead", "the host is built", cargo::build_host)?;
+    cargo::without_incremental_cache();
     let cart = guests::named(guests::CART)?;
-    cart.build(&stead)?;
+    // The host's build leaves a processor idle at times.
+    steps::long("host", "building the host and the cart", "both are compiled", || {
+        steps::both(|| cargo::build_host().map(drop), || cart.compile_ahead())
+    })?;
+    let stead = cargo::host_binary("debug");
+    cart.build(&stead, Purpose::Tests)?;
     Ok((stead, cart.path()))
 }
 
 pub fn run_cluster() -> anyhow::Result<()> {
     steps::title("Stead: a cluster that loses no item while nodes come and go");
-    tools::ensure_postgres()?;
+    programs::require(&[&programs::POSTGRESQL])?;
     let (stead, component) = build()?;
     let dir = temporary_dir()?;
     cluster::run(&stead, &component, &dir)

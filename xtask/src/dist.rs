@@ -15,6 +15,7 @@ use std::process::Command;
 use anyhow::Context;
 
 use crate::platform::Platform;
+use crate::tools::programs;
 use crate::{cargo, cross, pgo, steps, tools};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -37,8 +38,7 @@ struct Contents {
 pub fn run(debug: bool, publish: bool, platforms: &[Platform]) -> anyhow::Result<()> {
     steps::title("Packages of Stead");
     tools::ensure_toolchain()?;
-    tools::ensure_python()?;
-    tools::ensure_node()?;
+    programs::require(&[&programs::CLANG, &programs::NODE, &programs::PYTHON_VENV])?;
     anyhow::ensure!(
         !publish || crates::are_published()?,
         "set `published = true` in host/Cargo.toml first, so that new projects use the registries"
@@ -63,16 +63,6 @@ pub fn prepare() -> anyhow::Result<()> {
     let package = npm::build_sdk()?;
     cargo::TYPESCRIPT_PACKAGE.get_or_init(|| package);
     Ok(())
-}
-
-/// Lets a first build of the host begin before [`prepare`]: only its last crate reads the package, and a second build
-/// corrects that one if it came too soon. Returns false if the package has been built before.
-pub fn prepare_later() -> anyhow::Result<bool> {
-    let package = npm::built_sdk()?;
-    if !package.exists() {
-        fs::write(&package, "")?;
-    }
-    Ok(fs::metadata(cargo::TYPESCRIPT_PACKAGE.get_or_init(|| package))?.len() == 0)
 }
 
 /// Makes the packages of this machine with a binary that was built after [`prepare`].

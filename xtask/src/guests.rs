@@ -2,12 +2,14 @@
 //! users do.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 
 use crate::languages::{LANGUAGES, Language, python, without_sdk};
 use crate::sources::{self, is_below};
+use crate::tools::programs::Program;
+use crate::tools::{GUEST_TARGET, WASI_TARGET};
 use crate::{cargo, steps, tools};
 
 pub const CART: &str = "shopping-cart";
@@ -26,21 +28,35 @@ pub const FOR_LOADS: &[&str] = &[
     "hot-items",
     "endings",
     "replicated-model",
-    "misbehaving",
-    "misbehaving-neighbour",
 ];
 
 /// The folders with guests. Those in another language than Rust are in a folder with the language's name.
 pub const PARENTS: [&str; 2] = ["examples", "tests/guests"];
 
-/// The variants that a host is meant to refuse begin like this.
-const REFUSED: &str = "misbehaving-";
+/// Tests count the instructions of these, so they are always built as users build them.
+const WITH_BUDGETS: [&str; 2] = [CART, "tck-every-kind"];
+/// With other settings than those of `stead build`, cargo would compile all build dependencies again.
+const RELEASE_PROFILE: [(&str, &str); 3] = [
+    ("CARGO_PROFILE_RELEASE_PANIC", "abort"),
+    ("CARGO_PROFILE_RELEASE_STRIP", "debuginfo"),
+    ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1"),
+];
+/// Optimising a guest as a whole takes most of its build.
+const QUICK_PROFILE: [(&str, &str); 2] =
+    [("CARGO_PROFILE_RELEASE_LTO", "off"), ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")];
+
+/// The guest `misbehaving-NAME` is a copy of this one, with NAME in its selector.
+const MISBEHAVING: &str = "misbehaving";
+const SELECTOR: &str = "variant:................................";
 
 /// Every guest is built again if one of these changes.
 const BUILD_SOURCE: &[&str] = &[
     "Cargo.",
     "rust-toolchain.toml",
     "wit/",
+    "proto/cloudstate/",
+    "proto/google/",
+    "proto/stead/",
     "guest-sdk/build/",
     "host/cli/src/build",
     "host/cli/src/project",
@@ -52,8 +68,6 @@ const RUST_SOURCE: &[&str] = &[
     "guest-sdk/src/",
     "guest-sdk/macros/",
     "guest-sdk/document/",
-    // `many-carts` includes it.
-    "examples/shopping-cart/src/lib.rs",
 ];
 
 pub struct Guest {
@@ -61,6 +75,12 @@ pub struct Guest {
     /// From the root, with a slash at its end.
     folder: String,
     recipe: Recipe,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Purpose {
+    Tests,
+    Benchmarks,
 }
 
 enum Recipe {
@@ -71,6 +91,8 @@ enum Recipe {
     Wasi,
     Script(&'static Language),
     Make,
+    /// Of the guest `misbehaving`.
+    Variant(String),
 }
 
 pub fn dir() -> PathBuf {
@@ -87,15 +109,21 @@ pub fn run() -> anyhow::Result<()> {
     tools::ensure_toolchain()?;
     let stead = steps::long("host", "building the host", "the host is built", cargo::build_host)?;
     let (rust, others): (Vec<_>, Vec<_>) = all()?.into_iter().partition(Guest::is_rust);
-    let build = |guests: &[Guest]| guests.iter().try_for_each(|guest| guest.build(&stead));
+    let build =
+        |guests: &[Guest]| guests.iter().try_for_each(|guest| guest.build(&stead, Purpose::Tests));
     steps::both(|| build(&rust), || build(&others))
 }
 
+/// Builds guests for benchmarks.
 pub fn build(stead: &Path, names: &[&str]) -> anyhow::Result<()> {
-    names.iter().try_for_each(|name| named(name)?.build(stead))
+    names.iter().try_for_each(|name| named(name)?.build(stead, Purpose::Benchmarks))
 }
 
 pub fn named(name: &str) -> anyhow::Result<Guest> {
+    if let Some(variant) = name.strip_prefix(MISBEHAVING).and_then(|rest| rest.strip_prefix('-')) {
+        let recipe = Recipe::Variant(variant.into());
+        return Ok(Guest { name: name.into(), recipe, ..named(MISBEHAVING)? });
+    }
     let found = all()?.into_iter().find(|guest| guest.name == name);
     found.with_context(|| format!("neither examples/ nor tests/guests/ has a guest {name}"))
 }
@@ -182,51 +210,92 @@ impl Guest {
         matches!(self.recipe, Recipe::Rust { .. } | Recipe::Wasi)
     }
 
-    /// Does nothing if its source is unchanged.
-    pub fn build(&self, stead: &Path) -> anyhow::Result<()> {
-        let build = || self.build_anew(stead);
-        sources::build_if_changed(&self.name, &self.path(), |file| self.reads(file), build)
+    pub fn programs(&self) -> &'static [&'static Program] {
+        match self.recipe {
+            Recipe::Rust { .. } | Recipe::Wasi | Recipe::Variant(_) => &[],
+            Recipe::Script(language) => language.programs,
+            Recipe::Make => &without_sdk::PROGRAMS,
+        }
     }
 
-    fn build_anew(&self, stead: &Path) -> anyhow::Result<()> {
+    /// Does nothing if its source is unchanged.
+    pub fn build(&self, stead: &Path, purpose: Purpose) -> anyhow::Result<()> {
+        let is_quick = purpose == Purpose::Tests
+            && self.is_rust()
+            && !WITH_BUDGETS.contains(&self.name.as_str());
+        let profile: &[_] = if is_quick { &QUICK_PROFILE } else { &[] };
+        let folders = self.folders_read();
+        let is_input = |file: &str| self.reads(file, &folders);
+        let build = || self.build_anew(stead, purpose, profile);
+        sources::build_if_changed(&self.name, &self.path(), profile, is_input, build)
+    }
+
+    fn build_anew(
+        &self,
+        stead: &Path,
+        purpose: Purpose,
+        profile: &[(&str, &str)],
+    ) -> anyhow::Result<()> {
         fs::create_dir_all(dir())?;
         let mut command = cargo::plugin(stead);
         command.args(["build", &self.folder, "--out"]).arg(self.path());
-        match self.name.starts_with(REFUSED) {
-            true => command.arg("--no-check"),
-            // The check leaves the machine code in the cache. Otherwise several tests would compile it at once.
-            false => command.env("STEAD_CACHE", compiled_dir()),
-        };
+        // The check leaves the machine code in the cache. Otherwise several tests would compile it at once.
+        command.env("STEAD_CACHE", compiled_dir());
         match &self.recipe {
             Recipe::Rust { feature } => {
+                let manifest = sources::text(&format!("{}Cargo.toml", self.folder));
+                let is_for_wasi = manifest.contains(WASI_TARGET);
+                tools::ensure_target(if is_for_wasi { WASI_TARGET } else { GUEST_TARGET })?;
                 command.args(feature.iter().flat_map(|feature| ["--features", feature]));
+                command.envs(profile.iter().copied());
                 // Cargo writes every feature of a package to the same file.
                 let _lock = tools::lock("rust-guests")?;
                 self.make(|| tools::output(&mut command))
             }
             Recipe::Wasi => self.make(|| self.build_for_wasi()),
             Recipe::Script(language) => {
-                (language.install)()?;
+                (language.install)(&self.folder)?;
                 (language.prepare)(&mut command);
                 self.make(|| tools::output(&mut command))
             }
-            Recipe::Make => match without_sdk::make(&self.folder, &self.path())? {
-                Some(mut make) => self.make(|| tools::output(&mut make)),
-                // Tests skip a guest that is missing, but would use a stale one.
-                None if self.path().exists() => Ok(fs::remove_file(self.path())?),
-                None => Ok(()),
-            },
+            Recipe::Make => {
+                let mut make = without_sdk::make(&self.folder, &self.path())?;
+                self.make(|| tools::output(&mut make))
+            }
+            Recipe::Variant(variant) => {
+                let original = named(MISBEHAVING)?;
+                original.build(stead, purpose)?;
+                let mut module = fs::read(original.path())?;
+                select(variant, &mut module)?;
+                Ok(fs::write(self.path(), module)?)
+            }
         }
     }
 
-    fn reads(&self, file: &str) -> bool {
+    /// Its own folder, and those of other guests that its build names, mostly for their .proto files.
+    fn folders_read(&self) -> Vec<String> {
+        let own = Path::new(&self.folder);
+        let mut paths = Vec::from_iter(fs::read_link(tools::root().join(own).join("proto")));
+        for script in ["build.rs", "Makefile"] {
+            let text = sources::text(&format!("{}{script}", self.folder));
+            let words = text.split(['"', ' ', '\n']);
+            paths.extend(words.filter(|word| word.starts_with("../")).map(PathBuf::from));
+        }
+        let others = paths.iter().map(|path| normalized(&own.join(path)));
+        let others = others.filter(|folder| is_below(folder, &PARENTS));
+        others.chain([self.folder.clone()]).collect()
+    }
+
+    fn reads(&self, file: &str, folders: &[String]) -> bool {
         let is_of_language = match self.recipe {
-            Recipe::Rust { .. } | Recipe::Wasi => is_below(file, RUST_SOURCE),
+            Recipe::Rust { .. } | Recipe::Wasi | Recipe::Variant(_) => is_below(file, RUST_SOURCE),
             Recipe::Script(language) => language.is_sdk_source(file),
             Recipe::Make => file == without_sdk::TOOLS,
         };
-        let is_own = file.strip_prefix(&self.folder).is_some_and(|it| !it.starts_with("tests/"));
-        is_own || is_of_language || is_below(file, BUILD_SOURCE) || file.ends_with(".proto")
+        let is_in = |folder: &String| {
+            file.strip_prefix(folder).is_some_and(|path| !path.starts_with("tests/"))
+        };
+        folders.iter().any(is_in) || is_of_language || is_below(file, BUILD_SOURCE)
     }
 
     /// Runs a build, and shows the size of what it made.
@@ -240,15 +309,65 @@ impl Guest {
         })
     }
 
+    /// Compiles a guest in Rust as `stead build` will, without a host, so that little is left for that command.
+    pub fn compile_ahead(&self) -> anyhow::Result<()> {
+        let mut command = cargo::cargo(&["rustc", "--lib", "--crate-type=cdylib", "--release"]);
+        command.args(["--target", GUEST_TARGET, "--package", &self.name]).envs(RELEASE_PROFILE);
+        command.env("CARGO_PROFILE_RELEASE_LTO", "fat");
+        command.args(["--", "-C", "link-arg=-zstack-size=65536"]);
+        tools::output(cargo::at_low_priority(&mut command)).map(drop)
+    }
+
     fn build_for_wasi(&self) -> anyhow::Result<u64> {
-        const TARGET: &str = "wasm32-wasip2";
-        let mut command = cargo::cargo(&["build", "--release", "--lib", "--target", TARGET]);
-        // With other settings than those of `stead build`, cargo would compile all build dependencies again.
-        for (name, value) in [("PANIC", "abort"), ("STRIP", "debuginfo"), ("CODEGEN_UNITS", "1")] {
-            command.env(format!("CARGO_PROFILE_RELEASE_{name}"), value);
-        }
+        tools::ensure_target(WASI_TARGET)?;
+        let mut command = cargo::cargo(&["build", "--release", "--lib", "--target", WASI_TARGET]);
+        command.envs(RELEASE_PROFILE);
         tools::output(command.args(["--package", CART]))?;
-        let built = tools::target_dir().join(TARGET).join("release/shopping_cart.wasm");
+        let built = tools::target_dir().join(WASI_TARGET).join("release/shopping_cart.wasm");
         fs::copy(&built, self.path()).with_context(|| format!("cargo built no {}", built.display()))
+    }
+}
+
+/// A folder without `..`, and with a slash at its end.
+fn normalized(folder: &Path) -> String {
+    let mut path = PathBuf::new();
+    for step in folder.components() {
+        if step == Component::ParentDir {
+            path.pop();
+        } else {
+            path.push(step);
+        }
+    }
+    format!("{}/", path.display())
+}
+
+/// Writes the name of a variant over the dots of the selector.
+fn select(variant: &str, module: &mut [u8]) -> anyhow::Result<()> {
+    let dots = SELECTOR.matches('.').count();
+    ensure!(variant.len() <= dots, "the name of the variant {variant} is too long");
+    let found = module.windows(SELECTOR.len()).position(|bytes| bytes == SELECTOR.as_bytes());
+    let start = found.context("the guest has no selector")? + SELECTOR.len() - dots;
+    module[start..start + variant.len()].copy_from_slice(variant.as_bytes());
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reads(guest: &str, file: &str) -> bool {
+        let guest = named(guest).unwrap();
+        guest.reads(file, &guest.folders_read())
+    }
+
+    #[test]
+    fn a_proto_file_makes_only_the_guests_stale_that_read_it() {
+        let of_cart = "examples/shopping-cart/proto/shoppingcart/shoppingcart.proto";
+        for guest in [CART, "hot-items", "many-carts", "shopping-cart-ts", "shopping-cart-c"] {
+            assert!(reads(guest, of_cart), "{guest}");
+            assert!(reads(guest, "proto/stead/options.proto"), "{guest}");
+            assert!(!reads(guest, "examples/chat/proto/chat/chat.proto"), "{guest}");
+        }
+        assert!(!reads("chat", of_cart));
     }
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 
+use crate::tools::programs;
 use crate::{cargo, dist, steps, tools};
 
 pub fn run(debug: bool, root: Option<PathBuf>) -> anyhow::Result<()> {
@@ -12,7 +13,7 @@ pub fn run(debug: bool, root: Option<PathBuf>) -> anyhow::Result<()> {
     let bin = std::path::absolute(root.map_or_else(cargo_root, Ok)?)?.join("bin");
     fs::create_dir_all(&bin).with_context(|| format!("{} cannot be created", bin.display()))?;
     tools::ensure_toolchain()?;
-    if ["node", "npm", "clang"].iter().all(|tool| tools::runs(tool, "--version")) {
+    if programs::NODE.is_there() && programs::CLANG.is_there() {
         if let Err(error) = dist::prepare() {
             steps::detail(&format!(
                 "`stead new` will build the TypeScript SDK, because: {error:#}"
@@ -23,6 +24,7 @@ pub fn run(debug: bool, root: Option<PathBuf>) -> anyhow::Result<()> {
     }
     let built = steps::long("host", "building the host", "the host is built", || {
         if debug {
+            cargo::without_incremental_cache();
             return cargo::build_host();
         }
         steps::detail(

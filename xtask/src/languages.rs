@@ -6,13 +6,16 @@ pub mod without_sdk;
 
 use std::process::Command;
 
+use crate::tools::programs::{self, Program};
+
 /// A language with an SDK in `guest-sdk` and examples in `examples/<folder>`.
 pub struct Language {
     pub folder: &'static str,
     /// The names of its guests end with it: `tck-model-ts`.
     pub ending: &'static str,
-    /// Installs the SDK, and what it needs, where the examples find it.
-    pub install: fn() -> anyhow::Result<()>,
+    pub programs: &'static [&'static Program],
+    /// Installs the SDK, and what the project in this folder needs.
+    pub install: fn(&str) -> anyhow::Result<()>,
     /// Lets a command find what was installed.
     pub prepare: fn(&mut Command),
 }
@@ -27,8 +30,18 @@ impl Language {
 
 pub const LANGUAGES: &[Language] = &[TYPESCRIPT, PYTHON];
 
-pub const TYPESCRIPT: Language =
-    Language { folder: "typescript", ending: "ts", install: typescript::install, prepare: |_| () };
+pub const TYPESCRIPT: Language = Language {
+    folder: "typescript",
+    ending: "ts",
+    programs: &[&programs::CLANG, &programs::NODE],
+    install: typescript::install_for,
+    prepare: |_| (),
+};
 
-const PYTHON: Language =
-    Language { folder: "python", ending: "py", install: python::install, prepare: python::prepare };
+const PYTHON: Language = Language {
+    folder: "python",
+    ending: "py",
+    programs: &[&programs::PYTHON_VENV],
+    install: |_| python::install(),
+    prepare: python::prepare,
+};

@@ -27,7 +27,6 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::platform::Platform;
-use crate::test::fixtures::Fixtures;
 
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask", about = "Build, test, measure and show Stead", version)]
@@ -58,7 +57,7 @@ enum Task {
     },
     /// Short for `test --suite packages`
     Packages,
-    /// Prepare a fixture for the running tests
+    /// Prepare a fixture for a test
     #[command(hide = true)]
     Prepare { fixture: String },
     /// Run the benchmarks and write docs/reference/benchmarks.md
@@ -116,9 +115,7 @@ fn main() -> ExitCode {
             test_suites("faults,long-kills,long-stores,long-networks,ownership,update", names)
         }
         Task::Packages => test_suites("packages", Vec::new()),
-        Task::Prepare { fixture } => {
-            Fixtures::of_running_tests().and_then(|it| it.prepare(&fixture))
-        }
+        Task::Prepare { fixture } => test::fixtures::prepare_for_test(&fixture),
         Task::Bench(args) => bench::run(&args),
         Task::Guests => guests::run(),
         Task::Install { debug, root } => install::run(debug, root),

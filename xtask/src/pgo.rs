@@ -16,7 +16,7 @@ const TRAINING: [&[&str]; 4] =
 /// Returns the binary. It keeps its symbols.
 pub fn build_host() -> anyhow::Result<PathBuf> {
     let profdata = find_profdata()?;
-    tools::ensure_postgres()?;
+    tools::programs::require(&[&tools::programs::POSTGRESQL])?;
     steps::detail("The host is built three times, which takes about an hour on two cores.");
     let dir = tools::target_dir().join("pgo");
     let (counts, profile) = (dir.join("raw"), dir.join("stead.profdata"));

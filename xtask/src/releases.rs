@@ -7,6 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
+use crate::tools::programs;
 use crate::{cargo, clients, steps, test, tools};
 
 const RECORDINGS: &str = "tests/releases";
@@ -31,13 +32,8 @@ pub fn record(commit: &str) -> anyhow::Result<()> {
     let release = Release::of(commit)?;
     let recording = tools::root().join(RECORDINGS).join(commit);
     ensure!(!recording.exists(), "{RECORDINGS}/{commit} exists, and a recording never changes");
-    ensure!(
-        tools::runs("faketime", "--version"),
-        "faketime is missing: `apt-get install faketime`"
-    );
+    programs::require(&[&programs::FAKETIME, &programs::POSTGRESQL, &programs::PYTHON])?;
     tools::ensure_toolchain()?;
-    tools::ensure_postgres()?;
-    tools::ensure_python()?;
     tools::nats::install(&tools::nats::CURRENT)?;
     let binary = release.binary()?;
     let guests = steps::long("guests", "building its guests", "its guests are built", || {
@@ -163,8 +159,7 @@ impl Release {
     }
 
     fn install_typescript(&self) -> anyhow::Result<()> {
-        tools::ensure_node()?;
-        tools::ensure_clang()?;
+        programs::require(&[&programs::CLANG, &programs::NODE])?;
         let sdk = self.source().join(TYPESCRIPT);
         if !sdk.join("node_modules").exists() {
             clients::npm_install(&sdk)?;

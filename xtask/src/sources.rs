@@ -32,10 +32,11 @@ pub fn text(file: &str) -> String {
     fs::read_to_string(tools::root().join(file)).unwrap_or_default()
 }
 
-/// Calls `build`, unless it has made `out` from the same inputs. One process at a time does so.
+/// Calls `build`, unless it has made `out` from the same inputs and settings. One process at a time does so.
 pub fn build_if_changed(
     name: &str,
     out: &Path,
+    settings: &[(&str, &str)],
     is_input: impl Fn(&str) -> bool,
     build: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
@@ -43,6 +44,7 @@ pub fn build_if_changed(
     let Ok(files) = all() else { return build() };
     let _lock = tools::lock(&format!("build-{name}"))?;
     let mut hasher = DefaultHasher::new();
+    settings.hash(&mut hasher);
     for file in files.iter().filter(|file| !file.ends_with(".md") && is_input(file)) {
         (file, fs::read(tools::root().join(file)).ok()).hash(&mut hasher);
     }

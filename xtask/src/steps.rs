@@ -90,6 +90,10 @@ pub fn detail(text: &str) {
     }
 }
 
+pub fn warn(text: &str) {
+    eprintln!("  {} {text}\n", paint("1;33", "warning:"));
+}
+
 pub fn failed(error: &anyhow::Error) {
     eprintln!("\n{} {error:#}", paint("1;31", "failed:"));
 }

@@ -17,9 +17,11 @@ use anyhow::ensure;
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 
-use self::fixtures::Fixtures;
+use self::fixtures::{Fixtures, HOST, HOST_WITH_SDK};
 use self::runner::Runner;
 use self::suites::{SUITES, Suite, Tier};
+use crate::languages::TYPESCRIPT;
+use crate::tools::programs::{self, MissingPrograms};
 use crate::{cargo, clients, dist, guests, steps, tools};
 
 #[derive(Parser)]
@@ -52,6 +54,10 @@ pub struct TestArgs {
 }
 
 impl TestArgs {
+    fn allows_no_skip(&self) -> bool {
+        self.ci || self.all
+    }
+
     fn selects(&self, suite: &Suite) -> bool {
         if !self.suite.is_empty() {
             return self.suite.iter().any(|name| name == suite.name);
@@ -90,12 +96,20 @@ struct Job<'a> {
 pub fn run(args: &TestArgs) -> anyhow::Result<()> {
     steps::title("Tests of Stead");
     skips::begin("tests")?;
-    tools::ensure_toolchain()?;
-    tools::ensure_postgres()?;
-    rust::LINTS.store(args.lint, std::sync::atomic::Ordering::Relaxed);
+    cargo::LINTS.store(args.lint, std::sync::atomic::Ordering::Relaxed);
     let (selected, left_out): (Vec<_>, Vec<_>) = SUITES.iter().partition(|it| args.selects(it));
+    // Tests that are selected by name ask for what they need.
+    let mut needs = Vec::new();
+    if args.names.is_empty() {
+        cargo::without_incremental_cache();
+        if !args.list {
+            needs.extend(selected.iter().flat_map(|suite| suite.needs));
+        }
+    }
+    provide_programs(args, &needs)?;
+    tools::ensure_toolchain()?;
     let fixtures = Fixtures::begin()?;
-    let tests = build_tests(args, &selected, &fixtures)?;
+    let tests = build_tests(args, &selected, &needs, &fixtures)?;
     let jobs = jobs(&tests, &selected, &args.names);
     for name in &args.names {
         let is_found = jobs.iter().any(|job| job.test.name.contains(name));
@@ -104,11 +118,20 @@ pub fn run(args: &TestArgs) -> anyhow::Result<()> {
             "no selected test has {name:?} in its name; `cargo xtask test --all --list` prints all names"
         );
     }
-    let is_whole = args.names.is_empty() && args.suite.is_empty();
-    let table = suites::check(SUITES, &tests, is_whole);
+    let are_all_built = args.names.is_empty() && args.allows_no_skip();
+    let table = suites::check(SUITES, &tests, are_all_built);
     if args.list {
         jobs.iter().for_each(|job| println!("{}\t{}", job.suite.name, job.test.name));
         return table;
+    }
+    if jobs.iter().any(|job| job.suite.needs.contains(&HOST_WITH_SDK)) {
+        let linked = steps::long("host", "adding the TypeScript SDK", "the host has it", || {
+            fixtures.put_sdk_into_host()
+        });
+        // Without its compilers, the tests that need the SDK are skipped.
+        if TYPESCRIPT.programs.iter().all(|program| program.is_there()) {
+            linked?;
+        }
     }
     let seed = args.seed.unwrap_or_else(seed_of_commit);
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
@@ -118,8 +141,24 @@ pub fn run(args: &TestArgs) -> anyhow::Result<()> {
         let outcomes = Runner::new(&fixtures, seed, at_once).run(&jobs);
         report::print(&outcomes, &left_out, seed)
     });
-    let is_complete = if args.ci || args.all { skips::ensure_none() } else { Ok(()) };
+    let is_complete = if args.allows_no_skip() { skips::ensure_none() } else { Ok(()) };
     steps::all([table, passed, is_complete])
+}
+
+/// Installs the programs of the whole run, or names all that are missing, before the long build.
+fn provide_programs(args: &TestArgs, needs: &[&str]) -> anyhow::Result<()> {
+    // git lists the files with tests.
+    let mut needed = vec![&programs::GIT];
+    for need in needs {
+        needed.extend(fixtures::programs_of(need)?);
+    }
+    let Err(error) = programs::require(&needed) else { return Ok(()) };
+    let can_skip = error.is::<MissingPrograms>() && programs::GIT.is_there();
+    if !can_skip || args.allows_no_skip() {
+        return Err(error);
+    }
+    steps::warn(&format!("{error} The tests that need them will be skipped."));
+    Ok(())
 }
 
 fn jobs<'a>(tests: &'a [Test], selected: &[&'a Suite], names: &[String]) -> Vec<Job<'a>> {
@@ -136,6 +175,7 @@ fn jobs<'a>(tests: &'a [Test], selected: &[&'a Suite], names: &[String]) -> Vec<
 fn build_tests(
     args: &TestArgs,
     selected: &[&Suite],
+    needs: &[&str],
     fixtures: &Fixtures,
 ) -> anyhow::Result<Vec<Test>> {
     let mut tests = scripts::tests()?;
@@ -147,44 +187,21 @@ fn build_tests(
             _ => target.may_have(name),
         };
         let is_named = args.names.is_empty() || args.names.iter().any(may_have);
-        is_named && (args.suite.is_empty() || selected.iter().any(|it| it.may_use(&target.name)))
+        is_named && selected.iter().any(|suite| suite.may_use(&target.name))
     });
-    let is_first = dist::prepare_later()?;
     if targets.iter().any(rust::Target::runs_host)
         || !jobs(&tests, selected, &args.names).is_empty()
     {
-        steps::long("host", "building the host", "the host is built", || {
-            build_host(is_first, fixtures)
-        })?;
+        steps::long("host", "building the host", "the host is built", || fixtures.prepare(HOST))?;
     }
-    // Tests that are selected by name ask for what they need.
-    let ahead = selected.iter().filter(|_| args.names.is_empty() && !args.list);
-    let ahead: Vec<_> = ahead.flat_map(|suite| suite.needs).copied().collect();
     let compile = || {
         tests.extend(rust::tests(&targets, fixtures)?);
         Ok(())
     };
     steps::long("build", "building the tests and what they need", "the tests are built", || {
-        steps::both(compile, || fixtures.prepare_ahead(&ahead))
+        steps::both(compile, || fixtures.prepare_ahead(needs))
     })?;
     Ok(tests)
-}
-
-fn build_host(is_first: bool, fixtures: &Fixtures) -> anyhow::Result<()> {
-    // A missing tool is told before the long build.
-    tools::ensure_python()?;
-    tools::ensure_node()?;
-    cargo::announce_first_build();
-    let prepare = || {
-        tools::install_test_programs();
-        dist::prepare()
-    };
-    match is_first {
-        true => steps::both(rust::build_host, prepare)?,
-        false => prepare()?,
-    }
-    rust::build_host()?;
-    fixtures.keep(&cargo::host_binary("debug")).map(drop)
 }
 
 /// So the same commit tests the same cases, and the next one others.
@@ -196,14 +213,14 @@ fn seed_of_commit() -> u64 {
 
 /// Builds the host, and the programs `bench` and `record`, with what the tests have compiled.
 pub fn build() -> Command {
-    let mut build = rust::cargo("build", ["stead-bench", "stead-tests"]);
-    build.args(["--bins", rust::AS_FOR_TESTS]);
+    let mut build = cargo::selecting("build", ["stead-bench", "stead-tests"]);
+    build.arg("--bins");
     build
 }
 
 /// Tells tests and benchmarks where to find what was built for them.
 pub fn with_parts<'a>(test: &'a mut Command, stead: &Path) -> &'a mut Command {
-    test.env("STEAD_TEST_BINARY", stead)
+    test.env(stead_test_fixtures::BINARY_VARIABLE, stead)
         .env("STEAD_BINARY", stead)
         .env("STEAD_TEST_GUESTS", guests::dir())
         .env("STEAD_TEST_CLIENTS", clients::dir())

@@ -10,7 +10,7 @@ use stead_tests::host::Options;
 use stead_tests::model::{crash, effect, emit};
 use stead_tests::{Host, files};
 
-use crate::browsers::{chromium, run_script};
+use crate::browsers::run_script;
 
 const TOKEN: &str = "correct horse battery";
 const DIARY: &str = "/chatty.v1.Diary/Write";
@@ -28,7 +28,7 @@ async fn browse(chromium: PathBuf, test: &str, host: &Host, digest: &str) {
 
 #[tokio::test]
 async fn every_page_shows_what_the_host_has() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let host = Options::default().argument("--effect-tries=1").start().await;
     for guest in [GUEST, "checkout", "hot-items", "chatty", "tck-model"] {
         let file = files::guest(guest);
@@ -43,7 +43,7 @@ async fn every_page_shows_what_the_host_has() {
 
 #[tokio::test]
 async fn the_console_calls_methods_that_stream_and_queries_rows_and_works_below_a_path() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let host = Host::with_guest(GUEST).await;
     for guest in ["hot-items", "tck-every-kind", "votes"] {
         host.deploy(guest).await;
@@ -53,13 +53,13 @@ async fn the_console_calls_methods_that_stream_and_queries_rows_and_works_below_
 
 #[tokio::test]
 async fn the_console_pauses_runs_and_resumes_a_schedule() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     browse(chromium, "schedules", &Host::with_guest("calendars").await, "").await;
 }
 
 #[tokio::test]
 async fn the_console_leads_from_an_event_to_those_that_were_stored_together_with_it() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let host = Host::with_guest("together").await;
     for from in ["ada", "alan"] {
         let deal = json!({"id": from, "token": from, "amount": 1, "others": ["<b>bob</b>", "eve"]});
@@ -94,21 +94,21 @@ async fn fill(host: &Host) {
 
 #[tokio::test]
 async fn the_console_drains_a_node_and_cancels_that() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let cluster = Setup::nodes(2).start(GUEST).await;
     browse(chromium, "cluster", cluster.host(0), "").await;
 }
 
 #[tokio::test]
 async fn the_console_asks_for_the_token_and_forgets_it_with_the_tab() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let host = Options::default().admin_token(TOKEN).start().await;
     browse(chromium, "login", &host, "").await;
 }
 
 #[tokio::test]
 async fn the_console_says_what_a_token_may_not_do_and_keeps_the_token() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let options = Options::default().admin_token(TOKEN);
     let host = options.env("STEAD_ADMIN_READ_TOKEN", "only looking").start().await;
     host.deploy(GUEST).await;
@@ -118,7 +118,7 @@ async fn the_console_says_what_a_token_may_not_do_and_keeps_the_token() {
 
 #[tokio::test]
 async fn a_page_of_another_origin_can_neither_read_nor_deploy() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let host = Host::with_guest(GUEST).await;
     host.deploy("value-cart").await;
     let digest = host.upload(&files::guest("reminders")).await;

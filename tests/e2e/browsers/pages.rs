@@ -3,15 +3,16 @@
 use stead_tests::Client;
 use stead_tests::cluster::Setup;
 use stead_tests::eventually::becomes;
+use stead_tests::files;
 
-use crate::browsers::{chromium, run_script};
+use crate::browsers::run_script;
 
 const PAGES: [(&str, &str); 4] =
     [("chat", "/chat"), ("votes", "/polls"), ("presence", "/rooms"), ("shared-document", "/notes")];
 
 #[tokio::test]
 async fn two_people_use_each_page_at_two_of_three_nodes() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let cluster = Setup::nodes(3).start(stead_tests::cart::GUEST).await;
     let nodes = cluster.services();
     for (guest, path) in PAGES {

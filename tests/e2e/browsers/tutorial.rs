@@ -2,11 +2,11 @@
 
 use stead_tests::files;
 
-use crate::browsers::{chromium, run_script};
+use crate::browsers::run_script;
 
 #[tokio::test]
 async fn a_reader_of_the_tutorial_sees_what_it_says() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = files::program("chromium");
     let page = files::source("docs/learn/tutorial.md");
     let [binary, page, cache] =
         [files::binary(), page, files::cache()].map(|path| path.display().to_string());

@@ -6,7 +6,7 @@ use tokio::process::Command;
 
 #[tokio::test]
 async fn the_typed_client_survives_lost_responses_and_restarts_in_node_and_chromium() {
-    let Some(chromium) = crate::browsers::chromium() else { return };
+    let chromium = files::program("chromium");
     let mut node = Command::new("node");
     node.arg(files::source("tests/support/clients/typed_client.mjs"))
         .arg(chromium)

@@ -3,7 +3,7 @@
 use crate::node::terminal::{CONTROLS, assert_printable, paste};
 use serde_json::json;
 use stead_tests::cart::{GUEST, SERVICE};
-use stead_tests::cli::{run, stead};
+use stead_tests::cli::run;
 use stead_tests::{Host, files};
 use tokio::process::Command;
 
@@ -30,7 +30,7 @@ async fn the_commands_of_the_console_work_for_every_id() {
             }
             request.to_string()
         };
-        let mut node = Command::new("node");
+        let mut node = Command::new(files::program("node"));
         node.arg(files::source("tests/support/clients/console_commands.mjs"));
         node.args([host.admin.base(), host.services.base(), SERVICE, method])
             .args(ids.map(request));

@@ -31,7 +31,7 @@ const TOKEN: &str = "correct horse battery";
 const UPGRADE: &str = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;";
 
 /// A port for each of these lists of directives.
-async fn before<const N: usize>(host: &Host, directives: [&str; N]) -> Option<Nginx<N>> {
+async fn before<const N: usize>(host: &Host, directives: [&str; N]) -> Nginx<N> {
     let to = host.services.base();
     let server = |(port, directives)| {
         format!(
@@ -105,7 +105,7 @@ async fn no_stream_is_held_back_and_quiet_ones_outlast_the_timeout() {
     host.deploy("durable-streams").await;
     host.add("ada", "tea", 1).await.ok();
     host.services.send(Method::PUT, "/v1/stream/notes", "text/plain", "tea").await;
-    let Some(nginx) = before(&host, ["proxy_read_timeout 27s;"]).await else { return };
+    let nginx = before(&host, ["proxy_read_timeout 27s;"]).await;
     let client = nginx.client(0);
     live_answers_arrive(&client).await;
 
@@ -134,7 +134,7 @@ async fn own_pages_work_if_the_proxy_tells_their_name_and_else_the_refusal_names
     let told = ["Host $http_host", "Host $host", "X-Forwarded-Host $http_host"];
     let told = told.map(|header| format!("{UPGRADE} proxy_set_header {header};"));
     let directives = [&*told[0], &told[1], &told[2], UPGRADE, "proxy_set_header Host $http_host;"];
-    let Some(nginx) = before(&host, directives).await else { return };
+    let nginx = before(&host, directives).await;
     let [told @ .., replaced, not_upgraded] = nginx.ports;
     for port in told {
         assert_eq!(socket(port, "shop.test", "shop.test").await.as_deref(), Ok(r#"{"items":[]}"#));
@@ -159,7 +159,7 @@ async fn own_pages_work_if_the_proxy_tells_their_name_and_else_the_refusal_names
 
 /// The configuration of `deploy/nginx`. Each of its servers gets three ports: with TLS, with plain HTTP/1.1, and with
 /// plain HTTP/2.
-async fn as_deployed(host: &Host, certificates: &Certificates) -> Option<Nginx<6>> {
+async fn as_deployed(host: &Host, certificates: &Certificates) -> Nginx<6> {
     let text = std::fs::read_to_string(files::source("deploy/nginx/stead.conf")).expect("the file");
     let text = text
         .replace("127.0.0.1:7832", host.services.address())
@@ -180,7 +180,7 @@ async fn as_deployed(host: &Host, certificates: &Certificates) -> Option<Nginx<6
 async fn the_configuration_in_deploy_carries_every_protocol() {
     let options = Options::default().admin_token(TOKEN).argument("--allowed-hosts=shop.example");
     let (host, certificates) = (options.start().await, Certificates::new());
-    let Some(nginx) = as_deployed(&host, &certificates).await else { return };
+    let nginx = as_deployed(&host, &certificates).await;
     let [tls, plain, http2, _, _, admin_http2] = nginx.ports;
 
     // Both uploads are larger than nginx allows by default.
@@ -222,7 +222,7 @@ async fn the_configuration_in_deploy_carries_every_protocol() {
         host.add("ada", "cup", 1).await.ok();
     }
 
-    let mut curl = Command::new("curl");
+    let mut curl = Command::new(files::program("curl"));
     curl.args(["-sS", "--noproxy", "*", "--cacert"]).arg(certificates.file("ca.pem"));
     let cart = run(curl.arg(format!("https://127.0.0.1:{tls}/carts/a%2Fb"))).await.ok().json();
     assert_eq!(cart["items"][0]["productId"], "tea", "{}", nginx.log());
@@ -231,7 +231,7 @@ async fn the_configuration_in_deploy_carries_every_protocol() {
 #[tokio::test]
 async fn the_configuration_in_deploy_does_not_open_an_admin_port_without_a_token() {
     let host = Options::default().argument("--allowed-hosts=shop.example").start().await;
-    let Some(nginx) = as_deployed(&host, &Certificates::new()).await else { return };
+    let nginx = as_deployed(&host, &Certificates::new()).await;
     let admin = nginx.client(4).with_header("host", "admin.shop.example");
     admin.get("/v1/node").await.refused(403, "permission_denied");
     let url = format!("http://127.0.0.1:{}", nginx.ports[5]);

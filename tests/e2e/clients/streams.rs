@@ -1,6 +1,5 @@
 //! Streamed responses of actions, with clients from PyPI and npm.
 
-use serde_json::json;
 use stead_common::testing::PATIENCE;
 use stead_tests::cli::run;
 use stead_tests::model::EVERY_KIND as GUEST;

@@ -47,9 +47,6 @@ fn name_of(url: &str) -> &str {
 
 #[tokio::test]
 async fn nodes_work_behind_pgbouncer_with_its_defaults() {
-    if let Some(reason) = Pooler::missing() {
-        return stead_tests::skipped(reason);
-    }
     let server = Server::shared();
     let pooler = Pooler::start(server, server.port(), &[]);
     let url = pooler.url(name_of(&server.database()));
@@ -81,9 +78,6 @@ async fn dead_rows_that_slow_commits_down_are_reported() {
 
 #[tokio::test]
 async fn a_pooler_that_shares_connections_is_named_and_keeps_no_setting() {
-    if let Some(reason) = Pooler::missing() {
-        return stead_tests::skipped(reason);
-    }
     let server = Server::shared();
     for settings in [
         &["pool_mode=transaction", "default_pool_size=1"][..],

@@ -1,6 +1,6 @@
 //! Indexes of a view in TypeScript.
 
-use crate::node::views::{Emitted, VIEW, all_old, row, until};
+use crate::node::views::{Emitted, VIEW, all_old, until};
 use serde_json::json;
 use stead_tests::{Host, files};
 

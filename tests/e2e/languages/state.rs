@@ -20,7 +20,7 @@ async fn deploy(host: &Host) {
         std::fs::copy(files::source("tests/guests/careless").join(file), to).expect("a copy");
     }
     std::fs::create_dir_all(dir.join("node_modules/@stead")).expect("a folder");
-    let sdk = files::source("guest-sdk/typescript");
+    let sdk = files::typescript_sdk();
     std::os::unix::fs::symlink(sdk, dir.join("node_modules/@stead/sdk")).expect("a link");
     host.stead(&["deploy", "--yes", &dir.display().to_string()]).await.ok();
 }

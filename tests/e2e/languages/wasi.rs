@@ -3,7 +3,6 @@
 use serde_json::json;
 use stead_tests::Host;
 use stead_tests::cart::GUEST;
-use stead_tests::files::{self};
 
 #[tokio::test]
 async fn a_component_built_for_wasi_runs_and_takes_over_the_journals_of_one_without() {

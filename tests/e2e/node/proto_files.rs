@@ -1,7 +1,7 @@
 //! `stead services --proto`, and buf, which generates clients from the files.
 
+use stead_tests::Host;
 use stead_tests::cart::GUEST;
-use stead_tests::{Host, files};
 
 pub fn walk(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     let entries = std::fs::read_dir(dir).expect("a folder").flatten();

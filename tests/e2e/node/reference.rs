@@ -6,7 +6,7 @@ use tokio::process::Command;
 
 #[tokio::test]
 async fn the_generated_pages_are_current() {
-    let mut generator = Command::new("python3");
+    let mut generator = Command::new(files::program("python3"));
     generator.arg("-B").arg(files::source("xtask/reference/generate.py")).arg(files::binary());
     run(&mut generator).await.ok();
 }

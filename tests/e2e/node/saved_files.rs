@@ -116,7 +116,7 @@ async fn certificates_and_keys_work_however_they_are_saved_or_the_error_names_th
         "pkey -in node.key -outform DER -out der.key",
         "x509 -in node.pem -outform DER -out der.pem",
     ] {
-        let mut openssl = Command::new("openssl");
+        let mut openssl = Command::new(stead_tests::files::program("openssl"));
         run(openssl.args(arguments.split(' ')).current_dir(certificates.file(""))).await.ok();
     }
     for (certificate, key, reason) in [

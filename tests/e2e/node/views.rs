@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use stead_common::testing::PATIENCE;
 use stead_common::{Address, Fence, Message, Seq};
-use stead_journal::EntityWrite;
 use stead_journal::sqlite::SqliteStore;
+use stead_journal::{EntityWrite, Store};
 use stead_tests::{Host, files};
 
 const MODEL: &str = "/stead.tck.v1.EventSourcedModel/Process";
@@ -27,7 +27,7 @@ const POLL_EVERY: Duration = Duration::from_millis(20);
 pub struct Emitted(BTreeMap<String, Vec<String>>);
 
 impl Emitted {
-    async fn emit(&mut self, host: &Host, id: &str, values: Vec<String>) {
+    pub async fn emit(&mut self, host: &Host, id: &str, values: Vec<String>) {
         let actions: Vec<_> =
             values.iter().map(|value| json!({"emit": {"value": value}})).collect();
         host.services.post(MODEL, &json!({"id": id, "actions": actions})).await.ok();

@@ -125,6 +125,7 @@ fn the_sdks_read_every_encoding_as_prost_does_and_agree_on_one() {
     let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let cases: Vec<_> = (0..CASES).map(|_| hex(writer.message(&thing, 0))).collect();
     fs::write(folder.join("cases"), cases.join("\n")).unwrap();
+    stead_tests::files::prepare("typescript");
     let typescript =
         lines(Command::new("node").arg(tests.join("support/clients/codecs.mjs")).arg(folder));
     let mut python = Command::new("python3");

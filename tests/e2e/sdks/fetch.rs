@@ -61,7 +61,7 @@ async fn fetches_as_a_browser(dir: &Path, sources: &[(&str, &str)], mut stead: C
 #[tokio::test]
 async fn javascript_fetches_as_a_browser() {
     let dir = tempfile::tempdir().expect("a directory");
-    let modules = files::source("guest-sdk/typescript/node_modules");
+    let modules = files::typescript_sdk().join("node_modules");
     std::os::unix::fs::symlink(modules, dir.path().join("node_modules")).expect("a link");
     let sources =
         [("package.json", r#"{"name":"app","type":"module"}"#), ("src/index.js", JAVASCRIPT)];

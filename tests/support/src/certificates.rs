@@ -42,7 +42,7 @@ impl Default for Certificates {
 }
 
 fn openssl(dir: &Path, arguments: &str) {
-    let output = Command::new("openssl")
+    let output = Command::new(crate::files::program("openssl"))
         .args(arguments.split(' '))
         .current_dir(dir)
         .output()

@@ -448,11 +448,9 @@ impl Cluster {
 
 /// The host gets a wall clock of its own, which [`write_clock`] sets.
 pub fn with_clock(options: Options, file: &Path) -> Options {
-    const LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
-    assert!(Path::new(LIBRARY).exists(), "{LIBRARY} is missing: `apt-get install faketime`");
     write_clock(file, 0);
     options
-        .env("LD_PRELOAD", LIBRARY)
+        .env("LD_PRELOAD", &crate::files::faketime())
         .env("FAKETIME_TIMESTAMP_FILE", &file.display().to_string())
         .env("FAKETIME_NO_CACHE", "1")
         .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")

@@ -1,8 +1,8 @@
 //! The files that `cargo xtask` builds or installs for the tests.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
+pub use stead_test_fixtures::{faketime, prepare, program, run_dir};
 use tempfile::NamedTempFile;
 
 pub fn target_dir() -> PathBuf {
@@ -23,21 +23,18 @@ fn there(variable: &str, default: PathBuf) -> PathBuf {
     path
 }
 
-/// Has the running `cargo xtask test` build or install a fixture, unless it has done so. Returns the folder of the run.
-pub fn prepare(fixture: &str) -> Option<PathBuf> {
-    let run = PathBuf::from(std::env::var_os("STEAD_TEST_RUN")?);
-    if !std::fs::read(run.join("prepared").join(fixture)).is_ok_and(|error| error.is_empty()) {
-        let status = Command::new(run.join("xtask")).args(["prepare", fixture]).status();
-        assert!(status.expect("xtask starts").success(), "{fixture} could not be prepared");
-    }
-    Some(run)
-}
-
 /// The `stead` binary of the newest release.
 pub fn release() -> PathBuf {
-    let given = std::env::var_os("STEAD_TEST_RELEASE").map(PathBuf::from);
-    let found = given.or_else(|| Some(prepare("release")?.join("release")));
-    found.expect("run `cargo xtask test --suite update`, which builds the release")
+    if std::env::var_os("STEAD_TEST_RELEASE").is_none() {
+        prepare("release");
+    }
+    there("STEAD_TEST_RELEASE", target_dir().join("releases/newest"))
+}
+
+/// The folder of the TypeScript SDK, which is built and has its packages.
+pub fn typescript_sdk() -> PathBuf {
+    prepare("typescript");
+    source("guest-sdk/typescript")
 }
 
 /// The virtual environment with the tools of the Python SDK.
@@ -48,22 +45,14 @@ pub fn python_environment() -> PathBuf {
 
 /// The `stead` binary.
 pub fn binary() -> PathBuf {
-    there("STEAD_TEST_BINARY", target_dir().join("debug/stead"))
-}
-
-fn guest_path(name: &str) -> PathBuf {
-    prepare(name);
-    there("STEAD_TEST_GUESTS", target_dir().join("guests")).join(format!("{name}.wasm"))
-}
-
-/// Whether `cargo xtask guests` has built a component for which it may lack tools.
-pub fn is_built(name: &str) -> bool {
-    guest_path(name).exists()
+    prepare("host");
+    there(stead_test_fixtures::BINARY_VARIABLE, target_dir().join("debug/stead"))
 }
 
 /// A component that `cargo xtask guests` built.
 pub fn guest(name: &str) -> PathBuf {
-    let path = guest_path(name);
+    prepare(name);
+    let path = there("STEAD_TEST_GUESTS", target_dir().join("guests")).join(format!("{name}.wasm"));
     assert!(path.exists(), "{} is missing: run `cargo xtask guests`", path.display());
     path
 }
@@ -134,7 +123,7 @@ pub fn script_project(proto: &str, script: &str) -> tempfile::TempDir {
         std::fs::create_dir_all(path.parent().expect("a folder")).expect("created");
         std::fs::write(path, text).expect("written");
     }
-    let modules = source("guest-sdk/typescript/node_modules");
+    let modules = typescript_sdk().join("node_modules");
     std::os::unix::fs::symlink(modules, dir.path().join("node_modules")).expect("linked");
     dir
 }

@@ -35,7 +35,8 @@ impl Drop for Awaited {
 impl KafkaClient {
     /// Uses the one broker that all tests of a run share.
     pub async fn shared() -> Self {
-        let run = files::prepare(CURRENT).unwrap_or_else(files::target_dir);
+        files::prepare(CURRENT);
+        let run = files::run_dir().unwrap_or_else(files::target_dir);
         Self::start(CURRENT, "shared", run).await
     }
 

@@ -13,7 +13,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 
-use crate::{cargo, dist, steps, tools};
+use crate::{cargo, steps, tools};
 
 /// Set when cargo runs xtask instead of rustc.
 pub const WRAPPER_VARIABLE: &str = "STEAD_LINT";
@@ -36,7 +36,6 @@ pub fn check() -> anyhow::Result<()> {
     if !dir.exists() && cargo::host_binary("debug").exists() {
         share_build(&dir)?;
     }
-    dist::prepare_later()?;
     let mut build = cargo::cargo(&["build", "--workspace", "--all-targets", "--keep-going"]);
     // It is linted as a dependency. If it were selected, cargo would compile syn and all above it again.
     build.arg("--exclude=stead-sdk-macros");

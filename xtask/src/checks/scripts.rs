@@ -56,7 +56,6 @@ fn sources<'a>(files: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn eslint(files: &[&str]) -> anyhow::Result<()> {
-    tools::ensure_node()?;
     let dir = tools::root().join(LINT);
     let (package, modules) = (dir.join("package.json"), dir.join("node_modules"));
     let done = "installed ESLint from npm";
@@ -67,7 +66,7 @@ fn eslint(files: &[&str]) -> anyhow::Result<()> {
 }
 
 fn checkstyle(files: &[&str]) -> anyhow::Result<()> {
-    tools::java::ensure_kit("Checkstyle")?;
+    tools::programs::require(&[&tools::programs::JAVA])?;
     let (dir, jars) = (tools::root().join(LINT), tools::target_dir().join("checkstyle"));
     let fetch = || tools::java::fetch_jars(LINT, &[], &jars);
     clients::once(

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::dist::{Contents, VERSION, crates, dir};
 use crate::languages::typescript;
 use crate::platform::Platform;
-use crate::{cargo, tools};
+use crate::tools;
 
 /// Returns the package with the binary.
 pub fn host(contents: &Contents) -> anyhow::Result<PathBuf> {
@@ -73,7 +73,7 @@ pub fn build_sdk() -> anyhow::Result<PathBuf> {
 }
 
 /// Where [`build_sdk`] keeps the package.
-pub fn built_sdk() -> anyhow::Result<PathBuf> {
+fn built_sdk() -> anyhow::Result<PathBuf> {
     let folder = tools::target_dir().join("sdk");
     fs::create_dir_all(&folder)?;
     Ok(folder.join("typescript.tgz"))
@@ -81,7 +81,7 @@ pub fn built_sdk() -> anyhow::Result<PathBuf> {
 
 pub fn sdk() -> anyhow::Result<PathBuf> {
     let path = dir().join(format!("stead-sdk-{VERSION}.tgz"));
-    fs::copy(cargo::TYPESCRIPT_PACKAGE.get().context("the SDK was not built")?, &path)?;
+    fs::copy(built_sdk()?, &path).context("the SDK was not built")?;
     Ok(path)
 }
 

@@ -18,7 +18,6 @@ pub fn environment() -> PathBuf {
 }
 
 pub fn install() -> anyhow::Result<()> {
-    tools::ensure_python()?;
     let requirements = tools::root().join(SDK).join("requirements.txt");
     let dir = tools::target_dir().join("python");
     clients::python("python", "installed what the Python SDK needs from PyPI", &requirements, &dir)

@@ -4,10 +4,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::languages::TYPESCRIPT;
 use crate::test::skips;
+use crate::tools::programs;
 use crate::{cargo, clients, guests, sources, steps, tools};
 
 const EXAMPLES: &str = "examples/typescript";
@@ -20,8 +21,7 @@ pub fn sdk() -> PathBuf {
 
 /// Returns their folder. Tests and checks, which run side by side, both need it.
 fn install_packages() -> anyhow::Result<PathBuf> {
-    tools::ensure_node()?;
-    let _lock = tools::lock_installations()?;
+    programs::require(&[&programs::NODE])?;
     let modules = sdk().join("node_modules");
     let done = "installed what the TypeScript SDK needs from npm";
     let package = sdk().join("package.json");
@@ -30,8 +30,7 @@ fn install_packages() -> anyhow::Result<PathBuf> {
 }
 
 /// Node.js looks for a package in the parent of an example if the example's own folder has none.
-fn install_tested_packages() -> anyhow::Result<()> {
-    let _lock = tools::lock_installations()?;
+pub fn install_tested_packages() -> anyhow::Result<()> {
     let dir = tools::root().join(PACKAGES);
     let (package, modules) = (dir.join("package.json"), dir.join("node_modules"));
     let done = "installed the packages of the manual's table from npm";
@@ -58,7 +57,7 @@ pub fn checks_types_of(file: &str) -> bool {
 
 /// Installs the packages of the SDK once for all examples, and compiles the SDK.
 pub fn install() -> anyhow::Result<()> {
-    tools::ensure_clang()?;
+    require_compilers()?;
     let modules = install_packages()?;
     // The examples use the package by its name, as everybody does.
     link(Path::new("../.."), &modules.join("@stead/sdk"))?;
@@ -67,14 +66,29 @@ pub fn install() -> anyhow::Result<()> {
         let from_project = Path::new(&to_root).join("guest-sdk/typescript/node_modules");
         link(&from_project, &tools::root().join(folder).join("node_modules"))?;
     }
-    install_tested_packages()?;
-    sources::build_if_changed("typescript", &sdk().join("dist/engine.wasm"), is_source, || {
+    sources::build_if_changed("typescript", &sdk().join("dist/engine.wasm"), &[], is_source, || {
         let mut npm = cargo::plugin("npm");
         npm.args(["run", "build"]).current_dir(sdk());
         steps::short("typescript", "compiled the TypeScript SDK", |_| {
             tools::output(&mut npm).map(drop)
         })
     })
+}
+
+fn require_compilers() -> anyhow::Result<()> {
+    programs::require(&[&programs::CLANG, &programs::NODE])?;
+    tools::ensure_target(tools::GUEST_TARGET)
+}
+
+/// Installs what a project needs for its build.
+pub fn install_for(folder: &str) -> anyhow::Result<()> {
+    install()?;
+    let package: Value = serde_json::from_str(&sources::text(&format!("{folder}package.json")))?;
+    let dependencies = package["dependencies"].as_object();
+    if dependencies.is_some_and(|packages| packages.keys().any(|name| name != "@stead/sdk")) {
+        install_tested_packages()?;
+    }
+    Ok(())
 }
 
 /// Whether the SDK is compiled from this file.
@@ -96,7 +110,7 @@ pub fn workspaces() -> anyhow::Result<[PathBuf; 2]> {
 
 /// Checks the [`workspaces`]. With `--release` it shares the compiled QuickJS with the build of the SDK.
 pub fn check() -> anyhow::Result<()> {
-    tools::ensure_clang()?;
+    require_compilers()?;
     steps::long("typescript", "cargo fmt and clippy", "the engine's source is in order", || {
         let clippy = ["clippy", "--release", "--locked", "--", "--deny", "warnings"];
         workspaces()?.iter().try_for_each(|workspace| {
@@ -109,12 +123,8 @@ pub fn check() -> anyhow::Result<()> {
 
 /// Lints our files, as the parts of the patched QuickJS that they are.
 fn lint_quickjs() -> anyhow::Result<()> {
-    tools::install_missing(&[("clang-tidy", "clang-tidy")], "to lint the changes to QuickJS");
-    if !tools::runs("clang-tidy", "--version") {
-        return skips::skipped(
-            "quickjs",
-            "its changes need clang-tidy: `apt-get install clang-tidy`",
-        );
+    if let Err(error) = programs::require(&[&programs::CLANG_TIDY]) {
+        return skips::skipped("quickjs", &format!("{error:#}"));
     }
     let patched = tools::root().join("target/engine/rquickjs-sys");
     let mut ours = Vec::new();
@@ -132,6 +142,7 @@ fn lint_quickjs() -> anyhow::Result<()> {
 }
 
 fn link(to: &Path, at: &Path) -> anyhow::Result<()> {
+    let _lock = tools::lock("links")?;
     if std::fs::read_link(at).is_ok_and(|found| found == to) {
         return Ok(());
     }

@@ -5,24 +5,23 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::languages::python;
-use crate::test::skips;
 use crate::tools;
+use crate::tools::programs::{self, Program};
 
 pub const LANGUAGES: [&str; 2] = ["c", "go"];
 pub const TOOLS: &str = "examples/tools.txt";
+pub const PROGRAMS: [&Program; 2] = [&programs::PYTHON_VENV, &programs::WASI_TOOLS];
 
-/// The command that builds a cart, if its tools are there or can be installed.
-pub fn make(folder: &str, out: &Path) -> anyhow::Result<Option<Command>> {
-    let path = match tools::ensure_clang_for_wasm().and_then(|()| path_with_go()) {
-        Ok(path) => path,
-        Err(error) => return skips::skipped(folder, &format!("{error:#}")).map(|()| None),
-    };
+/// The command that builds a cart.
+pub fn make(folder: &str, out: &Path) -> anyhow::Result<Command> {
+    programs::require(&PROGRAMS)?;
+    let path = path_with_go()?;
     let mut make = Command::new("make");
     make.args(["--always-make", "--directory", folder, &format!("OUT={}", out.display())])
         .current_dir(tools::root())
         .env("PATH", path)
         .env("GOCACHE", tools::target_dir().join("go-cache"));
-    Ok(Some(make))
+    Ok(make)
 }
 
 /// Installs Go and wasm-tools, and returns a PATH with them.

@@ -1,5 +1,5 @@
-//! The fixtures of tests: guests, clients and packages. Each is prepared once in a run, when it is first
-//! asked for. A test asks with `xtask prepare NAME`, through `stead_tests::files`.
+//! The fixtures of tests: the host, programs, guests, clients and packages. Each is prepared once in a run, when it is
+//! first asked for. A test asks with `xtask prepare NAME`, through the crate `stead-test-fixtures`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,20 +7,49 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 
 use super::skips;
-use crate::guests;
-use crate::languages::python;
-use crate::{clients, dist, releases, steps, tools};
+use crate::guests::{self, Purpose};
+use crate::languages::{TYPESCRIPT, python, typescript};
+use crate::tools::programs::{self, Program};
+use crate::{cargo, clients, dist, releases, steps, tools};
 
-/// Names the folder of the run.
-pub const VARIABLE: &str = "STEAD_TEST_RUN";
+pub const HOST: &str = "host";
 /// Among the needs of a suite: every guest in Rust that tests use.
 pub const RUST_GUESTS: &str = "rust-guests";
+/// Among the needs of a suite: a host that carries the built TypeScript SDK, for `stead new`.
+pub const HOST_WITH_SDK: &str = "host-with-sdk";
 const ONLY_FOR_BENCHMARKS: [&str; 4] = ["cart-totals", "lots", "lots-without-view", "many-carts"];
 
 /// The folder of a run, with its programs and a file for each fixture: empty, or with the error.
 pub struct Fixtures {
     pub dir: PathBuf,
     is_owner: bool,
+}
+
+/// Prepares a fixture for a test. Under plain `cargo test` there is no run, so this is a run of its own.
+pub fn prepare_for_test(name: &str) -> anyhow::Result<()> {
+    let fixtures = match stead_test_fixtures::run_dir() {
+        Some(dir) => {
+            skips::resume();
+            Fixtures { dir, is_owner: false }
+        }
+        None => Fixtures::begin()?,
+    };
+    fixtures.prepare(name)
+}
+
+/// The programs that a fixture is, or is made with.
+pub fn programs_of(name: &str) -> anyhow::Result<Vec<&'static Program>> {
+    if let Some(program) = programs::named(name) {
+        return Ok(vec![program]);
+    }
+    Ok(match name {
+        RUST_GUESTS | "nats" | "nats-oldest" | "release" => Vec::new(),
+        "clients" => vec![&programs::NODE, &programs::PYTHON_VENV],
+        "kafka" | "kafka-oldest" => vec![&programs::JAVA, &programs::MAVEN],
+        "packages" | "python" | "python-packages" => vec![&programs::PYTHON_VENV],
+        HOST_WITH_SDK | "typescript" | "typescript-packages" => TYPESCRIPT.programs.to_vec(),
+        guest => guests::named(guest)?.programs().to_vec(),
+    })
 }
 
 impl Fixtures {
@@ -33,16 +62,11 @@ impl Fixtures {
         Ok(fixtures)
     }
 
-    pub fn of_running_tests() -> anyhow::Result<Self> {
-        let dir = std::env::var_os(VARIABLE).context("only running tests use this command")?;
-        skips::resume();
-        dist::prepare_later()?;
-        Ok(Self { dir: dir.into(), is_owner: false })
-    }
-
     /// Links a program into the run, so that a build beside the run does not replace it.
     pub fn keep(&self, program: &Path) -> anyhow::Result<PathBuf> {
         let kept = self.dir.join(program.file_name().unwrap_or_default());
+        // A copy would write through an earlier link.
+        let _ = fs::remove_file(&kept);
         let linked = fs::hard_link(program, &kept).or_else(|_| fs::copy(program, &kept).map(drop));
         linked.with_context(|| format!("cannot copy {}", program.display()))?;
         Ok(kept)
@@ -50,6 +74,13 @@ impl Fixtures {
 
     pub fn stead(&self) -> PathBuf {
         self.dir.join("stead")
+    }
+
+    /// Links the host again, with the TypeScript SDK in it. Call it before any test runs.
+    pub fn put_sdk_into_host(&self) -> anyhow::Result<()> {
+        self.prepare("typescript")?;
+        dist::prepare()?;
+        self.keep(&cargo::build_host()?).map(drop)
     }
 
     /// A failure is reported by the tests that need the fixture, and the others still run.
@@ -61,8 +92,9 @@ impl Fixtures {
                 || needs.contains(&RUST_GUESTS) && !ONLY_FOR_BENCHMARKS.contains(name)
         };
         let rust: Vec<_> = rust.filter(is_needed).collect();
-        let others = needs.iter().copied().filter(|it| *it != RUST_GUESTS && !rust.contains(it));
-        let others: Vec<_> = others.collect();
+        let is_other =
+            |name: &&str| ![RUST_GUESTS, HOST_WITH_SDK].contains(name) && !rust.contains(name);
+        let others: Vec<_> = needs.iter().copied().filter(is_other).collect();
         let prepare = |names: &[&str]| {
             names.iter().for_each(|name| drop(self.prepare(name)));
             Ok(())
@@ -85,23 +117,44 @@ impl Fixtures {
     }
 
     fn make(&self, name: &str) -> anyhow::Result<()> {
+        if let Some(program) = programs::named(name) {
+            return programs::require(&[program]);
+        }
         match name {
+            HOST => self.keep(&cargo::build_host()?).map(drop),
             "clients" => clients::install(),
             "kafka" => tools::kafka::install(tools::kafka::CURRENT),
             "kafka-oldest" => tools::kafka::install(tools::kafka::OLDEST),
             "nats" => tools::nats::install(&tools::nats::CURRENT),
             "nats-oldest" => tools::nats::install(&tools::nats::OLDEST),
-            "packages" => dist::build(&self.stead()),
+            "packages" => self.pack(),
             "python" => python::install(),
             "python-packages" => python::install_packages(),
-            "release" => Ok(std::os::unix::fs::symlink(
-                releases::newest_binary()?,
-                self.dir.join("release"),
-            )?),
-            "valgrind" => tools::ensure_valgrind(),
-            guest => guests::named(guest)?.build(&self.stead()),
+            "release" => link_newest_release(),
+            "typescript" => typescript::install(),
+            "typescript-packages" => typescript::install_tested_packages(),
+            guest => {
+                let guest = guests::named(guest)?;
+                self.prepare(HOST)?;
+                guest.build(&self.stead(), Purpose::Tests)
+            }
         }
     }
+
+    fn pack(&self) -> anyhow::Result<()> {
+        // A run has done so, if it has selected a suite that needs the packages.
+        if self.is_owner && !self.stead().exists() {
+            self.put_sdk_into_host()?;
+        }
+        dist::build(&self.stead())
+    }
+}
+
+fn link_newest_release() -> anyhow::Result<()> {
+    let binary = releases::newest_binary()?;
+    let link = tools::target_dir().join("releases/newest");
+    let _ = fs::remove_file(&link);
+    Ok(std::os::unix::fs::symlink(binary, link)?)
 }
 
 impl Drop for Fixtures {

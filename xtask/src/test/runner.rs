@@ -7,9 +7,10 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use stead_test_postgres::{SHARED_VARIABLE, Server};
+use stead_test_fixtures::{MISSING, RUN_VARIABLE};
+use stead_test_postgres::{SHARED_VARIABLE, Server, find_programs};
 
-use super::fixtures::{self, Fixtures};
+use super::fixtures::Fixtures;
 use super::process::{self, Times};
 use super::{Job, skips, with_parts};
 use crate::{cargo, guests, steps, tools};
@@ -82,7 +83,12 @@ impl<'a> Runner<'a> {
         let file = format!("{}.log", job.test.name.replace("::", ".").replace('/', "."));
         let log = tools::target_dir().join("test-logs").join(job.suite.name).join(file);
         let mut times = Times::default();
-        let result = self.try_run(job, &log, &mut times);
+        let mut result = self.try_run(job, &log, &mut times);
+        if let Err(error) = &result
+            && let Some(reason) = missing_programs(error, &log)
+        {
+            result = skips::skipped(&job.test.name, &reason);
+        }
         Outcome { job, times, result, log }
     }
 
@@ -103,8 +109,7 @@ impl<'a> Runner<'a> {
             .args(&test.arguments)
             .args(test.junit_flag.map(|flag| format!("{flag}={}", junit.display())))
             .current_dir(&test.dir)
-            .env(fixtures::VARIABLE, &self.fixtures.dir)
-            .env(SHARED_VARIABLE, Server::shared().socket_dir())
+            .env(RUN_VARIABLE, &self.fixtures.dir)
             .env("STEAD_CACHE", guests::compiled_dir())
             .env("STEAD_TEST_PANICS", &panics)
             .envs(
@@ -112,6 +117,9 @@ impl<'a> Runner<'a> {
             )
             .envs(test.environment.iter().cloned())
             .envs(suite.environment.iter().copied());
+        if find_programs().is_some() {
+            command.env(SHARED_VARIABLE, Server::shared().socket_dir());
+        }
         let ended = process::run(&mut command, log, suite.limit, times);
         let panics = fs::read_to_string(panics).unwrap_or_default();
         ensure!(panics.is_empty(), "a host {}", panics.trim_end());
@@ -125,6 +133,14 @@ impl<'a> Runner<'a> {
         );
         test.junit_flag.map_or(Ok(()), |_| skips::read_junit(&junit))
     }
+}
+
+/// The reason to skip a test, if it has stopped because a program could not be installed.
+fn missing_programs(error: &anyhow::Error, log: &Path) -> Option<String> {
+    let output = fs::read(log).unwrap_or_default();
+    let said = format!("{error:#}\n{}", String::from_utf8_lossy(&output));
+    let reason = &said[said.find(MISSING)?..];
+    reason.lines().next().map(str::to_owned)
 }
 
 #[cfg(test)]
@@ -147,6 +163,16 @@ mod tests {
         let outcomes = Runner::new(&Fixtures::begin().unwrap(), 7, 1).run(&jobs);
         let error = |it: Outcome| it.result.err().map(|it| it.to_string()).unwrap_or_default();
         outcomes.into_iter().map(error).collect()
+    }
+
+    #[test]
+    fn a_test_that_lacks_a_program_is_skipped_with_the_reason() {
+        let suite = Suite { name: "of-the-skips", ..Suite::PLAIN };
+        let list = tools::target_dir().join("skipped-of-the-runner");
+        skips::begin_in(list.clone()).unwrap();
+        let script = format!("echo 'failed: {MISSING}openssl.'; exit 101");
+        assert_eq!(errors(&suite, &[&script]), [""]);
+        assert_eq!(fs::read_to_string(list).unwrap(), format!("0: {MISSING}openssl.\n"));
     }
 
     #[test]

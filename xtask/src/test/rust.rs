@@ -1,28 +1,19 @@
 //! Finds, builds and lists the tests in Rust.
 
 use std::collections::BTreeSet;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
 
 use super::Test;
 use super::fixtures::Fixtures;
-use crate::{cargo, checks, sources, tools};
+use crate::{cargo, sources, tools};
 
-/// Packages choose the features of their dependencies. With these among them, every selection compiles the same host.
-const ALWAYS_SELECTED: [&str; 3] = ["stead", "stead-build", "stead-document"];
-/// There are no such targets, but the flag enables the features of dev-dependencies.
-pub const AS_FOR_TESTS: &str = "--examples";
 /// The tests of new projects run these.
 pub const TEMPLATES: &str = "host/cli/templates/";
 const DOCTESTS: &str = "doctests";
-
-/// Every build of a run must agree on this, or cargo compiles the workspace again.
-pub static LINTS: AtomicBool = AtomicBool::new(false);
 
 /// A target of cargo that has tests.
 pub struct Target {
@@ -80,12 +71,18 @@ impl Target {
             kind @ ("bin" | "test") => (own, format!("--{kind}={own}")),
             _ => (package_name, "--lib".into()),
         };
+        let package_dir = Path::new(package["manifest_path"].as_str()?).parent()?;
+        let name = if package_dir.starts_with(tools::root().join("examples")) {
+            format!("examples/{name}")
+        } else {
+            name.to_owned()
+        };
         Some(Self {
-            name: name.into(),
+            name,
             package: package_name.into(),
             flag,
             root: target["src_path"].as_str()?.into(),
-            package_dir: Path::new(package["manifest_path"].as_str()?).parent()?.into(),
+            package_dir: package_dir.into(),
             source: String::new(),
             has_doctests: target["doctest"] == true,
         })
@@ -139,7 +136,7 @@ impl Target {
 fn doctests(targets: &[Target]) -> Option<Test> {
     let packages = targets.iter().filter(|target| target.has_doctests);
     let packages: Vec<_> = packages.map(|it| it.package.as_str()).collect();
-    let mut command = cargo("test", packages.iter().copied());
+    let mut command = cargo::selecting("test", packages.iter().copied());
     command.args(["--doc", "--no-fail-fast"]);
     let environment = command.get_envs().filter_map(|(name, it)| Some((name.into(), it?.into())));
     (!packages.is_empty()).then(|| Test {
@@ -152,36 +149,16 @@ fn doctests(targets: &[Target]) -> Option<Test> {
     })
 }
 
-pub fn cargo<'a>(verb: &str, packages: impl IntoIterator<Item = &'a str>) -> Command {
-    let packages: BTreeSet<_> = packages.into_iter().chain(ALWAYS_SELECTED).collect();
-    let mut command = cargo::cargo(&[verb]);
-    command.args(packages.iter().map(|package| format!("--package={package}")));
-    if LINTS.load(Ordering::Relaxed) {
-        checks::rust::lint_while_building(&mut command);
-    }
-    command
-}
-
-pub fn build_host() -> anyhow::Result<()> {
-    cargo::build(cargo("build", []).args(["--bin=stead", AS_FOR_TESTS]))
-}
-
 /// Builds these targets, and asks each for its tests.
 pub fn tests(targets: &[Target], fixtures: &Fixtures) -> anyhow::Result<Vec<Test>> {
     let mut tests = Vec::from_iter(doctests(targets));
     if targets.is_empty() {
         return Ok(tests);
     }
-    let mut build = cargo("test", targets.iter().map(|target| target.package.as_str()));
+    let mut build = cargo::selecting("test", targets.iter().map(|target| target.package.as_str()));
     build.arg("--no-run").args(targets.iter().map(|target| &target.flag).collect::<BTreeSet<_>>());
     // The guests in Rust are built beside this, one after the other. At the same priority they would end last, on one core.
-    // SAFETY: nice takes a number, and neither allocates nor locks.
-    unsafe {
-        build.pre_exec(|| {
-            libc::nice(10);
-            Ok(())
-        });
-    }
+    cargo::at_low_priority(&mut build);
     let messages = cargo::build_with_messages(&mut build)?;
     for target in targets {
         let is_it = |it: &&Value| {

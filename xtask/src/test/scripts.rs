@@ -13,6 +13,7 @@ use crate::{sources, tools};
 
 /// The end-to-end tests run these.
 const CLIENTS: &str = "tests/support/clients/";
+const BARE_SYSTEM: &str = "tests/bare/run.sh";
 const KUBERNETES: &str = "tests/deploy/kubernetes/run.py";
 
 /// Fails if a file of tests is in a place where nothing runs it.
@@ -39,6 +40,9 @@ fn test_of(file: &str) -> anyhow::Result<Option<Test>> {
     }
     if file == KUBERNETES {
         return Ok(Some(kubernetes(file)));
+    }
+    if file == BARE_SYSTEM {
+        return Ok(Some(bare_system(file)));
     }
     let name = file.rsplit('/').next().unwrap_or(file);
     if needs_packages || !is_test(name) {
@@ -73,6 +77,11 @@ fn vitest(file: &str) -> Test {
             guests.extend(rest.split_once('/').map(|(project, _)| format!("{project}-ts")));
         }
     }
+    let mut needs = vec!["typescript".to_owned()];
+    if text.contains("packages") {
+        needs.push("typescript-packages".into());
+    }
+    needs.extend(guests);
     Test {
         name: file.into(),
         is_long: file.contains(".long.test."),
@@ -88,7 +97,7 @@ fn vitest(file: &str) -> Test {
         // These tests download nothing, and each of their processes would parse all certificates at its start.
         environment: vec![("NODE_EXTRA_CA_CERTS".into(), "".into())],
         dir: typescript::sdk(),
-        needs: guests.into_iter().collect(),
+        needs,
         junit_flag: Some("--outputFile.junit"),
     }
 }
@@ -151,6 +160,18 @@ fn kubernetes(file: &str) -> Test {
         arguments: vec![file.into(), tools::target_dir().into()],
         dir: tools::root(),
         needs: vec!["shopping-cart-c".into()],
+        ..Test::default()
+    }
+}
+
+fn bare_system(file: &str) -> Test {
+    Test {
+        name: file.into(),
+        is_long: true,
+        program: tools::root().join(file),
+        arguments: vec![tools::target_dir().into()],
+        dir: tools::root(),
+        needs: vec!["debootstrap".into()],
         ..Test::default()
     }
 }

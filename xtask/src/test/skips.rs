@@ -19,6 +19,10 @@ static FILE: OnceLock<PathBuf> = OnceLock::new();
 pub fn begin(run: &str) -> anyhow::Result<()> {
     let own = || tools::target_dir().join(format!("skipped-{run}"));
     let path = std::env::var_os(VARIABLE).map_or_else(own, |path| tools::root().join(path));
+    begin_in(path)
+}
+
+pub fn begin_in(path: PathBuf) -> anyhow::Result<()> {
     path.parent().map(std::fs::create_dir_all).transpose()?;
     File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
     FILE.get_or_init(|| path);

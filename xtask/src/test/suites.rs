@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Test;
-use super::fixtures::RUST_GUESTS;
+use super::fixtures::{HOST_WITH_SDK, RUST_GUESTS};
 
 /// The first command that runs a suite.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -26,7 +26,8 @@ pub struct Suite {
     /// The same for long tests.
     pub long_repeats: &'static [&'static str],
     pub environment: &'static [(&'static str, &'static str)],
-    /// Fixtures that are prepared while the tests compile. Others are prepared when a test asks.
+    /// Programs, which a run installs or names at its start, and other fixtures, which it prepares while the tests
+    /// compile. Others are prepared when a test asks.
     pub needs: &'static [&'static str],
     /// Its tests run last, one at a time.
     pub is_alone: bool,
@@ -44,6 +45,7 @@ pub const SUITES: &[Suite] = &[
         about: "stead new, build and dev",
         tests: &["e2e::projects::"],
         limit: LONG.limit,
+        needs: &[HOST_WITH_SDK, "python", "curl"],
         ..CI
     },
     Suite {
@@ -51,11 +53,12 @@ pub const SUITES: &[Suite] = &[
         about: "the examples of every release build with today's SDKs",
         tests: &["e2e::old_examples::"],
         limit: LONG.limit,
+        needs: &["typescript", "python"],
         ..CI
     },
     Suite {
         name: "sdks",
-        about: "the SDKs and examples in TypeScript and Python",
+        about: "the SDKs in TypeScript and Python, and the tests of all examples",
         tests: &[
             "guest-sdk/",
             "examples/",
@@ -63,19 +66,21 @@ pub const SUITES: &[Suite] = &[
             "e2e::manual::",
             "e2e::outgoing::sdks::",
         ],
-        needs: &["python", "manual-ts", "manual-py"],
+        needs: &["typescript", "typescript-packages", "python", "manual-ts", "manual-py"],
         ..CI
     },
     Suite {
         name: "budgets",
         about: "instructions for each kind of call, counted by valgrind",
         tests: &["budgets::", "bench::"],
+        needs: &["valgrind", "shopping-cart-ts", "tck-every-kind"],
         ..CI
     },
     Suite {
         name: "releases",
         about: "the recorded stores and names of every release",
         tests: &["e2e::releases::"],
+        needs: &["postgresql", "python3", "nats"],
         ..Suite::PLAIN
     },
     Suite {
@@ -96,34 +101,35 @@ pub const SUITES: &[Suite] = &[
         name: "clients",
         about: "clients and collectors from PyPI and npm, and nginx",
         tests: &["e2e::clients::"],
-        needs: &[RUST_GUESTS, "clients"],
+        needs: &[RUST_GUESTS, "clients", "curl", "nginx", "openssl"],
         ..CI
     },
     Suite {
         name: "browsers",
         about: "the console, the pages of examples and the tutorial, in Chromium",
         tests: &["e2e::browsers::"],
-        needs: &[RUST_GUESTS, "clients", "auction-ts"],
+        needs: &[HOST_WITH_SDK, RUST_GUESTS, "chromium", "clients", "auction-ts"],
         ..CI
     },
     Suite {
         name: "failover",
         about: "a cluster in which a node is killed",
         tests: &["e2e::failover::"],
+        needs: &["postgresql"],
         ..Suite::PLAIN
     },
     Suite {
         name: "clusters",
         about: "several nodes, and PostgreSQL",
         tests: &["e2e::clusters::"],
-        needs: &[RUST_GUESTS],
+        needs: &[RUST_GUESTS, "postgresql", "faketime", "openssl", "pgbouncer"],
         ..CI
     },
     Suite {
         name: "stores",
         about: "deletion, queries, schedules and backups, on SQLite and in clusters",
         tests: &["e2e::stores::"],
-        needs: &[RUST_GUESTS],
+        needs: &[RUST_GUESTS, "postgresql", "faketime"],
         ..CI
     },
     Suite {
@@ -137,7 +143,7 @@ pub const SUITES: &[Suite] = &[
         name: "model",
         about: "all features at once, with faults, on both stores: fixed seeds",
         tests: &["model::"],
-        needs: &["everything", "together", "nats"],
+        needs: &["postgresql", "faketime", "everything", "together", "nats"],
         ..CI
     },
     Suite {
@@ -151,7 +157,7 @@ pub const SUITES: &[Suite] = &[
         name: "node",
         about: "one node, end to end",
         tests: &["e2e::node::"],
-        needs: &[RUST_GUESTS],
+        needs: &[RUST_GUESTS, "postgresql", "faketime", "openssl", "python3"],
         ..Suite::PLAIN
     },
     Suite {
@@ -195,8 +201,9 @@ pub const SUITES: &[Suite] = &[
     },
     Suite {
         name: "unit",
-        about: "every crate, the examples in Rust, and the rules for source and manual",
+        about: "every crate, and the rules for source and manual",
         tests: &[""],
+        needs: &["postgresql", "openssl"],
         ..Suite::PLAIN
     },
     Suite {
@@ -226,8 +233,18 @@ pub const SUITES: &[Suite] = &[
         name: "install",
         about: "new projects from the packages of `dist`, and from cargo install --git",
         tests: &["e2e::install::"],
-        needs: &["packages"],
+        needs: &[HOST_WITH_SDK, "packages"],
         long_tests: &["e2e::install::git::"],
+        ..LONG
+    },
+    Suite {
+        name: "bare",
+        about: "the README's two commands on a bare Debian 12; needs root",
+        long_tests: &["tests/bare/"],
+        needs: &["debootstrap"],
+        // It measures them.
+        is_alone: true,
+        limit: Duration::from_mins(120),
         ..LONG
     },
     Suite {
@@ -344,8 +361,19 @@ pub const SUITES: &[Suite] = &[
     },
 ];
 
-const FOR_FAULTS: &[&str] =
-    &["shopping-cart", "tck-every-kind", "checkout", "endings", "value-cart", "votes"];
+const FOR_FAULTS: &[&str] = &[
+    "postgresql",
+    "faketime",
+    "ip",
+    "nft",
+    "pgbouncer",
+    "shopping-cart",
+    "tck-every-kind",
+    "checkout",
+    "endings",
+    "value-cart",
+    "votes",
+];
 
 impl Suite {
     pub const PLAIN: Self = Self {
@@ -383,9 +411,13 @@ impl Suite {
 }
 
 fn home<'a>(suites: &'a [Suite], test: &Test) -> Option<&'a Suite> {
+    // An end-to-end test is in the folder of its suite. It is never a unit test, whose prefix is empty.
+    let fits = |prefix: &&&str| {
+        test.name.starts_with(**prefix) && !(prefix.is_empty() && test.name.starts_with("e2e::"))
+    };
     let matches = suites.iter().flat_map(|suite| {
         let prefixes = if test.is_long { suite.long_tests } else { suite.tests };
-        prefixes.iter().filter(|it| test.name.starts_with(*it)).map(move |it| (it.len(), suite))
+        prefixes.iter().filter(fits).map(move |prefix| (prefix.len(), suite))
     });
     matches.max_by_key(|(length, _)| *length).map(|(_, suite)| suite)
 }
@@ -439,6 +471,18 @@ mod tests {
         assert_eq!(suites("faults::kills::new", false), ["faults"]);
         assert_eq!(suites("faults::kills::new", true), ["long-kills"]);
         assert_eq!(suites("new-crate::tests::new", false), ["unit"]);
+        assert!(suites("e2e::new_folder::new", false).is_empty());
+    }
+
+    #[test]
+    fn the_default_suites_need_no_program_that_debian_lacks() {
+        for suite in SUITES {
+            for need in suite.needs {
+                let programs = crate::test::fixtures::programs_of(need).unwrap();
+                let needs_node = programs.iter().any(|program| program.name == "node");
+                assert!(suite.tier != Tier::Default || !needs_node, "{need} of {}", suite.name);
+            }
+        }
     }
 
     #[test]

@@ -1,13 +1,14 @@
 //! Installs Debian packages, without the services that some of them bring.
 
-use std::fs::File;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::Command;
 
 use crate::steps;
-use crate::tools::{lock_installations, output, runs, show};
+use crate::tools::{lock_installations, output, root, runs, show};
 
 /// Packages ask this script whether they may start their services.
 const POLICY: &str = "/usr/sbin/policy-rc.d";
@@ -21,28 +22,62 @@ const SERVICES: [(&str, &str); 4] = [
     ("prometheus", "prometheus"),
 ];
 
-/// Whether apt and root are there.
-pub fn can_install() -> bool {
-    runs("apt-get", "--version") && output(Command::new("id").arg("-u")).is_ok_and(|id| id == "0\n")
+pub const INSTALL: [&str; 3] = ["install", "-y", "--no-install-recommends"];
+
+pub fn has_apt() -> bool {
+    runs("apt-get", "--version")
 }
 
-pub fn install(packages: &[&str], what_for: &str) -> anyhow::Result<()> {
-    let _lock = lock_installations()?;
-    // A service that was there before is somebody's, and stays as it is.
-    let is_new = |(package, service): &(&str, &str)| {
-        packages.contains(package) && !Path::new("/etc/init.d").join(service).exists()
-    };
-    let services: Vec<_> = SERVICES.into_iter().filter(is_new).collect();
-    let _forbidden = NoServices::begin()?;
-    let mut apt = Command::new("apt-get");
-    apt.args(["install", "-y", "--no-install-recommends"]).args(packages);
-    steps::detail(&format!("{}, {what_for}", show(&apt)));
-    if output(apt.env("DEBIAN_FRONTEND", "noninteractive")).is_err() {
-        // A new machine has no package lists, or old ones.
-        output(Command::new("apt-get").arg("update"))?;
-        output(&mut apt)?;
+/// Whether apt and root are there.
+pub fn can_install() -> bool {
+    // SAFETY: geteuid takes nothing and cannot fail.
+    let is_root = unsafe { libc::geteuid() } == 0;
+    is_root && has_apt()
+}
+
+/// Also finishes an earlier installation that has failed or was interrupted. Its programs may be there, but not work.
+pub fn install(packages: &[&str]) -> anyhow::Result<()> {
+    let note = root().join("target/unfinished-debian-packages");
+    if packages.is_empty() && !note.exists() {
+        return Ok(());
     }
-    services.into_iter().try_for_each(|(_, service)| disable(service))
+    let _lock = lock_installations()?;
+    let unfinished = fs::read_to_string(&note).unwrap_or_default();
+    let mut packages = BTreeSet::from_iter(packages.iter().copied());
+    packages.extend(unfinished.split_whitespace());
+    let packages = Vec::from_iter(packages);
+    // A service that was there before is somebody's, and stays as it is.
+    let is_ours = |(package, service): &(&str, &str)| {
+        let is_new = !Path::new("/etc/init.d").join(service).exists();
+        let was_begun = unfinished.split_whitespace().any(|begun| begun == *package);
+        packages.contains(package) && (is_new || was_begun)
+    };
+    let services: Vec<_> = SERVICES.into_iter().filter(is_ours).collect();
+    fs::write(&note, packages.join(" "))?;
+    let _forbidden = NoServices::begin()?;
+    let mut apt = unattended("apt-get");
+    apt.args(INSTALL).args(&packages);
+    steps::short("install", &show(&apt), |_| {
+        if output(&mut apt).is_err() {
+            // dpkg may have been interrupted. A new machine has no package lists, or old ones.
+            let _ = output(unattended("dpkg").args(["--configure", "--pending"]));
+            output(unattended("apt-get").arg("update"))?;
+            let _ =
+                output(unattended("apt-get").args(INSTALL).args(["--fix-broken", "--no-remove"]));
+            output(&mut apt)?;
+        }
+        Ok(())
+    })?;
+    services.into_iter().try_for_each(|(_, service)| disable(service))?;
+    Ok(fs::remove_file(note)?)
+}
+
+fn unattended(program: &str) -> Command {
+    let mut command = Command::new(program);
+    // After `su` without `-`, PATH lacks programs that dpkg needs.
+    let path = std::env::var("PATH").unwrap_or_default();
+    command.env("DEBIAN_FRONTEND", "noninteractive").env("PATH", format!("{path}:/usr/sbin:/sbin"));
+    command
 }
 
 /// Otherwise it would start with the machine.
@@ -69,8 +104,8 @@ impl NoServices {
 
 impl Drop for NoServices {
     fn drop(&mut self) {
-        if std::fs::read_to_string(POLICY).is_ok_and(|policy| policy == FORBID) {
-            let _ = std::fs::remove_file(POLICY);
+        if fs::read_to_string(POLICY).is_ok_and(|policy| policy == FORBID) {
+            let _ = fs::remove_file(POLICY);
         }
     }
 }

@@ -28,13 +28,15 @@ const WASI_HANDLER: &str = "wasi:http/incoming-handler@";
 
 /// Overrides the release profile of the package. The names of functions stay in the module, because backtraces
 /// of traps need them.
-const PROFILE: [(&str, &str); 5] = [
-    ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "3"),
-    ("CARGO_PROFILE_RELEASE_LTO", "fat"),
+const PROFILE: [(&str, &str); 3] = [
     ("CARGO_PROFILE_RELEASE_PANIC", "abort"),
     ("CARGO_PROFILE_RELEASE_STRIP", "debuginfo"),
     ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1"),
 ];
+
+/// The same, unless the user has set the variable.
+const OPTIMISATION: [(&str, &str); 2] =
+    [("CARGO_PROFILE_RELEASE_OPT_LEVEL", "3"), ("CARGO_PROFILE_RELEASE_LTO", "fat")];
 
 /// Rust's own default is 1 MiB, which every hot entity would reserve.
 const STACK_BYTES: usize = 64 * 1024;
@@ -133,6 +135,11 @@ async fn compile(dir: &Path, package: &Package, options: &BuildOptions) -> anyho
     }
     cargo.args(["--", "-C", &format!("link-arg=-zstack-size={STACK_BYTES}")]);
     cargo.envs(PROFILE);
+    for (variable, value) in OPTIMISATION {
+        if std::env::var_os(variable).is_none() {
+            cargo.env(variable, value);
+        }
+    }
     let failed = || match options.messages {
         ToolMessages::Shown => {
             format!("{} could not be compiled; cargo says why above", package.name)

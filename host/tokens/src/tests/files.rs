@@ -34,6 +34,7 @@ impl Workshop {
     }
 
     fn run(&self, script: &str) -> Vec<u8> {
+        stead_test_fixtures::program("openssl");
         let done = Command::new("sh").args(["-ec", script]).current_dir(&self.0).output().unwrap();
         assert!(done.status.success(), "{script}: {}", String::from_utf8_lossy(&done.stderr));
         done.stdout

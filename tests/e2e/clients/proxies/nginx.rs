@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use stead_tests::eventually::eventually;
 use stead_tests::postgres::free_port;
-use stead_tests::{Client, skipped};
+use stead_tests::{Client, files};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
@@ -16,14 +16,9 @@ pub struct Nginx<const PORTS: usize> {
 }
 
 impl<const PORTS: usize> Nginx<PORTS> {
-    /// `http` gives the content of that block for free ports. None if nginx is not installed.
-    pub async fn start(http: impl Fn([u16; PORTS]) -> String) -> Option<Self> {
-        let path = format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default());
-        let mut programs = std::env::split_paths(&path).map(|dir| dir.join("nginx"));
-        let Some(program) = programs.find(|program| program.exists()) else {
-            skipped("this test needs nginx: `apt-get install nginx-light`");
-            return None;
-        };
+    /// `http` gives the content of that block for free ports.
+    pub async fn start(http: impl Fn([u16; PORTS]) -> String) -> Self {
+        let program = files::program("nginx");
         let ports = [(); PORTS].map(|()| free_port());
         let dir = tempfile::tempdir().expect("a directory");
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
@@ -47,7 +42,7 @@ impl<const PORTS: usize> Nginx<PORTS> {
         let has_started = has_started.await;
         let nginx = Self { ports, dir, _process: process };
         assert!(has_started, "nginx does not start: {}", nginx.log());
-        Some(nginx)
+        nginx
     }
 
     pub fn client(&self, port: usize) -> Client {

@@ -48,7 +48,7 @@ impl Site {
     }
 
     fn openssl(&self, arguments: &str) {
-        let mut openssl = Command::new("openssl");
+        let mut openssl = Command::new(stead_tests::files::program("openssl"));
         let output = openssl.args(arguments.split_whitespace()).current_dir(&self.dir).output();
         let output = output.expect("openssl");
         assert!(output.status.success(), "{arguments}: {output:?}");

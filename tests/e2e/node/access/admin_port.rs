@@ -81,7 +81,7 @@ async fn a_self_signed_certificate_can_be_trusted() {
     let dir = tempfile::tempdir().unwrap();
     let [certificate, key] =
         ["tls.crt", "tls.key"].map(|it| dir.path().join(it).display().to_string());
-    let mut openssl = tokio::process::Command::new("openssl");
+    let mut openssl = tokio::process::Command::new(stead_tests::files::program("openssl"));
     openssl.args(["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=stead"]);
     openssl.args(["-addext", "subjectAltName=IP:127.0.0.1", "-out", &certificate, "-keyout", &key]);
     stead_tests::cli::run(&mut openssl).await.ok();

@@ -164,7 +164,10 @@ impl SelfSigned {
             "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out pem -subj /CN=shop \
              -addext subjectAltName=DNS:{SHOP},IP:127.0.0.1"
         );
-        let made = Command::new("openssl").args(arguments.split(' ')).current_dir(&dir).output();
+        let made = Command::new(stead_tests::files::program("openssl"))
+            .args(arguments.split(' '))
+            .current_dir(&dir)
+            .output();
         assert!(made.expect("openssl can be run").status.success());
         Self(dir)
     }

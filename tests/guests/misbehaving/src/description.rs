@@ -1,23 +1,21 @@
-//! The answer of `describe`, which each feature makes wrong in its own way.
+//! The answer of `describe`, which each variant makes wrong in its own way.
 
 use std::hint::black_box;
 
 use crate::bindings::stead::function::types::{Description, EntityType, Setting};
+use crate::variant;
 
-pub const SERVICE: &str = match cfg!(feature = "neighbour") {
-    true => "misbehaving.v1.Neighbour",
-    false => "misbehaving.v1.Misbehaving",
-};
+pub const SERVICE: &str = "misbehaving.v1.Misbehaving";
 
 const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/misbehaving.bin"));
 const DESCRIPTORS_NO_KEY: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/no-key/misbehaving.bin"));
 
 pub fn describe() -> Description {
-    if cfg!(feature = "describe-traps") {
+    if variant::is("describe-traps") {
         panic!("as asked");
     }
-    while cfg!(feature = "describe-loops") {
+    while variant::is("describe-loops") {
         black_box(());
     }
     Description {
@@ -28,9 +26,9 @@ pub fn describe() -> Description {
 }
 
 fn descriptors() -> Vec<u8> {
-    if cfg!(feature = "garbage-descriptor") {
+    if variant::is("garbage-descriptor") {
         vec![0xff; 64]
-    } else if cfg!(feature = "no-key") {
+    } else if variant::is("no-key") {
         DESCRIPTORS_NO_KEY.into()
     } else {
         DESCRIPTORS.into()
@@ -38,7 +36,7 @@ fn descriptors() -> Vec<u8> {
 }
 
 fn entity_types() -> Vec<EntityType> {
-    if cfg!(feature = "no-types") {
+    if variant::is("no-types") {
         return Vec::new();
     }
     let mut entity_type = EntityType {
@@ -49,29 +47,26 @@ fn entity_types() -> Vec<EntityType> {
         passivate_after_ms: 0,
         settings: Vec::new(),
     };
-    if cfg!(feature = "neighbour") {
-        entity_type.journal_name = "neighbour".into();
-    }
-    if cfg!(feature = "no-service") {
+    if variant::is("no-service") {
         entity_type.service = "misbehaving.v1.Absent".into();
     }
-    if cfg!(feature = "unknown-kind") {
+    if variant::is("unknown-kind") {
         entity_type.kind = "oracle".into();
     }
-    if cfg!(feature = "no-handler") {
+    if variant::is("no-handler") {
         entity_type.kind = "action".into();
     }
-    if cfg!(feature = "bad-journal-name") {
+    if variant::is("bad-journal-name") {
         entity_type.journal_name = "../mis behaving".into();
     }
-    if cfg!(feature = "unknown-setting") {
+    if variant::is("unknown-setting") {
         entity_type.settings.push(Setting { name: "colour".into(), value: "red".into() });
     }
-    if cfg!(feature = "shares") {
+    if variant::is("shares") {
         entity_type.settings.push(Setting { name: "share".into(), value: "100".into() });
     }
     let mut entity_types = vec![entity_type.clone()];
-    if cfg!(feature = "duplicate-journal") {
+    if variant::is("duplicate-journal") {
         entity_types.push(entity_type);
     }
     entity_types

@@ -3,6 +3,7 @@
 
 mod deeds;
 mod description;
+mod variant;
 
 mod proto {
     include!(concat!(env!("OUT_DIR"), "/misbehaving.v1.rs"));
@@ -56,7 +57,7 @@ struct Instance {
 
 impl entity::GuestInstance for Instance {
     fn new(_entity_type: String, entity_id: String) -> Self {
-        if cfg!(feature = "constructor-traps") {
+        if variant::is("constructor-traps") {
             panic!("as asked");
         }
         if entity_id.starts_with("endless-") {

@@ -22,7 +22,6 @@ pub use ports::free_port;
 /// Names the directory of the server that all processes of a run share.
 pub const SHARED_VARIABLE: &str = "STEAD_TEST_POSTGRES";
 
-const MISSING: &str = "these tests need PostgreSQL's server: `apt-get install postgresql`";
 /// Autovacuum would visit the databases of all tests that have ended, once a minute.
 const SHARED_SETTINGS: [&str; 3] = ["fsync=off", "max_connections=1000", "autovacuum_naptime=1h"];
 const START_WITHIN: Duration = Duration::from_secs(60);
@@ -333,8 +332,15 @@ fn children(parent: u32) -> Vec<i32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(is_child).collect()
 }
 
-/// Finds the directory of `initdb` and the other programs. Debian keeps them out of PATH.
 fn programs() -> PathBuf {
+    if find_programs().is_none() {
+        stead_test_fixtures::prepare("postgresql");
+    }
+    find_programs().unwrap_or_else(|| panic!("{}postgresql", stead_test_fixtures::MISSING))
+}
+
+/// Finds the directory of `initdb` and the other programs. Debian keeps them out of PATH.
+pub fn find_programs() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut places: Vec<PathBuf> = std::env::split_paths(&path).collect();
     for root in ["/usr/lib/postgresql", "/usr/local/pgsql", "/opt/homebrew/opt"] {
@@ -347,7 +353,7 @@ fn programs() -> PathBuf {
     let has_server = |place: &PathBuf| {
         ["initdb", "postgres", "psql"].iter().all(|program| place.join(program).exists())
     };
-    places.into_iter().find(has_server).unwrap_or_else(|| panic!("{MISSING}"))
+    places.into_iter().find(has_server)
 }
 
 /// The user to run as, if this process is root: PostgreSQL refuses to run as root.
@@ -369,7 +375,7 @@ fn look_up(name: &str) -> Option<(u32, u32)> {
 }
 
 fn check(program: &str, output: std::io::Result<Output>) -> Output {
-    let output = output.unwrap_or_else(|error| panic!("{program}: {error}; {MISSING}"));
+    let output = output.unwrap_or_else(|error| panic!("{program}: {error}"));
     let complaint = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{program} failed: {complaint}");
     output

@@ -2,13 +2,11 @@
 
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::{Reaper, Server, free_port, wait_for};
+use stead_test_fixtures::program;
 
-const PROGRAMS: [&str; 3] =
-    ["/usr/sbin/pgbouncer", "/usr/bin/pgbouncer", "/usr/local/bin/pgbouncer"];
+use crate::{Reaper, Server, free_port, wait_for};
 
 /// Runs its arguments until the process that holds its input ends.
 const KEEPER: &str = r#""$@" </dev/null & cat >/dev/null; kill -KILL $!"#;
@@ -20,11 +18,6 @@ pub struct Pooler {
 }
 
 impl Pooler {
-    /// Why no pooler can be started, if that is so.
-    pub fn missing() -> Option<&'static str> {
-        program().is_none().then_some("PgBouncer is missing: `apt-get install pgbouncer`")
-    }
-
     /// Starts a pooler for the server at `server_port`, with its defaults and these settings
     /// (`name=value`). Its files are in the directory of `beside`.
     pub fn start(beside: &Server, server_port: u16, settings: &[&str]) -> Pooler {
@@ -41,7 +34,7 @@ impl Pooler {
         std::fs::write(file("ini"), configuration).expect("the pooler's settings");
         let log = std::fs::File::create(file("log")).expect("a log for the pooler");
         let mut command = Command::new("sh");
-        command.args(["-c", KEEPER, "keeper"]).arg(program().expect("PgBouncer")).arg(file("ini"));
+        command.args(["-c", KEEPER, "keeper"]).arg(program("pgbouncer")).arg(file("ini"));
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).process_group(0);
         if let Some((uid, gid)) = beside.user {
             command.uid(uid).gid(gid);
@@ -58,8 +51,4 @@ impl Pooler {
     pub fn url(&self, database: &str) -> String {
         format!("postgres://postgres@127.0.0.1:{}/{database}", self.port)
     }
-}
-
-fn program() -> Option<PathBuf> {
-    PROGRAMS.iter().map(PathBuf::from).find(|program| program.exists())
 }

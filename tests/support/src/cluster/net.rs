@@ -28,12 +28,8 @@ impl Net {
         if unsafe { libc::geteuid() } != 0 {
             return Some("network namespaces need root".into());
         }
-        for (tool, package) in [("ip", "iproute2"), ("nft", "nftables")] {
-            let mut version = Command::new(tool);
-            version.arg("-V").stdout(Stdio::null()).stderr(Stdio::null());
-            if !version.status().is_ok_and(|status| status.success()) {
-                return Some(format!("`{tool}` is missing: `apt-get install {package}`"));
-            }
+        for tool in ["ip", "nft"] {
+            crate::files::program(tool);
         }
         // Root in a container may still lack this right.
         let block = AddressBlock::claim();

@@ -39,7 +39,7 @@ fn python(build: &Build) -> Surface {
     if !sdk.exists() {
         return Surface::new();
     }
-    let mut python = Command::new("python3");
+    let mut python = Command::new(files::program("python3"));
     python.arg("-B").arg(files::source("tests/releases/python_names.py")).env("PYTHONPATH", sdk);
     String::from_utf8_lossy(&output(&mut python)).lines().map(str::to_owned).collect()
 }
