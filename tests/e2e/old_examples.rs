@@ -26,6 +26,13 @@ fn examples_of(release: &str, dir: &Path) -> PathBuf {
     release.join("examples")
 }
 
+/// The model in a language's folder. Releases up to 372af5cd have it among the examples.
+fn model_beside(examples: &Path, language: &str) -> Option<PathBuf> {
+    let folders = [examples.to_owned(), examples.with_file_name("tests/guests")];
+    let models = folders.map(|folder| folder.join(language).join("tck-model"));
+    models.into_iter().find(|model| model.exists())
+}
+
 /// Today's workspace, with other members.
 fn workspace(members: &[PathBuf]) -> String {
     let manifest = std::fs::read_to_string(files::source("Cargo.toml")).expect("a manifest");
@@ -51,10 +58,14 @@ async fn the_rust_examples_of_every_release_compile_with_their_tests() {
     for recording in recordings() {
         let release = recording.file_name().and_then(|it| it.to_str()).expect("a name");
         let dir = lasting_workspace(release);
-        let examples = std::fs::read_dir(dir.join(release).join("examples")).expect("examples");
+        let folder = dir.join(release).join("examples");
+        let examples = std::fs::read_dir(&folder).expect("examples");
         let examples = examples.map(|example| example.expect("an example").path());
-        let members: Vec<_> = examples.filter(|it| it.join("Cargo.toml").exists()).collect();
-        assert!(!members.is_empty());
+        let mut members: Vec<_> = examples.filter(|it| it.join("Cargo.toml").exists()).collect();
+        let model = model_beside(&folder, "").expect("every release has a model in Rust");
+        if !members.contains(&model) {
+            members.push(model);
+        }
         std::fs::write(dir.join("Cargo.toml"), workspace(&members)).expect("a manifest");
         for file in ["Cargo.lock", "rust-toolchain.toml"] {
             std::fs::copy(files::source(file), dir.join(file)).expect("a copy");
@@ -81,10 +92,9 @@ async fn models_build(language: &str) {
     for recording in recordings() {
         let dir = tempfile::tempdir().expect("a directory");
         let release = recording.file_name().and_then(|it| it.to_str()).expect("a name");
-        let project = examples_of(release, dir.path()).join(language).join("tck-model");
-        if !project.exists() {
+        let Some(project) = model_beside(&examples_of(release, dir.path()), language) else {
             continue;
-        }
+        };
         if project.join("package.json").exists() {
             let packages = files::typescript_sdk().join("node_modules");
             std::os::unix::fs::symlink(packages, project.join("node_modules")).expect("a link");

@@ -13,10 +13,20 @@ use crate::{cargo, clients, steps, test, tools};
 const RECORDINGS: &str = "tests/releases";
 const TYPESCRIPT: &str = "guest-sdk/typescript";
 const TYPESCRIPT_CART: &str = "examples/typescript/shopping-cart";
+/// The recording gives this guest a static folder.
+const SITE: &str = "tests/guests/interop";
+
+/// The models of the SDKs. Releases up to 372af5cd have them among the examples.
+const MODELS: [&str; 3] = [
+    "tests/guests/tck-model",
+    "tests/guests/typescript/tck-model",
+    "tests/guests/python/tck-model",
+];
 
 /// The modules of a recording, if the release has them: name, folder and features.
-const GUESTS: [(&str, &str, Option<&str>); 9] = [
+const GUESTS: [(&str, &str, Option<&str>); 14] = [
     ("tck-every-kind", "examples/tck-model", Some("every-kind")),
+    ("tck-every-kind", MODELS[0], Some("every-kind")),
     ("checkout", "examples/checkout", None),
     ("votes", "examples/votes", None),
     ("shopping-cart-ts", TYPESCRIPT_CART, None),
@@ -25,6 +35,10 @@ const GUESTS: [(&str, &str, Option<&str>); 9] = [
     ("calendars", "tests/guests/calendars", None),
     ("topics", "tests/guests/topics", None),
     ("http-bridge", "examples/http-bridge", None),
+    ("together", "tests/guests/together", None),
+    ("interop", SITE, None),
+    ("sagas", "tests/guests/sagas", None),
+    ("rates", "tests/guests/rates", None),
 ];
 
 pub fn record(commit: &str) -> anyhow::Result<()> {
@@ -44,7 +58,9 @@ pub fn record(commit: &str) -> anyhow::Result<()> {
         let mut record = Command::new(cargo::host_binary("debug").with_file_name("record"));
         tools::run(record.args([&release.source(), &binary, &guests, &recording]))?;
         let mut examples = git(&["archive", "--format=tar.gz", "--output"]);
-        tools::run(examples.arg(recording.join("examples.tar.gz")).args([commit, "examples"]))
+        examples.arg(recording.join("examples.tar.gz")).args([commit, "examples"]);
+        examples.args(MODELS.iter().filter(|model| release.source().join(model).exists()));
+        tools::run(&mut examples)
     })
 }
 
@@ -145,6 +161,9 @@ impl Release {
         if self.source().join(TYPESCRIPT).exists() {
             self.install_typescript()?;
         }
+        if self.source().join(SITE).exists() {
+            self.add_static_folder()?;
+        }
         for (name, folder, features) in GUESTS {
             let module = dir.join(format!("{name}.wasm"));
             if self.source().join(folder).exists() {
@@ -156,6 +175,17 @@ impl Release {
             }
         }
         Ok(dir)
+    }
+
+    fn add_static_folder(&self) -> anyhow::Result<()> {
+        let site = self.source().join(SITE);
+        let section =
+            "[static]\nfolder = 'public'\nfallback = '/index.html'\nimmutable = ['assets']\n";
+        std::fs::create_dir_all(site.join("public/assets"))?;
+        std::fs::write(site.join("stead.project.toml"), section)?;
+        std::fs::write(site.join("public/index.html"), "home")?;
+        // Long enough to be stored compressed too.
+        Ok(std::fs::write(site.join("public/assets/app.js"), "start();".repeat(500))?)
     }
 
     fn install_typescript(&self) -> anyhow::Result<()> {

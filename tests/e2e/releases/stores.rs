@@ -40,6 +40,7 @@ releases! {
     format_1: "fad7e1e",
     format_2: "ca77ce74",
     format_3: "69c1b509",
+    format_4: "372af5cd",
 }
 
 #[test]

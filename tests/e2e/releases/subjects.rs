@@ -8,13 +8,16 @@ use stead_tests::endings::{Of, Site, number};
 use stead_tests::eventually::{becomes, eventually};
 use stead_tests::files;
 use stead_tests::nats::NatsServer;
+use stead_tests::rates::{self, Provider};
 use stead_tests::releases::questions::{get, post};
 use stead_tests::releases::script::{send, wait_for};
-use stead_tests::releases::stores::StoreKind;
+use stead_tests::releases::stores::{StoreKind, unpack};
 use stead_tests::releases::subjects::{
-    GRANTED_ORIGIN, Subject, calendar, listing, log, lot, order_schedule, publish, schedule,
+    GRANTED_ORIGIN, Subject, atomic, calendar, listing, log, lot, order_schedule, publish, remind,
+    schedule, workflows,
 };
 use stead_tests::releases::{Build, open, recordings, surface};
+use stead_tests::together::words;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
@@ -51,6 +54,19 @@ impl Recorded {
         let missing: Vec<_> = names.lines().filter(|name| !present.contains(*name)).collect();
         assert!(missing.is_empty(), "show these fields again:\n{}", missing.join("\n"));
         site
+    }
+
+    /// A broker with the stream that the release has read, if the release keeps positions in its store.
+    async fn broker(&self) -> Option<NatsServer> {
+        let stream = self.folder.join(self.kind.stream_file());
+        if !stream.exists() {
+            return NatsServer::start(&["t.>"]).await;
+        }
+        let mut broker = NatsServer::without_stream("").await?;
+        broker.kill().await;
+        unpack(&stream, &broker.store());
+        broker.start_with("").await;
+        Some(broker)
     }
 }
 
@@ -149,7 +165,8 @@ async fn recorded_schedules_make_up_for_the_last_night_or_stay_paused() {
 #[tokio::test]
 async fn recorded_subscriptions_and_publications_go_on_with_the_recorded_settings() {
     for recorded in Recorded::all(Subject::Topics) {
-        let Some(broker) = NatsServer::start(&["t.>"]).await else { return };
+        let Some(broker) = recorded.broker().await else { return };
+        let published = broker.client().read("t.events").len();
         // A group with `from: NOW` would skip it, unless the store says that the group has begun.
         publish(&broker, "news", "bob", "meanwhile");
         let site =
@@ -167,7 +184,7 @@ async fn recorded_subscriptions_and_publications_go_on_with_the_recorded_setting
         send(&site, post(&format!("/v1/deadLetters/{id}:retry"), json!({}))).await;
         becomes("the published events", json!(["unpublished", "open", "reject"]), async || {
             let events = broker.client().read("t.events");
-            let events = events.iter().filter(|it| it.headers["ce-subject"] == "ada");
+            let events = events[published..].iter().filter(|it| it.headers["ce-subject"] == "ada");
             let events = events.map(|it| serde_json::from_slice::<Value>(&it.data).expect("JSON"));
             events.map(|it| it["text"].clone()).collect()
         })
@@ -206,5 +223,81 @@ async fn a_recorded_module_has_its_grants_and_no_others() {
         let withheld = fetch(GRANTED_ORIGIN, "WITHHELD").await.refused(500, "internal");
         assert!(withheld.contains("--secret WITHHELD"), "{withheld}");
         fetch(&url, "").await.refused(403, "permission_denied");
+    }
+}
+
+#[tokio::test]
+async fn a_recorded_atomic_command_is_finished_and_a_bulk_run_repeats_no_call() {
+    for recorded in Recorded::all(Subject::Atomic) {
+        let site = recorded.opens(&[]).await;
+        for (name, text) in [(atomic::FIRST, "a c "), (atomic::CUT_OFF, "b c ")] {
+            send(&site, atomic::append("c", name)).await;
+            let lists = atomic::lists(name);
+            assert_eq!(words(&site.services, &lists).await, [text; 3]);
+            for id in lists {
+                wait_for(&site, atomic::row(&id), "/text", text).await;
+            }
+        }
+
+        send(&site, atomic::bulk_calls(3)).await;
+        wait_for(&site, atomic::row(atomic::BULK), "/text", "1 2 3 ").await;
+        assert_eq!(send(&site, atomic::update_bulk_run("CLOSE")).await["open"], false);
+    }
+}
+
+#[tokio::test]
+async fn a_recorded_module_serves_its_handlers_and_its_static_files() {
+    for recorded in Recorded::all(Subject::Site) {
+        let site = recorded.opens(&[]).await;
+        let told = site.services.get("/web/status?201").await;
+        assert_eq!(told.status, 201);
+        assert_eq!(told.text(), "told");
+        let too_long = site.services.post("/web/small/count", &json!("x".repeat(10))).await;
+        assert_eq!(too_long.status, 413);
+
+        let browser = site.services.with_header("accept", "text/html");
+        for page in ["/", "/orders/7"] {
+            assert_eq!(browser.get(page).await.text(), "home", "{page}");
+        }
+        assert_eq!(browser.get("/assets/app.js").await.text(), "start();".repeat(500));
+        let script = browser.with_header("accept-encoding", "gzip").get("/assets/app.js").await;
+        assert_eq!(script.headers["content-encoding"], "gzip");
+        assert!(script.headers["cache-control"].to_str().expect("text").contains("immutable"));
+    }
+}
+
+#[tokio::test]
+async fn recorded_workflows_that_are_stuck_paused_or_awaited_come_to_their_ends() {
+    for recorded in Recorded::all(Subject::Workflows) {
+        let site = recorded.opens(&[]).await;
+        for gate in workflows::GATES {
+            send(&site, workflows::set_gate(gate, false)).await;
+        }
+        for (workflow, verb, ended, state) in [
+            ("saga/stuck", "retry", "saga/stuck", "FAILED"),
+            ("saga/paused", "resume", "saga/paused", "COMPLETED"),
+            ("child/child", "retry", "saga/parent", "COMPLETED"),
+        ] {
+            send(&site, workflows::act(workflow, verb)).await;
+            workflows::state_becomes(&site, ended, state).await;
+        }
+        let undone = send(&site, post("/sagas.v1.Sagas/Get", json!({"id": "stuck"}))).await;
+        assert_eq!(undone["compensated"], json!(["charge"]));
+    }
+}
+
+#[tokio::test]
+async fn a_recorded_rate_stays_used_up_until_a_deploy_raises_it() {
+    for recorded in Recorded::all(Subject::Rates) {
+        let site = recorded.opens(&[]).await;
+        becomes("the waiting calls", 1.0, async || site.metric("stead_limit_waiting").await).await;
+        let provider = Provider::start().await;
+        provider.deploy(&site, &files::guest(rates::GUEST)).await.ok();
+        send(&site, remind("alan")).await;
+        assert_eq!(provider.ids(""), ["client"]);
+
+        let raised = files::renamed(rates::GUEST, "2/24h", "3/24h");
+        provider.deploy(&site, raised.path()).await.ok();
+        becomes("the requests", vec!["shop-2".to_owned()], async || provider.ids("shop")).await;
     }
 }

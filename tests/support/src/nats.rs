@@ -133,6 +133,11 @@ impl NatsServer {
         }
     }
 
+    /// The folder with its streams and consumers.
+    pub fn store(&self) -> PathBuf {
+        self.dir.path().join("store")
+    }
+
     pub fn client(&self) -> NatsClient {
         let stream = TcpStream::connect(self.address).expect("the NATS server listens");
         stream.set_read_timeout(Some(PATIENCE)).and(stream.set_nodelay(true)).expect("options");

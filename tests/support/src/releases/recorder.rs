@@ -7,16 +7,19 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::questions::ask;
-use super::stores::{Store, StoreKind, output};
-use super::subjects::Subject;
+use super::stores::{Store, StoreKind, output, pack};
+use super::subjects::{Subject, atomic};
 use super::surface::{self, Surface};
 use super::{Build, script};
 use crate::endings::start;
 use crate::host::{Host, Options};
 use crate::nats::NatsServer;
+use crate::together::hooks::Hooks;
 
 const STOP_WITHIN: Duration = Duration::from_secs(60);
 const FAKETIME: &str = "/usr/$LIB/faketime/libfaketimeMT.so.1";
+/// The folder in which NATS keeps the consumers of a stream. Without it, only the store knows the positions.
+const NATS_CONSUMERS: &str = "obs";
 
 /// The offsets of the wall clock in the two runs of the host, as faketime writes them.
 type Clocks = [&'static str; 2];
@@ -28,6 +31,8 @@ struct Played {
     answers: String,
     /// The names that the running host has shown.
     names: Surface,
+    /// The packed stream that the host has read.
+    stream: Option<Vec<u8>>,
 }
 
 pub async fn record(build: &Build, recording: &Path) {
@@ -64,12 +69,14 @@ pub async fn record(build: &Build, recording: &Path) {
 }
 
 impl Played {
-    fn files(&self, folder: &Path) -> [(PathBuf, Vec<u8>); 2] {
+    fn files(&self, folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
         let kind = self.store.kind();
-        [
+        let mut files = vec![
             (folder.join(kind.store_file()), self.store.packed()),
             (folder.join(kind.answers_file()), self.answers.clone().into_bytes()),
-        ]
+        ];
+        files.extend(self.stream.clone().map(|stream| (folder.join(kind.stream_file()), stream)));
+        files
     }
 }
 
@@ -103,23 +110,30 @@ async fn play(build: &Build, kind: StoreKind, clocks: Option<Clocks>) -> Played 
     script::under_way(&host).await;
     names.extend(surface::metrics(&host).await);
     stop(host, kind).await;
-    Played { store, answers, names }
+    Played { store, answers, names, stream: None }
 }
 
 async fn play_subject(build: &Build, kind: StoreKind, subject: Subject) -> Played {
     let store = Store::empty(kind);
     let [first, second] = subject.clocks();
     let first = recording_options(build, &store, first).await;
-    let broker = NatsServer::start(&["t.>"]).await.expect("nats-server is installed");
+    let mut broker = NatsServer::start(&["t.>"]).await.expect("nats-server is installed");
     let host = start(first.env("STEAD_BROKERS", &format!("nats://{}", broker.address))).await;
     subject.lasting(build, &host, &broker).await;
     host.terminate(STOP_WITHIN).await;
+    broker.kill().await;
+    let stream = (subject == Subject::Topics).then(|| pack(&broker.store(), &[NATS_CONSUMERS]));
 
-    let host = start(recording_options(build, &store, second).await).await;
+    let hooks = Hooks::default();
+    let host = start(hooks.steer(recording_options(build, &store, second).await)).await;
     let answers = answers(&host, subject.overdue(&host).await).await;
     let names = surface::of_commands(build, &host, subject.commands()).await;
-    stop(host, kind).await;
-    Played { store, answers, names }
+    if subject == Subject::Atomic {
+        atomic::kill_after_a_commit(host, &store, &hooks).await;
+    } else {
+        stop(host, kind).await;
+    }
+    Played { store, answers, names, stream }
 }
 
 async fn answers(host: &Host, requests: Vec<Value>) -> String {

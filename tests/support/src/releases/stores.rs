@@ -31,6 +31,14 @@ impl StoreKind {
         }
     }
 
+    /// The file of a recording with the stream of NATS that the subscriptions of that store have read.
+    pub fn stream_file(self) -> &'static str {
+        match self {
+            Self::Sqlite => "sqlite.nats.tar.gz",
+            Self::Postgres => "postgres.nats.tar.gz",
+        }
+    }
+
     /// The file of a recording with what the release answered from that store.
     pub fn answers_file(self) -> &'static str {
         match self {
@@ -114,12 +122,7 @@ impl Store {
 
     /// The store of a stopped host as one file, not yet compressed.
     pub(super) fn packed(&self) -> Vec<u8> {
-        let Some(url) = &self.url else {
-            let mut tar = Command::new("tar");
-            tar.args(["-c", "--owner=0", "--group=0", "--numeric-owner", "--mtime=2000-01-01"]);
-            tar.args(NOT_STORED.map(|name| format!("--exclude={name}")));
-            return output(tar.arg(".").current_dir(self.data.path()));
-        };
+        let Some(url) = &self.url else { return pack(self.data(), &NOT_STORED) };
         let mut dump = Command::new("pg_dump");
         dump.args([
             "--no-owner",
@@ -133,6 +136,14 @@ impl Store {
         let is_plain = |line: &&str| !["SET ", "\\", "--"].iter().any(|it| line.starts_with(it));
         dump.split_inclusive('\n').filter(is_plain).collect::<String>().into_bytes()
     }
+}
+
+/// A folder as a `.tar`, without the files and folders that have these names.
+pub(super) fn pack(folder: &Path, without: &[&str]) -> Vec<u8> {
+    let mut tar = Command::new("tar");
+    tar.args(["-c", "--owner=0", "--group=0", "--numeric-owner", "--mtime=2000-01-01"]);
+    tar.args(without.iter().map(|name| format!("--exclude={name}")));
+    output(tar.arg(".").current_dir(folder))
 }
 
 /// Unpacks a `.tar.gz` into a folder.

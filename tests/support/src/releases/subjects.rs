@@ -1,6 +1,9 @@
 //! What releases store besides the main script. Each subject has one module and stores of its own, in a folder of the
 //! recording with the module's name.
 
+pub mod atomic;
+pub mod workflows;
+
 use serde_json::{Value, json};
 
 use super::Build;
@@ -10,6 +13,7 @@ use crate::endings::Of;
 use crate::eventually::becomes;
 use crate::host::Host;
 use crate::nats::NatsServer;
+use crate::rates::{self, Provider};
 
 pub const TOPICS: [&str; 6] = ["notes", "news", "calls", "events", "shouts", "echoes"];
 /// Only a proxy of the tests serves it.
@@ -23,11 +27,26 @@ pub enum Subject {
     Schedules,
     Topics,
     Grants,
+    /// Atomic commands, and a bulk run.
+    Atomic,
+    /// HTTP handlers and static files.
+    Site,
+    Workflows,
+    Rates,
 }
 
 impl Subject {
-    pub const ALL: [Self; 5] =
-        [Self::Endings, Self::Views, Self::Schedules, Self::Topics, Self::Grants];
+    pub const ALL: [Self; 9] = [
+        Self::Endings,
+        Self::Views,
+        Self::Schedules,
+        Self::Topics,
+        Self::Grants,
+        Self::Atomic,
+        Self::Site,
+        Self::Workflows,
+        Self::Rates,
+    ];
 
     pub fn guest(self) -> &'static str {
         match self {
@@ -36,6 +55,10 @@ impl Subject {
             Self::Schedules => "calendars",
             Self::Topics => "topics",
             Self::Grants => "http-bridge",
+            Self::Atomic => "together",
+            Self::Site => "interop",
+            Self::Workflows => "sagas",
+            Self::Rates => "rates",
         }
     }
 
@@ -46,12 +69,22 @@ impl Subject {
             Self::Views | Self::Topics => &[("dead-letters list", ""), ("services", "")],
             Self::Schedules => &[("schedules list", ""), ("store usage", "")],
             Self::Grants => &[("revisions", ""), ("secret list", "")],
+            Self::Atomic => &[("entity events", "list first-0")],
+            Self::Site | Self::Rates => &[("services", "")],
+            Self::Workflows => &[("workflows list", ""), ("workflows show", "saga stuck")],
         }
     }
 
     /// The offsets of the wall clock in the two runs. A month is longer than the grace before a purge.
     pub(super) fn clocks(self) -> [&'static str; 2] {
-        if self == Self::Schedules { ["-30d", "-30d"] } else { ["+100y", "-30d"] }
+        if self == Self::Schedules {
+            ["-30d", "-30d"]
+        } else if self == Self::Rates {
+            // After a setback of the clock, calls count for only one more period.
+            ["+100y", "+100y"]
+        } else {
+            ["+100y", "-30d"]
+        }
     }
 
     /// The first run: deploys the module, and stores what must not expire.
@@ -68,6 +101,11 @@ impl Subject {
             }
             allow.extend([format!("http={GRANTED_ORIGIN}"), "secret=GRANTED".into()]);
         }
+        let provider = Provider::start().await;
+        if self == Self::Rates {
+            let origin = &provider.origin;
+            allow.extend([format!("http={origin}"), format!("setting=PROVIDER={origin}")]);
+        }
         let module = host.upload(build.guest(self.guest()).expect("the module")).await;
         host.admin.post("/v1/revisions", &json!({"modules": [module], "allow": allow})).await.ok();
         match self {
@@ -75,7 +113,10 @@ impl Subject {
             Self::Views => offers(host).await,
             Self::Schedules => schedules(host).await,
             Self::Topics => messages(host, broker).await,
-            Self::Grants => {}
+            Self::Atomic => atomic::lasting(host).await,
+            Self::Workflows => workflows::lasting(host).await,
+            Self::Rates => use_up_a_rate(host, &provider).await,
+            Self::Grants | Self::Site => {}
         }
     }
 
@@ -90,6 +131,10 @@ impl Subject {
                 vec![log("Get", ""), get("/v1/deadLetters")]
             }
             Self::Grants => vec![get("/v1/secrets")],
+            Self::Atomic => atomic::requests(),
+            Self::Site => Vec::new(),
+            Self::Workflows => workflows::requests(),
+            Self::Rates => vec![remind("ada")],
         };
         requests.extend(["/v1/revisions", "/v1/services"].map(get));
         requests
@@ -247,4 +292,17 @@ async fn messages(host: &Host, broker: &NatsServer) {
         list["consumers"].as_array().expect("groups").iter().all(|it| it["behind"] == "0")
     };
     becomes("whether all is published and acknowledged", true, is_idle).await;
+}
+
+/// Calls a method of which each tenant has two calls a day.
+pub fn remind(tenant: &str) -> Value {
+    post("/rates.v1.Payments/Remind", json!({"id": "client", "tenant": tenant}))
+}
+
+/// Leaves the effect for the order `shop-2` waiting.
+async fn use_up_a_rate(host: &Host, provider: &Provider) {
+    rates::send(&host.services, "shop", "ada", "Remind", 3).await;
+    becomes("the requests", 2, async || provider.ids("").len()).await;
+    becomes("the waiting calls", 1.0, async || host.metric("stead_limit_waiting").await).await;
+    becomes("the effects in memory", 0.0, async || host.metric("stead_outbox_effects").await).await;
 }
