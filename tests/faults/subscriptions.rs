@@ -1,4 +1,4 @@
-//! A subscription passes between the newest release, which leaves its position to the broker, and this version.
+//! A subscription passes between the newest release and this version.
 
 use serde_json::json;
 use stead_common::testing::PATIENCE;
@@ -56,8 +56,8 @@ async fn each_version_goes_on_where_the_other_has_stopped() {
 
 #[tokio::test]
 #[ignore = "needs the binary of a release"]
-async fn entities_that_the_release_has_named_by_kafkas_keys_keep_their_ids() {
-    const KEYS: [&str; 2] = [r#"{"sensor":4}"#, "\0\0\0\x7f"];
+async fn a_reading_of_kafka_goes_on_where_the_release_has_stopped() {
+    const KEYS: [&str; 2] = ["oven", "fridge"];
     let (kafka, data) = (KafkaClient::shared().await, tempfile::tempdir().unwrap());
     kafka.provide("readings", "alerts", "com.example.readings.Sensors").await;
     let options = || Options::default().env("STEAD_BROKERS", &kafka.url()).data(data.path());
@@ -65,8 +65,7 @@ async fn entities_that_the_release_has_named_by_kafkas_keys_keep_their_ids() {
     let topics = ["readings", "alerts"].map(|it| format!("{it}={}", kafka.topic(it))).join(",");
     let module = files::guest("readings");
     host.stead(&["deploy", module.to_str().unwrap(), "--topic", &topics]).await.ok();
-    // At the third start, the store no longer has the release's record.
-    for count in 1..=3 {
+    for count in 1..=2 {
         if count > 1 {
             host.terminate(PATIENCE).await;
             host = options().start().await;

@@ -114,14 +114,6 @@ async fn takes_part(cluster: &Cluster, node: usize) {
     .await;
 }
 
-/// Waits until the store and the views have left the format of the release.
-async fn has_switched(cluster: &Cluster) {
-    let older = "SELECT count(*) FROM store_format WHERE serves_older_nodes";
-    becomes("the store's older format", 0, async || cluster.number(older)).await;
-    let format = async || cluster.number("SELECT format FROM stead_owner");
-    becomes("the format of the views", 2, format).await;
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binary of a release"]
 async fn a_rolling_update_from_the_newest_release_loses_nothing() {
@@ -157,9 +149,6 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
     for node in [0, 0, 1, 2] {
         carts.progress(100, PATIENCE).await;
         functions.progress(20, PATIENCE).await;
-        let stale =
-            "SELECT count(*) FROM journal JOIN shard USING (shard_id) WHERE off >= next_off";
-        assert_eq!(cluster.number(stale), 0, "the release would not find the end of a feed");
         cluster.terminate(node, PATIENCE).await;
         move_to(&places, clients(&cluster));
         retried.step(&cluster).await;
@@ -169,7 +158,6 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
         move_to(&places, clients(&cluster));
         retried.step(&cluster).await;
     }
-    has_switched(&cluster).await;
     carts.progress(100, PATIENCE).await;
     functions.progress(20, PATIENCE).await;
     cluster.all_owned(PATIENCE).await;
@@ -181,6 +169,8 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
 }
 
 const VIEW: &str = "stead.tck.v1.ModelView";
+/// The store of a cluster of 0.2.0 whose last older node has only just left.
+const FORMAT_NOT_YET_SWITCHED: &str = "ALTER TABLE shard RENAME min_end TO next_off; UPDATE store_format SET serves_older_nodes = TRUE";
 
 /// Each user stores a value.
 async fn all_emit(cluster: &Cluster, value: &str) {
@@ -226,25 +216,31 @@ async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
     install(&release, &installed);
     let mut cluster = Setup::nodes(2).prepare();
     cluster.try_add(|options| options.binary(&installed)).await.expect("the release starts");
+    cluster.sql(FORMAT_NOT_YET_SWITCHED);
     for guest in ["tck-every-kind", cart::GUEST] {
         cluster.host(0).deploy(guest).await;
     }
     takes_part(&cluster, 0).await;
+    let carts = Load::start(cluster.services(), &mut Rng::from_env());
+    carts.progress(100, PATIENCE).await;
+    assert!(cluster.number("SELECT max(next_off) FROM shard") > 1);
     cluster.add().await;
+    assert_eq!(cluster.number("SELECT count(*) FROM store_format WHERE serves_older_nodes"), 0);
     takes_part(&cluster, 1).await;
+    carts.progress(100, PATIENCE).await;
+    carts.stop().await.check(cluster.host(0)).await;
     all_emit(&cluster, "a").await;
     rows_become(&cluster, "a").await;
 
     // Other code under the same version needs new rows, which each node computes for its own shards.
     let changed = files::guest("tck-changed-view").display().to_string();
-    // The release cannot wait for the module's workflow, which nobody calls here.
-    let refused = cluster.host(1).stead(&["deploy", &changed]).await;
-    assert!(refused.stderr.contains("(stead.until_ended)"), "{}", refused.stderr);
-    cluster.host(1).stead(&["deploy", &changed, "--allow", "nodes-outdated"]).await.ok();
+    cluster.host(1).stead(&["deploy", &changed]).await.ok();
     all_emit(&cluster, "1").await;
     rows_become(&cluster, "A1").await;
 
     cluster.terminate(0, PATIENCE).await;
+    let refused = cluster.refuses(0).await;
+    assert!(refused.log.contains("was set up by a newer stead"), "{refused}");
     install(&files::binary(), &installed);
     cluster.restart(0).await;
     takes_part(&cluster, 0).await;
@@ -270,7 +266,6 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
     let status = cluster.host(1).stead(&["cluster", "status"]).await.ok().stdout;
     assert_eq!(status.matches(&format!(" {version} ")).count(), 1, "{status}");
 
-    // The release has the level for erasures, so they need not wait for the update.
     both_erase(&cluster).await;
 
     let old = format!("version <> '{version}'");
@@ -285,6 +280,7 @@ async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use
         "BEGIN; {fence}; UPDATE node SET schema_version = 255 WHERE NOT {old}; \
          DELETE FROM admitted_level WHERE level < 255; COMMIT"
     ));
-    cluster.host(0).logs("node_is_too_old_for_a_feature_in_use").await;
+    let log = cluster.ended(0, PATIENCE).await;
+    assert!(log.contains("uses features of level 255"), "{log}");
     assert_eq!(cluster.number(&members), 0);
 }

@@ -7,7 +7,6 @@ use crate::Admin;
 use crate::errors::from_store;
 use crate::limits::{BULK_DESCRIPTION_BYTES_MAX, BULK_RUN_KEPT, BULK_RUNS_MAX};
 use stead_common::{Status, clock, text};
-use stead_journal::NodeFeature;
 use stead_runtime::receipt_sweep::{BulkRuns, OpenBulkRun};
 
 impl Admin {
@@ -21,9 +20,6 @@ impl Admin {
         })?;
         if run == 0 {
             return Err(Status::invalid_argument("run is 0; choose a random number"));
-        }
-        if change == Change::Open {
-            self.demand_bulk_runs().await?;
         }
         let description = text::clip(&description, BULK_DESCRIPTION_BYTES_MAX);
         loop {
@@ -47,17 +43,6 @@ impl Admin {
             let rival = runs.open.into_iter().find(|it| it.task == task && it.run != run);
             let rival = rival.map(|it| it.description);
             return Ok(api::BulkRun { store: runs.store, open, rival });
-        }
-    }
-
-    /// Older nodes would let the receipts expire.
-    async fn demand_bulk_runs(&self) -> Result<(), Status> {
-        match &self.journal.outdated_nodes(NodeFeature::BulkRuns).await.map_err(from_store)?[..] {
-            [] => Ok(()),
-            nodes => Err(Status::failed_precondition(format!(
-                "before a bulk run, update the nodes that run an older host: {}",
-                nodes.join(", ")
-            ))),
         }
     }
 }

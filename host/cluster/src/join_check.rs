@@ -75,7 +75,8 @@ fn unlike(version: &str, timing: &LeaseTiming, row: &NodeRow) -> Option<StartErr
     let node = row.id;
     if !work_together(version, &row.version) {
         let (ours, theirs) = (version.to_owned(), row.version.to_string());
-        return Some(StartError::Version { ours, theirs, node });
+        let first = release_between(&ours, &theirs)?;
+        return Some(StartError::Version { ours, theirs, node, first });
     }
     let theirs = row.lease.filter(|lease| *lease != timing.lease)?;
     Some(StartError::Lease { ours: timing.lease, theirs, node })
@@ -111,6 +112,12 @@ fn work_together(ours: &str, theirs: &str) -> bool {
     ours.0 == theirs.0 && ours.1.abs_diff(theirs.1) <= 1
 }
 
+/// The minor version that follows the older of the two.
+fn release_between(ours: &str, theirs: &str) -> Option<String> {
+    let (major, older) = minor(ours)?.min(minor(theirs)?);
+    Some(format!("{major}.{}", older.saturating_add(1)))
+}
+
 fn minor(version: &str) -> Option<(u64, u64)> {
     let (major, rest) = version.split_once('.')?;
     let minor = rest.split(['.', '-', '+']).next()?;
@@ -135,6 +142,15 @@ mod tests {
             ("0.1.0", "unknown", true),
         ] {
             assert_eq!(work_together(ours, theirs), fit, "{ours} and {theirs}");
+        }
+    }
+
+    #[test]
+    fn the_release_to_run_first_follows_the_older_version() {
+        for (ours, theirs) in [("0.3.0", "0.6.1"), ("0.6.1", "0.3.0")] {
+            let member = NodeRow { version: theirs.into(), ..row(NodeId([2; 16]), 1, 1) };
+            let told = unlike(ours, &LeaseTiming::normal(), &member).unwrap().to_string();
+            assert!(told.ends_with("run 0.4 first"), "{told}");
         }
     }
 

@@ -72,9 +72,9 @@ pub enum StartError {
     Thread { reason: String },
     #[error(
         "this is Stead {ours}, and node {node} of the cluster runs {theirs}: only neighbouring minor \
-         versions work together, so update one minor version at a time"
+         versions work together, so update one minor version at a time, and run {first} first"
     )]
-    Version { ours: String, theirs: String, node: NodeId },
+    Version { ours: String, theirs: String, node: NodeId, first: String },
     #[error(
         "the cluster uses features of level {needed}, and this Stead has level {ours}: update this \
          node to the version of the others"

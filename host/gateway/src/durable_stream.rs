@@ -74,7 +74,6 @@ async fn command(
     let extent = StreamExtent::of(exchange.call(endpoint, payload, deadline).await)?;
     let mark = async {
         let (pages, address) = journal?;
-        pages.shows_marks().await.then_some(())?;
         pages.mark(extent.page_before(extent.last, &address)).await.ok()?
     };
     // The write is stored, so it must not fail for want of a mark.

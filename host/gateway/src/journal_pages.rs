@@ -21,9 +21,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::limits;
 use stead_codec::transcode;
 use stead_common::{
-    Address, Code, FairBudget, FairPermits, JournalName, Message, PoolSizes, Seq, Status, clock,
+    Address, Code, FairBudget, FairPermits, JournalName, Message, PoolSizes, Seq, Status,
 };
-use stead_journal::{Journal, NodeFeature, StoreError, StoredEvent};
+use stead_journal::{Journal, StoreError, StoredEvent};
 use stead_registry::Registry;
 use stead_registry::history;
 use stead_registry::kind::lives::Lives;
@@ -40,8 +40,6 @@ struct Inner {
     reads: Arc<FairPermits<JournalName>>,
     waiting: Arc<FairBudget>,
     wanted: Mutex<HashMap<WantedPage, watch::Sender<PageOutcome>>>,
-    /// When to ask again whether all nodes read marks. None once they do.
-    marks_asked: tokio::sync::Mutex<Option<clock::Instant>>,
 }
 
 /// None until the page is read.
@@ -132,19 +130,7 @@ impl JournalPages {
         let guaranteed = limits::DURABLE_STREAM_READS_GUARANTEED;
         let reads = FairPermits::new(PoolSizes { total, per_user: total, guaranteed });
         let waiting = Arc::new(FairBudget::new(limits::DURABLE_STREAM_PAGES_WAITING_MAX));
-        let (wanted, marks_asked) = (Mutex::default(), Some(clock::now()).into());
-        Self(Arc::new(Inner { journal, registry, reads, waiting, wanted, marks_asked }))
-    }
-
-    /// Nodes of earlier releases refuse an offset with a mark.
-    pub async fn shows_marks(&self) -> bool {
-        let mut again = self.0.marks_asked.lock().await;
-        if again.is_some_and(|at| at <= clock::now()) {
-            let outdated = self.0.journal.outdated_nodes(NodeFeature::StreamMarks).await;
-            let is_alike = outdated.is_ok_and(|nodes| nodes.is_empty());
-            *again = (!is_alike).then(|| clock::now() + limits::STREAM_MARKS_ASKED_EVERY);
-        }
-        again.is_none()
+        Self(Arc::new(Inner { journal, registry, reads, waiting, wanted: Mutex::default() }))
     }
 
     /// The mark of a page's last event, unless that is no longer kept.

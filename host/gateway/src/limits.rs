@@ -78,8 +78,6 @@ pub const DURABLE_STREAM_PAGE_BYTES: usize = MIB / 4;
 pub const DURABLE_STREAM_READS_MAX: usize = 2;
 pub const DURABLE_STREAM_READS_GUARANTEED: usize = 1;
 pub const DURABLE_STREAM_PAGES_WAITING_MAX: usize = 4_096;
-/// During an update, a node asks so often whether all others read the new offsets of streams.
-pub const STREAM_MARKS_ASKED_EVERY: Duration = Duration::from_secs(1);
 /// The parts of other journals with which a stream may begin.
 pub const DURABLE_STREAM_INHERITED_MAX: usize = 32;
 pub const DURABLE_STREAM_LONG_POLL_MAX: Duration = Duration::from_secs(20);

@@ -43,6 +43,10 @@ pub enum OpenError {
         "the database {store} was set up by a newer stead (schema {found}, this one knows {known}); start that version"
     )]
     NewerStore { store: String, found: i64, known: i64 },
+    #[error(
+        "the node at {address} runs Stead {version} on the database {store}, and cannot work beside this version: update the cluster to {needed} first, one release at a time, or stop all its nodes; the store was not migrated"
+    )]
+    OlderNodes { store: String, address: String, version: String, needed: &'static str },
 }
 
 /// Why an operation of a store failed.

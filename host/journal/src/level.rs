@@ -1,53 +1,31 @@
-//! The features that change what nodes store or send, and the level that all nodes must have for each.
+//! Levels keep a feature that changes what nodes store or send from being used beside nodes that lack it.
 //!
-//! A new feature gets a line in the table, with the next level. Its code calls
-//! [`outdated_nodes`](crate::RetentionStore::outdated_nodes) before the first use.
+//! Such a feature gets a gate: a line in the table, and a call of [`require_level`](crate::ShardStore::require_level)
+//! before its first use. Only neighbouring releases run side by side, so a gate goes one release after its feature.
 
 use std::fmt;
 
-macro_rules! features {
+/// The oldest release whose nodes may run beside this binary.
+pub const OLDEST_NEIGHBOUR: Release = Release { version: "0.2.0", level: NodeLevel(15) };
+
+macro_rules! gates {
     ($($name:ident = $level:literal,)*) => {
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum NodeFeature {
-            $($name,)*
+        impl NodeLevel {
+            $(pub const $name: Self = Self($level);)*
         }
 
-        const LEVELS: &[u8] = &[$($level,)*];
+        const GATES: &[(&str, NodeLevel)] = &[$((stringify!($name), NodeLevel::$name),)*];
     };
 }
 
-// Levels are stored, so a line never changes. Nodes of ca77ce74 have level 0, and those of 69c1b509 level 10.
-features! {
-    Retention = 10,
-    ViewTables = 10,
-    Topics = 10,
-    FieldRules = 10,
-    Schedules = 10,
-    AsyncActions = 10,
-    Settings = 10,
-    LargeModules = 10,
-    ReceiptOwners = 11,
-    FeedMarks = 11,
-    MethodLimits = 12,
-    BulkRuns = 12,
-    WorkflowRows = 12,
-    AwaitedWorkflows = 12,
-    StreamMarks = 12,
-    ActionEffects = 12,
-    LockedFences = 13,
-    Tombstones = 13,
-    AtomicCommands = 14,
-    HttpHandlers = 15,
-    EdgeOptions = 15,
-    SqlSecondEdition = 15,
-    CellRules = 15,
-    FreshQueries = 15,
-}
+// A line is `NAME = LEVEL,` with the next level. Levels are stored, so a number is never used again.
+gates! {}
 
-impl NodeFeature {
-    pub const fn level(self) -> NodeLevel {
-        NodeLevel(LEVELS[self as usize])
-    }
+/// A released version of the host, and the level with which its nodes register.
+#[derive(Clone, Copy, Debug)]
+pub struct Release {
+    pub version: &'static str,
+    pub level: NodeLevel,
 }
 
 /// A node has all features of its level and of lower ones.
@@ -56,7 +34,10 @@ pub struct NodeLevel(pub u8);
 
 impl NodeLevel {
     /// That of this binary.
-    pub const OURS: Self = Self(LEVELS[LEVELS.len() - 1]);
+    pub const OURS: Self = match GATES.last() {
+        Some((_, level)) => *level,
+        None => OLDEST_NEIGHBOUR.level,
+    };
 }
 
 impl From<NodeLevel> for i64 {
@@ -77,6 +58,21 @@ mod tests {
 
     #[test]
     fn this_binary_has_the_level_of_every_feature() {
-        assert!(LEVELS.is_sorted(), "the last feature must have the highest level");
+        for (name, level) in GATES {
+            assert!(*level <= NodeLevel::OURS, "{name} has a higher level than the last gate");
+        }
+    }
+
+    #[test]
+    fn a_gate_goes_one_release_after_its_feature() {
+        let major = env!("CARGO_PKG_VERSION_MAJOR");
+        let minor: u64 = env!("CARGO_PKG_VERSION_MINOR").parse().unwrap();
+        // A new major version has no neighbour before it.
+        let previous = format!("{major}.{}.0", minor.saturating_sub(1));
+        let Release { version, level: oldest } = OLDEST_NEIGHBOUR;
+        assert_eq!(version, previous, "OLDEST_NEIGHBOUR must name the previous release");
+        for (name, level) in GATES {
+            assert!(*level > oldest, "every node of {version} passes the gate {name}: delete it");
+        }
     }
 }

@@ -31,7 +31,7 @@ pub use change_watchers::{ChangeWatch, ChangeWatchers, ViewRelay};
 pub use commit::{Commit, Journal};
 pub use error::{AppendError, OpenError, StoreError};
 pub use feed_notifier::{FeedNotifier, JournalNews};
-pub use level::{NodeFeature, NodeLevel};
+pub use level::{NodeLevel, OLDEST_NEIGHBOUR, Release};
 pub use owned_shards::{OwnedShards, ShardEvent, ShardEvents};
 pub use pause::WorkPause;
 pub use store::{

@@ -45,6 +45,7 @@ const POSTGRES: &[MigrationSource] = &[
     (15, "workflows", include_str!("../migrations/postgres/0015_workflows.sql")),
     (16, "fence", include_str!("../migrations/postgres/0016_fence.sql")),
     (17, "atomic", include_str!("../migrations/postgres/0017_atomic.sql")),
+    (18, "neighbours", include_str!("../migrations/postgres/0018_neighbours.sql")),
 ];
 
 pub fn sqlite() -> Migrator {

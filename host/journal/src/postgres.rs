@@ -19,13 +19,13 @@ mod expired_receipts;
 mod fault;
 mod feed;
 mod fenced;
-mod format;
 mod home;
 mod inner;
 mod known_entities;
 mod lane;
 mod levels;
 mod loss;
+mod older_members;
 mod open;
 mod outbox;
 mod pool;
@@ -55,6 +55,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 
 use crate::error::{OpenError, StoreError};
+use crate::level::NodeLevel;
 use crate::limits::{
     STORE_CLOSE_MAX, STORE_COMMIT_CHECKED_WITHIN, STORE_FEED_READERS, STORE_FENCES_AT_ONCE_MAX,
     STORE_LIST_READERS, STORE_PRUNE_QUEUE_MAX, STORE_READ_MAX, STORE_READERS,
@@ -124,11 +125,9 @@ impl PgStore {
             questions,
             superfluous,
             closed: AtomicBool::new(false),
-            all_read_owners: AtomicBool::new(false),
         });
         stead_common::spawn_supervised("lost events", loss::watch(Arc::downgrade(&inner)));
         stead_common::spawn(bloat::watch(Arc::downgrade(&inner)));
-        stead_common::spawn(format::watch(Arc::downgrade(&inner)));
         Ok(Self(inner))
     }
 
@@ -200,5 +199,9 @@ impl ShardStore for PgStore {
 
     async fn fenced(&self, fences: &[Fence]) -> Result<Vec<Shard>, StoreError> {
         fenced::ask(&self.0.questions, fences).await
+    }
+
+    async fn require_level(&self, level: NodeLevel) -> Result<Vec<String>, StoreError> {
+        levels::require(self, level).await
     }
 }

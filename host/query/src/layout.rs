@@ -111,11 +111,6 @@ impl ViewLayout {
         layout
     }
 
-    /// Without what nodes of 69c1b509 would ignore.
-    pub fn for_older_nodes(&self) -> Self {
-        Self { tables: self.tables.clone(), ..Self::default() }
-    }
-
     pub fn has_words(&self) -> bool {
         self.tables.iter().any(|table| !table.searched.is_empty())
     }

@@ -14,7 +14,7 @@ use crate::list::ListShape;
 use crate::page::{PageRead, QueryRows, page_size};
 use crate::parse::{ParsedQuery, QueryUses, Selected, in_editions, parse};
 use crate::schema::ViewTables;
-use crate::tree::{Constant, SelectQuery, SqlEdition};
+use crate::tree::{Constant, SelectQuery};
 use crate::value::{SqlType, SqlValue};
 use stead_common::{CLAIM, Code, Status, clock};
 
@@ -135,11 +135,6 @@ impl QueryMethod {
 
     pub fn query(&self) -> &SelectQuery {
         &self.query
-    }
-
-    /// Whether nodes that know only the first edition of the subset refuse it.
-    pub fn needs_second_edition(&self) -> bool {
-        self.query.edition == SqlEdition::Second && self.query.first_edition.is_none()
     }
 
     /// Whether it refuses a caller without a token.

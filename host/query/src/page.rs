@@ -166,8 +166,8 @@ impl PageRead {
         };
         let bytes = URL_SAFE_NO_PAD.decode(token).map_err(|_| foreign())?;
         let end = PageEnd::decode(Bytes::from(bytes)).map_err(|_| foreign())?;
-        while end.query != self.identity()? {
-            self.query = self.query.first_edition.clone().ok_or_else(foreign)?;
+        if end.query != self.identity()? {
+            return Err(foreign());
         }
         let (values, offset) = match end.live.filter(|_| self.input.is_live) {
             Some(LivePlace { after, skipped }) => (after, skipped as usize),

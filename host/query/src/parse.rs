@@ -48,14 +48,7 @@ pub(crate) enum Selected {
 pub(crate) fn in_editions<T>(
     read: impl Fn(SqlEdition) -> Result<(SelectQuery, T), String>,
 ) -> Result<(SelectQuery, T), String> {
-    let first = read(SqlEdition::First);
-    match read(SqlEdition::Second) {
-        Ok((mut query, rest)) => {
-            query.first_edition = first.ok().map(|(first, _)| Arc::new(first));
-            Ok((query, rest))
-        }
-        Err(fault) => first.map_err(|_| fault),
-    }
+    read(SqlEdition::Second).or_else(|fault| read(SqlEdition::First).map_err(|_| fault))
 }
 
 /// `fields` are those of the request. An error is a sentence that begins with the place in the text.

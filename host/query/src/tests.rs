@@ -252,3 +252,11 @@ fn a_query_that_reads_all_rows_says_why() {
     }
     assert_eq!(scan("Of", "SELECT * FROM lots WHERE :seller IS NULL OR seller = :seller"), "");
 }
+
+#[test]
+fn a_text_that_only_the_rules_of_69c1b509_accept_still_works() {
+    // In PostgreSQL the last name is the column, which is not grouped.
+    let text = r#"SELECT seller, max(cents) AS "Cents" FROM lots GROUP BY seller ORDER BY cents"#;
+    let method = declared("List", text).unwrap();
+    assert_eq!(method.query().edition, crate::tree::SqlEdition::First);
+}

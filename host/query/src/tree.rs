@@ -30,15 +30,13 @@ pub struct SelectQuery {
     pub(crate) has_total: bool,
     pub(crate) outputs: Vec<Term>,
     pub(crate) edition: SqlEdition,
-    /// The same text in the first edition, if that accepts it. Its page tokens continue with this query.
-    pub(crate) first_edition: Option<Arc<Self>>,
 }
 
 /// The rules by which a text is read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum SqlEdition {
-    /// That of the release 69c1b509: a smaller subset, with doubles instead of decimals. Its page tokens have a hash of
-    /// the statement for SQLite, so that statement must not change.
+    /// That of the release 69c1b509: a smaller subset, with doubles instead of decimals and other rules for names. It
+    /// reads only the texts that the second refuses, so that the modules of that release keep working.
     First,
     #[default]
     Second,

@@ -132,11 +132,6 @@ impl Access {
         claims.filter(|(claim, _)| !claim.equals_field.is_empty())
     }
 
-    /// Whether the rule has `equals_field`, which hosts of earlier releases ignore.
-    pub(super) fn compares_fields(&self) -> bool {
-        self.field_claims().next().is_some()
-    }
-
     /// What lets more clients pass the `new` rule, in sentences without their subject. A node may be started with keys or
     /// without, so both count.
     pub(super) fn lost_in(&self, new: &Self) -> Vec<String> {

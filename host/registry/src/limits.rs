@@ -127,8 +127,6 @@ pub const SHADOW_SHARE_MAX: f64 = 0.05;
 pub const SHADOW_EVENTS_WAIT_MAX: Duration = Duration::from_millis(500);
 /// Differences that a report shows of each method.
 pub const SHADOW_SHOWN_MAX: usize = 3;
-/// Release ca77ce74 loads no larger module.
-pub const OLDER_MODULE_BYTES_MAX: u64 = 32 * MIB as u64;
 
 // Descriptions and measurements of functions.
 pub const COMMENTS_MAX: usize = 20_000;

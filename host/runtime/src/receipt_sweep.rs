@@ -18,7 +18,7 @@ use crate::limits::{IDEMPOTENCY_KEPT, LIST_PAGE_MAX, RECEIPT_SWEEP_EVERY};
 use crate::topic::Topics;
 use stead_common::clock::{self, Instant};
 use stead_common::{Repeater, Shard};
-use stead_journal::{Journal, NodeFeature, StoreError};
+use stead_journal::{Journal, StoreError};
 
 pub use bulk_runs::{BulkRuns, OpenBulkRun};
 
@@ -79,8 +79,6 @@ impl ShardWork for ReceiptSweep {
     async fn step(&mut self, _: &WorkStep) -> Result<NextStep, WorkError> {
         if self.round_began.elapsed() >= HELD_RECEIPTS_SWEPT_EVERY {
             (self.swept_ms, self.round_began) = (0, clock::now());
-            // Not at the start: it shuts out older nodes, and one may just be registering again during the update.
-            self.journal.outdated_nodes(NodeFeature::ReceiptOwners).await?;
         }
         if self.journal.owned_shards().served(Shard(0)).is_none() {
             self.subscriptions.clear();

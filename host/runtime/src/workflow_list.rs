@@ -1,9 +1,8 @@
 //! Adds the workflows to the list that an earlier release or a copy has stored, and counts those that have not ended.
 //!
-//! The owner of a shard compares its rows with its journals once. It does so at each move of the shard, until no node can own
-//! it that writes no rows.
+//! The owner of a shard compares its rows with its journals once.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,14 +12,13 @@ use tokio::sync::watch;
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
 use crate::entity::Entities;
 use crate::limits::{
-    LIST_PAGE_MAX, WORKFLOW_ROWS_REQUIRED_AFTER, WORKFLOWS_COUNTED_EVERY, WORKFLOWS_COUNTED_MAX,
-    WORKFLOWS_LISTED_AT_ONCE_MAX,
+    LIST_PAGE_MAX, WORKFLOWS_COUNTED_EVERY, WORKFLOWS_COUNTED_MAX, WORKFLOWS_LISTED_AT_ONCE_MAX,
 };
 use crate::request::CallError;
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::WorkflowLabels;
 use stead_common::{Address, Fence, JournalName, Revision, Seq, Shard};
-use stead_journal::{EntityFilter, Journal, NodeFeature, StoreError, WorkflowState};
+use stead_journal::{EntityFilter, Journal, StoreError, WorkflowState};
 use stead_registry::kind::workflow::WorkflowProgress;
 use stead_registry::{Kind, Registry, Service};
 
@@ -29,9 +27,7 @@ pub struct WorkflowList {
     registry: Registry,
     journal: Journal,
     revisions: watch::Receiver<Revision>,
-    began: Instant,
     counted_at: Option<Instant>,
-    compared: HashMap<JournalName, HashSet<Fence>>,
     /// Journals that need no comparison ever again.
     finished: HashSet<JournalName>,
     /// The shards that are being compared, and the next page.
@@ -65,8 +61,7 @@ impl ShardWork for WorkflowList {
         self.pass = match self.compare_page(&shards, &name, after).await? {
             Some(last) => Some((fences, name, Some(last))),
             None => {
-                self.journal.set_listed_shards(&name, &shards, false).await?;
-                self.compared.entry(name).or_default().extend(fences);
+                self.journal.set_listed_shards(&name, &shards).await?;
                 None
             }
         };
@@ -82,9 +77,16 @@ impl ShardWork for WorkflowList {
 
 impl WorkflowList {
     pub fn new(entities: Entities, registry: Registry, journal: Journal) -> Self {
-        let (revisions, began) = (registry.watch(), clock::now());
-        let (counted_at, compared, finished, pass) = Default::default();
-        Self { entities, registry, journal, revisions, began, counted_at, compared, finished, pass }
+        let revisions = registry.watch();
+        Self {
+            entities,
+            registry,
+            journal,
+            revisions,
+            counted_at: None,
+            finished: HashSet::new(),
+            pass: None,
+        }
     }
 
     fn still_served(&self, mut fences: Vec<Fence>) -> Vec<Fence> {
@@ -99,23 +101,12 @@ impl WorkflowList {
             listed.filter_map(|(shard, is_final)| is_final.then_some(shard)).collect();
         if done.len() >= owned.shards() as usize {
             self.finished.insert(name.clone());
-            self.compared.remove(name);
             return Ok(());
         }
         let left = owned.held().into_iter().filter(|(shard, _)| !done.contains(shard));
         let left = self.still_served(left.map(|(shard, epoch)| Fence { shard, epoch }).collect());
-        let compared = self.compared.entry(name.clone()).or_default();
-        let new: Vec<_> = left.iter().copied().filter(|it| !compared.contains(it)).collect();
-        // Not at the start: it shuts out older nodes, and one may just be registering again during the update.
-        let may_require = owned.is_alone() || self.began.elapsed() >= WORKFLOW_ROWS_REQUIRED_AFTER;
-        if !new.is_empty() {
-            self.pass = Some((new, name.clone(), None));
-        } else if may_require
-            && !left.is_empty()
-            && self.journal.outdated_nodes(NodeFeature::WorkflowRows).await?.is_empty()
-        {
-            let shards: Vec<_> = self.still_served(left).iter().map(|it| it.shard).collect();
-            self.journal.set_listed_shards(name, &shards, true).await?;
+        if !left.is_empty() {
+            self.pass = Some((left, name.clone(), None));
         }
         Ok(())
     }

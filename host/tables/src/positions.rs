@@ -76,7 +76,7 @@ impl QueryDatabase {
     }
 
     /// Adds the step to the key of the positions in PostgreSQL, unless it is there. A look-up then passes none of the older
-    /// versions that a long transaction keeps. Nodes without `NodeFeature::LockedFences` need the old key.
+    /// versions that a long transaction keeps.
     pub async fn key_positions_by_step(&self) -> Result<(), TableError> {
         const OLD_KEY: &str = "SELECT 1::bigint FROM pg_index \
             WHERE indrelid = 'stead_position'::regclass AND indisprimary AND indnatts = 2";

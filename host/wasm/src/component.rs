@@ -163,14 +163,6 @@ impl Component {
         self.inner.info.imports_wasi
     }
 
-    pub fn imports_tasks(&self) -> bool {
-        self.inner.info.imports_tasks
-    }
-
-    pub fn imports_atomic(&self) -> bool {
-        self.inner.info.imports_atomic
-    }
-
     pub fn twins(&self) -> &Twins {
         &self.inner.twins
     }

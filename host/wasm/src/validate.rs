@@ -51,10 +51,6 @@ pub struct ModuleInfo {
     pub imports_http: bool,
     pub imports_wasi_http: bool,
     pub imports_secrets: bool,
-    /// `tasks` or `requests`, used or not.
-    pub imports_tasks: bool,
-    /// Used or not, because an older node cannot link the module either way.
-    pub imports_atomic: bool,
     /// Its one action is the export `wasi:http/incoming-handler`.
     pub is_wasi_handler: bool,
     /// What each instance takes beside its linear memories and its tables.
@@ -78,8 +74,9 @@ impl ModuleInfo {
             self.imports_wasi_http,
             self.imports_secrets,
             replicated,
-            self.imports_tasks,
-            self.imports_atomic,
+            // The caches of 0.2.0 have other facts in these two bits.
+            false,
+            false,
             self.is_wasi_handler,
         ];
         let flags = flags.into_iter().rev().fold(0, |all, flag| all << 1 | u64::from(flag));
@@ -102,8 +99,6 @@ impl ModuleInfo {
             imports_http: flag(6),
             imports_wasi_http: flag(7),
             imports_secrets: flag(8),
-            imports_tasks: flag(10),
-            imports_atomic: flag(11),
             is_wasi_handler: flag(12),
             footprint_bytes: (flags >> 16) as usize,
         }
@@ -347,7 +342,6 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
     let is_used = |import: &str| !names.unused.split_whitespace().any(|unused| import == unused);
     for import in &names.imports {
         let (import, is_used) = (&**import, is_used(import));
-        info.imports_tasks |= is(import, TASKS) || is(import, REQUESTS);
         if wasi::is_granted(import) {
             info.imports_wasi = true;
         } else if http::is_http(import) {
@@ -362,11 +356,10 @@ fn check_world(names: &Names) -> Result<ModuleInfo, ModuleError> {
         } else if is(import, REQUESTS) {
             let has_no_http = names.unused.split_whitespace().any(|unused| is(unused, HTTP));
             info.imports_http |= is_used && !has_no_http;
-        } else if is(import, ATOMIC) {
-            info.imports_atomic = true;
         } else if is(import, SECRETS) {
             info.imports_secrets = is_used;
-        } else if !is(import, TYPES) && !is(import, OUTPUT) && !is(import, DATA) {
+        } else if ![TYPES, OUTPUT, DATA, ATOMIC].into_iter().any(|interface| is(import, interface))
+        {
             return Err(ModuleError::ImportNotGranted { import: text::printable(import, 256) });
         }
     }
@@ -427,8 +420,6 @@ mod tests {
         imports_http: false,
         imports_wasi_http: false,
         imports_secrets: false,
-        imports_tasks: false,
-        imports_atomic: false,
         is_wasi_handler: false,
         footprint_bytes: 0,
     };

@@ -3,8 +3,6 @@
 use futures_util::SinkExt;
 use http::Method;
 use serde_json::{Value, json};
-use stead_tests::endings::start;
-use stead_tests::releases::stores::{Store, StoreKind};
 use stead_tests::{Host, files};
 use tokio_tungstenite::tungstenite::Message;
 
@@ -131,14 +129,4 @@ async fn a_caller_reaches_only_what_its_claim_names_until_a_deploy_is_allowed_to
         let ended = deploy(&host, own).await;
         assert!(ended.code != 0 && ended.stderr.contains(sentence), "{ended:?}");
     }
-}
-
-/// The node's own row stands for that of an earlier release.
-#[tokio::test]
-async fn the_rule_is_not_deployed_beside_a_node_that_would_ignore_it() {
-    let store = Store::empty(StoreKind::Postgres);
-    let host = start(store.options()).await;
-    store.execute("UPDATE node SET schema_version = NULL".into()).await;
-    let ended = deploy(&host, OWN).await;
-    assert!(ended.code != 0 && ended.stderr.contains("has a rule with equals_field"), "{ended:?}");
 }

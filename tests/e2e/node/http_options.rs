@@ -4,8 +4,7 @@ use http::Method;
 use serde_json::{Value, json};
 use stead_tests::host::Options;
 use stead_tests::rates::{GUEST, Provider};
-use stead_tests::releases::stores::{Store, StoreKind};
-use stead_tests::{Answer, Client, Host, endings, files, grpc};
+use stead_tests::{Answer, Client, Host, files, grpc};
 use tempfile::NamedTempFile;
 use tokio_tungstenite::tungstenite::Error as SocketError;
 
@@ -243,14 +242,4 @@ async fn a_deploy_that_opens_a_method_or_drops_a_route_is_refused_and_a_rollback
     assert_eq!(host.services.get("/articles/a").await.status, 429, "a deploy resets no count");
     let back = host.stead(&["rollback"]).await.ok();
     assert!(told("guest").iter().all(|it| back.stderr.contains(it)), "{back:?}");
-}
-
-/// The node's own row stands for that of an earlier release.
-#[tokio::test]
-async fn the_options_are_not_deployed_beside_a_node_that_would_ignore_them() {
-    let store = Store::empty(StoreKind::Postgres);
-    let host = endings::start(store.options()).await;
-    store.execute("UPDATE node SET schema_version = 14".into()).await;
-    let ended = Provider::start().await.deploy(&host, &files::guest(GUEST)).await;
-    assert!(ended.code == 3 && ended.stderr.contains("has a (stead.http)"), "{ended:?}");
 }

@@ -4,6 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use sqlx::{Connection, PgConnection};
+use stead_journal::OLDEST_NEIGHBOUR;
 use stead_tests::endings::Site;
 use stead_tests::eventually::eventually;
 use stead_tests::model::{EVERY_KIND, emit, update};
@@ -11,11 +13,13 @@ use stead_tests::releases::questions::{self, ask, differences, get, post, with_k
 use stead_tests::releases::script::{
     MODEL, OPEN, call_two, flow, process, process_value, row, send, vote, wait_for,
 };
-use stead_tests::releases::stores::StoreKind;
+use stead_tests::releases::stores::{Store, StoreKind};
 use stead_tests::releases::{open, recordings};
 use stead_tests::{Host, files};
 
 const STOP_WITHIN: Duration = Duration::from_secs(60);
+/// The workflows of these releases take no orders from operators.
+const WITHOUT_ACTS: [&str; 3] = ["fad7e1e", "ca77ce74", "69c1b509"];
 
 /// A test for each store of each release, so that they run side by side.
 macro_rules! releases {
@@ -51,6 +55,18 @@ fn every_recording_has_its_tests() {
     }
 }
 
+/// The rule that gates go relies on this level.
+#[tokio::test]
+async fn the_oldest_neighbour_is_the_newest_release_with_its_level() {
+    let newest = files::source("tests/releases").join(TESTED[TESTED.len() - 1]);
+    let store = Store::recorded(&newest, StoreKind::Postgres).await;
+    let mut database = PgConnection::connect(&store.location()).await.expect("a connection");
+    let node = sqlx::query_as("SELECT version, schema_version FROM node");
+    let (version, level): (String, i64) = node.fetch_one(&mut database).await.expect("its node");
+    assert_eq!(version, OLDEST_NEIGHBOUR.version);
+    assert_eq!(level, i64::from(OLDEST_NEIGHBOUR.level));
+}
+
 async fn opens(release: &str, kind: StoreKind) {
     let recording = files::source("tests/releases").join(release);
     let Site { host, store: _store } = open(&recording, kind, &[]).await;
@@ -63,6 +79,11 @@ async fn opens(release: &str, kind: StoreKind) {
     begins_at_the_snapshots(&host).await;
     gives_the_answers(&host, &recording, kind).await;
     lists_its_workflows(&host).await;
+    if WITHOUT_ACTS.contains(&release) {
+        let retry =
+            host.admin.post("/v1/workflows/checkout/waiting:retry", &json!({})).await.text();
+        assert!(retry.contains("too old for `retry`"), "{retry}");
+    }
     goes_on(&host).await;
     stores_more(&host, &services).await;
 
@@ -108,8 +129,6 @@ async fn lists_its_workflows(host: &Host) {
         listed.await,
         ids(&send(host, get("/v1/entities?entityType=checkout")).await["entities"])
     );
-    let retry = host.admin.post("/v1/workflows/checkout/waiting:retry", &json!({})).await.text();
-    assert!(retry.contains("too old for `retry`"), "{retry}");
 }
 
 async fn goes_on(host: &Host) {

@@ -112,13 +112,6 @@ async fn a_night_has_one_run_when_the_clocks_change_or_the_node_is_down_with_pos
     cluster.sql(&clock_at(FIRST_START));
     cluster.add().await;
     cluster.all_owned(PATIENCE).await;
-    // The node's own row stands for that of an earlier release, which would ignore the option.
-    let version = cluster.number("SELECT max(schema_version) FROM node");
-    cluster.sql("UPDATE node SET schema_version = NULL");
-    let digest = cluster.host(0).upload(&files::guest(GUEST)).await;
-    let refused = cluster.host(0).deploy_digest(&digest, false).await.text();
-    assert!(refused.contains("has a (stead.cron), so nodes of an earlier release"), "{refused}");
-    cluster.sql(&format!("UPDATE node SET schema_version = {version}"));
     set_up_nights(cluster.host(0)).await;
     for (number, [start, ..]) in STARTS.iter().enumerate() {
         cluster.terminate(0, PATIENCE).await;

@@ -114,6 +114,7 @@ pub fn not_opened(error: OpenError) -> Failed {
         | OpenError::NoCluster { .. }
         | OpenError::NewerSchema { .. }
         | OpenError::NewerStore { .. }
+        | OpenError::OlderNodes { .. }
         | OpenError::ClusterKey { .. } => Exit::Refused,
         OpenError::StoreUrl { .. } => Exit::Usage,
         OpenError::Database { .. } => Exit::Unreachable,

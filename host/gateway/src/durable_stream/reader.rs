@@ -21,7 +21,6 @@ pub struct StreamReader {
     /// The offset after the last event that was read.
     pub position: u64,
     mark: Option<u64>,
-    shows_marks: bool,
     /// The live call begins when the reader first waits.
     changes: BoxStream<'static, Result<StreamExtent, Status>>,
 }
@@ -48,8 +47,8 @@ impl StreamReader {
         let changes = answers
             .try_flatten_stream()
             .map(|answer| StreamExtent::of(answer.map(|answer| answer.reply.clone())));
-        let (changes, shows_marks) = (changes.boxed(), pages.shows_marks().await);
-        let mut reader = Self { pages, address, extent, position, mark, shows_marks, changes };
+        let changes = changes.boxed();
+        let mut reader = Self { pages, address, extent, position, mark, changes };
         if mark.is_some() || reader.is_up_to_date() {
             reader.check_mark().await?;
         }
@@ -66,7 +65,7 @@ impl StreamReader {
     }
 
     pub fn offset(&self) -> StreamOffset {
-        StreamOffset { position: self.position, mark: self.mark.filter(|_| self.shows_marks) }
+        StreamOffset { position: self.position, mark: self.mark }
     }
 
     pub fn is_up_to_date(&self) -> bool {

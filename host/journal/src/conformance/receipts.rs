@@ -1,7 +1,6 @@
 //! The store's clock, and the end of receipts.
 
 use super::*;
-use crate::level::NodeFeature;
 use crate::store::{EffectId, NewEffect, ReceiptOwner, StoredCall};
 use stead_common::Repeater;
 use stead_common::clock::{ClockRecord, TrailingTime};
@@ -43,8 +42,6 @@ pub(super) async fn keeps_the_owner_of_a_receipt_until_an_erasure(mut fixture: i
     let read = async |store: &dyn Store| store.receipt(&a, ["k"; 2], 0).await.unwrap().unwrap();
     fixture.commit(&[with(receipt.clone())]).await;
     assert_eq!(read(fixture.store()).await.reply_and_owner(), (receipt.reply.clone(), Some(OWNER)));
-    fixture.store().outdated_nodes(NodeFeature::ReceiptOwners).await.unwrap();
-    fixture.commit(&[with(receipt.clone())]).await;
     assert_eq!(read(fixture.store()).await, receipt);
     fixture.store().blank_receipts(&a, "", u64::MAX).await.unwrap();
     let blank = read(fixture.store()).await;

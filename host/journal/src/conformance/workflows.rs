@@ -35,10 +35,8 @@ pub(super) async fn lists_workflows_by_state_start_and_step(mut fixture: impl Fi
     assert_eq!(open.iter().map(|(_, ms)| *ms).collect::<Vec<_>>(), [1, 2, 2]);
     let page = store.workflows_from(&Address::new("carts", "a"), 2).await.unwrap();
     assert_eq!(page.iter().map(|(it, _)| it.id.as_str()).collect::<String>(), "ac");
-    for is_final in [false, true] {
-        store.set_listed_shards(&all.journal, &[Shard(0)], is_final).await.unwrap();
-        assert_eq!(store.listed_shards(&all.journal).await.unwrap(), [(Shard(0), is_final)]);
-    }
+    store.set_listed_shards(&all.journal, &[Shard(0)]).await.unwrap();
+    assert_eq!(store.listed_shards(&all.journal).await.unwrap(), [(Shard(0), true)]);
 }
 
 pub(super) async fn keeps_the_newest_row_of_a_workflow_until_its_deletion(

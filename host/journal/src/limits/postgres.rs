@@ -45,14 +45,9 @@ pub const STORE_DEAD_ROWS_COUNTED_EVERY: Duration = Duration::from_secs(10);
 /// It warns of more than both of these. The alert `SteadStoreKeepsDeadRows` has the same numbers.
 pub const STORE_DEAD_ROWS_HARMLESS: i64 = 10_000;
 pub const STORE_DEAD_ROWS_HARMLESS_PER_SHARD: i64 = 100;
-/// How often a node checks whether the last node that needs the store's older format has gone.
-pub const FORMAT_LOOK_EVERY: Duration = Duration::from_secs(10);
-/// How long such a node may take to come back after it was declared dead.
-pub const FORMAT_WAITS_FOR_DEAD_NODES: Duration = Duration::from_secs(30);
-/// How long the switch of the format waits for its table, and so delays commits.
-pub const FORMAT_LOCK_WAIT_MAX: Duration = Duration::from_millis(200);
-/// The longest pause between its attempts.
-pub const FORMAT_BACKOFF_MAX: Duration = Duration::from_secs(120);
+/// A member that is too old for a migration counts as dead if it renews no lease for this long. That is two leases,
+/// because it can never come back, and well below `STORE_OPEN_MAX`.
+pub const OLDER_MEMBER_SILENT_FOR: Duration = Duration::from_secs(10);
 pub const STORE_BACKOFF_MIN: Duration = Duration::from_millis(20);
 pub const STORE_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// How often a statement is repeated that the database ended because of a conflict with another.

@@ -113,9 +113,8 @@ impl WorkflowStore for MemoryStore {
         &self,
         journal: &JournalName,
         shards: &[Shard],
-        is_final: bool,
     ) -> Result<(), StoreError> {
-        let marks = shards.iter().map(|shard| (*shard, is_final));
+        let marks = shards.iter().map(|shard| (*shard, true));
         self.state()?.workflows.shards.entry(journal.clone()).or_default().extend(marks);
         Ok(())
     }

@@ -35,7 +35,7 @@ impl Inner {
         shard_writes: &[ShardWrite],
         is_import: bool,
     ) -> Result<Vec<Fence>, StoreError> {
-        let batch = PgBatch::new(writes, shard_writes, is_import, self.all_read_owners())?;
+        let batch = PgBatch::new(writes, shard_writes, is_import)?;
         let new = batch.heads.iter().filter(|(_, head)| *head == Seq::ZERO);
         let _arriving: Vec<_> =
             new.map(|(it, _)| self.known_entities.add(it.fence.shard, &it.address)).collect();

@@ -109,21 +109,11 @@ pub struct PgBatch<'a> {
 }
 
 impl<'a> PgBatch<'a> {
-    #[cfg(test)]
-    pub fn of(
-        writes: &'a [EntityWrite],
-        shard_writes: &'a [ShardWrite],
-        is_import: bool,
-    ) -> Result<Self, StoreError> {
-        Self::new(writes, shard_writes, is_import, true)
-    }
-
     /// Fails if the writes of an entity, or the steps of a group, do not follow one another.
     pub fn new(
         writes: &'a [EntityWrite],
         shard_writes: &'a [ShardWrite],
         is_import: bool,
-        all_read_owners: bool,
     ) -> Result<Self, StoreError> {
         let mut batch = Self::default();
         let mut parts: HashMap<Fence, usize> = HashMap::new();
@@ -152,7 +142,7 @@ impl<'a> PgBatch<'a> {
             }
         }
         batch.snapshots(writes);
-        batch.receipts(writes, all_read_owners || is_import);
+        batch.receipts(writes);
         if Changes::has_any(writes, shard_writes) {
             for shard_write in shard_writes {
                 batch.part(&mut parts, shard_write.fence, Evidence::ShardWrites);
@@ -294,7 +284,7 @@ impl<'a> PgBatch<'a> {
     }
 
     /// The last receipt of a key counts.
-    fn receipts(&mut self, writes: &'a [EntityWrite], all_read_owners: bool) {
+    fn receipts(&mut self, writes: &'a [EntityWrite]) {
         let mut seen = HashSet::new();
         for write in writes.iter().rev() {
             let Some(receipt) = &write.receipt else { continue };
@@ -302,19 +292,14 @@ impl<'a> PgBatch<'a> {
                 continue;
             }
             let [journal, id] = address(&write.address);
-            let (reply, owner) = match receipt.owner {
-                // An older node would give the reply to every caller.
-                Some(owner) if !all_read_owners => (owner.behind(&receipt.reply).into(), None),
-                owner => (receipt.reply[..].into(), owner),
-            };
             let row = [
                 journal,
                 id,
                 receipt.key.as_str().into(),
                 receipt.request_hash[..].into(),
-                reply,
+                receipt.reply[..].into(),
                 receipt.expires_at_ms.into(),
-                owner.map(|it| it.encode()).unwrap_or_default().into(),
+                receipt.owner.map(|it| it.encode()).unwrap_or_default().into(),
                 receipt.repeater.map(|it| it.encode()).unwrap_or_default().into(),
             ];
             self.rows.push(BatchPart::Receipts, write.fence, row);

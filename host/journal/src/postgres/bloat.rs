@@ -1,7 +1,7 @@
 //! Watches the dead rows of the table `shard`.
 //!
-//! Until the store's format is switched, every commit updates rows there. While the server keeps their old versions for a
-//! long transaction, each commit goes through all versions of its rows, and so gets slower and slower.
+//! Moves of shards and removals of entities update rows there. While the server keeps their old versions for a long
+//! transaction, each commit goes through all versions of its rows, and so gets slower and slower.
 
 use std::sync::Weak;
 

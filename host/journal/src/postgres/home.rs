@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::error::OpenError;
 use crate::limits::{ORIGIN_CONTACTS_MAX, RENEWALS_CHECKED_EVERY, STORE_CLOSE_MAX, STORE_READ_MAX};
 use crate::postgres::database::Database;
+use crate::postgres::older_members::TOO_OLD;
 use stead_common::config::Secret;
 use stead_common::{NodeId, clock};
 
@@ -18,7 +19,7 @@ use stead_common::{NodeId, clock};
 pub const LEASE_CONNECTION: &str = "lease";
 
 const NODES: &str = "
-    SELECT node_id, hb, state IN ('active', 'draining'), peer_addr FROM node WHERE state <> 'gone'
+    SELECT node_id, hb, state IN ('active', 'draining') OR broken = $2, peer_addr FROM node WHERE state <> 'gone'
     UNION ALL
     (SELECT node_id, hb, false, peer_addr FROM node WHERE state = 'gone'
      ORDER BY started_at_ms DESC, node_id LIMIT $1)";
@@ -52,7 +53,7 @@ pub struct RecordedNode {
     pub id: NodeId,
     /// Only the node itself steps it.
     pub renewals: u64,
-    /// Neither stopped nor declared dead.
+    /// Neither stopped nor declared dead by its cluster.
     pub is_member: bool,
     pub address: Option<SocketAddr>,
 }
@@ -148,7 +149,7 @@ impl ClusterHome {
 
     /// All nodes, except those that left long ago.
     pub async fn nodes(&mut self) -> Result<Vec<RecordedNode>, OpenError> {
-        let read = sqlx::query_as(NODES).bind(ORIGIN_CONTACTS_MAX as i64);
+        let read = sqlx::query_as(NODES).bind(ORIGIN_CONTACTS_MAX as i64).bind(TOO_OLD);
         let rows: Vec<([u8; 16], i64, bool, String)> =
             answer(&self.database, read.fetch_all(&mut self.connection)).await?;
         let node = |(id, hb, is_member, address): ([u8; 16], i64, bool, String)| RecordedNode {

@@ -39,8 +39,6 @@ pub struct Inner {
     pub questions: mpsc::Sender<FenceQuestion>,
     pub superfluous: mpsc::Sender<Superfluous>,
     pub closed: AtomicBool,
-    /// Whether the database refuses nodes that do not know the column `receipt.owner`.
-    pub all_read_owners: AtomicBool,
 }
 
 impl Inner {
@@ -55,10 +53,6 @@ impl Inner {
             .bind(self.owned_shards.shard_of(address).0 as i32)
             .bind(address.journal.as_str().as_bytes())
             .bind(address.id.as_str().as_bytes())
-    }
-
-    pub fn all_read_owners(&self) -> bool {
-        self.all_read_owners.load(Ordering::Relaxed)
     }
 
     pub fn refuse_if_closed(&self) -> Result<(), StoreError> {

@@ -1,9 +1,7 @@
 //! Keeps nodes out of a cluster that uses a feature which they lack.
 
-use std::sync::atomic::Ordering;
-
 use crate::error::StoreError;
-use crate::level::{NodeFeature, NodeLevel};
+use crate::level::NodeLevel;
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::{get, rows};
 
@@ -17,8 +15,5 @@ SELECT peer_addr FROM behind ORDER BY peer_addr";
 /// one registers at the same moment.
 pub(super) async fn require(store: &PgStore, level: NodeLevel) -> Result<Vec<String>, StoreError> {
     let behind = rows(&store.0.listers, sqlx::query(REQUIRE).bind(i64::from(level))).await?;
-    if behind.is_empty() && level >= NodeFeature::ReceiptOwners.level() {
-        store.0.all_read_owners.store(true, Ordering::Relaxed);
-    }
     behind.iter().map(|row| get::<String>(row, 0)).collect()
 }

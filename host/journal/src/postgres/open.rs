@@ -12,10 +12,11 @@ use sqlx::{Connection, PgConnection};
 use tokio::time::timeout;
 
 use crate::error::OpenError;
+use crate::level::OLDEST_NEIGHBOUR;
 use crate::limits::{LEASE_RENEW_EVERY, STORE_OPEN_MAX};
 use crate::migrations;
 use crate::postgres::database::{Database, pause};
-use crate::postgres::{fault, format};
+use crate::postgres::{fault, older_members};
 use stead_common::clock;
 use stead_common::config::Secret;
 
@@ -110,7 +111,11 @@ async fn prepare_once(
 ) -> Result<ClusterRecord, PrepareError> {
     let mut connection = database.connect().await?;
     warn_of_settings(&mut connection, database).await?;
-    if schema(&mut connection, database).await? < newest() {
+    let found = schema(&mut connection, database).await?;
+    if found < newest() {
+        if found > 0 {
+            refuse_older_members(&mut connection, database).await?;
+        }
         migrate(&mut connection, database).await?;
     }
     let record = match read_cluster(&mut connection).await? {
@@ -184,6 +189,21 @@ async fn schema(connection: &mut PgConnection, database: &Database) -> Result<i6
     Ok(found)
 }
 
+async fn refuse_older_members(
+    connection: &mut PgConnection,
+    database: &Database,
+) -> Result<(), PrepareError> {
+    let Some(running) = older_members::fence_unless_running(connection).await? else {
+        return Ok(());
+    };
+    Err(PrepareError::Refused(OpenError::OlderNodes {
+        store: database.name.clone(),
+        address: running.address,
+        version: running.version,
+        needed: OLDEST_NEIGHBOUR.version,
+    }))
+}
+
 async fn migrate(connection: &mut PgConnection, database: &Database) -> Result<(), PrepareError> {
     sqlx::raw_sql("CREATE TABLE IF NOT EXISTS schema_lock (one BOOLEAN PRIMARY KEY CHECK (one))")
         .execute(&mut *connection)
@@ -206,6 +226,12 @@ async fn migrate(connection: &mut PgConnection, database: &Database) -> Result<(
                 PrepareError::Sql(fault::Unusable::passing(
                     "cannot be migrated while another session, such as pg_dump, has locked a table; \
                      start this node when that has ended",
+                ))
+            }
+            // The foreign key of levels. The next attempt finds the node, and names it.
+            MigrateError::ExecuteMigration(error, _) if fault::has_code(&error, "23503") => {
+                PrepareError::Sql(fault::Unusable::passing(
+                    "cannot be migrated, because a node that is too old has just registered",
                 ))
             }
             MigrateError::Execute(error) | MigrateError::ExecuteMigration(error, _) => {
@@ -250,8 +276,6 @@ async fn create_cluster(
     .execute(&mut *transaction)
     .await?;
     if created.rows_affected() == 1 {
-        // No older node starts on this schema, so a new cluster never has one.
-        sqlx::raw_sql(format::SWITCH).execute(&mut *transaction).await?;
         sqlx::query(
             "INSERT INTO shard (shard_id, epoch, min_end) \
              SELECT n::int, 0, 1 FROM generate_series(0, $1::bigint - 1) AS n",

@@ -7,12 +7,9 @@ use async_trait::async_trait;
 use sqlx::postgres::PgRow;
 
 use crate::error::{StoreError, damaged};
-use crate::level::NodeFeature;
 use crate::limits::{PURGE_ROWS_AT_ONCE, TOMBSTONE_BYTES_MAX};
 use crate::postgres::batch::PgBatch;
-use crate::postgres::format::{OlderNodes, older_nodes};
 use crate::postgres::inner::{Inner, PgStore};
-use crate::postgres::levels;
 use crate::postgres::pool::PgQuery;
 use crate::postgres::query::{changed, get, message, rows, shard_numbers, slow_rows};
 use crate::store::{
@@ -425,13 +422,5 @@ impl RetentionStore for PgStore {
         .bind(after.map_or(&[][..], |it| &it.hash))
         .bind(limit as i64);
         rows(&self.0.listers, query).await?.iter().map(erasure).collect()
-    }
-
-    async fn outdated_nodes(&self, feature: NodeFeature) -> Result<Vec<String>, StoreError> {
-        levels::require(self, feature.level()).await
-    }
-
-    async fn serves_older_nodes(&self) -> Result<bool, StoreError> {
-        Ok(older_nodes(self).await? != OlderNodes::ShutOut)
     }
 }

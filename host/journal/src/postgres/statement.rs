@@ -63,10 +63,6 @@ WITH want AS (
         WHERE f.shard_id = w.shard_id AND f.epoch = w.epoch AND length(f.owner) IS NOT NULL
         LIMIT 1 FOR SHARE) s
     WHERE nullif(s.base >= w.known, FALSE) IS NOT NULL AND NOT EXISTS (SELECT 1 FROM wrong){UNLESS}
-), for_older_nodes AS (
-    UPDATE shard_feed s SET min_end = f.next_off FROM fence f
-    WHERE s.shard_id = ANY(ARRAY[f.shard_id]) AND f.next_off > f.base
-        AND (SELECT serves_older_nodes FROM store_format WHERE one)
 ){PARTS}
 SELECT TRUE, f.shard_id::bigint, f.epoch, f.next_off FROM fence f
 UNION ALL SELECT FALSE, w.place, 0, 0 FROM wrong w{FAILURES}";
@@ -90,12 +86,10 @@ const MOVED: &str = "\
 /// holds for every home in it.
 ///
 /// `held` runs before `fence`, and locks the batch's own shards among those of the participants, so that there is one order.
-/// While commits update their shards' rows for older nodes, two homes would deadlock if they shared these locks.
 const OUTDATED: &str = "\
 , held AS MATERIALIZED (
-    SELECT e.shard_id, e.epoch FROM {Locks} WHERE CASE WHEN (SELECT serves_older_nodes FROM store_format WHERE one)
-    THEN (SELECT s.owner IS NOT NULL FROM shard s WHERE s.shard_id = e.shard_id AND s.epoch = e.epoch FOR NO KEY UPDATE)
-    ELSE (SELECT s.owner IS NOT NULL FROM shard s WHERE s.shard_id = e.shard_id AND s.epoch = e.epoch FOR SHARE) END
+    SELECT e.shard_id, e.epoch FROM {Locks}
+    WHERE (SELECT s.owner IS NOT NULL FROM shard s WHERE s.shard_id = e.shard_id AND s.epoch = e.epoch FOR SHARE)
 ), outdated AS (
     SELECT e.entry FROM {Participants}
     WHERE (e.shard_id, e.epoch) NOT IN (SELECT * FROM held) OR e.seq <> coalesce((
@@ -115,8 +109,7 @@ const ADVANCE: &str = "\
 , advanced AS (UPDATE progress p SET off = e.off FROM Steps e WHERE p.ctid = e.place)
 , begun AS (INSERT INTO consumed (grp, shard_id, off) SELECT grp, part, off FROM Steps WHERE place IS NULL
   ON CONFLICT (grp, shard_id) DO UPDATE SET off = excluded.off)
-, continued AS (INSERT INTO progress (grp, shard_id, off) SELECT grp, part, off FROM Steps
-  WHERE place IS NULL AND NOT (SELECT serves_older_nodes FROM store_format WHERE one))";
+, continued AS (INSERT INTO progress (grp, shard_id, off) SELECT grp, part, off FROM Steps WHERE place IS NULL)";
 
 /// The row of the timer `e`.
 const TIMER: &str = "\

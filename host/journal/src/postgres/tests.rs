@@ -2,11 +2,11 @@
 
 mod atomic;
 mod fences;
-mod formats;
 mod functions;
 mod known_entities;
 mod levels;
 mod lost;
+mod older_members;
 mod plans;
 
 use std::time::Duration;
@@ -132,7 +132,7 @@ async fn one_batch_may_hold_two_epochs_of_a_shard() {
 fn a_batch_names_its_shards_in_the_order_in_which_other_statements_lock_them() {
     let owned_shards = OwnedShards::of_member(8);
     let writes = [6, 0, 4].map(|shard| write_to(&owned_shards, shard, EPOCH, 0, shard as usize));
-    let batch = batch::PgBatch::of(&writes, &[], false).unwrap();
+    let batch = batch::PgBatch::new(&writes, &[], false).unwrap();
     let parts: Vec<_> = batch.parts.iter().map(|it| (it.fence.shard.0, it.events)).collect();
     assert_eq!(parts, [(0, 0), (4, 4), (6, 6)]);
 }

@@ -111,14 +111,12 @@ impl WorkflowStore for PgStore {
         &self,
         journal: &JournalName,
         shards: &[Shard],
-        is_final: bool,
     ) -> Result<(), StoreError> {
         let insert = sqlx::query(
-            "INSERT INTO workflow_shard (journal, shard_id, is_final) SELECT $1, unnest($2::int[]), $3 \
+            "INSERT INTO workflow_shard (journal, shard_id, is_final) SELECT $1, unnest($2::int[]), TRUE \
              ON CONFLICT (journal, shard_id) DO UPDATE SET is_final = excluded.is_final",
         );
-        let insert =
-            insert.bind(journal.as_str().as_bytes()).bind(shard_numbers(shards)).bind(is_final);
+        let insert = insert.bind(journal.as_str().as_bytes()).bind(shard_numbers(shards));
         changed(&self.0.listers, insert).await.map(drop)
     }
 }

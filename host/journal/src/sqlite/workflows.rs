@@ -112,12 +112,11 @@ impl WorkflowStore for SqliteStore {
         &self,
         journal: &JournalName,
         shards: &[Shard],
-        is_final: bool,
     ) -> Result<(), StoreError> {
         let insert = sqlx::query(
-            "INSERT OR REPLACE INTO workflow_shard (journal, shard_id, is_final) SELECT ?1, value, ?3 FROM json_each(?2)",
+            "INSERT OR REPLACE INTO workflow_shard (journal, shard_id, is_final) SELECT ?1, value, TRUE FROM json_each(?2)",
         );
-        let insert = insert.bind(journal.to_string()).bind(json_list(shards)).bind(is_final);
+        let insert = insert.bind(journal.to_string()).bind(json_list(shards));
         self.0.write_one(insert).await.map(drop)
     }
 }

@@ -61,6 +61,7 @@ impl ReceiptOwner {
     }
 
     /// The reply in the old form.
+    #[cfg(test)]
     pub(crate) fn behind(self, reply: &[u8]) -> Vec<u8> {
         [reply, &OWNER_FIELD, &self.scope, &self.likely].concat()
     }

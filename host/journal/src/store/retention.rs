@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::error::StoreError;
-use crate::level::NodeFeature;
 use crate::store::entities::StoredEvent;
 use stead_common::{Address, EntityId, Fence, JournalName, Message, Seq, Shard};
 
@@ -280,15 +279,4 @@ pub trait RetentionStore {
         after: Option<&Erasure>,
         limit: usize,
     ) -> Result<Vec<Erasure>, StoreError>;
-
-    /// The addresses of the members that lack a feature. If there are none, the feature counts as in use: no node below
-    /// its level can join or come back.
-    async fn outdated_nodes(&self, _feature: NodeFeature) -> Result<Vec<String>, StoreError> {
-        Ok(Vec::new())
-    }
-
-    /// Whether the store still has the format for nodes without [`NodeFeature::LockedFences`]. Shuts no node out.
-    async fn serves_older_nodes(&self) -> Result<bool, StoreError> {
-        Ok(false)
-    }
 }

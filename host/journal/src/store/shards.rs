@@ -1,8 +1,9 @@
-//! The shards of a store, and who owns them.
+//! The shards of a store, who owns them, and which nodes may.
 
 use async_trait::async_trait;
 
 use crate::error::StoreError;
+use crate::level::NodeLevel;
 use crate::owned_shards::ALONE_SHARDS;
 use stead_common::{Fence, Shard};
 
@@ -15,4 +16,10 @@ pub trait ShardStore {
 
     /// The shards among these that have another owner or epoch now.
     async fn fenced(&self, fences: &[Fence]) -> Result<Vec<Shard>, StoreError>;
+
+    /// Shuts the nodes below this level out for good, unless one is a member. Returns the addresses of such members:
+    /// the features of the level may be used only if there are none.
+    async fn require_level(&self, _level: NodeLevel) -> Result<Vec<String>, StoreError> {
+        Ok(Vec::new())
+    }
 }

@@ -135,13 +135,13 @@ pub trait WorkflowStore {
         run: EffectId,
     ) -> Result<Option<(Address, WorkflowRow)>, StoreError>;
 
-    /// The shards in which every workflow of a journal has its row, each with whether that stays so.
+    /// The shards in which every workflow of a journal has its row, each with whether that stays so. Nodes of 0.2.0
+    /// may have noted that it does not.
     async fn listed_shards(&self, journal: &JournalName) -> Result<Vec<(Shard, bool)>, StoreError>;
 
     async fn set_listed_shards(
         &self,
         journal: &JournalName,
         shards: &[Shard],
-        is_final: bool,
     ) -> Result<(), StoreError>;
 }

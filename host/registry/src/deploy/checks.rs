@@ -102,13 +102,6 @@ pub async fn check_deploy(
     let come = modules.iter().map(|it| (*it, request.granted(&it.module.digest).clone()));
     found.breaks.extend(topics::changed_groups(with_grants(current), stay.chain(come)));
     found.breaks.extend(endings::breaks(journal, current, all_new).await?);
-    for new in all_new {
-        let digest = &new.module.digest;
-        let bytes = stored.iter().find(|it| it.digest == *digest).map_or(0, |it| it.bytes);
-        found.breaks.extend(
-            endings::beside_older_nodes(journal, new, bytes, request.granted(digest)).await?,
-        );
-    }
     request.allowed().check(found.breaks.clone())?;
     notes.extend(found.breaks.iter().map(Break::note));
     notes.extend(found.notes);

@@ -1,21 +1,19 @@
-//! The rules about what a revision would delete, what it cannot read any more, and what older nodes cannot run.
+//! The rules about what a revision would delete, and what it cannot read any more.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use prost::Message as _;
 
 use super::loaded_revision::LoadedRevision;
 use crate::function_kind::Kind;
-use crate::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX, OLDER_MODULE_BYTES_MAX};
+use crate::limits::{EXPIRING_COUNTED_FOR, LIST_PAGE_MAX};
 use crate::live::Service;
 use crate::modules::LoadedModule;
 use crate::rule::{Break, Rule};
-use crate::view::{ViewMethod, ViewSchema};
 use crate::view_definition::ViewDefinition;
 use crate::{Keep, Lifetime, Start};
-use stead_common::{Address, JournalName, ModuleGrants, clock, text};
-use stead_journal::{EntityFilter, Journal, NodeFeature, StoreError, VIEW_RECORDS};
+use stead_common::{Address, JournalName, clock, text};
+use stead_journal::{EntityFilter, Journal, StoreError, VIEW_RECORDS};
 
 /// The rules that it breaks if these modules take the place of the live ones.
 pub async fn breaks(
@@ -150,104 +148,4 @@ async fn served_definition(
     let stored = journal.view_row(VIEW_RECORDS, service).await?;
     let served = stored.and_then(|it| RecordedView::decode(it.data).ok()?.served);
     Ok(served.filter(|rows| !rows.modules.is_empty()).map(|rows| rows.definition))
-}
-
-/// What a module needs that nodes of earlier releases lack, if there are such nodes.
-pub async fn beside_older_nodes(
-    journal: &Journal,
-    new: &LoadedModule,
-    bytes: u64,
-    granted: &ModuleGrants,
-) -> Result<Option<Break>, StoreError> {
-    let methods = || new.services.iter().flat_map(|it| it.methods.values());
-    let compares_fields = methods().any(|it| it.access.compares_fields());
-    let has_tables = |view: &ViewSchema| {
-        let service = new.module.pool.get_service_by_name(&view.tables.service);
-        view.tables.tables.len() > 1
-            || view.methods.values().any(|it| matches!(it, ViewMethod::Query(_)))
-            || service.is_some_and(|it| stead_query::TableOption::of(&it).is_some())
-    };
-    let mut of_views =
-        new.services.iter().flat_map(|it| &it.view).flat_map(|it| it.methods.values());
-    let needs = [
-        (
-            new.services.iter().flat_map(|it| &it.view).any(has_tables),
-            NodeFeature::ViewTables,
-            "declares queries or child tables",
-        ),
-        (!granted.topics.is_empty(), NodeFeature::Topics, "uses topics"),
-        (
-            methods().flat_map(|it| &it.subscribe).any(|it| it.takes_tombstones()),
-            NodeFeature::Tombstones,
-            "takes tombstones",
-        ),
-        (compares_fields, NodeFeature::FieldRules, "has a rule with equals_field"),
-        (methods().any(|it| it.schedule.is_some()), NodeFeature::Schedules, "has a (stead.cron)"),
-        (
-            new.services.iter().any(|it| it.lifetime != Lifetime::default()),
-            NodeFeature::Retention,
-            "expires, purges or trims",
-        ),
-        (
-            new.module.component.imports_tasks(),
-            NodeFeature::AsyncActions,
-            "was built with an SDK for asynchronous actions",
-        ),
-        (
-            methods().any(|it| it.limit.is_some()),
-            NodeFeature::MethodLimits,
-            "declares a rate or a concurrency",
-        ),
-        (
-            methods().any(|it| it.until_ended),
-            NodeFeature::AwaitedWorkflows,
-            "has a (stead.until_ended)",
-        ),
-        (
-            new.module.component.imports_atomic(),
-            NodeFeature::AtomicCommands,
-            "was built with an SDK for atomic commands",
-        ),
-        (
-            new.services.iter().any(|it| it.handler.is_some()),
-            NodeFeature::HttpHandlers,
-            "has an HTTP handler",
-        ),
-        (new.module.files.is_some(), NodeFeature::HttpHandlers, "has static files"),
-        (
-            of_views.any(|it| it.query().is_some_and(|it| it.needs_second_edition())),
-            NodeFeature::SqlSecondEdition,
-            "has a query with newer SQL, such as OFFSET, EXISTS or CASE",
-        ),
-        (
-            new.services.iter().flat_map(|it| &it.view).any(|it| !it.fresh.is_empty()),
-            NodeFeature::FreshQueries,
-            "has a (stead.fresh)",
-        ),
-        (
-            methods().any(|it| it.edge.is_some()),
-            NodeFeature::EdgeOptions,
-            "has a (stead.http), a rate for each client or a PATCH with an update_mask",
-        ),
-        (!granted.settings.is_empty(), NodeFeature::Settings, "has settings"),
-        (bytes > OLDER_MODULE_BYTES_MAX, NodeFeature::LargeModules, "is larger than 32 MiB"),
-    ];
-    let needed = needs.into_iter().filter(|(is_needed, ..)| *is_needed);
-    // A node that has the highest of these levels has the others too.
-    let highest = needed.clone().min_by_key(|(_, feature, _)| Reverse(feature.level()));
-    let Some((_, feature, need)) = highest else {
-        return Ok(None);
-    };
-    let nodes = journal.outdated_nodes(feature).await?;
-    let mut what = format!(
-        "{} {need}, so nodes of an earlier release cannot run it; update these first: {}",
-        new.module.name,
-        nodes.join(", ")
-    );
-    // An operator who allows the rule waives every need, so the error names them all.
-    let others: Vec<_> = needed.map(|(.., other)| other).filter(|other| *other != need).collect();
-    if !others.is_empty() {
-        what += &format!("; it also {}, which they may not support", others.join(" and "));
-    }
-    Ok((!nodes.is_empty()).then(|| Break::new(Rule::NodesOutdated, what)))
 }

@@ -12,7 +12,7 @@ use crate::consumer::{gaps, resumption};
 use crate::limits;
 use stead_common::clock::{self, Instant};
 use stead_common::{EntityId, JournalName, Shard};
-use stead_journal::{FeedEntry, GroupPosition, Journal, NodeFeature, StoreError};
+use stead_journal::{FeedEntry, GroupPosition, Journal, StoreError};
 use stead_tables::{FeedMark, TablePosition};
 
 /// Which events to read.
@@ -75,8 +75,6 @@ pub struct Feed {
     /// Since it was last at the ends of the feeds, or perhaps before the position at which it began.
     has_passed_hole: bool,
     newest: Option<NewestRead>,
-    /// Nodes of earlier releases refuse a position that names an event.
-    names_newest: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -167,7 +165,6 @@ impl Feed {
                 (positions.iter().map(|it| (it.shard, it.offset)).collect(), token.newest)
             }
         };
-        let names_newest = journal.outdated_nodes(NodeFeature::FeedMarks).await?.is_empty();
         let (ahead, page) = (VecDeque::new(), VecDeque::new());
         Ok(Self {
             journal,
@@ -181,7 +178,6 @@ impl Feed {
             missed: 0,
             has_passed_hole,
             newest,
-            names_newest,
         })
     }
 
@@ -280,8 +276,7 @@ impl Feed {
     fn position(&self) -> String {
         let of = |shard| self.positions.get(&Shard(shard)).copied().unwrap_or(FEED_START);
         let offsets = (0..self.journal.feeds()).map(of).collect();
-        let newest = self.newest.filter(|_| self.names_newest);
-        URL_SAFE_NO_PAD.encode(FeedToken { offsets, newest }.encode_to_vec())
+        URL_SAFE_NO_PAD.encode(FeedToken { offsets, newest: self.newest }.encode_to_vec())
     }
 }
 

@@ -23,8 +23,7 @@ use crate::consumer::{adoption, comparison};
 use crate::limits;
 use stead_common::Shard;
 use stead_common::clock::{self, Instant};
-use stead_journal::{NodeFeature, StoreError};
-use stead_query::ViewLayout;
+use stead_journal::StoreError;
 use stead_registry::{DeployError, Kind, Live, Registry, Service};
 use stead_tables::TableState;
 
@@ -204,8 +203,7 @@ impl Rebuild {
                 Some(false) => record.rebuild(name, definition, module),
                 None => {}
             }
-            let layout = self.possible_layout(record, &view.layout).await?;
-            record.lay_out(name, (definition, &layout), module);
+            record.lay_out(name, (definition, &view.layout), module);
             let has_all =
                 is_empty && record.building.as_ref().is_some_and(|it| it.modules.len() == 1);
             if has_all || self.is_complete(record, service, &states, progress).await? {
@@ -236,7 +234,7 @@ impl Rebuild {
         };
         let in_use = || record.served.iter().chain(&record.building);
         progress.tables.retain(|id, _| in_use().any(|rows| rows.table_id == *id));
-        // No deploy announces a copy that waits for older nodes, and every node must follow it at once.
+        // No deploy announces the copy of a table of an earlier release, and every node must follow it at once.
         let mut is_busy = record
             .newest()
             .is_some_and(|rows| rows.modules.len() > 1 || !rows.layout.covers(&view.layout));
@@ -253,21 +251,6 @@ impl Rebuild {
             }
         }
         Ok(is_busy || record.building.is_some() || !record.retired.is_empty())
-    }
-
-    /// The layout for a new table, which all nodes must be able to write.
-    async fn possible_layout(
-        &self,
-        record: &ViewRecord,
-        wanted: &ViewLayout,
-    ) -> Result<ViewLayout, StoreError> {
-        let (older, journal) = (wanted.for_older_nodes(), &self.stores.journal);
-        // The store's format goes first, because it gives older nodes that have lost their leases the time to come back.
-        let is_possible = older == *wanted
-            || record.newest().is_some_and(|rows| rows.layout.covers(wanted))
-            || !journal.serves_older_nodes().await?
-                && journal.outdated_nodes(NodeFeature::CellRules).await?.is_empty();
-        Ok(if is_possible { wanted.clone() } else { older })
     }
 
     /// Some work is done by only one node of a cluster.
@@ -352,13 +335,7 @@ impl Rebuild {
             let (id, seq) = (&laggard.address.id, laggard.next);
             format!("it has not got past event {seq} of {id}; deploy a fix, or skip the event")
         } else if let Some(unread) = unread {
-            match &journal.outdated_nodes(NodeFeature::ViewTables).await?[..] {
-                [] => unread,
-                nodes => format!(
-                    "{unread}; update the nodes that run an older host: {}",
-                    nodes.join(", ")
-                ),
-            }
+            unread
         } else if is_compared {
             "its new code is being compared with the code that began the rows".to_owned()
         } else if laggards.len() >= limits::LAGGARDS_MAX {

@@ -15,7 +15,7 @@ use crate::consumer::stores::GroupStores;
 use crate::limits;
 use stead_common::clock::{self, Instant};
 use stead_common::{Digest, Shard, backoff};
-use stead_journal::{Journal, NodeFeature, StoreError};
+use stead_journal::{Journal, StoreError};
 use stead_registry::group_record::GroupRecord;
 use stead_registry::{Live, Service};
 use stead_tables::{CopiedRow, TableError, TablePosition, TableProgress, TableState, ViewTable};
@@ -235,7 +235,7 @@ async fn complete(
 }
 
 /// Drops the tables that no record has, as after a restore, and the rows of earlier releases that have been copied.
-/// Also has the query database follow the store to its newer format.
+/// Also switches the query database to its newer format.
 pub async fn sweep(GroupStores { journal, database }: GroupStores) -> Result<(), StoreError> {
     if record::all(&journal)
         .await?
@@ -245,9 +245,7 @@ pub async fn sweep(GroupStores { journal, database }: GroupStores) -> Result<(),
     {
         return Ok(());
     }
-    if !journal.serves_older_nodes().await?
-        && let Err(error) = database.key_positions_by_step().await
-    {
+    if let Err(error) = database.key_positions_by_step().await {
         tracing::info!(%error, "cannot switch the format of the query database yet");
     }
     // In this order: a table is created after its record.
@@ -263,12 +261,9 @@ pub async fn sweep(GroupStores { journal, database }: GroupStores) -> Result<(),
     };
     let mut old = journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await?;
     old.retain(|group| sets().any(|rows| rows.group == *group && is_ready(rows)));
-    // Nodes of an earlier release serve them.
-    if !old.is_empty() && journal.outdated_nodes(NodeFeature::ViewTables).await?.is_empty() {
-        for group in old {
-            journal.delete_view(&group).await?;
-            journal.delete_group(&group).await?;
-        }
+    for group in old {
+        journal.delete_view(&group).await?;
+        journal.delete_group(&group).await?;
     }
     Ok(())
 }

@@ -39,8 +39,6 @@ pub(crate) enum Clearance {
     /// The forks that earlier releases have made are not known yet.
     #[default]
     Pending,
-    /// These nodes would take missing events for damage.
-    OutdatedNodes(Vec<String>),
     Given,
 }
 
@@ -89,42 +87,29 @@ impl Endings {
         }
     }
 
-    /// Returns the reason for which this node delays all expiries and purges: older nodes, a pause or an unconfirmed clock.
+    /// Returns the reason for which this node delays all expiries and purges: a pause or an unconfirmed clock.
     pub fn hindrance(&self, journal: &Journal) -> Option<String> {
-        match &*self.clearance.borrow() {
-            Clearance::OutdatedNodes(nodes) => Some(format!(
-                "nothing expires and nothing is purged while nodes of an earlier release run: {}",
-                nodes.join(", ")
-            )),
-            _ if journal.pause().is_on() => {
-                Some("nothing expires and nothing is purged while the store is paused".into())
-            }
-            _ => {
-                let behind_ms = clock::unix_ms().saturating_sub(clock::confirmed_ms());
-                let behind = Duration::from_millis(behind_ms);
-                (behind > CLOCK_STEP_MAX).then(|| {
-                    format!(
-                        "expiries and purges are delayed until --clock-patience is over, because an outage or a jump of {} s may \
-                         be a wrong clock",
-                        behind.as_secs()
-                    )
-                })
-            }
+        if journal.pause().is_on() {
+            return Some("nothing expires and nothing is purged while the store is paused".into());
         }
+        let behind_ms = clock::unix_ms().saturating_sub(clock::confirmed_ms());
+        let behind = Duration::from_millis(behind_ms);
+        (behind > CLOCK_STEP_MAX).then(|| {
+            format!(
+                "expiries and purges are delayed until --clock-patience is over, because an outage or a jump of {} s may \
+                 be a wrong clock",
+                behind.as_secs()
+            )
+        })
     }
 
     /// Fails unless entities can be erased now.
     pub async fn check_erasable(&self) -> Result<(), Status> {
         let mut clearance = self.clearance.subscribe();
-        let known = clearance.wait_for(|it| *it != Clearance::Pending);
-        let known = tokio::time::timeout(ERASURE_WAIT_MAX, known).await;
-        match known.ok().and_then(Result::ok).as_deref() {
-            Some(Clearance::Given) => Ok(()),
-            Some(Clearance::OutdatedNodes(nodes)) => Err(Status::failed_precondition(format!(
-                "nothing can be erased while nodes of an earlier release run; update these first: {}",
-                nodes.join(", ")
-            ))),
-            Some(Clearance::Pending) | None => Err(Status::unavailable(
+        let given = clearance.wait_for(|clearance| *clearance == Clearance::Given);
+        match tokio::time::timeout(ERASURE_WAIT_MAX, given).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) | Err(_) => Err(Status::unavailable(
                 "the host is still looking for forks that an earlier release has made; nothing was changed, and a retry \
                  is safe",
             )),

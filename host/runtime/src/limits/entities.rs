@@ -37,5 +37,3 @@ pub const WORKFLOWS_COUNTED_EVERY: Duration = Duration::from_secs(30);
 pub const WORKFLOWS_COUNTED_MAX: usize = 10_000;
 /// Workflows of an earlier release that get their rows at the same time.
 pub const WORKFLOWS_LISTED_AT_ONCE_MAX: usize = 32;
-/// From a node's start until it shuts out nodes that write no such rows, if none is left.
-pub const WORKFLOW_ROWS_REQUIRED_AFTER: Duration = Duration::from_secs(10 * 60);

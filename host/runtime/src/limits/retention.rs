@@ -53,8 +53,6 @@ pub const ERASURES_REREAD_FOR: Duration = Duration::from_secs(30);
 pub const FORK_AWAITED_FOR: Duration = Duration::from_secs(60 * 60);
 /// After a deploy that changes an expiry, the search for its entities is repeated once, for nodes that were late.
 pub const SURVEY_REPEATED_AFTER: Duration = Duration::from_secs(10 * 60);
-/// The search for expiries of earlier releases is repeated so often, until their nodes are gone.
-pub const EXPIRIES_MARKED_EVERY: Duration = Duration::from_secs(60 * 60);
 /// The size of a file with an erasure log.
 pub const ERASURE_LOG_BYTES_MAX: usize = 2_048 * MIB;
 /// A line of it.

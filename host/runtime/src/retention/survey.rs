@@ -13,16 +13,14 @@ use tokio::sync::watch;
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
 use crate::entity::endings::Clearance;
 use crate::limits::{
-    ENTITIES_ENDED_AT_ONCE, EXPIRIES_MARKED_EVERY, LIST_PAGE_MAX, PURGE_AFTER_DEFAULT,
-    RETENTION_LOOKS_EVERY, SURVEY_REPEATED_AFTER,
+    ENTITIES_ENDED_AT_ONCE, LIST_PAGE_MAX, PURGE_AFTER_DEFAULT, RETENTION_LOOKS_EVERY,
+    SURVEY_REPEATED_AFTER,
 };
 use crate::retention::outcome::RetentionNode;
 use crate::retention::record::{RetentionRecord, RetentionRule};
 use crate::retention::{fast_clock, log};
 use stead_common::{Address, Revision, Seq, Shard, clock};
-use stead_journal::{
-    Deleted, EntityFilter, Fork, Journal, NodeFeature, StoreError, TaskKey, TaskUpdate,
-};
+use stead_journal::{Deleted, EntityFilter, Fork, Journal, StoreError, TaskKey, TaskUpdate};
 use stead_registry::history;
 use stead_registry::host_record::{HostRecord, RecordKey};
 use stead_registry::kind::ending;
@@ -81,15 +79,6 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
     if live.revision == Revision::default() || known.has_older_ones && !(is_leader && is_behind) {
         return Ok(());
     }
-    if !known.has_older_ones {
-        let nodes = journal.outdated_nodes(NodeFeature::Retention).await?;
-        let is_alike = nodes.is_empty();
-        let found = if is_alike { Clearance::Pending } else { Clearance::OutdatedNodes(nodes) };
-        clearance.send_if_modified(|it| std::mem::replace(it, found.clone()) != found);
-        if !is_alike {
-            return Ok(());
-        }
-    }
     let mut stored = RetentionRecord::read(journal).await?;
     if is_leader {
         let record = &mut stored.value;
@@ -123,15 +112,12 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
 }
 
 /// An earlier release has an entity's own expiry only in the task that a deletion cancels, so a restore would not find it.
-/// Returns when this is due again, which it is until no node of such a release is left.
+/// Returns when this is due: never once it is done, or at a time that a node of 0.2.0 has set.
 async fn mark_expiries(journal: &Journal) -> Result<u64, StoreError> {
     let due_ms = RetentionRecord::read(journal).await?.value.marks_due_ms;
     if due_ms > clock::unix_ms() {
         return Ok(due_ms);
     }
-    // Not asked at first: it shuts out older nodes, and one may just be registering again during the update.
-    let is_last =
-        due_ms > 0 && journal.outdated_nodes(NodeFeature::ReceiptOwners).await?.is_empty();
     let (mut page, mut count) = (journal.list_tasks(None, LIST_PAGE_MAX).await?, 0);
     while let Some(last) = page.last() {
         let (began, mut marks) = (clock::now(), Vec::new());
@@ -159,13 +145,8 @@ async fn mark_expiries(journal: &Journal) -> Result<u64, StoreError> {
     if count > 0 {
         tracing::info!(count, "restores now find the expiries that an earlier release has stored");
     }
-    let next_ms = if is_last {
-        ending::NEVER_MS
-    } else {
-        ending::later(clock::unix_ms(), EXPIRIES_MARKED_EVERY)
-    };
-    let note = |record: &mut RetentionRecord| record.marks_due_ms = next_ms;
-    HostRecord::change(journal, RecordKey::Retention, note).await.map(|()| next_ms)
+    let note = |record: &mut RetentionRecord| record.marks_due_ms = ending::NEVER_MS;
+    HostRecord::change(journal, RecordKey::Retention, note).await.map(|()| ending::NEVER_MS)
 }
 
 /// Looks at every entity once. The deleted ones get their whole grace period from now on.

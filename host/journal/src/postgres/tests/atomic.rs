@@ -52,20 +52,17 @@ async fn a_take_over_waits_for_the_home_and_applies_its_write_once() {
 
 #[tokio::test]
 async fn a_home_behind_a_take_over_fails_alone_and_keeps_its_shard() {
-    for format in ["SELECT 1", "UPDATE store_format SET serves_older_nodes = TRUE"] {
-        let (opened, home, _) = transfer().await;
-        opened.sql(format).await;
-        let (journal, mut other) = (journal(&opened), opened.begin("BEGIN").await);
-        other.execute(TAKE_OVER).await.unwrap();
-        let [refused, neighbour] =
-            [home, conformance::write("neighbour", 0, 1)].map(|it| journal.append(it));
-        opened.until_blocked(1).await;
-        other.execute("COMMIT").await.unwrap();
-        assert!(matches!(refused.wait().await, Err(AppendError::Conflict)));
-        neighbour.wait().await.unwrap();
-        assert_eq!(opened.number("SELECT count(*) FROM journal").await, 1);
-        assert_eq!((opened.number(PENDING).await, opened.owned_shards.held_count()), (0, 2));
-    }
+    let (opened, home, _) = transfer().await;
+    let (journal, mut other) = (journal(&opened), opened.begin("BEGIN").await);
+    other.execute(TAKE_OVER).await.unwrap();
+    let [refused, neighbour] =
+        [home, conformance::write("neighbour", 0, 1)].map(|it| journal.append(it));
+    opened.until_blocked(1).await;
+    other.execute("COMMIT").await.unwrap();
+    assert!(matches!(refused.wait().await, Err(AppendError::Conflict)));
+    neighbour.wait().await.unwrap();
+    assert_eq!(opened.number("SELECT count(*) FROM journal").await, 1);
+    assert_eq!((opened.number(PENDING).await, opened.owned_shards.held_count()), (0, 2));
 }
 
 #[tokio::test]

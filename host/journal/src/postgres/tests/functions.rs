@@ -36,7 +36,7 @@ pub(super) fn step(fence: Fence, expected_offset: u64, offset: u64) -> ShardWrit
 
 /// The evidence of the first shard.
 fn evidence<'a>(writes: &'a [EntityWrite], shard_writes: &'a [ShardWrite]) -> Evidence<'a> {
-    PgBatch::of(writes, shard_writes, false).unwrap().parts[0].evidence.clone()
+    PgBatch::new(writes, shard_writes, false).unwrap().parts[0].evidence.clone()
 }
 
 #[tokio::test]
@@ -137,7 +137,7 @@ async fn the_evidence_of_a_batch_is_there_if_it_was_stored() {
         EntityWrite { timers: vec![timer("old", 4), cancel("none")], ..plain.clone() },
     ] {
         let batch = [write];
-        let prepared = PgBatch::of(&batch, &[], false).unwrap();
+        let prepared = PgBatch::new(&batch, &[], false).unwrap();
         let mut connection = opened.store.connection().await.unwrap();
         let part = &prepared.parts[0];
         let found = find(&mut connection, part.fence, &part.evidence).await.unwrap();
@@ -168,12 +168,12 @@ fn only_a_timer_that_is_still_set_after_the_batch_is_evidence() {
 #[test]
 fn a_plain_batch_takes_the_statement_without_any_section() {
     let batch = [conformance::write("a", 0, 3)];
-    let plain = PgBatch::of(&batch, &[], false).unwrap().rows.statement();
+    let plain = PgBatch::new(&batch, &[], false).unwrap().rows.statement();
     for table in ["outbox", "timer", "forgotten", "consumed", "laggard", "view_", "{"] {
         assert!(!plain.contains(table), "{table}");
     }
     let batch = [EntityWrite { effects: vec![effect(1)], ..conformance::write("a", 0, 3) }];
-    let statement = PgBatch::of(&batch, &[], false).unwrap().rows.statement();
+    let statement = PgBatch::new(&batch, &[], false).unwrap().rows.statement();
     assert!(statement.contains("outbox") && !statement.contains("timer"));
 }
 

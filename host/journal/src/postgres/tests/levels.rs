@@ -3,8 +3,7 @@
 use sqlx::{Connection, PgConnection};
 
 use super::open;
-use crate::postgres::levels::require;
-use crate::{NodeFeature, NodeLevel, RetentionStore};
+use crate::{NodeLevel, OLDEST_NEIGHBOUR, ShardStore};
 
 const OURS: Option<NodeLevel> = Some(NodeLevel::OURS);
 const NEXT: NodeLevel = NodeLevel(NodeLevel::OURS.0 + 1);
@@ -27,14 +26,25 @@ pub(super) async fn registers(
 }
 
 #[tokio::test]
-async fn a_node_is_outdated_only_for_features_above_its_level() {
+async fn a_store_admits_the_oldest_neighbour_and_no_older_node() {
     let opened = open(1).await;
     let connection = &mut opened.store.connection().await.unwrap();
-    for (name, level) in [("old", None), ("present", OURS), ("later", Some(NEXT))] {
+    let oldest = OLDEST_NEIGHBOUR.level;
+    for level in [None, Some(NodeLevel(oldest.0 - 1))] {
+        assert!(!registers(connection, "old", level).await, "a migration must shut out {level:?}");
+    }
+    assert!(registers(connection, "neighbour", Some(oldest)).await);
+}
+
+#[tokio::test]
+async fn only_the_members_below_a_level_hold_it_up() {
+    let opened = open(1).await;
+    let connection = &mut opened.store.connection().await.unwrap();
+    for (name, level) in [("present", OURS), ("later", Some(NEXT))] {
         assert!(registers(connection, name, level).await);
     }
-    assert_eq!(opened.store.outdated_nodes(NodeFeature::Retention).await.unwrap(), ["old"]);
-    assert_eq!(require(&opened.store, NEXT).await.unwrap(), ["old", "present"]);
+    assert!(opened.store.require_level(NodeLevel::OURS).await.unwrap().is_empty());
+    assert_eq!(opened.store.require_level(NEXT).await.unwrap(), ["present"]);
 }
 
 #[tokio::test]
@@ -44,12 +54,12 @@ async fn a_node_may_come_back_until_a_feature_above_its_level_is_in_use() {
     assert!(registers(connection, "a", OURS).await && registers(connection, "b", OURS).await);
     opened.sql("UPDATE node SET state = 'fenced' WHERE peer_addr = 'a'").await;
     opened.sql("UPDATE node SET state = 'draining' WHERE peer_addr = 'b'").await;
-    assert_eq!(require(&opened.store, NEXT).await.unwrap(), ["b"]);
+    assert_eq!(opened.store.require_level(NEXT).await.unwrap(), ["b"]);
     assert!(registers(connection, "a", OURS).await);
 
     opened.sql("UPDATE node SET state = 'fenced'").await;
     for level in [NEXT, NodeLevel::OURS] {
-        assert!(require(&opened.store, level).await.unwrap().is_empty());
+        assert!(opened.store.require_level(level).await.unwrap().is_empty());
     }
     for (name, level) in [("a", OURS), ("new", OURS), ("new", None)] {
         assert!(!registers(connection, name, level).await, "{name} with {level:?}");
@@ -71,8 +81,9 @@ async fn a_feature_does_not_come_into_use_while_an_outdated_node_registers() {
         std::future::pending::<()>().await;
     };
     tokio::select! {
-        behind = require(&opened.store, NEXT) => assert!(!behind.is_ok_and(|it| it.is_empty())),
+        behind = opened.store.require_level(NEXT) => assert!(!behind.is_ok_and(|it| it.is_empty())),
         () = commit => {}
     }
-    assert_eq!(opened.number("SELECT min(level) FROM admitted_level").await, 0);
+    let admitted = opened.number("SELECT min(level) FROM admitted_level").await;
+    assert_eq!(admitted, i64::from(OLDEST_NEIGHBOUR.level));
 }

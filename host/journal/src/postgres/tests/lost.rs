@@ -12,7 +12,7 @@ async fn look_up(
     shard_writes: &[ShardWrite],
 ) -> Result<Vec<Fence>, StoreError> {
     let store = &opened.store.0;
-    let batch = PgBatch::of(batch, shard_writes, false).unwrap();
+    let batch = PgBatch::new(batch, shard_writes, false).unwrap();
     let mut lane = store.lanes[0].lock().await;
     store.reconcile(&mut lane, &batch, "it was lost").await
 }

@@ -77,7 +77,7 @@ async fn use_store(opened: &Opened, round: u64) {
         EntityWrite { timers: vec![cancel("u")], ..conformance::write(&id, 3, 0) },
     ];
     for write in writes.chunks(1) {
-        let batch = PgBatch::of(write, &[], false).unwrap();
+        let batch = PgBatch::new(write, &[], false).unwrap();
         find(&mut connection, fence, &batch.parts[0].evidence).await.unwrap();
         store.0.lanes[0].lock().await.put_back(connection);
         assert_eq!(store.commit(write, &[]).await.unwrap(), []);

@@ -7,7 +7,7 @@ use crate::kind::workflow::events::name;
 use crate::kind::workflow::rows::{PresentRun, present_run};
 use crate::limits::{REPLAY_BATCH_BYTES, REPLAY_BATCH_EVENTS};
 use stead_common::{Address, Message, Seq};
-use stead_journal::{Journal, NodeFeature, StoreError};
+use stead_journal::{Journal, StoreError};
 use stead_proto::workflow::v1::Status;
 
 /// Stands for trimmed runs. Every SDK restores a status, and the next run replaces it.
@@ -55,6 +55,5 @@ async fn needs_tombstone(
     newest: Seq,
 ) -> Result<bool, StoreError> {
     Ok(tombstone > Seq::ZERO
-        && (Lives::of(&journal.tasks_of(address).await?).began_at(newest) != tombstone
-            || !journal.outdated_nodes(NodeFeature::WorkflowRows).await?.is_empty()))
+        && Lives::of(&journal.tasks_of(address).await?).began_at(newest) != tombstone)
 }

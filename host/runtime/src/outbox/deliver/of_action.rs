@@ -11,8 +11,8 @@ use crate::outbox::effect::PendingEffect;
 use crate::outbox::memory::Outbox;
 use crate::request::Request;
 use stead_common::{Address, Fence, Seq, Status, clock};
-use stead_journal::{EffectId, EntityWrite, NewEffect, NodeFeature, ShardChange, ShardWrite};
-use stead_registry::kind::call::{ACTIONS_JOURNAL, KEY};
+use stead_journal::{EffectId, EntityWrite, NewEffect, ShardChange, ShardWrite};
+use stead_registry::kind::call::ACTIONS_JOURNAL;
 
 /// A stored effect that the outbox leaves alone until its first attempt has ended.
 pub(crate) struct AdoptedEffect {
@@ -39,16 +39,6 @@ impl Entities {
             .ok_or_else(|| Status::unavailable("this node has no shard"))?;
         if is_repeat && journal.effect(id).await.map_err(unreadable)?.is_some() {
             return Ok(None);
-        }
-        // An older node would send another key than the first attempt had.
-        if call.metadata.iter().any(|(name, _)| name == KEY)
-            && !journal
-                .outdated_nodes(NodeFeature::ActionEffects)
-                .await
-                .map_err(unreadable)?
-                .is_empty()
-        {
-            return Err(Status::unavailable("nodes of an earlier release are in the cluster"));
         }
         let mut write = EntityWrite::new(source.clone(), fence, Seq::ZERO, clock::unix_ms());
         write.effects.push(new.clone());
