@@ -41,6 +41,7 @@ use stead_runtime::secrets::keys::SecretKeys;
 use stead_runtime::secrets::{SECRETS_KEY_FILE, Secrets};
 use stead_runtime::test_clock::StartedNode;
 use stead_runtime::topic::{TopicPublisher, Topics};
+use stead_runtime::upgrade::WorkflowListing;
 use stead_runtime::workflow_list::WorkflowList;
 use stead_tables::QueryDatabase;
 use stead_wasm::Engine;
@@ -57,7 +58,7 @@ pub struct RunningNode {
     _tasks: [AbortOnDropHandle<()>; 4],
     _clock: Option<AbortOnDropHandle<()>>,
     _receipts: stead_runtime::driver::DrivenWork,
-    _workflows: stead_runtime::driver::DrivenWork,
+    _workflows: [stead_runtime::driver::DrivenWork; 2],
     otlp: OtlpExport,
 }
 
@@ -217,8 +218,9 @@ impl RunningNode {
             given_log.or(own_log),
         );
         let _receipts = entities.driver().drive(ReceiptSweep::new(journal.clone(), topics.clone()));
-        let list = WorkflowList::new(entities.clone(), registry.clone(), journal.clone());
-        let _workflows = entities.driver().drive(list);
+        let list = WorkflowList::new(registry.clone(), journal.clone());
+        let listing = WorkflowListing::new(entities.clone(), registry.clone(), journal.clone());
+        let _workflows = [entities.driver().drive(list), entities.driver().drive(listing)];
         let admin = Admin {
             registry: registry.clone(),
             verifier,

@@ -25,6 +25,17 @@ const TARGETS: [(&str, &str); 18] = [
 /// Modules of the runtime that earlier releases have inside `entity`.
 const FROM_ENTITY: [&str; 4] = ["atomic", "outbox", "schedules", "timers"];
 
+/// Modules whose conversions of old data have moved to a file of `stead_runtime::upgrade`.
+const TO_UPGRADE: [(&str, &str); 7] = [
+    ("stead::consumer", "from_ca77ce74"),
+    ("stead::consumer::table_upkeep", "from_ca77ce74"),
+    ("stead_runtime::consumer", "from_ca77ce74"),
+    ("stead_runtime::consumer::table_upkeep", "from_ca77ce74"),
+    ("stead_runtime::retention", "from_69c1b509"),
+    ("stead_runtime::retention::survey", "from_69c1b509"),
+    ("stead_runtime::workflow_list", "from_69c1b509"),
+];
+
 /// The clients of brokers log each attempt to connect, and their traces may have passwords. The host reports their faults.
 pub fn without_broker_clients(filter: &str) -> String {
     format!("async_nats=off,krafka=off,{filter}")
@@ -57,6 +68,9 @@ fn moved_targets() -> Vec<(String, String)> {
             targets.push((entity.to_owned(), present.clone()));
             targets.push((format!("{entity}::{module}"), present));
         }
+    }
+    for (earlier, file) in TO_UPGRADE {
+        targets.push((earlier.to_owned(), format!("stead_runtime::upgrade::{file}")));
     }
     targets.sort_by_key(|(earlier, _)| earlier.matches("::").count());
     targets
@@ -98,6 +112,8 @@ mod tests {
             ("stead::gateway=debug", "stead_gateway", "debug"),
             ("stead::gateway::exchange=off", "stead_gateway::exchange", "off"),
             ("stead::entity=debug", "stead_runtime::timers", "debug"),
+            ("stead::consumer=off", "stead_runtime::upgrade::from_ca77ce74", "off"),
+            ("stead_runtime::workflow_list=off", "stead_runtime::upgrade::from_69c1b509", "off"),
             ("stead_runtime::entity=debug", "stead_runtime::outbox", "debug"),
             ("stead_runtime::entity::outbox::load=off", "stead_runtime::outbox::load", "off"),
             ("stead::entity::atomic=warn,stead::entity=debug", "stead_runtime::atomic", "warn"),

@@ -7,6 +7,7 @@
 //! A [`WorkBacklog`] says what is due. It is asked from outside of the loops, so that one that hangs cannot hide it.
 
 mod backlog;
+mod entity_pages;
 #[cfg(test)]
 mod tests;
 mod work;
@@ -22,6 +23,7 @@ use crate::limits::WORK_STOP_MAX;
 use stead_journal::Journal;
 
 pub use backlog::{DueWork, WorkBacklog};
+pub(crate) use entity_pages::for_pages;
 pub use work::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
 
 /// Cheap to clone.

@@ -36,6 +36,8 @@ pub mod workflow_list;
 
 pub mod consumer;
 
+pub mod upgrade;
+
 pub mod retention;
 
 pub mod receipt_sweep;

@@ -8,7 +8,7 @@
 mod backlog;
 mod decode;
 mod entity_key;
-mod framing;
+pub(crate) mod framing;
 mod gate;
 mod handler;
 mod lanes;
@@ -17,8 +17,8 @@ mod operator;
 mod progress;
 mod publisher;
 mod reading;
-mod record;
-mod start;
+pub(crate) mod record;
+pub(crate) mod start;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};

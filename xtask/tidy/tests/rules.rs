@@ -56,6 +56,7 @@ const LAYERS: &[(&str, u32)] = &[
     ("replicated", 2),
     ("topic", 3),
     ("consumer", 3),
+    ("upgrade", 3),
     ("retention", 4),
     ("receipt_sweep", 4),
     ("workflow_list", 4),

@@ -5,7 +5,7 @@
 
 mod losses;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -13,18 +13,19 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::consumer::catching_up::CatchingUp;
-use crate::consumer::record::{self, RowSet, StoredRecord, ViewRecord};
+use crate::consumer::comparison;
+use crate::consumer::record::{RowSet, StoredRecord, ViewRecord};
 use crate::consumer::served::{ServedView, ServedViews};
 use crate::consumer::shard_position::{by_shard, is_recovered};
 use crate::consumer::stores::GroupStores;
 use crate::consumer::subscription::{Subscription, view_of};
 use crate::consumer::table_upkeep::{self, TableStates, TableUpkeep, ViewUpkeep};
-use crate::consumer::{adoption, comparison};
 use crate::limits;
+use crate::upgrade::from_ca77ce74;
 use stead_common::Shard;
 use stead_common::clock::{self, Instant};
 use stead_journal::StoreError;
-use stead_registry::{DeployError, Kind, Live, Registry, Service};
+use stead_registry::{Kind, Live, Registry, Service};
 use stead_tables::TableState;
 
 /// The groups of each live view, by its service.
@@ -81,7 +82,10 @@ impl Rebuild {
             drop(live);
             *self.served.waiting_reasons.lock() =
                 progress.values().flat_map(|view| view.waiting.clone()).collect();
-            has_adopted = has_adopted || self.adopt_undeployed().await.is_ok();
+            has_adopted = has_adopted
+                || from_ca77ce74::adopt_undeployed(&self.registry, &self.stores.journal)
+                    .await
+                    .is_ok();
             if !is_busy && self.is_leader() && sweep.as_ref().is_none_or(|it| it.is_finished()) {
                 let swept = table_upkeep::sweep(self.stores.clone()).map(|swept| {
                     _ = swept.inspect_err(
@@ -103,29 +107,6 @@ impl Rebuild {
         }
     }
 
-    /// Nobody knows the code of rows whose view is not deployed, so a view that comes back must not take them for its own.
-    async fn adopt_undeployed(&self) -> Result<(), DeployError> {
-        let groups = self.stored_groups().await?;
-        let services: BTreeSet<&str> =
-            groups.iter().filter_map(|it| record::service_of(it)).collect();
-        for service in services {
-            let mut stored = StoredRecord::read(&self.stores.journal, service).await?;
-            if !stored.is_new() {
-                continue;
-            }
-            self.registry.follow().await?;
-            if self.registry.live().module_of(service).is_none() {
-                stored.record = adoption::adopt(&groups, service, None);
-                stored.store(&self.stores.journal, service).await?;
-            }
-        }
-        Ok(())
-    }
-
-    async fn stored_groups(&self) -> Result<Vec<String>, StoreError> {
-        self.stores.journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await
-    }
-
     /// Returns whether rows are being compared or built, or have to be deleted.
     async fn step(
         &self,
@@ -138,8 +119,8 @@ impl Rebuild {
             (service.name.as_str(), service.module.digest, &*view.definition);
         let mut stored = StoredRecord::read(&self.stores.journal, name).await?;
         if stored.is_new() {
-            stored.record =
-                adoption::adopt(&self.stored_groups().await?, name, Some((definition, module)));
+            let groups = from_ca77ce74::stored_groups(&self.stores.journal).await?;
+            stored.record = from_ca77ce74::adopt(&groups, name, Some((definition, module)));
         }
         // First of all, or the view could wait for an entity that has come since the deploy.
         let is_empty = stored.record.served.is_none()

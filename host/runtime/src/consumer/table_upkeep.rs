@@ -4,21 +4,20 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use futures_util::{FutureExt, TryStreamExt};
-use tokio::sync::mpsc;
+use futures_util::FutureExt;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::consumer::record::{self, RowSet, ViewRecord};
 use crate::consumer::served::ServedViews;
-use crate::consumer::shard_position::{FEED_START, by_shard};
 use crate::consumer::stores::GroupStores;
 use crate::limits;
+use crate::upgrade::from_ca77ce74;
 use stead_common::clock::{self, Instant};
-use stead_common::{Digest, Shard, backoff};
+use stead_common::{Digest, backoff};
 use stead_journal::{Journal, StoreError};
 use stead_registry::group_record::GroupRecord;
 use stead_registry::{Live, Service};
-use stead_tables::{CopiedRow, TableError, TablePosition, TableProgress, TableState, ViewTable};
+use stead_tables::{TableError, TableState, ViewTable};
 
 /// By the id of the table.
 pub type TableStates = HashMap<u64, TableState>;
@@ -155,7 +154,9 @@ async fn copy(
     let (source, own, group) = (source.and_then(|rows| rows.table()), table.id, &table.group);
     let export = |pages| async move {
         match source {
-            Some(same) if same.id == own => export_old_rows(journal, &same.group, pages).await,
+            Some(same) if same.id == own => {
+                from_ca77ce74::export_old_rows(journal, &same.group, pages).await
+            }
             Some(other) => {
                 let progress = database.export(&other, pages).await?;
                 let record = GroupRecord {
@@ -169,40 +170,6 @@ async fn copy(
         }
     };
     database.fill(&table, (&view.row, step), export).await
-}
-
-/// The rows that an earlier release has stored beside the journal. None if they are damaged.
-async fn export_old_rows(
-    journal: &Journal,
-    group: &str,
-    pages: mpsc::Sender<Vec<CopiedRow>>,
-) -> Result<Option<TableProgress>, TableError> {
-    let mut old = journal.old_rows(group).await?;
-    loop {
-        let page = match old.pages.try_next().await {
-            Ok(Some(page)) => page,
-            Ok(None) => break,
-            Err(error @ StoreError::Corrupt { .. }) => {
-                tracing::warn!(group, %error, "the stored rows of a view cannot be copied");
-                return Ok(None);
-            }
-            Err(error) => return Err(error.into()),
-        };
-        let page = page.into_iter().map(|(entity_id, message)| CopiedRow {
-            field: 0,
-            entity_id,
-            number: 0,
-            message,
-        });
-        pages.send(page.collect()).await.map_err(|_| TableError::Moved)?;
-    }
-    let offsets = by_shard(old.positions);
-    let position =
-        |shard| TablePosition::new(shard, offsets.get(&shard).copied().unwrap_or(FEED_START));
-    Ok(Some(TableProgress {
-        positions: (0..journal.feeds()).map(Shard).map(position).collect(),
-        laggards: old.laggards,
-    }))
 }
 
 async fn complete(
@@ -259,11 +226,6 @@ pub async fn sweep(GroupStores { journal, database }: GroupStores) -> Result<(),
     let is_ready = |rows: &RowSet| {
         tables.iter().any(|it| it.table.id == rows.table_id && it.state == TableState::Ready)
     };
-    let mut old = journal.groups(None, limits::CONSUMER_GROUPS_MAX * 4).await?;
-    old.retain(|group| sets().any(|rows| rows.group == *group && is_ready(rows)));
-    for group in old {
-        journal.delete_view(&group).await?;
-        journal.delete_group(&group).await?;
-    }
-    Ok(())
+    let is_copied = |group: &str| sets().any(|rows| rows.group == group && is_ready(rows));
+    from_ca77ce74::delete_old_rows(&journal, is_copied).await
 }

@@ -8,14 +8,15 @@ use prost::Message as _;
 use crate::consumer::GroupStores;
 use crate::entity::endings::forks::{self, ForkLife};
 use crate::entity::store_errors::{unconfirmed, unreadable};
-use crate::limits::LIST_PAGE_MAX;
+use crate::limits::{LIST_PAGE_MAX, PURGE_AFTER_DEFAULT};
 use crate::replicated::Knowledge;
 use crate::request::CallError;
 use crate::retention::erase::Erasing;
 use crate::retention::log::{self, ErasureIndex};
 use crate::retention::outcome::fence_of;
 use crate::retention::record::RetentionRecord;
-use crate::retention::{gate, late_forks, survey};
+use crate::retention::{gate, late_forks};
+use crate::upgrade::from_ca77ce74;
 use stead_common::{Address, Seq, Status, clock};
 use stead_journal::{Deleted, EntityFilter, EntityWrite, Erasure, Journal, StoreError, TaskKind};
 use stead_registry::kind::ending::{self, TaskDetail};
@@ -65,7 +66,9 @@ pub async fn reapply(stores: &GroupStores, entries: &[Erasure]) -> Result<(usize
             .into_iter()
             .map(|it| (it, ALL_LIVES)),
     );
-    survey::find_older_ones(journal, None).await.map_err(unreadable)?;
+    if !RetentionRecord::read(journal).await.map_err(unreadable)?.value.has_older_ones {
+        from_ca77ce74::find_older_ones(journal, PURGE_AFTER_DEFAULT).await.map_err(unreadable)?;
+    }
     // An erasure takes the forks with it, unless they were gone by then.
     for (address, end) in addresses.clone() {
         for (fork, life) in

@@ -1,34 +1,25 @@
-//! Gives tasks to entities whose writes have not set them: those that earlier releases have deleted, and those that were
-//! there before their type got an expiry or a trim. It also finds the forks and the expiries of earlier releases.
+//! Gives tasks to the entities that were there before their type got an expiry or a trim. It also runs the conversions that
+//! retention needs of earlier releases.
 //!
 //! The owner of the first shard does it. A record in the store says what is done.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::watch;
 
-use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
+use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep, for_pages};
 use crate::entity::endings::Clearance;
-use crate::limits::{
-    ENTITIES_ENDED_AT_ONCE, LIST_PAGE_MAX, PURGE_AFTER_DEFAULT, RETENTION_LOOKS_EVERY,
-    SURVEY_REPEATED_AFTER,
-};
+use crate::limits::{RETENTION_LOOKS_EVERY, SURVEY_REPEATED_AFTER};
 use crate::retention::outcome::RetentionNode;
 use crate::retention::record::{RetentionRecord, RetentionRule};
 use crate::retention::{fast_clock, log};
-use stead_common::{Address, Revision, Seq, Shard, clock};
-use stead_journal::{Deleted, EntityFilter, Fork, Journal, StoreError, TaskKey, TaskUpdate};
-use stead_registry::history;
+use crate::upgrade::{from_69c1b509, from_ca77ce74};
+use stead_common::{Address, Revision, Shard, clock};
+use stead_journal::{EntityFilter, Journal, StoreError, TaskKey};
 use stead_registry::host_record::{HostRecord, RecordKey};
 use stead_registry::kind::ending;
-use stead_registry::kind::lives::Lives;
 use stead_registry::{Live, Service};
-
-/// So much of the beginning of each journal is read.
-const SURVEYED_BYTES: usize = 16 * crate::limits::KIB;
 
 pub struct RetentionSurvey {
     node: Arc<RetentionNode>,
@@ -56,7 +47,7 @@ impl ShardWork for RetentionSurvey {
         if self.known.has_older_ones && journal.owned_shards().epoch(Shard(0)).is_some() {
             fast_clock::follow(&self.node, &mut self.known).await?;
             if self.known.marks_due_ms <= clock::unix_ms() {
-                self.known.marks_due_ms = mark_expiries(journal).await?;
+                self.known.marks_due_ms = mark_expiries_once(journal).await?;
             }
         }
         Ok(NextStep::After(RETENTION_LOOKS_EVERY))
@@ -91,7 +82,7 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
         let log_file = node.log_file.as_ref().map(|file| file.to_string_lossy().into_owned());
         record.log_file = log_file.unwrap_or_default();
         if !record.has_older_ones {
-            find_older_ones(journal, Some(node)).await?;
+            from_ca77ce74::find_older_ones(journal, node.entities.endings().purge_after).await?;
             record.has_older_ones = true;
         } else if record.revision <= live.revision.0
             || node.newest_revision().await.is_some_and(|it| it.revision == live.revision)
@@ -111,102 +102,15 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
     Ok(())
 }
 
-/// An earlier release has an entity's own expiry only in the task that a deletion cancels, so a restore would not find it.
 /// Returns when this is due: never once it is done, or at a time that a node of 0.2.0 has set.
-async fn mark_expiries(journal: &Journal) -> Result<u64, StoreError> {
+async fn mark_expiries_once(journal: &Journal) -> Result<u64, StoreError> {
     let due_ms = RetentionRecord::read(journal).await?.value.marks_due_ms;
     if due_ms > clock::unix_ms() {
         return Ok(due_ms);
     }
-    let (mut page, mut count) = (journal.list_tasks(None, LIST_PAGE_MAX).await?, 0);
-    while let Some(last) = page.last() {
-        let (began, mut marks) = (clock::now(), Vec::new());
-        for tasks in page.chunk_by(|one, next| one.address == next.address) {
-            let address = &tasks[0].address;
-            // The end of a page may cut off further tasks.
-            let mark = match *address == last.address {
-                true => Lives::of(&journal.tasks_of(address).await?).missing_mark,
-                false => Lives::of(tasks).missing_mark,
-            };
-            // A life without events has no state to restore.
-            if let Some(mark) = mark
-                && journal.load(address, Some(Seq::ZERO)).await?.seq >= mark.key.seq
-            {
-                marks.push((address.clone(), mark));
-            }
-        }
-        if !marks.is_empty() {
-            journal.add_tasks(&marks).await?;
-        }
-        count += marks.len();
-        tokio::time::sleep(began.elapsed()).await;
-        page = journal.list_tasks(Some((&last.address, last.key)), LIST_PAGE_MAX).await?;
-    }
-    if count > 0 {
-        tracing::info!(count, "restores now find the expiries that an earlier release has stored");
-    }
+    from_69c1b509::mark_expiries(journal).await?;
     let note = |record: &mut RetentionRecord| record.marks_due_ms = ending::NEVER_MS;
     HostRecord::change(journal, RecordKey::Retention, note).await.map(|()| ending::NEVER_MS)
-}
-
-/// Looks at every entity once. The deleted ones get their whole grace period from now on.
-pub async fn find_older_ones(
-    journal: &Journal,
-    node: Option<&RetentionNode>,
-) -> Result<(), StoreError> {
-    if node.is_none() && RetentionRecord::read(journal).await?.value.has_older_ones {
-        return Ok(());
-    }
-    let purge_after = node.map_or(PURGE_AFTER_DEFAULT, |node| node.entities.endings().purge_after);
-    let filter = EntityFilter { deleted: Deleted::With, ..EntityFilter::default() };
-    for_pages(journal, filter, |addresses| async move {
-        let found = stream::iter(addresses).map(|address| older_one(journal, address, purge_after));
-        let tasks: Vec<_> = found.buffer_unordered(ENTITIES_ENDED_AT_ONCE).try_collect().await?;
-        Ok(tasks.into_iter().flatten().collect())
-    })
-    .await
-}
-
-/// Records the entity if it is a fork, and returns the purge of its last deletion.
-async fn older_one(
-    journal: &Journal,
-    address: Address,
-    purge_after: Duration,
-) -> Result<Option<(Address, TaskUpdate)>, StoreError> {
-    let (mut from, mut tombstone) = (Seq(1), None);
-    loop {
-        let page = match journal.events(&address, from, LIST_PAGE_MAX, SURVEYED_BYTES).await {
-            Err(StoreError::Corrupt { .. }) => break,
-            page => page?,
-        };
-        for stored in &page.events {
-            if let Some(forked) = history::fork(&stored.event) {
-                for id in history::sources(&forked) {
-                    let source = Address::new(address.journal.clone(), id);
-                    journal
-                        .add_fork(&Fork {
-                            source,
-                            id: address.id.clone(),
-                            at_ms: stored.at_ms,
-                            source_life: Seq::ZERO,
-                        })
-                        .await?;
-                }
-            }
-            tombstone = ending::reason(&stored.event).map(|_| stored.seq).or(tombstone);
-        }
-        // A fork shows in the first event, and a deletion that still holds in the newest.
-        match page.events.last() {
-            Some(last) if page.more && from == Seq(1) => {
-                let newest = journal.newest_events(std::slice::from_ref(&address)).await;
-                let newest = newest.ok().and_then(|mut it| it.pop().flatten());
-                from = newest.map_or(last.seq.plus(1), |it| it.seq);
-            }
-            _ => break,
-        }
-    }
-    let due_ms = Some(ending::later(clock::unix_ms(), purge_after));
-    Ok(tombstone.map(|seq| (address, ending::task(ending::purge(seq), due_ms))))
 }
 
 /// Has the entities of each type looked at whose rule has changed. A revision that was missed may have had any.
@@ -250,29 +154,4 @@ async fn follow_types(
     }
     (record.revision, record.rules) = (live.revision.0, rules);
     Ok(())
-}
-
-/// Adds the tasks that each page of entities gets, and rests for as long as the page took.
-async fn for_pages<F>(
-    journal: &Journal,
-    mut filter: EntityFilter,
-    tasks_of: impl Fn(Vec<Address>) -> F,
-) -> Result<(), StoreError>
-where
-    F: Future<Output = Result<Vec<(Address, TaskUpdate)>, StoreError>>,
-{
-    filter.limit = LIST_PAGE_MAX;
-    loop {
-        let (began, page) = (clock::now(), journal.entities(&filter).await?);
-        let addresses: Vec<Address> = page.entities.into_iter().map(|it| it.address).collect();
-        filter.after = addresses.last().cloned();
-        let tasks = tasks_of(addresses).await?;
-        if !tasks.is_empty() {
-            journal.add_tasks(&tasks).await?;
-        }
-        if !page.more {
-            return Ok(());
-        }
-        tokio::time::sleep(began.elapsed()).await;
-    }
 }

@@ -1,13 +1,10 @@
 //! Decides where a reading starts. If that could apply old messages or skip new ones, the error asks for an operator.
 
-use std::sync::Arc;
-
-use crate::topic::framing::KeyReading;
-use crate::topic::record::{PositionRecord, SubscriptionRecord, TopicPosition};
+use crate::topic::record::{PositionRecord, TopicPosition};
 use stead_common::broker::{self, BrokerTopic, Brokers, MessageMark, PartitionOffsets, TopicLog};
 use stead_common::clock;
 use stead_common::config::BrokerKind;
-use stead_journal::{Journal, StoreError};
+use stead_journal::Journal;
 use stead_registry::Start;
 use stead_registry::host_record::{HostRecord, RecordKey};
 
@@ -104,73 +101,6 @@ impl ReadingStart<'_> {
             "the position was beyond the end, {end}, so the broker has lost messages and uses their offsets again"
         );
         Err(ask_operator(self.name, &reason))
-    }
-
-    /// All subscriptions that feed one journal must name its entities alike, also under a new group.
-    /// `siblings` names the live ones, which may not have been taken over yet.
-    pub async fn key_reading(
-        &self,
-        record: &mut PositionRecord,
-        siblings: &[Arc<str>],
-    ) -> Result<KeyReading, StoreError> {
-        if record.verbatim_keys_for.is_none() && self.log.kind == BrokerKind::Kafka {
-            let mut is_verbatim = false;
-            for name in siblings {
-                is_verbatim |=
-                    !SubscriptionRecord::read(self.journal, name).await?.furthest.is_empty();
-            }
-            let all = HostRecord::<PositionRecord>::positions(self.journal).await?;
-            is_verbatim |=
-                all.iter().any(|(_, it)| it.verbatim_keys_for.as_deref() == Some(self.target));
-            record.verbatim_keys_for = is_verbatim.then(|| self.target.into());
-        }
-        Ok(if record.verbatim_keys_for.is_some() {
-            KeyReading::Verbatim
-        } else {
-            KeyReading::Decoded
-        })
-    }
-
-    /// Adds what a node has read that leaves the position to the broker.
-    pub async fn take_over(&self, record: &mut PositionRecord) -> Result<(), String> {
-        let older =
-            SubscriptionRecord::read(self.journal, self.name).await.map_err(|it| it.to_string())?;
-        let Some(topic) = older.read_by_older_node(record) else { return Ok(()) };
-        if !older.incarnation.is_empty() {
-            record.verbatim_keys_for = Some(self.target.into());
-        }
-        let (fresh, offsets) = if older.furthest.is_empty() {
-            let log = match self.brokers.log(&topic, self.group).await {
-                Ok(log) => log,
-                Err(error) if topic.overlaps(self.topic) => return Err(error.to_string()),
-                Err(_) => return Ok(()),
-            };
-            if log.group.is_empty() {
-                let is_lost = topic.overlaps(self.topic)
-                    && record.find(&topic.name, &log).is_none()
-                    && self.may_have_read(&log).await?;
-                let reason = "the broker has lost the group, and the store has no position yet";
-                return if is_lost { Err(ask_operator(self.name, reason)) } else { Ok(()) };
-            }
-            (TopicPosition::new(&topic.name, &log), log.group)
-        } else {
-            let (name, log_id) = (topic.name, older.incarnation);
-            (TopicPosition { name, log_id, ..TopicPosition::default() }, older.furthest)
-        };
-        let known = record.positions.iter().find(|it| it.key() == fresh.key() && !it.is_moved);
-        let mut position = known.filter(|it| !it.is_copy).cloned().unwrap_or(fresh);
-        position.catch_up(&offsets);
-        (position.newest_ms, position.newest_offset) = (clock::unix_ms(), None);
-        record.put(position);
-        Ok(())
-    }
-
-    /// An older node does not say which stream it has read. One that did not exist at the last deploy counts as new.
-    async fn may_have_read(&self, log: &TopicLog) -> Result<bool, String> {
-        let revision = self.journal.newest_revision().await.map_err(|it| it.to_string())?;
-        let life_ms = log.identity.created_ns / 1_000_000..=clock::unix_ms();
-        Ok(ends(log)? != firsts(log)
-            && revision.is_some_and(|it| life_ms.contains(&it.created_at_ms)))
     }
 
     /// A stream that is restored or mirrored under its own name keeps the numbers and the times of its messages.
@@ -272,12 +202,6 @@ impl ReadingStart<'_> {
             }
         }
         Ok(offsets)
-    }
-
-    /// Whether an older node has begun this topic, so that `from: NOW` holds no longer.
-    async fn has_begun(&self) -> Result<bool, String> {
-        let older = SubscriptionRecord::read(self.journal, self.name).await;
-        Ok(older.map_err(|it| it.to_string())?.topic == self.topic.to_string())
     }
 
     /// Whether the log has old messages, or a group that somebody has set.
