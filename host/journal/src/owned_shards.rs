@@ -195,6 +195,14 @@ impl OwnedShards {
         (state != 0 && state & CLOSING == 0).then_some(Epoch(state >> 1))
     }
 
+    /// Whether this node does the work that one node does for the whole cluster: it serves the first shard. That ends when
+    /// the hand-over begins, so that no such work starts just before the next leader starts it too.
+    ///
+    /// It is no fence. Two nodes may lead for a moment, so the work must be safe to repeat.
+    pub fn is_leader(&self) -> bool {
+        self.served(Shard(0)).is_some()
+    }
+
     /// Returns once commands may no longer enter the shard under `epoch`.
     pub async fn left(&self, shard: Shard, epoch: Epoch) {
         let mut served = self.0.served.subscribe();
@@ -312,6 +320,17 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn a_node_leads_until_it_begins_to_hand_the_first_shard_over() {
+        let owned = OwnedShards::of_member(2);
+        owned.grant(Shard(1), Epoch(1));
+        assert!(!owned.is_leader());
+        owned.grant(Shard(0), Epoch(1));
+        assert!(owned.is_leader());
+        owned.close(Shard(0), Epoch(1));
+        assert!(!owned.is_leader());
+    }
 
     const SHARD: Shard = Shard(3);
 

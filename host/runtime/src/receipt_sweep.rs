@@ -1,6 +1,6 @@
 //! Deletes expired receipts, except those whose calls pending work may repeat.
 //!
-//! The owner of the first shard does it for the whole store. It needs no fence, because work that has ended stays so.
+//! The leader does it for the whole store. It needs no fence, because work that has ended stays so.
 
 mod bulk_runs;
 
@@ -80,7 +80,7 @@ impl ShardWork for ReceiptSweep {
         if self.round_began.elapsed() >= HELD_RECEIPTS_SWEPT_EVERY {
             (self.swept_ms, self.round_began) = (0, clock::now());
         }
-        if self.journal.owned_shards().served(Shard(0)).is_none() {
+        if !self.journal.owned_shards().is_leader() {
             self.subscriptions.clear();
             self.swept_ms = 0;
             self.journal.metrics().receipts_held.set(0);

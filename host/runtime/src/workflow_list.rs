@@ -6,9 +6,9 @@ use tokio::sync::watch;
 
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
 use crate::limits::{WORKFLOWS_COUNTED_EVERY, WORKFLOWS_COUNTED_MAX};
+use stead_common::Revision;
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::WorkflowLabels;
-use stead_common::{Revision, Shard};
 use stead_journal::{Journal, StoreError, WorkflowState};
 use stead_registry::{Kind, Registry, Service};
 
@@ -48,7 +48,7 @@ impl WorkflowList {
         Self { revisions: registry.watch(), registry, journal, counted_at: None }
     }
 
-    /// The owner of the first shard counts for the whole cluster.
+    /// The leader counts for the whole cluster.
     async fn count(&self, services: &[Arc<Service>]) -> Result<(), StoreError> {
         let (metrics, mut counts) = (self.journal.metrics(), Vec::new());
         for service in services {
@@ -60,7 +60,7 @@ impl WorkflowList {
             WorkflowState::ENDED
                 .into_iter()
                 .for_each(|end| drop(metrics.workflow_ends.get_or_create(&labels(end))));
-            if self.journal.owned_shards().served(Shard(0)).is_some() {
+            if self.journal.owned_shards().is_leader() {
                 for state in WorkflowState::OPEN {
                     let count = self.journal.count_workflows(
                         &service.journal,

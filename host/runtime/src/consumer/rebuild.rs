@@ -234,9 +234,8 @@ impl Rebuild {
         Ok(is_busy || record.building.is_some() || !record.retired.is_empty())
     }
 
-    /// Some work is done by only one node of a cluster.
     fn is_leader(&self) -> bool {
-        self.stores.journal.owned_shards().epoch(Shard(0)).is_some()
+        self.stores.journal.owned_shards().is_leader()
     }
 
     /// Whether the newest module agrees with the others that wrote the rows, once that is known.

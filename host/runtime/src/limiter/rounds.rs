@@ -13,7 +13,7 @@ use crate::limits::{
     LIMIT_CLOCK_SETBACK_MAX, LIMIT_RECORDS_SWEPT_EVERY, LIST_PAGE_MAX, WALL_CLOCK_LOOKS_EVERY,
 };
 use stead_common::telemetry::LimitLabels;
-use stead_common::{Message, Revision, Shard, clock};
+use stead_common::{Message, Revision, clock};
 use stead_journal::{EffectId, Journal, LIMIT_RECORDS, StoreError};
 use stead_registry::{DeclaredLimit, LimitKey, Registry};
 
@@ -130,7 +130,7 @@ fn decode(stored: &Message) -> LimitRecord {
     })
 }
 
-/// The owner of the first shard deletes the records that have expired, also those of limits that are gone.
+/// The leader deletes the records that have expired, also those of limits that are gone.
 pub(super) struct LimitSweep(pub(super) Journal);
 
 impl ShardWork for LimitSweep {
@@ -140,7 +140,7 @@ impl ShardWork for LimitSweep {
 
     async fn step(&mut self, _: &WorkStep) -> Result<NextStep, WorkError> {
         let (journal, mut after) = (&self.0, None);
-        while journal.owned_shards().served(Shard(0)).is_some() {
+        while journal.owned_shards().is_leader() {
             let page = journal.list_view(LIMIT_RECORDS, after.as_deref(), LIST_PAGE_MAX).await?;
             if page.is_empty() {
                 break;

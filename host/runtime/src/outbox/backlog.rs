@@ -90,9 +90,10 @@ impl ShardWork for DeadLetterCount {
     async fn step(&mut self, _: &WorkStep) -> Result<NextStep, WorkError> {
         let EffectBacklog(outbox) = &*self.0;
         let runner = &outbox.commands.runner;
-        let count = match runner.owned_shards.served(Shard(0)) {
-            Some(_) => runner.journal.count_dead_letters(DEAD_LETTERS_COUNTED_MAX).await?,
-            None => 0,
+        let count = if runner.owned_shards.is_leader() {
+            runner.journal.count_dead_letters(DEAD_LETTERS_COUNTED_MAX).await?
+        } else {
+            0
         };
         runner.metrics.dead_letters.set(count as i64);
         Ok(NextStep::After(WORK_MEASURED_EVERY))

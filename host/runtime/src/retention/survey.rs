@@ -1,7 +1,7 @@
 //! Gives tasks to the entities that were there before their type got an expiry or a trim. It also runs the conversions that
 //! retention needs of earlier releases.
 //!
-//! The owner of the first shard does it. A record in the store says what is done.
+//! The leader does it. A record in the store says what is done.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::retention::outcome::RetentionNode;
 use crate::retention::record::{RetentionRecord, RetentionRule};
 use crate::retention::{fast_clock, log};
 use crate::upgrade::{from_69c1b509, from_ca77ce74};
-use stead_common::{Address, Revision, Shard, clock};
+use stead_common::{Address, Revision, clock};
 use stead_journal::{EntityFilter, Journal, StoreError, TaskKey};
 use stead_registry::host_record::{HostRecord, RecordKey};
 use stead_registry::kind::ending;
@@ -44,7 +44,7 @@ impl ShardWork for RetentionSurvey {
         self.revisions.mark_unchanged();
         step(&self.node, &mut self.known).await?;
         let journal = &self.node.journal;
-        if self.known.has_older_ones && journal.owned_shards().epoch(Shard(0)).is_some() {
+        if self.known.has_older_ones && journal.owned_shards().is_leader() {
             fast_clock::follow(&self.node, &mut self.known).await?;
             if self.known.marks_due_ms <= clock::unix_ms() {
                 self.known.marks_due_ms = mark_expiries_once(journal).await?;
@@ -63,7 +63,7 @@ impl ShardWork for RetentionSurvey {
 async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), StoreError> {
     let (journal, live) = (&node.journal, node.registry.live());
     let clearance = &node.entities.endings().clearance;
-    let is_leader = journal.owned_shards().epoch(Shard(0)).is_some();
+    let is_leader = journal.owned_shards().is_leader();
     let is_again = |record: &RetentionRecord| (1..=clock::unix_ms()).contains(&record.again_ms);
     let is_behind = known.revision != live.revision.0 || is_again(known);
     // A store without a revision stays empty, so that it can be copied into.
