@@ -66,8 +66,8 @@ pub async fn reapply(stores: &GroupStores, entries: &[Erasure]) -> Result<(usize
             .into_iter()
             .map(|it| (it, ALL_LIVES)),
     );
-    if !RetentionRecord::read(journal).await.map_err(unreadable)?.value.has_older_ones {
-        from_ca77ce74::find_older_ones(journal, PURGE_AFTER_DEFAULT).await.map_err(unreadable)?;
+    if !RetentionRecord::read(journal).await.map_err(unreadable)?.value.has_scanned_entities {
+        from_ca77ce74::scan_entities(journal, PURGE_AFTER_DEFAULT).await.map_err(unreadable)?;
     }
     // An erasure takes the forks with it, unless they were gone by then.
     for (address, end) in addresses.clone() {

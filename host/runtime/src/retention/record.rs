@@ -10,9 +10,9 @@ use stead_registry::{Keep, Live, Service};
 /// Earlier releases have their rules as text, under the tag 3.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RetentionRecord {
-    /// The deletions and forks of earlier releases are found.
+    /// The one scan of all entities, which finds the deletions and forks of earlier releases, has finished.
     #[prost(bool, tag = "1")]
-    pub has_older_ones: bool,
+    pub has_scanned_entities: bool,
     /// The revision whose types are surveyed.
     #[prost(uint64, tag = "2")]
     pub revision: u64,

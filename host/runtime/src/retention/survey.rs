@@ -44,7 +44,7 @@ impl ShardWork for RetentionSurvey {
         self.revisions.mark_unchanged();
         step(&self.node, &mut self.known).await?;
         let journal = &self.node.journal;
-        if self.known.has_older_ones && journal.owned_shards().is_leader() {
+        if self.known.has_scanned_entities && journal.owned_shards().is_leader() {
             fast_clock::follow(&self.node, &mut self.known).await?;
             if self.known.marks_due_ms <= clock::unix_ms() {
                 self.known.marks_due_ms = mark_expiries_once(journal).await?;
@@ -67,7 +67,9 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
     let is_again = |record: &RetentionRecord| (1..=clock::unix_ms()).contains(&record.again_ms);
     let is_behind = known.revision != live.revision.0 || is_again(known);
     // A store without a revision stays empty, so that it can be copied into.
-    if live.revision == Revision::default() || known.has_older_ones && !(is_leader && is_behind) {
+    if live.revision == Revision::default()
+        || known.has_scanned_entities && !(is_leader && is_behind)
+    {
         return Ok(());
     }
     let mut stored = RetentionRecord::read(journal).await?;
@@ -81,9 +83,9 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
         record.log_identity = node.log_file.as_deref().and_then(log::identity).unwrap_or_default();
         let log_file = node.log_file.as_ref().map(|file| file.to_string_lossy().into_owned());
         record.log_file = log_file.unwrap_or_default();
-        if !record.has_older_ones {
-            from_ca77ce74::find_older_ones(journal, node.entities.endings().purge_after).await?;
-            record.has_older_ones = true;
+        if !record.has_scanned_entities {
+            from_ca77ce74::scan_entities(journal, node.entities.endings().purge_after).await?;
+            record.has_scanned_entities = true;
         } else if record.revision <= live.revision.0
             || node.newest_revision().await.is_some_and(|it| it.revision == live.revision)
         {
@@ -94,7 +96,7 @@ async fn step(node: &RetentionNode, known: &mut RetentionRecord) -> Result<(), S
             return Ok(());
         }
     }
-    if stored.value.has_older_ones {
+    if stored.value.has_scanned_entities {
         clearance
             .send_if_modified(|it| std::mem::replace(it, Clearance::Given) != Clearance::Given);
     }

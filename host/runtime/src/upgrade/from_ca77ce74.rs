@@ -22,10 +22,11 @@ use stead_tables::{CopiedRow, TableError, TablePosition, TableProgress};
 const SURVEYED_BYTES: usize = 16 * crate::limits::KIB;
 
 /// Looks at every entity once. The deleted ones get their whole grace period from now on.
-pub async fn find_older_ones(journal: &Journal, purge_after: Duration) -> Result<(), StoreError> {
+pub async fn scan_entities(journal: &Journal, purge_after: Duration) -> Result<(), StoreError> {
     let filter = EntityFilter { deleted: Deleted::With, ..EntityFilter::default() };
     for_pages(journal, filter, |addresses| async move {
-        let found = stream::iter(addresses).map(|address| older_one(journal, address, purge_after));
+        let found =
+            stream::iter(addresses).map(|address| scan_entity(journal, address, purge_after));
         let tasks: Vec<_> = found.buffer_unordered(ENTITIES_ENDED_AT_ONCE).try_collect().await?;
         Ok(tasks.into_iter().flatten().collect())
     })
@@ -33,7 +34,7 @@ pub async fn find_older_ones(journal: &Journal, purge_after: Duration) -> Result
 }
 
 /// Records the entity if it is a fork, and returns the purge of its last deletion.
-async fn older_one(
+async fn scan_entity(
     journal: &Journal,
     address: Address,
     purge_after: Duration,
