@@ -6,7 +6,7 @@ use crate::limits::MESSAGE_HEADER_BYTES_MAX;
 use stead_codec::json_members;
 
 /// How a Kafka key becomes an entity's id.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub enum KeyReading {
     /// Debezium's objects give their columns, and binary keys are written in hexadecimal.
     Decoded,

@@ -4,7 +4,7 @@ use crate::limits::SUBSCRIPTION_MOVE_MAX;
 use crate::topic::Topics;
 use crate::topic::reading::TopicGroup;
 use crate::topic::record::{PositionRecord, SubscriptionRecord, TopicPosition};
-use crate::topic::start::{ReadingStart, ends, firsts};
+use crate::topic::start::{ReadingStart, StartFault, ends, firsts};
 use stead_common::broker::PartitionOffsets;
 use stead_common::config::BrokerKind;
 use stead_common::{Status, clock};
@@ -45,8 +45,11 @@ impl Topics {
         let moved = loop {
             let mut stored = PositionRecord::read(journal, name).await.map_err(unavailable)?;
             let record = &mut stored.value;
-            // The move is the way out if an older node's position cannot be found.
-            _ = start.take_over(record).await;
+            match start.take_over(record).await {
+                Err(StartFault::Store(error)) => return Err(unavailable(error)),
+                // The move is the way out if an earlier release's position cannot be found.
+                Ok(()) | Err(StartFault::Broker(_) | StartFault::NeedsOperator { .. }) => {}
+            }
             let last = record.positions.iter().find(|it| !it.is_copy).cloned().unwrap_or_default();
             let own = record.find(&topic.name, &log).cloned().unwrap_or_default();
             let next = resolve(&start, to, &own.next, &last.next).await?;

@@ -213,7 +213,8 @@ impl GroupReading {
         let log = brokers.log(topic, group).await.map_err(|it| it.to_string())?;
         let mut record = PositionRecord::read(journal, name).await.map_err(of_store)?;
         let start = self.group.start_in(handler, topic, &log);
-        let mut position = start.find(&mut record.value).await?;
+        let mut position =
+            start.find(&mut record.value).await.map_err(|fault| fault.to_string())?;
         let mut siblings = TopicGroup::all(&handler.registry.live());
         siblings.retain(|_, it| it.target == self.group.target);
         let siblings = Vec::from_iter(siblings.into_keys());

@@ -1,10 +1,12 @@
 //! Decides where a reading starts. If that could apply old messages or skip new ones, the error asks for an operator.
 
 use crate::topic::record::{PositionRecord, TopicPosition};
-use stead_common::broker::{self, BrokerTopic, Brokers, MessageMark, PartitionOffsets, TopicLog};
+use stead_common::broker::{
+    self, BrokerError, BrokerTopic, Brokers, MessageMark, PartitionOffsets, TopicLog,
+};
 use stead_common::clock;
 use stead_common::config::BrokerKind;
-use stead_journal::Journal;
+use stead_journal::{Journal, StoreError};
 use stead_registry::Start;
 use stead_registry::host_record::{HostRecord, RecordKey};
 
@@ -22,13 +24,31 @@ pub struct ReadingStart<'a> {
     pub log: &'a TopicLog,
 }
 
+/// Why a reading cannot start. The position is as it was.
+#[derive(Debug, thiserror::Error)]
+pub enum StartFault {
+    /// May pass by itself.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// May pass by itself.
+    #[error(transparent)]
+    Broker(#[from] BrokerError),
+    /// Stays until an operator moves the subscription.
+    #[error("{}", ask_operator(.subscription, .reason))]
+    NeedsOperator { subscription: String, reason: String },
+}
+
 /// Leaves out the partitions that cannot tell.
 pub fn firsts(log: &TopicLog) -> PartitionOffsets {
     log.partitions.iter().filter_map(|(at, kept)| Some((*at, kept.as_ref().ok()?.start))).collect()
 }
 
-pub fn ends(log: &TopicLog) -> Result<PartitionOffsets, String> {
-    log.partitions.iter().map(|(at, kept)| Ok((*at, kept.clone()?.end))).collect()
+pub fn ends(log: &TopicLog) -> Result<PartitionOffsets, BrokerError> {
+    let mut ends = PartitionOffsets::new();
+    for (partition, kept) in &log.partitions {
+        ends.insert(*partition, kept.clone().map_err(BrokerError::Away)?.end);
+    }
+    Ok(ends)
 }
 
 /// Names an offset as `stead consumers move` takes it.
@@ -47,11 +67,11 @@ pub const IS_COPY: &str = "the topic is in another log than before, which may be
     `--to end` skips all that it has, `--to stored` suits a copy with the same offsets, and `--to beginning` reads all";
 
 impl ReadingStart<'_> {
-    pub async fn find(&self, record: &mut PositionRecord) -> Result<TopicPosition, String> {
+    pub async fn find(&self, record: &mut PositionRecord) -> Result<TopicPosition, StartFault> {
         self.take_over(record).await?;
         self.recognise_stream(record).await?;
         let mut position = match record.find(&self.topic.name, self.log) {
-            Some(known) if known.is_copy => return Err(ask_operator(self.name, IS_COPY)),
+            Some(known) if known.is_copy => return Err(self.needs_operator(IS_COPY)),
             Some(known) if record.positions.first() == Some(known) => known.clone(),
             known => self.after_change(record, known).await?,
         };
@@ -73,7 +93,11 @@ impl ReadingStart<'_> {
         Ok(position)
     }
 
-    async fn check_ends(&self, position: &mut TopicPosition) -> Result<(), String> {
+    pub fn needs_operator(&self, reason: &str) -> StartFault {
+        StartFault::NeedsOperator { subscription: self.name.into(), reason: reason.into() }
+    }
+
+    async fn check_ends(&self, position: &mut TopicPosition) -> Result<(), StartFault> {
         position.lost_from.retain(|at, end| position.next.get(at) > Some(&*end));
         let too_short = |log: &TopicLog| -> PartitionOffsets {
             let ends =
@@ -85,14 +109,13 @@ impl ReadingStart<'_> {
         };
         if !too_short(self.log).is_empty() {
             // The former owner may have read on since the broker was asked.
-            let log =
-                self.brokers.log(self.topic, self.group).await.map_err(|it| it.to_string())?;
+            let log = self.brokers.log(self.topic, self.group).await?;
             let lost = too_short(&log);
             position.lost_from.extend(lost);
             let note = |record: &mut PositionRecord| record.put(position.clone());
             if !position.lost_from.is_empty() {
                 let noted = HostRecord::change(self.journal, RecordKey::Position(self.name), note);
-                noted.await.map_err(|it| it.to_string())?;
+                noted.await?;
             }
         }
         let Some((partition, end)) = position.lost_from.first_key_value() else { return Ok(()) };
@@ -100,11 +123,11 @@ impl ReadingStart<'_> {
         let reason = format!(
             "the position was beyond the end, {end}, so the broker has lost messages and uses their offsets again"
         );
-        Err(ask_operator(self.name, &reason))
+        Err(self.needs_operator(&reason))
     }
 
     /// A stream that is restored or mirrored under its own name keeps the numbers and the times of its messages.
-    async fn recognise_stream(&self, record: &mut PositionRecord) -> Result<(), String> {
+    async fn recognise_stream(&self, record: &mut PositionRecord) -> Result<(), StartFault> {
         let identity = &self.log.identity;
         let Some(last) = record.positions.first() else { return Ok(()) };
         if last.log_id != identity.id || last.is_in(self.log) {
@@ -123,7 +146,7 @@ impl ReadingStart<'_> {
         Ok(())
     }
 
-    async fn has_numbers_of(&self, last: &TopicPosition) -> Result<bool, String> {
+    async fn has_numbers_of(&self, last: &TopicPosition) -> Result<bool, StartFault> {
         let Some((found, offset)) = self.find_newest(last).await?.zip(last.newest_offset) else {
             return Ok(false);
         };
@@ -136,7 +159,7 @@ impl ReadingStart<'_> {
         &self,
         record: &PositionRecord,
         known: Option<&TopicPosition>,
-    ) -> Result<TopicPosition, String> {
+    ) -> Result<TopicPosition, StartFault> {
         let (name, log) = (&self.topic.name, self.log);
         let mut position = known.cloned().unwrap_or_else(|| TopicPosition::new(name, log));
         let since = || record.positions.iter().take_while(|it| Some(*it) != known);
@@ -157,7 +180,7 @@ impl ReadingStart<'_> {
             if home.is_some_and(|it| *it != log.home)
                 || known.is_none() && self.has_past(old_ms).await?
             {
-                return Err(ask_operator(self.name, IS_COPY));
+                return Err(self.needs_operator(IS_COPY));
             }
             tracing::warn!(group = self.name, topic = %self.topic, "the topic is in another log than before; messages that were unread in the old one are not read");
             // A mirror may be empty as yet.
@@ -189,8 +212,8 @@ impl ReadingStart<'_> {
     }
 
     /// The reading begins after the deploy, and much later if the broker is away or lacks the topic.
-    async fn offsets_of_deploy(&self) -> Result<PartitionOffsets, String> {
-        let revision = self.journal.newest_revision().await.map_err(|it| it.to_string())?;
+    async fn offsets_of_deploy(&self) -> Result<PartitionOffsets, StartFault> {
+        let revision = self.journal.newest_revision().await?;
         let deployed_ms = revision.map_or_else(clock::unix_ms, |it| it.created_at_ms);
         let mut offsets = ends(self.log)?;
         for first in self.first_since(deployed_ms).await? {
@@ -205,13 +228,13 @@ impl ReadingStart<'_> {
     }
 
     /// Whether the log has old messages, or a group that somebody has set.
-    async fn has_past(&self, old_ms: u64) -> Result<bool, String> {
+    async fn has_past(&self, old_ms: u64) -> Result<bool, StartFault> {
         Ok(firsts(self.log).iter().any(|(at, first)| self.log.group.get(at) > Some(first))
             || self.first_since(0).await?.iter().any(|it| it.at_ms <= old_ms))
     }
 
     /// Kafka's mirroring tools put the name of a cluster before or after that of a topic.
-    async fn may_copy(&self, other: &TopicPosition) -> Result<bool, String> {
+    async fn may_copy(&self, other: &TopicPosition) -> Result<bool, StartFault> {
         let (own, others) = (self.topic.name.as_str(), other.name.as_str());
         let is_extended = [(own, others), (others, own)].iter().any(|(long, short)| {
             let joints = ['.', '-', '_'];
@@ -224,7 +247,7 @@ impl ReadingStart<'_> {
     }
 
     /// Looks for a message with exactly the time of the newest that was read.
-    async fn find_newest(&self, other: &TopicPosition) -> Result<Option<MessageMark>, String> {
+    async fn find_newest(&self, other: &TopicPosition) -> Result<Option<MessageMark>, StartFault> {
         if other.newest_offset.is_none() {
             return Ok(None);
         }
@@ -233,12 +256,12 @@ impl ReadingStart<'_> {
     }
 
     /// While a module had another name for the topic, another subscription of this store has moved the same group.
-    async fn follow_namesakes(&self, position: &mut TopicPosition) -> Result<(), String> {
+    async fn follow_namesakes(&self, position: &mut TopicPosition) -> Result<(), StartFault> {
         if self.log.group.iter().all(|(at, next)| position.furthest.get(at) >= Some(next)) {
             return Ok(());
         }
         let all = HostRecord::<PositionRecord>::positions(self.journal).await;
-        for (name, record) in all.map_err(|it| it.to_string())? {
+        for (name, record) in all? {
             if name.split_once('/').is_some_and(|(_, group)| group == self.group)
                 && let Some(other) = record.find(&self.topic.name, self.log)
             {
@@ -250,7 +273,7 @@ impl ReadingStart<'_> {
     }
 
     /// Operators rewind with Kafka's own tools too. But a group that is ahead may be another program's.
-    fn follow_group(&self, position: &mut TopicPosition) -> Result<(), String> {
+    fn follow_group(&self, position: &mut TopicPosition) -> Result<(), StartFault> {
         let firsts = firsts(self.log);
         for (partition, &group) in &self.log.group {
             let first = firsts.get(partition).copied().unwrap_or(0);
@@ -261,7 +284,7 @@ impl ReadingStart<'_> {
                      another program has moved it, or the store is a backup; `--to stored` reads the messages between, \
                      and `--to broker` skips them"
                 );
-                return Err(ask_operator(self.name, &reason));
+                return Err(self.needs_operator(&reason));
             }
             let to = group.max(first);
             // The host's own commit is behind after a crash, or while Kafka cannot store it.
@@ -282,14 +305,14 @@ impl ReadingStart<'_> {
     }
 
     /// If a leader has lost the end of its log, new messages get offsets that were read.
-    async fn follow_epochs(&self, position: &mut TopicPosition) -> Result<(), String> {
+    async fn follow_epochs(&self, position: &mut TopicPosition) -> Result<(), StartFault> {
         let mut epochs = position.epochs.clone();
         epochs.retain(|at, _| self.log.partitions.get(at).is_some_and(Result::is_ok));
         if epochs.is_empty() {
             return Ok(());
         }
         let ends = self.brokers.epoch_ends(self.topic, &epochs).await;
-        for (partition, end) in ends.map_err(|it| it.to_string())? {
+        for (partition, end) in ends? {
             if let Some(next) = position.next.get_mut(&partition).filter(|next| end < **next) {
                 let lost = std::mem::replace(next, end) - end;
                 tracing::warn!(
@@ -304,7 +327,7 @@ impl ReadingStart<'_> {
     }
 
     /// A stream that has lost its end gives the same numbers to newer messages.
-    async fn follow_truncation(&self, position: &mut TopicPosition) -> Result<(), String> {
+    async fn follow_truncation(&self, position: &mut TopicPosition) -> Result<(), StartFault> {
         // Only the time of a message can be compared, because the node's clock is not the broker's.
         let Some(&next) = position.newest_offset.and(position.next.get(&0)) else { return Ok(()) };
         if firsts(self.log).get(&0) >= Some(&next) {
@@ -327,7 +350,7 @@ impl ReadingStart<'_> {
         Ok(())
     }
 
-    async fn first_since(&self, at_ms: u64) -> Result<Vec<MessageMark>, String> {
-        self.brokers.first_since(self.topic, at_ms).await.map_err(|it| it.to_string())
+    async fn first_since(&self, at_ms: u64) -> Result<Vec<MessageMark>, StartFault> {
+        Ok(self.brokers.first_since(self.topic, at_ms).await?)
     }
 }

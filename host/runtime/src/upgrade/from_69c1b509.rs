@@ -14,7 +14,7 @@ use crate::limits::{LIST_PAGE_MAX, WORKFLOWS_COUNTED_EVERY, WORKFLOWS_LISTED_AT_
 use crate::request::CallError;
 use crate::topic::framing::KeyReading;
 use crate::topic::record::{PositionRecord, SubscriptionRecord, TopicPosition};
-use crate::topic::start::{ReadingStart, ask_operator, ends, firsts};
+use crate::topic::start::{ReadingStart, StartFault, ends, firsts};
 use stead_common::broker::TopicLog;
 use stead_common::config::BrokerKind;
 use stead_common::{Address, Fence, JournalName, Revision, Seq, Shard, clock};
@@ -223,9 +223,8 @@ impl ReadingStart<'_> {
     }
 
     /// Adds what a node has read that leaves the position to the broker.
-    pub async fn take_over(&self, record: &mut PositionRecord) -> Result<(), String> {
-        let older =
-            SubscriptionRecord::read(self.journal, self.name).await.map_err(|it| it.to_string())?;
+    pub async fn take_over(&self, record: &mut PositionRecord) -> Result<(), StartFault> {
+        let older = SubscriptionRecord::read(self.journal, self.name).await?;
         let Some(topic) = older.read_by_older_node(record) else { return Ok(()) };
         if !older.incarnation.is_empty() {
             record.verbatim_keys_for = Some(self.target.into());
@@ -233,7 +232,7 @@ impl ReadingStart<'_> {
         let (fresh, offsets) = if older.furthest.is_empty() {
             let log = match self.brokers.log(&topic, self.group).await {
                 Ok(log) => log,
-                Err(error) if topic.overlaps(self.topic) => return Err(error.to_string()),
+                Err(error) if topic.overlaps(self.topic) => return Err(error.into()),
                 Err(_) => return Ok(()),
             };
             if log.group.is_empty() {
@@ -241,7 +240,7 @@ impl ReadingStart<'_> {
                     && record.find(&topic.name, &log).is_none()
                     && self.may_have_read(&log).await?;
                 let reason = "the broker has lost the group, and the store has no position yet";
-                return if is_lost { Err(ask_operator(self.name, reason)) } else { Ok(()) };
+                return if is_lost { Err(self.needs_operator(reason)) } else { Ok(()) };
             }
             (TopicPosition::new(&topic.name, &log), log.group)
         } else {
@@ -257,16 +256,70 @@ impl ReadingStart<'_> {
     }
 
     /// An older node does not say which stream it has read. One that did not exist at the last deploy counts as new.
-    async fn may_have_read(&self, log: &TopicLog) -> Result<bool, String> {
-        let revision = self.journal.newest_revision().await.map_err(|it| it.to_string())?;
+    async fn may_have_read(&self, log: &TopicLog) -> Result<bool, StartFault> {
+        let revision = self.journal.newest_revision().await?;
         let life_ms = log.identity.created_ns / 1_000_000..=clock::unix_ms();
         Ok(ends(log)? != firsts(log)
             && revision.is_some_and(|it| life_ms.contains(&it.created_at_ms)))
     }
 
     /// Whether an older node has begun this topic, so that `from: NOW` holds no longer.
-    pub async fn has_begun(&self) -> Result<bool, String> {
+    pub async fn has_begun(&self) -> Result<bool, StartFault> {
         let older = SubscriptionRecord::read(self.journal, self.name).await;
-        Ok(older.map_err(|it| it.to_string())?.topic == self.topic.to_string())
+        Ok(older?.topic == self.topic.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stead_common::broker::{BrokerTopic, Brokers, VoidBrokers};
+    use stead_common::telemetry::Metrics;
+    use stead_journal::OwnedShards;
+    use stead_journal::memory::MemoryStore;
+    use stead_registry::Start;
+
+    const NAME: &str = "topic:readings/sensors";
+
+    /// Starts a reading of Kafka, which 69c1b509 has read up to offset 7, with the broker's group at this offset.
+    async fn start(group: u64) -> Result<(u64, KeyReading), StartFault> {
+        let journal =
+            Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
+        let topic = BrokerTopic { connection: "default".into(), name: "readings".into() };
+        let mut log = VoidBrokers.log(&topic, "sensors").await?;
+        log.kind = BrokerKind::Kafka;
+        log.identity.id = "log".into();
+        log.partitions = [(0, Ok(0..9))].into();
+        log.group = [(0, group)].into();
+        let older = SubscriptionRecord {
+            furthest: [(0, 7)].into(),
+            ..SubscriptionRecord::of(&topic, &log)
+        };
+        SubscriptionRecord::change(&journal, NAME, |record| *record = older.clone()).await?;
+        let start = ReadingStart {
+            journal: &journal,
+            brokers: &VoidBrokers,
+            name: NAME,
+            group: "sensors",
+            target: "sensor",
+            topic: &topic,
+            from: Start::Now,
+            log: &log,
+        };
+        let mut record = PositionRecord::default();
+        let position = start.find(&mut record).await?;
+        Ok((position.next[&0], start.key_reading(&mut record, &[]).await?))
+    }
+
+    #[tokio::test]
+    async fn a_reading_of_kafka_goes_on_with_its_position_and_its_entity_ids() {
+        assert_eq!(start(7).await.unwrap(), (7, KeyReading::Verbatim));
+    }
+
+    #[tokio::test]
+    async fn a_group_that_is_ahead_of_the_store_needs_an_operator() {
+        let fault = start(8).await.unwrap_err();
+        assert!(matches!(fault, StartFault::NeedsOperator { .. }), "{fault}");
+        assert!(fault.to_string().contains(&format!("stead consumers move {NAME}")), "{fault}");
     }
 }
