@@ -6,6 +6,7 @@ mod catalogue;
 mod clock;
 mod entities;
 mod feed;
+mod life_facts;
 mod outbox;
 mod receipts;
 mod retention;
@@ -37,6 +38,7 @@ pub use entities::{
 pub use feed::{
     Checkpoint, FeedEntry, FeedPage, FeedRead, FeedStore, GroupPosition, Laggard, WritersPage,
 };
+pub use life_facts::LifeFact;
 pub use outbox::{EffectId, NewEffect, OutboxRow, OutboxStore, StoredCall};
 pub use receipts::{Receipt, ReceiptHold, ReceiptOwner, ReceiptStore};
 pub(crate) use retention::fair_share;

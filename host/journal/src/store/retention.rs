@@ -13,8 +13,8 @@ use stead_common::{Address, EntityId, Fence, JournalName, Message, Seq, Shard};
 /// The numbers are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum TaskKind {
-    /// Delete the entity if it has been idle for long enough. One with the number of an event is never due: it says which
-    /// expiry counts from that event on.
+    /// Delete the entity if it has been idle for long enough. One with the number of an event is no task, but a
+    /// [`LifeFact`](crate::LifeFact).
     Expire = 1,
     /// Drop its old events.
     Trim = 2,

@@ -1,6 +1,5 @@
 //! How entities end: tombstones, the orders that guests give about it, and the tasks that follow.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,7 +22,7 @@ pub use stead_proto::deleted::Reason;
 const EXPIRE: &str = "stead.Expire";
 const ERASE: &str = "stead.Erase";
 
-/// When a task is due that only records a fact.
+/// A time that never comes.
 pub const NEVER_MS: u64 = i64::MAX as u64;
 
 /// What a command has ordered besides the deletion itself.
@@ -44,7 +43,11 @@ pub enum Expiry {
 
 impl Expiry {
     pub fn of(task: &RetentionTask) -> Self {
-        match TaskDetail::of(&task.detail).expire_after_ms {
+        Self::from_ms(TaskDetail::of(&task.detail).expire_after_ms)
+    }
+
+    pub(super) fn from_ms(after_ms: u64) -> Self {
+        match after_ms {
             0 => Self::OfType,
             NEVER_MS => Self::Never,
             ms => Self::After(Duration::from_millis(ms)),
@@ -84,11 +87,11 @@ impl Expiry {
 
     /// Records that it counts from this event on.
     pub fn mark(self, seq: Seq) -> TaskUpdate {
-        self.detail().task(TaskKey { kind: TaskKind::Expire, seq }, NEVER_MS)
+        TaskUpdate::of_expiry(seq, self.detail().expire_after_ms)
     }
 }
 
-/// What the store keeps with a task.
+/// What the store keeps with a task. The field 9 belongs to [`LifeFact`](stead_journal::LifeFact).
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct TaskDetail {
     /// Of an expiry that a command has ordered. 0: the type says it.
@@ -114,9 +117,6 @@ pub struct TaskDetail {
     /// Of a trim of a value entity: the oldest state that stays.
     #[prost(uint64, tag = "8")]
     pub first_state: u64,
-    /// The life that counts from each of these events on. See [`Lives`](crate::kind::lives::Lives).
-    #[prost(btree_map = "uint64, uint64", tag = "9")]
-    pub lives: BTreeMap<u64, u64>,
     /// When the keys of `has_awaited_keys` expire, by the clock of receipts.
     #[prost(uint64, tag = "10")]
     pub keys_until_ms: u64,

@@ -2,20 +2,14 @@
 //!
 //! A life is named by the tombstone after which it began, and the first one by 0. It ends with the next tombstone, but an
 //! operator can restore it, even after others have followed.
-//!
-//! As events, these facts would shift the numbers that functions and streams count, and trims would drop them. So they are
-//! tasks that are never due. Every release stores those with the write, copies them, and removes them with the entity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::kind::ending::{self, Expiry, NEVER_MS, TaskDetail};
+use crate::kind::ending::{self, Expiry};
 use crate::limits::EXPIRIES_KEPT_MAX;
 use stead_common::Seq;
-use stead_journal::{RetentionTask, TaskKey, TaskKind, TaskUpdate};
-
-/// Has the changes of life that no purge shows: restores, and the tombstones that they have undone.
-const RESTORES: TaskKey = ending::purge(Seq::ZERO);
+use stead_journal::{LifeFact, RetentionTask, TaskKey, TaskUpdate};
 
 #[derive(Debug, Default)]
 pub struct Lives {
@@ -43,24 +37,21 @@ pub struct LifeReturn {
 impl Lives {
     /// `tasks` are those of one entity.
     pub fn of(tasks: &[RetentionTask]) -> Self {
-        let (mut lives, mut present) = (Self::default(), Expiry::OfType);
-        for task in tasks {
-            match task.key {
-                TaskKey::EXPIRE => present = Expiry::of(task),
-                RESTORES => {
-                    let changes = TaskDetail::of(&task.detail).lives.into_iter();
-                    lives.changes.extend(changes.map(|(seq, life)| (Seq(seq), Seq(life))));
+        let mut lives = Self::default();
+        for fact in tasks.iter().filter_map(LifeFact::of) {
+            match fact {
+                LifeFact::Deletion { tombstone } => {
+                    lives.changes.insert(tombstone, tombstone);
+                    lives.tombstones.insert(tombstone);
                 }
-                TaskKey { kind: TaskKind::Expire, seq } => {
-                    _ = lives.expiries.insert(seq, Expiry::of(task))
+                LifeFact::Restores(changes) => lives.changes.extend(changes),
+                LifeFact::Expiry { since, after_ms } => {
+                    lives.expiries.insert(since, Expiry::from_ms(after_ms));
                 }
-                TaskKey { kind: TaskKind::Purge, seq } => {
-                    lives.changes.insert(seq, seq);
-                    lives.tombstones.insert(seq);
-                }
-                TaskKey { kind: TaskKind::Trim | TaskKind::Erase, .. } => {}
             }
         }
+        let expiring = tasks.iter().find(|task| task.key == TaskKey::EXPIRE);
+        let present = expiring.map(Expiry::of).unwrap_or_default();
         let (since, _) = lives.change_at(Seq(u64::MAX));
         let last = lives.expiries.range(since..).next_back().map_or(since.plus(1), |(seq, _)| *seq);
         if present != Expiry::OfType && lives.expiries.insert(last, present) != Some(present) {
@@ -120,8 +111,7 @@ impl Lives {
         let oldest = self.change_at(Seq(to.kept.0.saturating_sub(1))).0;
         let changes = self.changes.range(oldest..).chain([(&to.seq, &to.life)]);
         let unshown = changes.filter(|(seq, _)| **seq >= undone || !self.tombstones.contains(seq));
-        let lives = unshown.map(|(seq, life)| (seq.0, life.0)).collect();
-        tasks.push(TaskDetail { lives, ..TaskDetail::default() }.task(RESTORES, NEVER_MS));
+        tasks.push(TaskUpdate::of_restores(unshown.map(|(seq, life)| (*seq, *life))));
         tasks
     }
 
