@@ -318,8 +318,7 @@ impl<E: 'static> Context<E> {
     /// effects are delivered, and its reply is kept for a repeated request: put no personal data into
     /// them.
     ///
-    /// If the entity has forks, or a node of an earlier release runs, the caller gets
-    /// FAILED_PRECONDITION and nothing changes.
+    /// If the entity has forks, the caller gets FAILED_PRECONDITION and nothing changes.
     pub fn erase(&mut self) {
         self.lifetime.ending = Some(Ending::Erased);
     }

@@ -226,7 +226,7 @@ export abstract class EntityContext extends CommandContext {
    * back. The events and timers of this command are not stored. Its effects are delivered, and its reply is kept for a repeated
    * request: put no personal data into them.
    *
-   * If the entity has forks, or a node of an earlier release runs, the caller gets FAILED_PRECONDITION and nothing changes.
+   * If the entity has forks, the caller gets FAILED_PRECONDITION and nothing changes.
    */
   erase(): void {
     if (this.command_.hasEnded) refuseLate("erase");

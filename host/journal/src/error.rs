@@ -44,9 +44,9 @@ pub enum OpenError {
     )]
     NewerStore { store: String, found: i64, known: i64 },
     #[error(
-        "the node at {address} runs Stead {version} on the database {store}, and cannot work beside this version: update the cluster to {needed} first, one release at a time, or stop all its nodes; the store was not migrated"
+        "the node at {address} runs Stead {version} on the database {store}, and cannot work beside this version: {way}; the store was not migrated"
     )]
-    OlderNodes { store: String, address: String, version: String, needed: &'static str },
+    OlderNodes { store: String, address: String, version: String, way: String },
 }
 
 /// Why an operation of a store failed.

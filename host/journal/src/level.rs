@@ -33,10 +33,10 @@ pub struct Release {
 pub struct NodeLevel(pub u8);
 
 impl NodeLevel {
-    /// That of this binary.
+    /// That of this binary. A release without a gate has a level of its own too, so that later ones can shut it out.
     pub const OURS: Self = match GATES.last() {
         Some((_, level)) => *level,
-        None => OLDEST_NEIGHBOUR.level,
+        None => Self(OLDEST_NEIGHBOUR.level.0 + 1),
     };
 }
 

@@ -76,7 +76,7 @@ pub use detach::{DETACHED, Detachment};
 pub use fault::reason;
 pub use home::{ClusterHome, HomeRecord, LEASE_CONNECTION, RecordedNode};
 pub use inner::PgStore;
-pub use open::{ClusterRecord, admit, prepare};
+pub use open::{ClusterRecord, admit, prepare, prepare_unused};
 pub use pool::ConnectionPool;
 pub use slot::ConnectionSlot;
 

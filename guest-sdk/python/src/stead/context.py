@@ -243,7 +243,7 @@ class EntityContext(AnyContext):
         Nothing brings it back. The events and timers of this command are not stored. Its effects are delivered, and its
         reply is kept for a repeated request: put no personal data into them.
 
-        If the entity has forks, or a node of an earlier release runs, the caller gets FAILED_PRECONDITION and nothing
+        If the entity has forks, the caller gets FAILED_PRECONDITION and nothing
         changes.
         """
         self._must_be_open("erase()")

@@ -17,7 +17,7 @@ pub struct ClaimedCluster {
 
 impl ClaimedCluster {
     pub async fn open(url: &Secret, shards: u32) -> Result<Self, Failed> {
-        let record = postgres::prepare(url, shards).await.map_err(not_opened)?;
+        let record = postgres::prepare_unused(url, shards).await.map_err(not_opened)?;
         let owned_shards = OwnedShards::of_member(record.shards);
         let claim = Claim::take(url).await.map_err(not_opened)?;
         for (shard, epoch) in claim.shards() {

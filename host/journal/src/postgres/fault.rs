@@ -61,6 +61,8 @@ pub fn is_passing(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(|error| error.code());
     match code.as_deref() {
         Some("57P01" | "57P02" | "57P03" | "40001" | "40P01" | "53300" | "08007") => true,
+        // A migration was idle for too long with its locks.
+        Some("25P03") => true,
         // Two nodes created the same table.
         Some("23505" | "42P07" | "42710" | "XX000") => true,
         Some(_) => false,

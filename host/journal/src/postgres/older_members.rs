@@ -5,13 +5,17 @@
 
 use sqlx::PgConnection;
 
-use crate::level::OLDEST_NEIGHBOUR;
+use crate::level::{NodeLevel, OLDEST_NEIGHBOUR};
 use crate::limits::{FAST_LEASE_RENEW_EVERY, OLDER_MEMBER_SILENT_FOR};
 use stead_common::clock;
 
 /// The column `broken` of a member that was declared dead here. It may still run on the original of a copied store.
 pub const TOO_OLD: &str =
     "it was silent when a version that it cannot run beside migrated the store";
+
+/// The last migrations of two releases that both call themselves 0.1.0.
+const SCHEMA_OF_FAD7E1E: i64 = 5;
+const SCHEMA_OF_CA77CE74: i64 = 7;
 
 /// The first schemas have no column for the level.
 const OLDER_MEMBERS: &str = "\
@@ -36,19 +40,39 @@ pub struct OlderMember {
     pub version: String,
 }
 
-/// Returns one of them that runs. If all are silent, declares them dead: they were killed, or the store is a backup.
-pub async fn fence_unless_running(
-    connection: &mut PgConnection,
-) -> Result<Option<OlderMember>, sqlx::Error> {
-    let silent = read(connection).await?;
+/// The members below a level, after watching them for a lease.
+enum Watched {
+    Running(OlderMember),
+    Silent(Vec<OlderMember>),
+}
+
+async fn watch(connection: &mut PgConnection, level: NodeLevel) -> Result<Watched, sqlx::Error> {
+    let silent = read(connection, level).await?;
     let began = clock::now();
     while !silent.is_empty() && began.elapsed() < OLDER_MEMBER_SILENT_FOR {
         tokio::time::sleep(FAST_LEASE_RENEW_EVERY).await;
-        let present = read(connection).await?;
+        let present = read(connection, level).await?;
         if let Some(running) = present.into_iter().find(|member| !silent.contains(member)) {
-            return Ok(Some(running));
+            return Ok(Watched::Running(running));
         }
     }
+    Ok(Watched::Silent(silent))
+}
+
+/// Whether a member of any earlier release renews its lease.
+pub async fn any_runs(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    Ok(matches!(watch(connection, NodeLevel::OURS).await?, Watched::Running(_)))
+}
+
+/// Returns a member that is too old and runs. If all are silent, declares them dead: they were killed, or the store is
+/// a backup.
+pub async fn fence_unless_running(
+    connection: &mut PgConnection,
+) -> Result<Option<OlderMember>, sqlx::Error> {
+    let silent = match watch(connection, OLDEST_NEIGHBOUR.level).await? {
+        Watched::Running(member) => return Ok(Some(member)),
+        Watched::Silent(members) => members,
+    };
     for member in silent {
         let fence = sqlx::query(FENCE)
             .bind(member.node_id)
@@ -57,11 +81,14 @@ pub async fn fence_unless_running(
             .bind(TOO_OLD);
         fence.execute(&mut *connection).await?;
     }
-    Ok(read(connection).await?.pop())
+    Ok(read(connection, OLDEST_NEIGHBOUR.level).await?.pop())
 }
 
-async fn read(connection: &mut PgConnection) -> Result<Vec<OlderMember>, sqlx::Error> {
-    let query = sqlx::query_as(OLDER_MEMBERS).bind(i64::from(OLDEST_NEIGHBOUR.level));
+async fn read(
+    connection: &mut PgConnection,
+    level: NodeLevel,
+) -> Result<Vec<OlderMember>, sqlx::Error> {
+    let query = sqlx::query_as(OLDER_MEMBERS).bind(i64::from(level));
     let member = |(node_id, incarnation, renewals, address, version)| OlderMember {
         node_id,
         incarnation,
@@ -70,4 +97,13 @@ async fn read(connection: &mut PgConnection) -> Result<Vec<OlderMember>, sqlx::E
         version,
     };
     Ok(query.fetch_all(connection).await?.into_iter().map(member).collect())
+}
+
+/// How a cluster with this schema gets to this version.
+pub fn way_to_update(schema: i64) -> String {
+    if schema <= SCHEMA_OF_FAD7E1E {
+        return "stop all its nodes, because its release fad7e1e works beside no later one".into();
+    }
+    let next = if schema <= SCHEMA_OF_CA77CE74 { "69c1b509" } else { OLDEST_NEIGHBOUR.version };
+    format!("update the cluster to {next} first, one release at a time, or stop all its nodes")
 }

@@ -12,7 +12,6 @@ use sqlx::{Connection, PgConnection};
 use tokio::time::timeout;
 
 use crate::error::OpenError;
-use crate::level::OLDEST_NEIGHBOUR;
 use crate::limits::{LEASE_RENEW_EVERY, STORE_OPEN_MAX};
 use crate::migrations;
 use crate::postgres::database::{Database, pause};
@@ -39,6 +38,22 @@ static MIGRATIONS: LazyLock<Migrator> = LazyLock::new(|| {
 pub async fn prepare(url: &Secret, shards_if_new: u32) -> Result<ClusterRecord, OpenError> {
     let database = Database::parse(url)?;
     patiently(&database, async || prepare_once(&database, shards_if_new).await).await
+}
+
+/// The same for a command that needs the store to itself. Running nodes of an earlier release could not start again
+/// after a migration, so it is refused before that.
+pub async fn prepare_unused(url: &Secret, shards_if_new: u32) -> Result<ClusterRecord, OpenError> {
+    let database = Database::parse(url)?;
+    let is_in_use = patiently(&database, async || {
+        let mut connection = database.connect().await?;
+        let found = schema(&mut connection, &database).await?;
+        let needs_migration = found > 0 && found < newest();
+        Ok(needs_migration && older_members::any_runs(&mut connection).await?)
+    });
+    if is_in_use.await? {
+        return Err(OpenError::StoreInUse { store: database.name });
+    }
+    prepare(url, shards_if_new).await
 }
 
 /// Repeats a step for some time while its error may pass, as when the database is starting or busy.
@@ -114,7 +129,7 @@ async fn prepare_once(
     let found = schema(&mut connection, database).await?;
     if found < newest() {
         if found > 0 {
-            refuse_older_members(&mut connection, database).await?;
+            refuse_older_members(&mut connection, database, found).await?;
         }
         migrate(&mut connection, database).await?;
     }
@@ -192,6 +207,7 @@ async fn schema(connection: &mut PgConnection, database: &Database) -> Result<i6
 async fn refuse_older_members(
     connection: &mut PgConnection,
     database: &Database,
+    schema: i64,
 ) -> Result<(), PrepareError> {
     let Some(running) = older_members::fence_unless_running(connection).await? else {
         return Ok(());
@@ -200,7 +216,7 @@ async fn refuse_older_members(
         store: database.name.clone(),
         address: running.address,
         version: running.version,
-        needed: OLDEST_NEIGHBOUR.version,
+        way: older_members::way_to_update(schema),
     }))
 }
 
@@ -217,6 +233,11 @@ async fn migrate(connection: &mut PgConnection, database: &Database) -> Result<(
         // Renewals of running nodes queue behind a migration that waits for a lock, as it does during a dump. The wait
         // is still over a second, after which a vacuum gives way.
         sqlx::query("SELECT set_config('lock_timeout', $1, true)")
+            .bind(LEASE_RENEW_EVERY.as_millis().to_string())
+            .execute(&mut *transaction)
+            .await?;
+        // A process that is suspended here would otherwise keep the locks, and stop every commit of the cluster.
+        sqlx::query("SELECT set_config('idle_in_transaction_session_timeout', $1, true)")
             .bind(LEASE_RENEW_EVERY.as_millis().to_string())
             .execute(&mut *transaction)
             .await?;

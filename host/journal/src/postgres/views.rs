@@ -20,7 +20,7 @@ use stead_common::Message;
 
 #[async_trait]
 impl ViewStore for PgStore {
-    /// Nodes of an earlier release may still write them, so all is read in one transaction.
+    /// All is read in one transaction, so that the rows fit their positions.
     async fn old_rows<'s>(&'s self, view: &'s str) -> Result<OldViewRows<'s>, StoreError> {
         async fn read(
             connection: &mut PgConnection,

@@ -1,7 +1,7 @@
 //! Finds the events that a reader comes too late for.
 //!
 //! Events are forgotten only after all groups have read the first one that stays. So the event before an unread one is
-//! still stored, unless the entity was erased. Nodes of earlier releases do not wait, and nothing waits for readers of the
+//! still stored, unless the entity was erased. Earlier releases did not wait, and nothing waits for readers of the
 //! feed. Offsets are consecutive, so a reader has to look only after it has passed one without an event.
 
 use std::collections::HashMap;

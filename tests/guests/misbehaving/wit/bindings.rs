@@ -366,8 +366,8 @@ pub mod stead {
             /// - No timer: the entity never expires.
             /// - A timer with the method `stead.Erase` and `after-ms(0)`, only together with the state change `delete`: the
             ///   entity is erased, and the answer leaves when that is complete. The command's events and timers are not
-            ///   stored. Its effects are delivered, and its receipt stays. If the entity has forks, or a node of an earlier
-            ///   release runs, the command fails with FAILED_PRECONDITION and changes nothing.
+            ///   stored. Its effects are delivered, and its receipt stays. If the entity has forks,
+            ///   the command fails with FAILED_PRECONDITION and changes nothing.
             #[derive(Clone)]
             pub struct TimerChange {
                 /// 1 to 256 bytes, or empty for an order.

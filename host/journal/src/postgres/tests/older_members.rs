@@ -5,11 +5,12 @@ use stead_common::config::Secret;
 use stead_test_postgres::Server;
 
 use super::levels::registers;
-use crate::postgres::{ClusterHome, Database, prepare};
-use crate::{NodeLevel, OLDEST_NEIGHBOUR, OpenError, migrations};
+use crate::postgres::{ClusterHome, Database, prepare, prepare_unused};
+use crate::{NodeLevel, OpenError, migrations};
 
-/// The last migration of fad7e1e and of 372af5cd.
-const FIRST_SCHEMA: i64 = 3;
+/// The last migration of fad7e1e, of ca77ce74 and of 372af5cd.
+const FIRST_SCHEMA: i64 = 5;
+const SECOND_SCHEMA: i64 = 7;
 const SCHEMA_OF_0_2: i64 = 17;
 
 const A_MEMBER_WITH_A_SHARD: &str = "\
@@ -31,27 +32,43 @@ async fn number(connection: &mut PgConnection, query: &'static str) -> i64 {
     sqlx::query_scalar(query).fetch_one(connection).await.unwrap()
 }
 
+/// The error of a step beside which all members renew their leases.
+async fn refusal_beside_members<T: std::fmt::Debug>(
+    url: &Secret,
+    step: impl Future<Output = Result<T, OpenError>>,
+) -> OpenError {
+    let mut renewals = Database::parse(url).unwrap().connect().await.unwrap();
+    let renews = async {
+        loop {
+            renewals.execute("UPDATE node SET hb = hb + 1; SELECT pg_sleep(0.05)").await.unwrap();
+        }
+    };
+    tokio::select! {
+        done = step => done.unwrap_err(),
+        () = renews => unreachable!(),
+    }
+}
+
+#[tokio::test]
+async fn a_command_that_needs_an_unused_store_does_not_migrate_that_of_a_running_neighbour() {
+    let (url, mut old) = store_with_a_member(SCHEMA_OF_0_2).await;
+    assert!(registers(&mut old, "the older member", Some(NodeLevel(15))).await);
+    let refusal = refusal_beside_members(&url, prepare_unused(&url, 1)).await;
+    assert!(matches!(refusal, OpenError::StoreInUse { .. }), "{refusal}");
+    assert_eq!(number(&mut old, "SELECT max(version) FROM _sqlx_migrations").await, SCHEMA_OF_0_2);
+}
+
 #[tokio::test]
 async fn a_running_member_that_is_too_old_keeps_its_store_as_it_is() {
-    for schema in [FIRST_SCHEMA, SCHEMA_OF_0_2] {
+    for (schema, way) in [
+        (FIRST_SCHEMA, "this version: stop all its nodes"),
+        (SECOND_SCHEMA, "to 69c1b509 first"),
+        (SCHEMA_OF_0_2, "to 0.2.0 first"),
+    ] {
         let (url, mut old) = store_with_a_member(schema).await;
-        let mut renewals = Database::parse(&url).unwrap().connect().await.unwrap();
-        let renews = async {
-            loop {
-                renewals
-                    .execute("UPDATE node SET hb = hb + 1; SELECT pg_sleep(0.05)")
-                    .await
-                    .unwrap();
-            }
-        };
-        let refusal = tokio::select! {
-            prepared = prepare(&url, 1) => prepared.unwrap_err(),
-            () = renews => unreachable!(),
-        };
+        let refusal = refusal_beside_members(&url, prepare(&url, 1)).await;
         assert!(matches!(refusal, OpenError::OlderNodes { .. }), "{refusal}");
-        for words in
-            ["old:7000 runs Stead 0.1.0", &format!("to {} first", OLDEST_NEIGHBOUR.version)]
-        {
+        for words in ["old:7000 runs Stead 0.1.0", way] {
             assert!(refusal.to_string().contains(words), "{refusal}");
         }
         assert_eq!(number(&mut old, "SELECT max(version) FROM _sqlx_migrations").await, schema);
