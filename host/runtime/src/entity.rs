@@ -22,7 +22,7 @@
 pub(crate) mod key_owner;
 mod keys;
 
-mod ids;
+pub(crate) mod ids;
 
 mod stuck;
 
@@ -38,7 +38,6 @@ mod receipts;
 
 pub(crate) mod store_errors;
 
-mod calendars;
 pub mod endings;
 mod instance;
 mod known_keys;
@@ -58,8 +57,6 @@ pub(crate) mod actor;
 mod residents;
 
 mod activation;
-
-pub(crate) mod due_timer;
 
 pub(crate) mod runner;
 

@@ -13,11 +13,11 @@ use prost::Message as _;
 use tokio::sync::{Mutex, Notify};
 
 use crate::entity::commands::Commands;
-use crate::entity::due_timer;
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits;
 use crate::request::{CallError, SentBy};
 use crate::schedules::state::{NEVER_MS, TIMER};
+use crate::timers::due_timer;
 use stead_common::telemetry::CommandLabels;
 use stead_common::{Address, Fence, Revision, Seq, Status, clock};
 use stead_journal::{

@@ -8,6 +8,8 @@
 //!
 //! Scans and firing are two loops of the driver, so a slow scan delays no timer that is in memory.
 
+pub(crate) mod calendars;
+pub(crate) mod due_timer;
 mod fire;
 mod queue;
 mod scans;

@@ -25,7 +25,7 @@ impl Ids {
     }
 
     /// Of a command without an idempotency key.
-    pub(super) fn command_id(&self) -> String {
+    pub(crate) fn command_id(&self) -> String {
         let mut digits = vec![0; 16];
         // 8 bytes are exactly 16 digits of ASCII.
         let _ = hex::encode_to_slice(self.random().to_be_bytes(), &mut digits);

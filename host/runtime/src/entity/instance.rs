@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::entity::calendars::KnownCalendars;
 use crate::entity::life::Life;
 use crate::entity::memory::MemoryShare;
 use crate::entity::receipts::EntityReceipts;
 use crate::entity::sharing::GroupMember;
 use crate::entity::turn::TurnOutcome;
 use crate::limits;
+use crate::timers::calendars::KnownCalendars;
 use stead_common::clock::Instant;
 use stead_common::{Fence, Seq};
 use stead_journal::Commit;

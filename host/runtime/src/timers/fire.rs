@@ -7,13 +7,13 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 
 use crate::entity::commands::Commands;
-use crate::entity::due_timer;
 use crate::entity::endings::expiry;
 use crate::entity::store_errors::unreadable;
 use crate::limiter::LimitPermit;
 use crate::limits;
 use crate::request::{CallError, Request, SentBy};
 use crate::schedules::{ScheduleStep, Schedules, is_schedule};
+use crate::timers::due_timer;
 use crate::timers::queue::{TimerClaim, TimerEntry, TimerQueue};
 use stead_common::failure_rule::retry_pause;
 use stead_common::telemetry::ResultLabels;

@@ -4,13 +4,13 @@ use tokio::sync::oneshot;
 
 use crate::entity::activation::ActivationFailure;
 use crate::entity::actor::{HeldChange, LentGuard, QueuedTask, TurnGuard, TurnResult};
-use crate::entity::calendars::KnownCalendars;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::{FollowUp, Runner, TakeHome};
 use crate::entity::sharing::MoveReason;
 use crate::entity::store_errors::unreadable;
 use crate::entity::turn::EntityChange;
 use crate::request::{CallError, Request, SentBy};
+use crate::timers::calendars::KnownCalendars;
 use stead_common::trace::Trace;
 use stead_common::{Fence, Status, clock};
 use stead_journal::{Commit, DueTimer, EffectId, EntityWrite};

@@ -11,12 +11,12 @@ use stead_registry::limits::CALENDAR_TIMERS_PER_COMMAND_MAX;
 
 /// The names and due times of the timers with a calendar that an instance has set.
 #[derive(Default)]
-pub(super) struct KnownCalendars(Vec<(String, u64)>);
+pub(crate) struct KnownCalendars(Vec<(String, u64)>);
 
 impl KnownCalendars {
     /// Whether the write needs [`keep_due_runs`](Self::keep_due_runs).
     #[inline]
-    pub(super) fn must_read(&mut self, write: &EntityWrite, sent_by: &SentBy) -> bool {
+    pub(crate) fn must_read(&mut self, write: &EntityWrite, sent_by: &SentBy) -> bool {
         // The run of the timer that fires ends with this write.
         if let SentBy::Timer(row) = sent_by
             && let Some(fired) = write.timers.iter().find(|it| it.name == row.name)
@@ -27,7 +27,7 @@ impl KnownCalendars {
     }
 
     /// All earlier writes of the entity must be durable.
-    pub(super) async fn keep_due_runs(
+    pub(crate) async fn keep_due_runs(
         &mut self,
         journal: &Journal,
         ids: &Ids,
