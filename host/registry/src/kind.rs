@@ -5,6 +5,7 @@
 
 pub mod call;
 mod decision;
+pub mod durable_stream;
 pub mod ending;
 pub mod event_sourced;
 pub mod lives;
@@ -16,6 +17,8 @@ pub mod workflow;
 mod tests;
 
 use crate::Kind;
+use stead_common::Seq;
+use stead_journal::StoredCall;
 use stead_wasm::{Answer, Outcome, StateChange};
 
 pub use decision::{Before, Decision, PlannedEffect, Violation};
@@ -56,4 +59,12 @@ pub fn decide(outcome: Outcome, before: &Before<'_>) -> Result<Decision, Violati
         effects: effects.collect::<Result<_, _>>()?,
         timers: timer::changes(timers, before)?,
     })
+}
+
+/// Completes the idempotency key that a guest has given to an effect, if its kind needs that. `life_began` is the
+/// tombstone after which the entity began again, or 0.
+pub fn complete_key(kind: Kind, effect: &mut StoredCall, life_began: Seq) {
+    if kind == Kind::Workflow {
+        workflow::add_life_to_key(effect, life_began);
+    }
 }

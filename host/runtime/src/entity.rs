@@ -16,8 +16,9 @@
 //! The runner hands them each write within its turn, not by a queue, which keeps the order of
 //! effects and the bounds on memory.
 //!
-//! The modules stand in the order in which they use each other. Begin with `turn`, `runner` and
-//! `commands`.
+//! The modules stand in the order in which they use each other. To follow a command, begin with `commands`,
+//! which calls `runner`, which calls `turn`. The stages tell each other what they have decided by the types in `change`,
+//! `answer` and `follow_up`.
 
 pub(crate) mod key_owner;
 mod keys;
@@ -48,7 +49,12 @@ mod load;
 mod difference;
 mod twin;
 
-pub(crate) mod turn;
+pub(crate) mod change;
+
+pub(crate) mod answer;
+pub(crate) mod follow_up;
+
+mod turn;
 
 pub(crate) mod admission;
 

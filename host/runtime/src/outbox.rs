@@ -24,13 +24,13 @@ use tokio::sync::{mpsc, oneshot};
 use crate::driver::{DrivenWork, WorkDriver, WorkKind};
 use crate::entity::EntitiesConfig;
 use crate::entity::commands::Commands;
-use crate::entity::runner::FollowUp;
+use crate::entity::follow_up::FollowUp;
 use crate::limiter::MethodLimiter;
 use crate::outbox::effect::{EffectBatch, PendingEffect};
 use crate::outbox::shard::ShardLoading;
 use crate::schedules::Schedules;
 use stead_common::Fence;
-use stead_journal::{NewEffect, OutboxRow};
+use stead_journal::{Commit, NewEffect, OutboxRow};
 
 pub(crate) use lanes::retry_now;
 pub(crate) use memory::Outbox;
@@ -61,8 +61,12 @@ pub(crate) fn start(
 
 /// Takes the effects of a command whose write is on its way. Returns a receiver for each
 /// synchronous one.
-pub(crate) fn take(outbox: &Arc<Outbox>, write: FollowUp) -> Vec<oneshot::Receiver<()>> {
-    let FollowUp { source, fence, commit, effects, synchronous, stops_steps, .. } = write;
+pub(crate) fn take(
+    outbox: &Arc<Outbox>,
+    write: FollowUp,
+    commit: &Commit,
+) -> Vec<oneshot::Receiver<()>> {
+    let FollowUp { source, fence, effects, synchronous, stops_steps, .. } = write;
     if stops_steps {
         outbox.note_withdrawal(fence.shard);
         stead_common::spawn(resume::withdraw(outbox.clone(), source.clone(), commit.clone()));
@@ -93,7 +97,7 @@ pub(crate) fn take(outbox: &Arc<Outbox>, write: FollowUp) -> Vec<oneshot::Receiv
     // The limit on commands in hand bounds the effects that commands wait for.
     if shard.is_leaving || outbox.is_paused() || (!has_room || skips) && receivers.is_empty() {
         let loading = shard.loading.get_or_insert_with(|| ShardLoading::from(first));
-        loading.skip(first, journal, Some(commit));
+        loading.skip(first, journal, Some(commit.clone()));
         drop(state);
         outbox.signals.load.notify_one();
         return receivers;
@@ -103,7 +107,7 @@ pub(crate) fn take(outbox: &Arc<Outbox>, write: FollowUp) -> Vec<oneshot::Receiv
     }
     outbox.count_known(&state);
     let journal = source.journal.clone();
-    let batch = EffectBatch { source, commit: Some(commit), effects };
+    let batch = EffectBatch { source, commit: Some(commit.clone()), effects };
     match state.shards.get_mut(&fence.shard).and_then(|shard| shard.loading.as_mut()) {
         // Older effects come first.
         Some(loading) if loading.has_unread(&journal) => {

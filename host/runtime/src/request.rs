@@ -99,6 +99,16 @@ pub enum SentBy {
     Timer(Arc<TimerRow>),
 }
 
+impl SentBy {
+    /// The effect of a workflow whose result the command brings.
+    pub(crate) fn result_of(&self) -> Option<EffectId> {
+        match self {
+            Self::Effect(id, _) => Some(*id),
+            Self::Client | Self::Function | Self::Permitted | Self::Timer(_) => None,
+        }
+    }
+}
+
 /// The caller waits for an answer other than the one that it has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LiveRead {

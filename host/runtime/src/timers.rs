@@ -25,7 +25,7 @@ use crate::driver::{
     WorkKind, WorkStep,
 };
 use crate::entity::commands::Commands;
-use crate::entity::runner::FollowUp;
+use crate::entity::follow_up::FollowUp;
 use crate::limits;
 use crate::schedules::Schedules;
 use crate::timers::queue::{TimerEntry, TimerQueue};

@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use prost::Message as _;
-use stead_proto::stream::v1::Stream;
-
 use crate::Kind;
+use crate::kind::call;
 use crate::kind::ending::HostOrders;
-use crate::limits::CALENDAR_TIMERS_PER_COMMAND_MAX;
+use crate::limits::{CALENDAR_TIMERS_PER_COMMAND_MAX, EFFECT_TIMEOUT_DEFAULT};
 use stead_common::{Message, Seq};
 use stead_journal::{StoredCall, TimerUpdate};
 use stead_wasm::Answer;
@@ -93,33 +91,14 @@ pub(super) struct Journaled {
 }
 
 impl Decision {
-    /// Sets `newest_event` in a reply that is a `stead.stream.v1.Stream`. Functions do not know the
-    /// numbers of their events. A method that grants the journal cannot forward, because
-    /// the target could name any events.
-    pub fn name_newest_event(&mut self, grants_journal: bool) -> Result<(), &'static str> {
-        const NEWEST_EVENT: u32 = 15;
-        let mut reply = match &self.answer {
-            Answer::Reply(reply) => reply.to_vec(),
-            Answer::None => Vec::new(),
-            Answer::Forward(_) if grants_journal => {
-                return Err("it forwarded a call of a method that grants a durable stream");
-            }
-            Answer::Forward(_) => return Ok(()),
-        };
-        // Of two values of a field, the last one counts.
-        prost::encoding::uint64::encode(NEWEST_EVENT, &self.seq.0, &mut reply);
-        self.answer = Answer::Reply(reply.into());
-        Ok(())
-    }
-
-    /// Keeps deleted and trimmed events out of a `stead.stream.v1.Stream`. A function counts its events from 1 again after
-    /// a `tombstone`, but their numbers go on.
-    pub fn name_first_event(&mut self, tombstone: Seq, first: Seq) {
-        let Answer::Reply(reply) = &mut self.answer else { return };
-        let Ok(mut stream) = Stream::decode(reply.clone()) else { return };
-        stream.first_event = stream.first_event.saturating_add(tombstone.0).max(first.0);
-        stream.last_event = stream.last_event.map(|last| last.saturating_add(tombstone.0));
-        *reply = stream.encode_to_vec().into();
+    /// For the command of a timer, or one that brings the result of an effect. Its reply is dropped. Its forward becomes
+    /// an effect, because the write ends the timer or the effect, and nothing would repeat a forward that fails.
+    pub fn answer_nobody(&mut self) {
+        if let Answer::Forward(forward) = std::mem::replace(&mut self.answer, Answer::None) {
+            let timeout_ms = EFFECT_TIMEOUT_DEFAULT.as_millis() as u64;
+            let call = StoredCall { timeout_ms, ..call::to_stored(forward) };
+            self.effects.push(PlannedEffect { call, synchronous: false });
+        }
     }
 
     /// Whether anything is to be stored.

@@ -232,10 +232,10 @@ proptest! {
 #[test]
 fn only_a_write_to_a_durable_stream_can_forward() {
     let mut forward = Decision { answer: Answer::Forward(call(&[])), ..Decision::nothing(Seq(3)) };
-    assert!(forward.name_newest_event(true).is_err());
-    assert!(forward.name_newest_event(false).is_ok());
+    assert!(durable_stream::name_newest_event(&mut forward, true).is_err());
+    assert!(durable_stream::name_newest_event(&mut forward, false).is_ok());
     assert!(matches!(forward.answer, Answer::Forward(_)));
-    assert!(Decision::nothing(Seq(3)).name_newest_event(true).is_ok());
+    assert!(durable_stream::name_newest_event(&mut Decision::nothing(Seq(3)), true).is_ok());
 }
 
 fn with_calendars(

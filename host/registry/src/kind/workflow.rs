@@ -8,22 +8,24 @@ mod progress;
 mod rows;
 mod runs;
 mod status;
+mod writes;
 
 use crate::{Method, descriptor};
 
 pub use children::after_rejection;
 pub use events::{
-    commands, has_hosts_fields, is_of_workflow, is_terminated, name_targets, retried, stops_steps,
-    terminated,
+    commands, has_hosts_fields, is_of_workflow, is_terminated, retried, stops_steps, terminated,
 };
 pub use markers::replayed_markers;
 pub use progress::{WorkflowNews, WorkflowProgress};
 pub use rows::{
     PresentRun, StepFate, is_listed, is_withdrawn, listed, may_compensate, present_run,
-    schedule_request_id, schedule_run, step_fate,
+    schedule_request_id, step_fate,
 };
 pub use runs::{first_kept_run, trimmed_runs};
 pub use status::{end_at, ended_status, is_end, with_crash};
+pub(super) use writes::add_life_to_key;
+pub use writes::{WorkflowTurn, list_as_crashed};
 
 /// In the metadata of a call of a `(stead.until_ended)` method: the caller waits for the end separately, or not at all.
 pub const WITHOUT_WAIT: &str = "stead-without-wait";

@@ -14,11 +14,14 @@ use crate::atomic::attempt::AtomicAttempt;
 use crate::atomic::calls::{self, AdmittedCalls, ParticipantCall};
 use crate::atomic::node::AtomicNode;
 use crate::atomic::protocol::{check_size, named, not_allowed, too_late};
-use crate::entity::actor::{HeldChange, LentGuard, TurnResult};
-use crate::entity::commands::{Commands, append_error};
-use crate::entity::turn::{AtomicTurn, EntityChange, report_rejected_timer};
+use crate::entity::actor::{HeldChange, LentGuard};
+use crate::entity::answer::{AfterCommit, PendingAnswer, QueuedWrite, TurnResult};
+use crate::entity::change::{AtomicTurn, EntityChange};
+use crate::entity::commands::Commands;
+use crate::entity::store_errors::append_error;
 use crate::limits;
 use crate::request::{CallError, Request, SentBy, WriteToken};
+use crate::timers::due_timer;
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
 use stead_common::test_hooks::{self, AtomicStep, Safeguard};
@@ -34,8 +37,8 @@ pub(crate) fn start(commands: &Arc<Commands>) -> Arc<AtomicNode> {
     let weak = Arc::downgrade(&node);
     commands.runner.set_coordinator(Box::new(move |mut lock| {
         if let (Some((held, atomic)), Some(node)) = (lock.take_atomic(), weak.upgrade()) {
-            let HeldChange { change, trace, result } = held;
-            stead_common::spawn(coordinate(node, HomeTurn { lock, change, atomic, trace }, result));
+            let HeldChange { change, trace, caller, .. } = held;
+            stead_common::spawn(coordinate(node, HomeTurn { lock, change, atomic, trace }, caller));
         }
     }));
     node
@@ -77,7 +80,7 @@ enum AttemptEnd {
 
 /// The home's write is queued, and the home runs further turns.
 struct QueuedHome {
-    result: TurnResult,
+    write: QueuedWrite,
     tokens: Vec<WriteToken>,
     headers: Option<Box<AnswerMetadata>>,
 }
@@ -95,7 +98,7 @@ impl From<CallError> for AttemptEnd {
 async fn coordinate(
     node: Arc<AtomicNode>,
     turn: HomeTurn,
-    mut caller: oneshot::Sender<TurnResult>,
+    mut caller: oneshot::Sender<PendingAnswer>,
 ) {
     let commands = node.commands.clone();
     let _in_hand = commands.admission.count(None, 0);
@@ -130,7 +133,7 @@ async fn coordinate(
         drop(span);
         this.attempts += 1;
         match end {
-            Ok(result) => break result,
+            Ok(answer) => break TurnResult::Ready(answer),
             Err(AttemptEnd::Answered(result)) => break *result,
             Err(AttemptEnd::Failed(status)) => break status.into(),
             Err(AttemptEnd::GaveWay) => {}
@@ -148,12 +151,12 @@ async fn coordinate(
         }
     };
     // A further turn may have ended without `together`, and with a write that is held for another reason.
-    let result = match result.held {
-        Some(held) => held.await.ok(),
-        None => Some(result),
+    let answer = match result {
+        TurnResult::Ready(answer) => Some(answer),
+        TurnResult::Held(answer) => answer.await.ok(),
     };
-    if let Some(result) = result {
-        let _ = caller.send(result);
+    if let Some(answer) = answer {
+        let _ = caller.send(answer);
     }
 }
 
@@ -163,10 +166,13 @@ impl AttemptEnd {
             Self::GaveWay => "gave_way",
             Self::Moved => "moved",
             Self::Failed(_) => "failed",
-            Self::Answered(result) => match &result.answer {
-                Err(CallError::Status(status)) if !status.is_rejection => "failed",
-                Err(CallError::NotHere) => "moved",
-                _ => "rejected",
+            Self::Answered(result) => match &**result {
+                TurnResult::Ready(PendingAnswer { answer: Err(error), .. }) => match error {
+                    CallError::Status(status) if status.is_rejection => "rejected",
+                    CallError::Status(_) => "failed",
+                    CallError::NotHere => "moved",
+                },
+                TurnResult::Ready(_) | TurnResult::Held(_) => "rejected",
             },
         }
     }
@@ -204,7 +210,7 @@ impl Coordinator {
         match self.collect(attempt, &mut turn).await {
             Ok(()) => Ok(self.queue(attempt, turn)),
             Err(AttemptEnd::Failed(status)) => {
-                Err(AttemptEnd::Answered(Box::new(self.refuse(turn, status))))
+                Err(AttemptEnd::Answered(Box::new(self.refuse(turn, status).into())))
             }
             Err(end) => Err(end),
         }
@@ -307,17 +313,17 @@ impl Coordinator {
             .collect();
         change.write.atomic =
             Some(Box::new(AtomicRole::Home { id: attempt.name.id, participants }));
-        let result = runner.store_home(&mut lock, change, &trace);
-        result.after_commit.iter().for_each(|commit| attempt.here.home_queued(commit));
-        QueuedHome { result, tokens, headers: atomic.headers }
+        let write = runner.store_home(&mut lock, change, &trace);
+        attempt.here.home_queued(&write.commit);
+        QueuedHome { write, tokens, headers: atomic.headers }
     }
 
     /// Nothing is stored. But a timer whose command is rejected for good has fired.
-    fn refuse(&self, turn: HomeTurn, status: Status) -> TurnResult {
+    fn refuse(&self, turn: HomeTurn, status: Status) -> PendingAnswer {
         let HomeTurn { mut lock, change, atomic, trace } = turn;
         if let SentBy::Timer(row) = &self.request.sent_by
             && status.is_rejection
-            && report_rejected_timer(&self.request, &self.home, &row.name, &status)
+            && due_timer::report_rejection(&self.request, &self.home, &row.name, &status)
         {
             let EntityWrite { address, fence, after, at_ms, .. } = change.write;
             let write = EntityWrite {
@@ -327,31 +333,29 @@ impl Coordinator {
             let fired =
                 EntityChange { write, answer: Answer::None, synchronous: Vec::new(), ..change };
             lock.guard.live = None;
-            return self.node.commands.runner.store_home(&mut lock, fired, &trace);
+            return self.node.commands.runner.store_home(&mut lock, fired, &trace).into();
         }
         if let (SentBy::Timer(row), false) = (&self.request.sent_by, status.is_rejection) {
             let line = format!("the timer {:?} failed, and fires again: {status}\n", row.name);
             self.request.add_output(self.home.id.as_str(), Some(line));
         }
         // The calls were made from the home's state, so that must be durable and still the newest.
-        let result = TurnResult::of(Err(status.into()), atomic.seen_write);
-        TurnResult { leased_fence: Some(self.fence), ..result }
+        PendingAnswer::from_memory(Err(status), atomic.seen_write, self.fence)
     }
 
     /// Waits for the commit, whatever the deadline is, and has the owners told.
     async fn conclude(
         &mut self,
         attempt: AtomicAttempt,
-        QueuedHome { mut result, tokens, headers }: QueuedHome,
-    ) -> Result<TurnResult, AttemptEnd> {
-        let commands = &self.node.commands;
-        if let Some(commit) = result.after_commit.take() {
-            let mut span = commands.commit_span(&commit, false, &self.request);
-            if let Err(error) = commit.wait().await {
-                span.fail("not_stored", "");
-                return Err(self.not_stored(attempt, &error));
-            }
+        QueuedHome { write, tokens, headers }: QueuedHome,
+    ) -> Result<PendingAnswer, AttemptEnd> {
+        let QueuedWrite { answer, commit, mut steps } = write;
+        let mut span = self.node.commands.commit_span(&commit, false, &self.request);
+        if let Err(error) = commit.wait().await {
+            span.fail("not_stored", "");
+            return Err(self.not_stored(attempt, &error));
         }
+        drop(span);
         test_hooks::reached(AtomicStep::Committed).await;
         self.request.add_answer_metadata(headers);
         if let Some(writes) = &self.request.writes
@@ -361,9 +365,10 @@ impl Coordinator {
         }
         let (waiter, tried) =
             attempt.prepared.has_synchronous_effects.then(oneshot::channel).unzip();
-        result.sync_effects.extend(tried);
+        steps.synchronous_effects.extend(tried);
         stead_common::spawn(attempt.commit(waiter));
-        Ok(result)
+        let after_commit = AfterCommit::FinishWrite(steps);
+        Ok(PendingAnswer { answer: Ok(answer), commit: None, after_commit })
     }
 
     fn not_stored(&mut self, attempt: AtomicAttempt, error: &AppendError) -> AttemptEnd {

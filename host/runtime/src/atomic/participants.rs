@@ -12,8 +12,10 @@ use crate::atomic::protocol::{
 };
 use crate::entity::actor::{LentGuard, LockOffer};
 use crate::entity::admission::AdmissionPermit;
-use crate::entity::commands::{Commands, append_error};
+use crate::entity::answer::TurnResult;
+use crate::entity::commands::Commands;
 use crate::entity::runner::Runner;
+use crate::entity::store_errors::append_error;
 use crate::request::{CallError, Request, SentBy};
 use stead_common::test_hooks::{self, AtomicStep, Safeguard};
 use stead_common::trace::Trace;
@@ -189,8 +191,10 @@ impl LockedEntity {
                 LockOffer::Queued { idle, lock, failure } => {
                     idle.into_iter().for_each(|guard| runner.spawn(guard));
                     let Ok(lock) = lock.await else {
-                        let failure = failure.await.ok().and_then(|result| result.answer.err());
-                        return Err(failure.unwrap_or(CallError::NotHere));
+                        let Ok(TurnResult::Ready(failure)) = failure.await else {
+                            return Err(CallError::NotHere);
+                        };
+                        return Err(failure.answer.err().unwrap_or(CallError::NotHere));
                     };
                     break lock;
                 }

@@ -10,17 +10,17 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::entity::admission::AdmissionPermit;
+use crate::entity::answer::{PendingAnswer, TurnResult};
+use crate::entity::change::{EntityChange, HeldFor};
 use crate::entity::instance::LiveInstance;
 use crate::entity::life::Life;
-use crate::entity::turn::EntityChange;
 use crate::limits;
 use crate::request::{CallError, Request};
 use stead_common::clock::Instant;
 use stead_common::trace::{Span, SpanKind, Trace};
-use stead_common::{Address, Fence, Seq, Shard, Status, clock};
+use stead_common::{Address, Seq, Shard, Status, clock};
 use stead_journal::{Commit, DueTimer};
 use stead_registry::Service;
-use stead_wasm::Answer;
 
 pub(crate) use lending::{LentGuard, LockOffer};
 
@@ -110,52 +110,6 @@ pub(crate) struct Envelope {
     /// Ends when the task has its turn. Empty if none was before it.
     pub(crate) wait: Span,
     pub(crate) result: oneshot::Sender<TurnResult>,
-}
-
-/// What a turn answers, and what must be true before that may leave.
-pub(crate) struct TurnResult {
-    pub(crate) answer: Result<Answer, CallError>,
-    /// The newest write that the answer could have seen. It must be durable.
-    pub(crate) after_commit: Option<Commit>,
-    /// Of an answer from memory: the fence that must still stand.
-    pub(crate) leased_fence: Option<Fence>,
-    /// Synchronous effects: each ends when it was tried once.
-    pub(crate) sync_effects: Vec<oneshot::Receiver<()>>,
-    /// The command's write is held. This result counts instead, and comes once the write is queued.
-    pub(crate) held: Option<oneshot::Receiver<TurnResult>>,
-    /// The write begins an erasure.
-    pub(crate) erases: bool,
-    /// The answer is from the receipt of an atomic command.
-    pub(crate) repeats_atomic: bool,
-    /// The write brings an expiry or a purge.
-    pub(crate) causes_ending: bool,
-}
-
-impl TurnResult {
-    pub(crate) fn of(answer: Result<Answer, CallError>, after_commit: Option<Commit>) -> Self {
-        Self {
-            answer,
-            after_commit,
-            leased_fence: None,
-            sync_effects: Vec::new(),
-            held: None,
-            erases: false,
-            repeats_atomic: false,
-            causes_ending: false,
-        }
-    }
-}
-
-impl From<CallError> for TurnResult {
-    fn from(error: CallError) -> Self {
-        Self::of(Err(error), None)
-    }
-}
-
-impl From<Status> for TurnResult {
-    fn from(status: Status) -> Self {
-        CallError::from(status).into()
-    }
 }
 
 /// What became of a task that was offered to an actor.
@@ -438,11 +392,12 @@ impl Inner {
     }
 }
 
-/// A write that waits: it belongs to an atomic command, erases the entity, or sets a timer with a calendar.
+/// The write of a turn that has ended, while it waits for something before it goes to the journal.
 pub(crate) struct HeldChange {
     pub(crate) change: EntityChange,
+    pub(crate) held_for: HeldFor,
     pub(crate) trace: Trace,
-    pub(crate) result: oneshot::Sender<TurnResult>,
+    pub(crate) caller: oneshot::Sender<PendingAnswer>,
 }
 
 /// The right to run an entity's turns. Exactly one exists while the actor is busy.
@@ -454,29 +409,25 @@ pub(crate) struct TurnGuard {
     pub(crate) no_room: Option<Status>,
     /// The write of the last turn, which is checked and stored before the next turn.
     pub(crate) held: Option<Box<HeldChange>>,
-    /// The turn is a call of an atomic command, so any write is held.
-    pub(crate) takes_part: bool,
     is_finished: bool,
 }
 
 impl TurnGuard {
     fn new(actor: &Arc<Actor>, live: Option<Box<LiveInstance>>) -> Self {
-        Self {
-            actor: actor.clone(),
-            live,
-            no_room: None,
-            held: None,
-            takes_part: false,
-            is_finished: false,
-        }
+        Self { actor: actor.clone(), live, no_room: None, held: None, is_finished: false }
     }
 
     /// Leaves a write to the task that works through the mailbox.
     #[cold]
-    pub(crate) fn hold(&mut self, change: EntityChange, trace: Trace) -> TurnResult {
-        let (result, queued) = oneshot::channel();
-        self.held = Some(Box::new(HeldChange { change, trace, result }));
-        TurnResult { held: Some(queued), ..TurnResult::of(Ok(Answer::None), None) }
+    pub(crate) fn hold(
+        &mut self,
+        change: EntityChange,
+        held_for: HeldFor,
+        trace: Trace,
+    ) -> TurnResult {
+        let (caller, answer) = oneshot::channel();
+        self.held = Some(Box::new(HeldChange { change, held_for, trace, caller }));
+        TurnResult::Held(answer)
     }
 
     /// Has a command that ran on the task of its call run again, before those that have arrived since.

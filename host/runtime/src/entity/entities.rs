@@ -311,11 +311,11 @@ fn describe(actor: &Actor) -> HotEntity {
 fn follow_writes(runner: &Runner, outbox: &Arc<Outbox>, timers: &Arc<Timers>) {
     // Both hold the runner.
     let (outbox, timers) = (Arc::downgrade(outbox), Arc::downgrade(timers));
-    runner.set_follow_up(Box::new(move |write| {
+    runner.set_follow_up(Box::new(move |write, commit| {
         if let Some(timers) = timers.upgrade() {
             timers.note(&write);
         }
-        outbox.upgrade().map(|outbox| outbox::take(&outbox, write)).unwrap_or_default()
+        outbox.upgrade().map(|outbox| outbox::take(&outbox, write, commit)).unwrap_or_default()
     }));
 }
 

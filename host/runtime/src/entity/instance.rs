@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
+use crate::entity::answer::PendingAnswer;
+use crate::entity::change::TurnOutcome;
 use crate::entity::life::Life;
 use crate::entity::memory::MemoryShare;
 use crate::entity::receipts::EntityReceipts;
 use crate::entity::sharing::GroupMember;
-use crate::entity::turn::TurnOutcome;
 use crate::limits;
 use crate::timers::calendars::KnownCalendars;
 use stead_common::clock::Instant;
-use stead_common::{Fence, Seq};
+use stead_common::{Fence, Seq, Status};
 use stead_journal::Commit;
 use stead_registry::Service;
 use stead_registry::canary::Canary;
 use stead_registry::kind::value::UnknownFields;
-use stead_wasm::{Failure, Instance};
+use stead_wasm::{Answer, Failure, Instance};
 
 pub(crate) struct LiveInstance {
     pub(super) instance: Instance,
@@ -42,17 +43,25 @@ pub(crate) struct LiveInstance {
 }
 
 impl LiveInstance {
-    /// Dates the receipt of a turn, and adds to the new state of a value entity the stored fields that its module does
-    /// not know.
+    /// Adds to the change of a turn what only the instance knows: the date of its receipt, the write that an atomic
+    /// command has seen, and the stored fields of a value entity that its module does not know.
     #[inline]
     pub(super) fn complete_write(&mut self, outcome: &mut TurnOutcome) {
         let TurnOutcome::Changed(change) = outcome else { return };
         if let Some(receipt) = &mut change.write.receipt {
             self.receipts.date(receipt);
         }
+        if let Some(atomic) = &mut change.atomic {
+            atomic.seen_write.clone_from(&self.last_write);
+        }
         if let Err(reason) = self.unknown.keep_in(&mut change.write.events) {
             *outcome = TurnOutcome::Crashed(Failure::Malformed { reason });
         }
+    }
+
+    /// An answer that stored nothing. It leaves once everything that the instance has applied is durable.
+    pub(super) fn answer(&self, answer: Result<Answer, Status>) -> PendingAnswer {
+        PendingAnswer::from_memory(answer, self.last_write.clone(), self.fence)
     }
 
     /// Whether a write that this instance has applied was not stored: its state is wrong.

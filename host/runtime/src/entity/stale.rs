@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
+use crate::entity::change::TurnOutcome;
 use crate::entity::entities::Entities;
 use crate::entity::load::Home;
-use crate::entity::turn::TurnOutcome;
 use crate::request::{CallError, Request};
 use stead_common::{Address, Status, clock};
 use stead_wasm::{Answer, Failure};

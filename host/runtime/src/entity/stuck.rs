@@ -21,13 +21,13 @@ impl StuckWorkflows {
     }
 
     pub(crate) fn crashed(&self, address: &Address, fence: Fence, sent_by: &SentBy) {
-        self.add(address, fence, result_of(sent_by));
+        self.add(address, fence, sent_by.result_of());
     }
 
     /// The workflow has stored something. A result that it crashed on is still missing, unless this was it.
     pub(crate) fn continued(&self, address: &Address, sent_by: &SentBy) {
         let mut stuck = self.0.lock();
-        let is_over = |result: Option<EffectId>| result.is_none() || result == result_of(sent_by);
+        let is_over = |result: Option<EffectId>| result.is_none() || result == sent_by.result_of();
         if stuck.get(address).is_some_and(|(_, result)| is_over(*result)) {
             stuck.shift_remove(address);
         }
@@ -71,12 +71,5 @@ impl StuckWorkflows {
         if stuck.len() > limits::STUCK_WORKFLOWS_MAX {
             stuck.drain(..limits::STUCK_WORKFLOWS_MAX / 10);
         }
-    }
-}
-
-fn result_of(sent_by: &SentBy) -> Option<EffectId> {
-    match sent_by {
-        SentBy::Effect(id, _) => Some(*id),
-        SentBy::Client | SentBy::Function | SentBy::Permitted | SentBy::Timer(_) => None,
     }
 }

@@ -1,11 +1,12 @@
 //! Commands that are only tried: nothing is stored, and nobody is called.
 
+use crate::entity::change::{EntityChange, TurnOutcome};
 use crate::entity::crash::CrashReport;
 use crate::entity::entities::Entities;
 use crate::entity::inspect::check_reached;
 use crate::entity::load::{Home, LoadedInstance};
 use crate::entity::store_errors::unreadable;
-use crate::entity::turn::{EntityChange, Turn, TurnOutcome};
+use crate::entity::turn::Turn;
 use crate::limits;
 use crate::request::Request;
 use stead_common::{Address, EntityId, Epoch, Fence, Message, ModuleSettings, Seq, Status, clock};

@@ -1,4 +1,4 @@
-//! The command of a timer that is due, made within its turn.
+//! The command of a timer that is due, made within its turn, and what becomes of the timer afterwards.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use crate::entity::ids::Ids;
 use crate::limits;
 use crate::request::{Request, SentBy};
 use stead_common::telemetry::{Metrics, ResultLabels};
-use stead_common::{Status, clock, trace};
-use stead_journal::{DueTimer, Journal, TimerRow};
+use stead_common::{Address, Status, clock, trace};
+use stead_journal::{DueTimer, Journal, TimerRow, TimerUpdate};
 use stead_registry::Service;
 use stead_registry::calendar::PLANNED;
 use stead_registry::kind::timer;
@@ -61,4 +61,45 @@ pub(crate) async fn request(
 /// Whether the row is still the timer that was due, and not a later one of the same name.
 pub(crate) fn is_same(row: &TimerRow, due: &DueTimer) -> bool {
     row.timer.token == due.token && row.timer.due_ms == due.due_ms
+}
+
+/// Cancels the timer whose command this is, or sets it for its next time. None for any other command.
+pub(crate) fn after_firing(request: &Request, now_ms: u64, ids: &Ids) -> Option<TimerUpdate> {
+    let SentBy::Timer(row) = &request.sent_by else { return None };
+    let mut again = match row.timer.every_ms {
+        Some(every_ms) => Some(timer::repeated(&row.timer, every_ms, now_ms)),
+        None => planned_ms(request)
+            .and_then(|planned_ms| timer::next_of_calendar(&row.timer, planned_ms, now_ms)),
+    };
+    if let Some(again) = &mut again {
+        // Entries in memory of the timer that fired must not match this one.
+        again.token.mark(ids.random());
+    }
+    Some(TimerUpdate { name: row.name.clone(), set: again })
+}
+
+/// What the handler was told. The next time follows this one, so none is lost while the command waits.
+fn planned_ms(request: &Request) -> Option<u64> {
+    let (_, planned_ms) = request.metadata.iter().find(|(name, _)| name == PLANNED)?;
+    planned_ms.parse().ok()
+}
+
+/// Returns whether the rejection is for good, so that the timer has fired.
+pub(crate) fn report_rejection(
+    request: &Request,
+    address: &Address,
+    timer: &str,
+    status: &Status,
+) -> bool {
+    let has_fired = !status.may_pass();
+    let fate = if has_fired { "was rejected" } else { "failed, and fires again" };
+    let line = format!("the timer {timer:?} {fate}: {status}\n");
+    request.add_output(address.id.as_str(), Some(line));
+    if has_fired {
+        tracing::warn!(
+            %address, timer, method = &*request.method.name, %status,
+            request_id = &*request.request_id, "the command of a timer was rejected"
+        );
+    }
+    has_fired
 }

@@ -74,7 +74,7 @@ pub(super) fn step_of(call: &StoredCall) -> Option<(u32, u32)> {
 }
 
 /// Adds to each step the entity that it calls. Only the host knows the key of another service's request.
-pub fn name_targets(write: &mut EntityWrite, live: &Live) {
+pub(super) fn name_targets(write: &mut EntityWrite, live: &Live) {
     let target = |call: &StoredCall| {
         let key = live.method(&call.service, &call.method)?.1.key.as_ref()?;
         Some((step_of(call)?.1, key.read(&call.payload).ok()?))

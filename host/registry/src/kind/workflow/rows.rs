@@ -109,6 +109,6 @@ pub fn schedule_request_id(run: EffectId) -> String {
     format!("{OF_SCHEDULE}{run}")
 }
 
-pub fn schedule_run(request_id: &str) -> Option<EffectId> {
+pub(super) fn schedule_run(request_id: &str) -> Option<EffectId> {
     EffectId::parse(request_id.strip_prefix(OF_SCHEDULE)?)
 }

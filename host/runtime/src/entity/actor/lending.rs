@@ -5,10 +5,11 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use crate::entity::actor::{
-    Actor, Envelope, HeldChange, Phase, QueuedTask, TurnGuard, TurnResult, mailbox_is_full,
+    Actor, Envelope, HeldChange, Phase, QueuedTask, TurnGuard, mailbox_is_full,
 };
 use crate::entity::admission::AdmissionPermit;
-use crate::entity::turn::AtomicTurn;
+use crate::entity::answer::TurnResult;
+use crate::entity::change::AtomicTurn;
 use crate::limits;
 use stead_common::test_hooks::{self, Safeguard};
 use stead_common::trace::Span;

@@ -3,12 +3,14 @@
 use tokio::sync::oneshot;
 
 use crate::entity::activation::ActivationFailure;
-use crate::entity::actor::{HeldChange, LentGuard, QueuedTask, TurnGuard, TurnResult};
+use crate::entity::actor::{HeldChange, LentGuard, QueuedTask, TurnGuard};
+use crate::entity::answer::{QueuedWrite, TurnResult};
+use crate::entity::change::{EntityChange, TurnRole};
+use crate::entity::follow_up::FollowUp;
 use crate::entity::instance::LiveInstance;
-use crate::entity::runner::{FollowUp, Runner, TakeHome};
+use crate::entity::runner::{Runner, TakeHome};
 use crate::entity::sharing::MoveReason;
 use crate::entity::store_errors::unreadable;
-use crate::entity::turn::EntityChange;
 use crate::request::{CallError, Request, SentBy};
 use crate::timers::calendars::KnownCalendars;
 use stead_common::trace::Trace;
@@ -21,26 +23,6 @@ impl Runner {
     /// Only the first call counts.
     pub(crate) fn set_coordinator(&self, take: TakeHome) {
         let _ = self.coordinator.set(take);
-    }
-
-    /// Leaves the write of a home or a participant in its guard. Also returns whether the instance has ended.
-    #[cold]
-    pub(super) fn hold_atomic(
-        &self,
-        guard: &mut TurnGuard,
-        live: &LiveInstance,
-        mut change: EntityChange,
-        request: &Request,
-        trace: Trace,
-    ) -> (TurnResult, bool) {
-        let has_ended = change.write.ends_timers || change.snapshot_crash.is_some();
-        if let Some(failure) = change.snapshot_crash.take() {
-            self.record_crash(live, guard, request, &failure, "snapshot".into());
-        }
-        if let Some(atomic) = &mut change.atomic {
-            atomic.seen_write.clone_from(&live.last_write);
-        }
-        (guard.hold(change, trace), has_ended)
     }
 
     /// Runs a home's command as if it came from the mailbox: it may have a receipt by now, or its timer may be gone.
@@ -98,18 +80,17 @@ impl Runner {
                 continue;
             }
             let permit = request.service.worker_permit().await;
-            guard.takes_part = true;
-            let result = permit.run(|| self.turn(guard, request, None));
-            guard.takes_part = false;
+            let result = permit.run(|| self.turn(guard, request, None, TurnRole::Participant));
             if let Some(result) = result {
                 break result;
             }
         };
         let guard = &mut lock.guard;
         guard.release();
-        let Some(held) = guard.held.take() else {
-            return Ok((result.answer?, None, Trace::default()));
-        };
+        if let TurnResult::Ready(pending) = result {
+            return Ok((pending.answer?, None, Trace::default()));
+        }
+        let held = guard.held.take().ok_or_else(|| Status::internal("a held write is missing"))?;
         lock.is_ahead = true;
         let HeldChange { mut change, trace, .. } = *held;
         if let Some(live) = &mut guard.live {
@@ -162,7 +143,7 @@ impl Runner {
         lock: &mut LentGuard,
         change: EntityChange,
         trace: &Trace,
-    ) -> TurnResult {
+    ) -> QueuedWrite {
         lock.is_ahead = false;
         let guard = &mut lock.guard;
         // A write that failed meanwhile must not be hidden behind this one.
@@ -170,10 +151,10 @@ impl Runner {
             self.note_events(None, &change.write, trace);
             return self.append(guard, change.write, change.answer, change.synchronous);
         };
-        let result = self.store(guard, &mut live, change, trace);
+        let queued = self.store(guard, &mut live, change, trace);
         guard.actor.note_size(live.seq, &live.life, live.instance.memory_bytes());
         guard.live = Some(live);
-        result
+        queued
     }
 
     /// Counts a participant's write, once it is committed.
@@ -182,10 +163,7 @@ impl Runner {
         if let Some(live) = &guard.live {
             guard.actor.note_size(live.seq, &live.life, live.instance.memory_bytes());
         }
-        if !write.tasks.is_empty() {
-            self.endings.pace.note(write);
-            self.count_deletion(write);
-        }
+        self.note_endings(write);
     }
 
     /// Has the effects and timers of a participant's write followed, which `commit` stores.
@@ -195,17 +173,8 @@ impl Runner {
         commit: &Commit,
         synchronous: Vec<EffectId>,
     ) -> Vec<oneshot::Receiver<()>> {
-        let follow_up = FollowUp {
-            source: write.address.clone(),
-            fence: write.fence,
-            commit: commit.clone(),
-            effects: write.effects.clone(),
-            synchronous,
-            timers: write.timers.clone(),
-            stops_steps: false,
-            now_ms: clock::unix_ms(),
-        };
-        self.follow_up.get().map(|take| take(follow_up)).unwrap_or_default()
+        let Some(follow_up) = FollowUp::of(write, synchronous) else { return Vec::new() };
+        self.follow(FollowUp { now_ms: clock::unix_ms(), ..follow_up }, commit)
     }
 }
 

@@ -1,16 +1,51 @@
-//! Entities that outgrow their snapshots, or come near their limit of memory.
+//! Entities that outgrow a shared instance or their snapshots, or come near their limit of memory.
 
 use crate::entity::actor::Actor;
+use crate::entity::change::TurnOutcome;
+use crate::entity::instance::LiveInstance;
 use crate::entity::runner::Runner;
+use crate::entity::sharing::MoveReason;
 use crate::limits::{MIB, SHARE_RESERVE_PART};
 use crate::request::Request;
 use stead_common::{Address, clock};
+use stead_registry::Service;
 use stead_wasm::Failure;
 
 impl Runner {
+    /// Has an entity loaded again that has outgrown its instance. Returns whether its turn failed only for that reason.
+    pub(super) fn must_run_again(
+        &self,
+        actor: &Actor,
+        live: &LiveInstance,
+        request: &Request,
+        outcome: &TurnOutcome,
+    ) -> bool {
+        if live.instance.is_displaced() {
+            self.move_out(actor, &live.service, MoveReason::Full);
+            // Otherwise only a snapshot or a check was left out.
+            if matches!(outcome, TurnOutcome::Crashed(failure) if failure.comes_from_sharing()) {
+                return true;
+            }
+        }
+        let Some(failure) = live.instance.large_state() else { return false };
+        self.forgo_snapshots(actor, request, failure);
+        matches!(outcome, TurnOutcome::Crashed(Failure::LargeState { .. }))
+    }
+
+    /// Has the entity loaded into another instance before its next turn.
+    #[cold]
+    pub(super) fn move_out(&self, actor: &Actor, service: &Service, reason: MoveReason) {
+        reason.count(&self.metrics, service);
+        match reason {
+            MoveReason::Busy | MoveReason::Full => actor.live_alone(),
+            MoveReason::Grown => {}
+        }
+        actor.retire();
+    }
+
     /// Has the entity loaded again, into an instance that is asked for no snapshot for a while.
     #[cold]
-    pub(super) fn forgo_snapshots(&self, actor: &Actor, request: &Request, failure: &Failure) {
+    fn forgo_snapshots(&self, actor: &Actor, request: &Request, failure: &Failure) {
         actor.note_large_state();
         actor.live_alone();
         actor.retire();

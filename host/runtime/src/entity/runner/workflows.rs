@@ -1,23 +1,41 @@
-//! What the turn of a workflow has beyond that of an entity: its row in the list, its metrics and its log.
+//! What the turn of a workflow has beyond that of an entity: it is known to be stuck or not, and its news are counted and
+//! logged. The rules for its writes and replies are in [`workflow`].
 
 use std::sync::Arc;
 
-use crate::entity::actor::{TurnGuard, TurnResult};
+use bytes::Bytes;
+
+use crate::entity::actor::TurnGuard;
+use crate::entity::answer::QueuedWrite;
+use crate::entity::change::EntityChange;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::Runner;
-use crate::entity::turn::EntityChange;
 use crate::request::{Request, SentBy};
 use stead_common::telemetry::{TypeLabels, WorkflowLabels};
 use stead_common::trace::Trace;
 use stead_common::{Address, clock};
-use stead_journal::{EntityWrite, Journal, TaskKey, WorkflowState};
+use stead_journal::{EntityWrite, Journal};
 use stead_registry::Service;
-use stead_registry::kind::ending;
-use stead_registry::kind::workflow::{self, WorkflowNews};
+use stead_registry::kind::workflow::{self, WorkflowNews, WorkflowTurn};
 use stead_registry::output::OutputEntry;
 use stead_wasm::Answer;
 
 impl Runner {
+    /// The status of a stuck workflow says so.
+    pub(super) fn workflow_replied(
+        &self,
+        guard: &TurnGuard,
+        live: &LiveInstance,
+        request: &Request,
+        reply: &mut Bytes,
+    ) {
+        if self.crashes.stuck.contains(&guard.actor.address, live.fence)
+            && let Some(with_crash) = workflow::with_crash(&request.method, reply)
+        {
+            *reply = with_crash;
+        }
+    }
+
     pub(super) fn store_workflow(
         &self,
         guard: &TurnGuard,
@@ -25,27 +43,24 @@ impl Runner {
         mut change: EntityChange,
         request: &Request,
         trace: &Trace,
-    ) -> TurnResult {
+    ) -> QueuedWrite {
         let address = &guard.actor.address;
         self.crashes.stuck.continued(address, &request.sent_by);
-        workflow::name_targets(&mut change.write, &self.registry.live());
-        let progress = live.life.workflow.get_or_insert_default();
-        if progress.state().is_none() {
-            progress.schedule_run = workflow::schedule_run(&request.request_id);
+        let news = WorkflowTurn {
+            progress: live.life.workflow.get_or_insert_default(),
+            life_began: live.life.began,
+            lifetime: &live.service.lifetime,
+            request_id: &request.request_id,
+            is_stuck: self.crashes.stuck.contains(address, live.fence),
         }
-        let news = progress.follow(&mut change.write, live.life.began);
-        if news.has_continued && live.service.lifetime.expire_after.is_some() {
-            change.write.tasks.push(ending::task(TaskKey::TRIM, Some(change.write.at_ms)));
-        }
-        if self.crashes.stuck.contains(address, live.fence) {
-            mark_crashed(&mut change.write);
-        }
-        let result = self.store(guard, live, change, trace);
-        if news != WorkflowNews::default()
-            && let Some(commit) = result.after_commit.clone()
-        {
-            let (journal, service) = (self.journal.clone(), live.service.clone());
-            let (address, request_id) = (address.clone(), request.request_id.clone());
+        .complete(&mut change.write, &self.registry.live());
+        let queued = self.store(guard, live, change, trace);
+        if news != WorkflowNews::default() {
+            let commit = queued.commit.clone();
+            let journal = self.journal.clone();
+            let service = live.service.clone();
+            let address = address.clone();
+            let request_id = request.request_id.clone();
             stead_common::spawn(async move {
                 if commit.wait().await.is_ok() {
                     Self::report_workflow(&journal, &service, &address, news, &request_id);
@@ -53,7 +68,7 @@ impl Runner {
                 journal.change_watchers().workflow_stopped(&address);
             });
         }
-        result
+        queued
     }
 
     pub(super) fn workflow_crashed(
@@ -62,6 +77,9 @@ impl Runner {
         live: &mut LiveInstance,
         request: &Request,
     ) {
+        if workflow::is_query(&request.method) {
+            return;
+        }
         let address = &guard.actor.address;
         self.crashes.stuck.crashed(address, live.fence, &request.sent_by);
         let labels = TypeLabels { service: live.service.name.to_arc() };
@@ -72,8 +90,7 @@ impl Runner {
         {
             let mut write =
                 EntityWrite::new(address.clone(), live.fence, live.seq, clock::unix_ms());
-            progress.follow(&mut write, live.life.began);
-            mark_crashed(&mut write);
+            workflow::list_as_crashed(&mut write, progress, live.life.began);
             self.append(guard, write, Answer::None, Vec::new());
         }
     }
@@ -106,14 +123,5 @@ impl Runner {
             let labels = WorkflowLabels { service: name, state: end.name() };
             metrics.workflow_ends.get_or_create(&labels).inc();
         }
-    }
-}
-
-/// A crash stores no event, so only the row tells of it.
-fn mark_crashed(write: &mut EntityWrite) {
-    if let Some(row) = &mut write.workflow
-        && !row.state.has_ended()
-    {
-        row.state = WorkflowState::Crashed;
     }
 }
