@@ -22,7 +22,7 @@ impl Caller for Hanging {
 #[tokio::test]
 async fn an_effect_is_overdue_until_it_counts_as_a_dead_letter() {
     let (node, failure) = (TestNode::with(&[EVERY_KIND]).await, Arc::new(SetOnce::new()));
-    node.entities.set_caller(Arc::new(Hanging(failure.clone())));
+    node.set_caller(Arc::new(Hanging(failure.clone())));
     node.tell("m", json!([{"effect": {"id": "t"}}])).await.unwrap();
     let told_ms = stead_common::clock::unix_ms();
     eventually("a millisecond", || stead_common::clock::unix_ms() > told_ms).await;

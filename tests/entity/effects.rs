@@ -215,7 +215,7 @@ impl Caller for Elsewhere {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_effect_that_comes_to_a_node_that_does_not_know_its_target_is_not_lost() {
     let node = TestNode::with(&[EVERY_KIND]).await;
-    node.entities.set_caller(std::sync::Arc::new(Elsewhere));
+    node.set_caller(std::sync::Arc::new(Elsewhere));
     node.tell("m", json!([effect("t", "x")])).await.unwrap();
     let letters = async || node.entities.dead_letters(None, 10).await.unwrap();
     becomes("a dead letter", async || letters().await.len() == 1).await;
@@ -234,7 +234,7 @@ struct Slow {
 fn slow(node: &TestNode) -> (UnboundedReceiver<Request>, Arc<Semaphore>) {
     let (called, calls) = mpsc::unbounded_channel();
     let answers = Arc::new(Semaphore::new(0));
-    node.entities.set_caller(Arc::new(Slow { called, answers: answers.clone() }));
+    node.set_caller(Arc::new(Slow { called, answers: answers.clone() }));
     (calls, answers)
 }
 

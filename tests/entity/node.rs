@@ -1,7 +1,7 @@
 //! A node of its own for each test, with entities alone.
 
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,10 +12,12 @@ use stead_common::telemetry::Metrics;
 use stead_common::testing::PATIENCE;
 use stead_common::{Address, Epoch, Shard, Status, clock};
 use stead_journal::memory::MemoryStore;
-use stead_journal::{Journal, OwnedShards};
+use stead_journal::{Journal, OwnedShards, StoredCall};
 use stead_registry::{DeployRequest, Registry};
-use stead_runtime::entity::{Entities, EntitiesConfig};
-use stead_runtime::request::{CallError, Consistency, Request, SentBy};
+use stead_runtime::entity::{Entities, EntitiesConfig, NodeLinks, WeakEntities};
+use stead_runtime::request::{
+    CallError, Caller, Consistency, MessageCaller, ReplyFuture, Request, SentBy,
+};
 use stead_wasm::{Engine, EngineConfig};
 
 pub const CART: &str = "com.example.shoppingcart.ShoppingCart";
@@ -31,6 +33,33 @@ pub struct TestNode {
     pub registry: Registry,
     pub entities: Entities,
     pub metrics: Metrics,
+    caller: Arc<TestCaller>,
+}
+
+/// Reaches the entities of the node, until a test takes the calls itself.
+struct TestCaller {
+    entities: WeakEntities,
+    of_test: OnceLock<Arc<dyn Caller>>,
+}
+
+impl Caller for TestCaller {
+    fn call(&self, request: Request) -> ReplyFuture {
+        if let Some(caller) = self.of_test.get() {
+            return caller.call(request);
+        }
+        let entities = self.entities.upgrade();
+        Box::pin(async move {
+            request.check_chain()?;
+            let entities = entities.ok_or_else(|| Status::unavailable("the node has stopped"))?;
+            entities.call(request).await.map_err(CallError::into_status)
+        })
+    }
+}
+
+impl MessageCaller for TestCaller {
+    fn call_again(self: Arc<Self>, group: Arc<str>, _: &StoredCall) -> ReplyFuture {
+        panic!("a node of entities has no subscription {group}")
+    }
 }
 
 impl TestNode {
@@ -94,7 +123,15 @@ impl TestNode {
             ..bounds
         };
         let entities = Entities::new(registry.clone(), journal.clone(), metrics.clone(), config);
-        Self { store, journal, registry, entities, metrics }
+        let caller =
+            Arc::new(TestCaller { entities: entities.downgrade(), of_test: OnceLock::new() });
+        entities.link(NodeLinks::alone(caller.clone(), caller.clone()));
+        Self { store, journal, registry, entities, metrics, caller }
+    }
+
+    /// From now on, the calls of its functions go there.
+    pub fn set_caller(&self, caller: Arc<dyn Caller>) {
+        assert!(self.caller.of_test.set(caller).is_ok(), "the test has set a caller already");
     }
 
     /// Deploys a guest. `salt` makes another module of the same code (a custom section at its end).

@@ -152,7 +152,7 @@ async fn steps_to_one_action_service_are_called_at_once() {
         NewEffect { id: EffectId::new(1 + number, 0), call }
     };
     let (asking, mut calls) = mpsc::unbounded_channel();
-    node.entities.set_caller(Arc::new(Asking(asking)));
+    node.set_caller(Arc::new(Asking(asking)));
     // The outbox reads them when the node gains its shards.
     let write = EntityWrite { effects: (0..3).map(step).collect(), ..first_write(&node, "o") };
     assert!(node.store.commit(&[write], &[]).await.unwrap().is_empty());
@@ -168,7 +168,7 @@ async fn steps_to_one_action_service_are_called_at_once() {
 async fn a_step_is_undone_if_its_action_passes_on_a_timeout() {
     let node = TestNode::with(&[EVERY_KIND]).await;
     let (asking, mut calls) = mpsc::unbounded_channel();
-    node.entities.set_caller(Arc::new(Asking(asking)));
+    node.set_caller(Arc::new(Asking(asking)));
     let flow = "stead.tck.v1.FlowModel";
     let step =
         json!({"id": "a", "target": {"service": "stead.tck.v1.ActionTwo", "method": "Call"}});
@@ -263,7 +263,7 @@ async fn of_a_step_that_outlives_its_epoch_the_second_result_counts() {
     let node = TestNode::member(&["checkout"]).await;
     grant_all(&node, 1);
     let (asking, mut calls) = mpsc::unbounded_channel();
-    node.entities.set_caller(Arc::new(Asking(asking)));
+    node.set_caller(Arc::new(Asking(asking)));
     let order = json!({
         "orderId": "o", "customer": "ada", "sku": "s", "quantity": 2, "cents": 100
     });

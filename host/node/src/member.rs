@@ -34,6 +34,7 @@ use stead_journal::postgres::{self, ClusterHome, ClusterRecord, Detachment, PgSt
 use stead_journal::{Journal, OpenError, OwnedShards};
 use stead_registry::{DeployError, Live, Registry};
 use stead_runtime::entity::Entities;
+use stead_runtime::functions::ClusterLinks;
 use stead_runtime::replicated::ReplicaNetwork;
 use stead_runtime::router::{self, PeerMessenger, PeerReplicas, PeerService, Peers, Router, tls};
 
@@ -132,7 +133,6 @@ async fn admit(config: &ClusterConfig, record: &ClusterRecord) -> Result<(), Ope
 /// A member that does not serve other nodes yet.
 pub struct ClusterMember {
     pub cluster: Cluster,
-    pub router: Router,
     pub membership: Arc<Membership>,
     gossip: Gossip,
     listener: TcpListener,
@@ -201,13 +201,6 @@ impl ClusterMember {
                 return Err(error).context("gossip cannot start");
             }
         };
-        let router = Router::clustered(
-            entities.clone(),
-            registry.clone(),
-            journal.owned_shards().clone(),
-            routes.clone(),
-            peers.clone(),
-        );
         let view = cluster.view();
         let others = move || {
             let nodes = view.borrow().nodes.clone();
@@ -230,11 +223,19 @@ impl ClusterMember {
                 journal.pause().clone(),
             ),
         ));
-        Ok(Self { cluster, router, membership, gossip, listener, home })
+        Ok(Self { cluster, membership, gossip, listener, home })
+    }
+
+    pub fn links(&self) -> ClusterLinks {
+        ClusterLinks {
+            routes: self.cluster.routes().clone(),
+            peers: self.membership.peers.clone(),
+            replicas: self.replicas(),
+        }
     }
 
     /// The way of replicated entities to the other members.
-    pub fn replicas(&self) -> Arc<dyn ReplicaNetwork> {
+    fn replicas(&self) -> Arc<dyn ReplicaNetwork> {
         let view = self.cluster.view();
         let members = move || {
             let nodes = view.borrow().nodes.clone();
@@ -251,7 +252,7 @@ impl ClusterMember {
     }
 
     /// Serves other nodes, and follows what they deploy.
-    pub fn serve(self, admin: &Admin) -> ServingMember {
+    pub fn serve(self, admin: &Admin, router: Router) -> ServingMember {
         let registry = admin.registry.clone();
         let follow = Arc::new({
             let registry = registry.clone();
@@ -292,8 +293,7 @@ impl ClusterMember {
             "revisions",
             follow_the_store(self.cluster.clone(), registry, peers.clone()),
         );
-        let service =
-            PeerService { router: self.router, peers, follow, take, admin: answer, is_member };
+        let service = PeerService { router, peers, follow, take, admin: answer, is_member };
         let serving = stead_common::spawn_essential(
             "peer port",
             router::serve(self.listener, service, stop.clone()),

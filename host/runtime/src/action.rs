@@ -17,16 +17,16 @@ mod user_call;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::entity::{CrashReport, WeakEntities};
+use crate::entity::links::LinkSlot;
+use crate::entity::{CrashReport, Entities, WeakEntities};
 use crate::limiter::MethodLimiter;
 use crate::limits;
-use crate::request::Caller;
 use stead_common::telemetry::Metrics;
 use stead_common::{InFlight, InFlightPermit, LogThrottle, Status, has_share, random::Seeds};
 use stead_registry::{InHand, Registry, Service};
@@ -48,10 +48,10 @@ pub struct WeakActions(Weak<Inner>);
 struct Inner {
     registry: Registry,
     metrics: Metrics,
-    /// Set once, at assembly.
-    caller: OnceLock<Arc<dyn Caller>>,
-    entities: OnceLock<WeakEntities>,
-    limiter: OnceLock<Arc<MethodLimiter>>,
+    links: LinkSlot,
+    /// Their outbox takes the effects that fail or take long.
+    entities: WeakEntities,
+    limiter: Arc<MethodLimiter>,
     /// The last crash of each service.
     crashes: Mutex<HashMap<Arc<str>, CrashReport>>,
     /// By service.
@@ -67,13 +67,15 @@ struct Inner {
 }
 
 impl Actions {
-    pub fn new(registry: Registry, metrics: Metrics) -> Self {
+    /// The actions share the links and the limiter of the node's entities.
+    pub(crate) fn new(entities: &Entities) -> Self {
+        let commands = &entities.inner.commands;
         let inner = Inner {
-            registry,
-            metrics,
-            caller: OnceLock::new(),
-            entities: OnceLock::new(),
-            limiter: OnceLock::new(),
+            registry: commands.runner.registry.clone(),
+            metrics: commands.runner.metrics.clone(),
+            links: commands.links.clone(),
+            entities: entities.downgrade(),
+            limiter: commands.limiter.clone(),
             crashes: Mutex::default(),
             crash_warnings: LogThrottle::default(),
             seeds: Seeds::new(getrandom::u64().unwrap_or_default()),
@@ -83,21 +85,6 @@ impl Actions {
             started_effects: Arc::new(Semaphore::new(limits::STARTED_EFFECTS_MAX)),
         };
         Self { inner: Arc::new(inner) }
-    }
-
-    /// Sets where the calls of actions go. Until then they are refused; only the first call counts.
-    pub fn calls_through(&self, caller: Arc<dyn Caller>) {
-        let _ = self.inner.caller.set(caller);
-    }
-
-    /// Sets whose outbox takes the effects that fail or take long. Only the first call counts.
-    pub fn keeps_effects_in(&self, entities: WeakEntities) {
-        let _ = self.inner.entities.set(entities);
-    }
-
-    /// Until then, methods with a limit are refused. Only the first call counts.
-    pub fn limited_by(&self, limiter: Arc<MethodLimiter>) {
-        let _ = self.inner.limiter.set(limiter);
     }
 
     pub fn downgrade(&self) -> WeakActions {

@@ -52,7 +52,7 @@ impl DocumentSession {
         request: Request,
         method: DocumentMethod,
     ) -> Result<Self, Status> {
-        let replicated = router.replicated()?.clone();
+        let replicated = router.replicated().clone();
         let address = request.address()?;
         let mut session = Self {
             _counted: Gauged::new(&replicated.metrics().document_editors),

@@ -68,7 +68,11 @@ pub(crate) mod runner;
 
 mod remembered;
 
+pub(crate) mod links;
+
 pub(crate) mod commands;
+
+mod parts;
 
 pub(crate) mod entities;
 
@@ -99,6 +103,7 @@ pub use crash::CrashReport;
 pub use entities::{Entities, WeakEntities};
 pub use heavy::{HeavyEntity, TurnCosts};
 pub use inspect::StateAt;
+pub use links::NodeLinks;
 pub use operate::WorkflowEnd;
 pub use remembered::RememberedAnswer;
 pub(crate) use sharing::MoveReason;

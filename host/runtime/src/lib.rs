@@ -44,6 +44,8 @@ pub mod receipt_sweep;
 
 pub mod router;
 
+pub mod functions;
+
 pub mod live_query;
 
 pub mod document;

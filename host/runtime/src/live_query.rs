@@ -218,7 +218,7 @@ impl Inner {
         let mut publish = |reply| publish(&answering, Some(reply));
         match request.service.kind {
             Kind::Replicated => {
-                Box::pin(self.router.replicated()?.follow(&request, self.every, publish)).await
+                Box::pin(self.router.replicated().follow(&request, self.every, publish)).await
             }
             _ => publish(Box::pin(self.router.call(request)).await?),
         }

@@ -22,41 +22,31 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::driver::{DrivenWork, WorkDriver, WorkKind};
-use crate::entity::EntitiesConfig;
-use crate::entity::commands::Commands;
 use crate::entity::follow_up::FollowUp;
-use crate::limiter::MethodLimiter;
+use crate::limiter::EffectTurn;
 use crate::outbox::effect::{EffectBatch, PendingEffect};
 use crate::outbox::shard::ShardLoading;
-use crate::schedules::Schedules;
 use stead_common::Fence;
 use stead_journal::{Commit, NewEffect, OutboxRow};
 
 pub(crate) use lanes::retry_now;
 pub(crate) use memory::Outbox;
 
-/// Starts the loops of the outbox. They end with their handles.
+/// Starts the loops of the outbox. They end with their handles. `turns` tells which effects the limiter lets begin.
 pub(crate) fn start(
     driver: &WorkDriver,
-    commands: &Arc<Commands>,
-    schedules: &Arc<Schedules>,
-    config: &EntitiesConfig,
-) -> (Arc<Outbox>, Vec<DrivenWork>) {
-    let (runner, (granted, turns)) = (&commands.runner, mpsc::unbounded_channel());
-    let stores = (runner.registry.clone(), runner.journal.clone());
-    let limiter = Arc::new(MethodLimiter::new(driver, stores, runner.ids.random(), granted));
-    let _ = commands.limiter.set(limiter.clone());
-    let outbox = Arc::new(Outbox::new(commands.clone(), schedules.clone(), limiter, config));
+    outbox: &Arc<Outbox>,
+    turns: mpsc::UnboundedReceiver<EffectTurn>,
+) -> Vec<DrivenWork> {
     let backlog = Arc::new(backlog::EffectBacklog(outbox.clone()));
     driver.watch(WorkKind::Effects, &backlog);
-    let loops = vec![
+    vec![
         driver.drive(load::EffectLoading(outbox.clone())),
         driver.drive(lanes::EffectRetries(outbox.clone())),
         driver.drive(resume::EffectTurns { outbox: outbox.clone(), turns }),
         driver.drive(delivered::EffectDeletion(outbox.clone())),
         driver.drive(backlog::DeadLetterCount(backlog)),
-    ];
-    (outbox, loops)
+    ]
 }
 
 /// Takes the effects of a command whose write is on its way. Returns a receiver for each

@@ -96,7 +96,7 @@ struct Inner {
 
 impl Replicated {
     /// Without a network the node is alone. `actions` make the effects and forwards of commands.
-    pub fn start(
+    pub(crate) fn start(
         driver: &WorkDriver,
         journal: Journal,
         actions: WeakActions,

@@ -33,13 +33,14 @@ mod view_news;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use stead_proto::peer::v1::Call;
 
 use crate::action::Output;
+use crate::atomic::protocol::AtomicPeers;
 use crate::entity::Entities;
 use crate::limits;
 use crate::replicated::Replicated;
@@ -54,7 +55,7 @@ use stead_journal::OwnedShards;
 use stead_registry::{Kind, Registry};
 
 pub use answer::{CallFailed, PeerAnswer};
-pub use callers::Callers;
+pub(crate) use callers::Callers;
 pub use contact::{Contact, STATUS_METHOD};
 pub use messenger::PeerMessenger;
 pub use peers::Peers;
@@ -66,7 +67,7 @@ pub use view_news::ViewNews;
 #[derive(Clone)]
 pub struct Router {
     entities: Entities,
-    replicated: Arc<OnceLock<Replicated>>,
+    replicated: Replicated,
     /// None on a node that is no member of a cluster.
     cluster: Option<Arc<Clustered>>,
 }
@@ -100,30 +101,31 @@ enum ForwardOutcome {
 
 impl Router {
     /// For a node that owns all shards.
-    pub fn local(entities: Entities) -> Self {
-        Self { entities, replicated: Arc::default(), cluster: None }
+    pub(crate) fn local(entities: Entities, replicated: Replicated) -> Self {
+        Self { entities, replicated, cluster: None }
     }
 
-    pub fn clustered(
+    pub(crate) fn clustered(
         entities: Entities,
-        registry: Registry,
-        owned_shards: OwnedShards,
+        replicated: Replicated,
         routes: RouteTable,
         peers: Peers,
     ) -> Self {
-        let pending_calls = PendingCalls::new(owned_shards.shards(), peers.metrics().clone());
-        let store_asked_at = AtomicU64::new(0);
-        let cluster =
-            Clustered { registry, owned_shards, routes, peers, pending_calls, store_asked_at };
-        let cluster = Arc::new(cluster);
-        let _ = entities.atomic().peers.set(cluster.clone());
-        Self { entities, replicated: Arc::default(), cluster: Some(cluster) }
+        let runner = &entities.inner.commands.runner;
+        let cluster = Clustered {
+            registry: runner.registry.clone(),
+            owned_shards: runner.owned_shards.clone(),
+            pending_calls: PendingCalls::new(runner.owned_shards.shards(), peers.metrics().clone()),
+            routes,
+            peers,
+            store_asked_at: AtomicU64::new(0),
+        };
+        Self { entities, replicated, cluster: Some(Arc::new(cluster)) }
     }
 
-    /// Says who has the replicated entities. Only the first call counts; until then their commands are
-    /// refused.
-    pub fn serve_replicated(&self, replicated: Replicated) {
-        let _ = self.replicated.set(replicated);
+    /// None on a node that is no member of a cluster.
+    pub(crate) fn atomic_peers(&self) -> Option<Arc<dyn AtomicPeers>> {
+        Some(self.cluster.clone()?)
     }
 
     /// The entities of this node.
@@ -131,9 +133,8 @@ impl Router {
         &self.entities
     }
 
-    pub(crate) fn replicated(&self) -> Result<&Replicated, Status> {
-        let starting = || Status::unavailable("the node is starting; a retry is safe");
-        self.replicated.get().ok_or_else(starting)
+    pub(crate) fn replicated(&self) -> &Replicated {
+        &self.replicated
     }
 
     /// Runs a command at the node of its entity, as [`Entities::call`] does. While the entity's
@@ -159,7 +160,7 @@ impl Router {
             return call(self, request).await;
         }
         if request.service.kind == Kind::Replicated {
-            return Box::pin(self.replicated()?.call(request)).await;
+            return Box::pin(self.replicated.call(request)).await;
         }
         let Some(cluster) = &self.cluster else {
             return self.entities.call(request).await.map_err(CallError::into_status);
@@ -178,7 +179,7 @@ impl Router {
 
     /// Runs a streamed command of a replicated entity, as [`Replicated::stream`] does.
     pub async fn stream(&self, request: Request, output: Output) -> Result<(), Status> {
-        self.replicated()?.stream(request, output).await
+        self.replicated.stream(request, output).await
     }
 
     /// Sets `may_have_run` once a connection has broken while the command was running.

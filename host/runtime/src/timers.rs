@@ -44,26 +44,27 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Starts the loops, which end with their handles.
-    pub(crate) fn start(
-        driver: &WorkDriver,
+    pub(crate) fn new(
         commands: &Arc<Commands>,
         schedules: &Arc<Schedules>,
         timers_max: usize,
-    ) -> (Arc<Self>, Vec<DrivenWork>) {
+    ) -> Arc<Self> {
         let queue = TimerQueue::new(timers_max, commands.runner.metrics.clone());
-        let timers = Arc::new(Self {
+        Arc::new(Self {
             commands: commands.clone(),
             schedules: schedules.clone(),
             queue,
             scan_wanted: Notify::new(),
             clock_set_back: Notify::new(),
-        });
-        driver.watch(WorkKind::Timers, &timers);
+        })
+    }
+
+    /// Starts the loops, which end with their handles.
+    pub(crate) fn start(self: &Arc<Self>, driver: &WorkDriver) -> [DrivenWork; 2] {
+        driver.watch(WorkKind::Timers, self);
         let firing =
-            TimerFiring { timers: timers.clone(), last_look: (clock::now(), clock::unix_ms()) };
-        let loops = vec![driver.drive(TimerScans::new(timers.clone())), driver.drive(firing)];
-        (timers, loops)
+            TimerFiring { timers: self.clone(), last_look: (clock::now(), clock::unix_ms()) };
+        [driver.drive(TimerScans::new(self.clone())), driver.drive(firing)]
     }
 
     /// Takes timers of a write that is on its way.

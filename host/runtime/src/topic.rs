@@ -29,9 +29,8 @@ use tokio::sync::watch;
 use crate::driver::{
     DrivenWork, NextStep, ShardWork, StopStage, WorkDriver, WorkError, WorkKind, WorkStep,
 };
-use crate::entity::Entities;
 use crate::limits::KAFKA_TOPIC_BYTES_MAX;
-use crate::request::Caller;
+use crate::request::{Caller, MessageCaller};
 use crate::topic::handler::MessageHandler;
 use crate::topic::reading::TopicGroup;
 use stead_common::config::BrokerKind;
@@ -54,15 +53,15 @@ pub struct Topics {
 
 impl Topics {
     /// Starts the subscriptions of the live revision, and of each later one. `attempts_max` is that of effects.
-    pub fn start(
+    pub(crate) fn start(
         (registry, journal): (Registry, Journal),
-        entities: &Entities,
+        driver: &WorkDriver,
         caller: Arc<dyn Caller>,
         publisher: TopicPublisher,
         attempts_max: u32,
     ) -> Self {
-        let (driver, revisions, backlog) =
-            (entities.driver(), registry.watch(), Arc::<backlog::TopicBacklog>::default());
+        let revisions = registry.watch();
+        let backlog = Arc::<backlog::TopicBacklog>::default();
         driver.watch(WorkKind::Topics, &backlog);
         let handler = Arc::new(MessageHandler {
             registry,
@@ -73,7 +72,6 @@ impl Topics {
             backlog,
             gates: gate::ReadingGates::default(),
         });
-        entities.set_message_caller(handler.clone());
         let following = driver.drive(LiveSubscriptions {
             driver: driver.clone(),
             handler: handler.clone(),
@@ -81,6 +79,10 @@ impl Topics {
             running: BTreeMap::new(),
         });
         Self { handler, _following: Arc::new(following) }
+    }
+
+    pub(crate) fn message_caller(&self) -> Arc<dyn MessageCaller> {
+        self.handler.clone()
     }
 
     /// Refuses a topic that its broker cannot have. Returns a warning for each connection that this node lacks.

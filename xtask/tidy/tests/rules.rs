@@ -61,6 +61,7 @@ const LAYERS: &[(&str, u32)] = &[
     ("receipt_sweep", 4),
     ("workflow_list", 4),
     ("router", 4),
+    ("functions", 4),
     ("live_query", 5),
     ("document", 5),
     ("test_clock", 5),

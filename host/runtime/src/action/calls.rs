@@ -38,9 +38,7 @@ impl Inner {
     }
 
     pub(super) async fn send(&self, request: Request) -> Result<Bytes, Status> {
-        let caller =
-            self.caller.get().ok_or_else(|| Status::unavailable("the node is starting"))?;
-        caller.call(request).await
+        self.links.call(request).await
     }
 
     /// Only a forward has the metadata of the caller.

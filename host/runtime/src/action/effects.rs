@@ -13,7 +13,6 @@ use tokio::time::{timeout, timeout_at};
 
 use crate::action::Inner;
 use crate::action::calls::may_pass_on;
-use crate::entity::WeakEntities;
 use crate::entity::key_owner::KeyOwner;
 use crate::limits::{
     ACTION_EFFECT_STORED_AFTER, EFFECT_BACKOFF_MAX, EFFECT_BACKOFF_MIN, EFFECT_TIMEOUT_DEFAULT,
@@ -165,7 +164,7 @@ impl Inner {
         let effect = NewEffect { id, call: stored(&self.registry.live(), request, call.clone()) };
         let mut failures = 0;
         let refusal = loop {
-            let Some(entities) = self.entities.get().and_then(WeakEntities::upgrade) else {
+            let Some(entities) = self.entities.upgrade() else {
                 break "the node is stopping".to_owned();
             };
             // A write that has begun must be followed to its end, but the response need not wait for that.

@@ -77,11 +77,10 @@ impl Actions {
         request: &'a Request,
     ) -> BoxFuture<'a, Result<Option<LimitPermit>, Status>> {
         Box::pin(async move {
-            match self.inner.limiter.get() {
-                _ if request.sent_by == SentBy::Permitted => Ok(None),
-                Some(limiter) => limiter.admit(request).await,
-                None => Err(Status::unavailable("the node is starting")),
+            if request.sent_by == SentBy::Permitted {
+                return Ok(None);
             }
+            self.inner.limiter.admit(request).await
         })
     }
 }

@@ -38,8 +38,12 @@ pub(super) struct AtomicAttempt {
 pub(super) type LockPlan = BTreeMap<NodeId, Preparation>;
 
 impl AtomicAttempt {
-    pub(super) fn new(node: &Arc<AtomicNode>, fence: Fence, deadline: Instant) -> Self {
-        let peers = node.peers.get().cloned();
+    pub(super) fn new(
+        node: &Arc<AtomicNode>,
+        peers: Option<Arc<dyn AtomicPeers>>,
+        fence: Fence,
+        deadline: Instant,
+    ) -> Self {
         let me = peers.as_ref().map_or(NodeId([0; 16]), |peers| peers.me());
         let id = AtomicId(node.commands.runner.ids.effect_id().0);
         Self {

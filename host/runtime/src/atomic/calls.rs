@@ -1,7 +1,6 @@
 //! The calls that a command has named with `together`, and the declared limits of their methods.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use crate::atomic::protocol::{named, not_allowed};
 use crate::limiter::{LimitPermit, MethodLimiter};
@@ -68,10 +67,9 @@ impl AdmittedCalls {
     /// The future may be dropped, and the next one continues.
     pub(super) async fn count(
         &mut self,
-        limiter: Option<&Arc<MethodLimiter>>,
+        limiter: &MethodLimiter,
         calls: &[ParticipantCall],
     ) -> Result<(), CallError> {
-        let Some(limiter) = limiter else { return Ok(()) };
         // Sorted, so that two commands do not wait for each other's permits.
         let mut needed = BTreeMap::new();
         for call in calls {

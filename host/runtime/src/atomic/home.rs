@@ -17,7 +17,6 @@ use crate::atomic::protocol::{check_size, named, not_allowed, too_late};
 use crate::entity::actor::{HeldChange, LentGuard};
 use crate::entity::answer::{AfterCommit, PendingAnswer, QueuedWrite, TurnResult};
 use crate::entity::change::{AtomicTurn, EntityChange};
-use crate::entity::commands::Commands;
 use crate::entity::store_errors::append_error;
 use crate::limits;
 use crate::request::{CallError, Request, SentBy, WriteToken};
@@ -30,18 +29,15 @@ use stead_common::{Address, Fence, Status, backoff};
 use stead_journal::{AppendError, AtomicRole, EntityWrite};
 use stead_wasm::{Answer, AnswerMetadata};
 
-/// Has the runner pass each home on after its turn.
-pub(crate) fn start(commands: &Arc<Commands>) -> Arc<AtomicNode> {
-    let node = Arc::new(AtomicNode::new(commands.clone()));
-    // It holds the runner.
-    let weak = Arc::downgrade(&node);
-    commands.runner.set_coordinator(Box::new(move |mut lock| {
-        if let (Some((held, atomic)), Some(node)) = (lock.take_atomic(), weak.upgrade()) {
-            let HeldChange { change, trace, caller, .. } = held;
-            stead_common::spawn(coordinate(node, HomeTurn { lock, change, atomic, trace }, caller));
-        }
-    }));
-    node
+/// Takes a home from the runner, after the turn that has held this write.
+pub(crate) fn take_over(
+    node: &Arc<AtomicNode>,
+    lock: LentGuard,
+    held: HeldChange,
+    atomic: Box<AtomicTurn>,
+) {
+    let HeldChange { change, trace, caller, .. } = held;
+    stead_common::spawn(coordinate(node.clone(), HomeTurn { lock, change, atomic, trace }, caller));
 }
 
 /// The home after its turn, whose write is not queued.
@@ -102,10 +98,11 @@ async fn coordinate(
 ) {
     let commands = node.commands.clone();
     let _in_hand = commands.admission.count(None, 0);
+    let peers = &commands.links.wait().await.atomic_peers;
     let mut this = Coordinator::new(node, &turn);
     let (trace, mut first) = (this.request.trace.clone(), Some(turn));
     let result = loop {
-        let mut attempt = AtomicAttempt::new(&this.node, this.fence, this.deadline);
+        let mut attempt = AtomicAttempt::new(&this.node, peers.clone(), this.fence, this.deadline);
         let mut span = trace.span(SpanKind::Internal, format_args!("together"));
         if span.is_recorded() {
             span.text("stead.atomic_command", &attempt.name.id.to_string());
@@ -219,7 +216,7 @@ impl Coordinator {
     async fn run_again(&mut self, attempt: &mut AtomicAttempt) -> Result<HomeTurn, AttemptEnd> {
         let commands = &self.node.commands;
         self.node.warm(&self.home);
-        self.counted.count(commands.limiter.get(), &self.calls).await?;
+        self.counted.count(&commands.limiter, &self.calls).await?;
         if self.early_locks.len() + self.calls.len() > limits::ATOMIC_EARLY_LOCKS_MAX {
             self.early_locks.clear();
         }
@@ -261,7 +258,7 @@ impl Coordinator {
             .keep_due_runs(&mut turn.lock.guard, write, sent_by)
             .await
             .map_err(AttemptEnd::Failed)?;
-        let counted = timeout(patience, self.counted.count(commands.limiter.get(), &self.calls));
+        let counted = timeout(patience, self.counted.count(&commands.limiter, &self.calls));
         counted.await.map_err(|_| AttemptEnd::GaveWay)??;
 
         let locks: BTreeSet<_> = self.calls.iter().map(|call| call.address.clone()).collect();

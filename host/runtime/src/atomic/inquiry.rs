@@ -23,7 +23,7 @@ impl AtomicNode {
             if test_hooks::lacks(Safeguard::Inquiry) {
                 break AtomicOutcome::Aborted;
             }
-            let told = match self.peers.get() {
+            let told = match &self.commands.links.wait().await.atomic_peers {
                 Some(peers) if peers.me() != name.node => peers.inquire(name).await,
                 _ => None,
             };

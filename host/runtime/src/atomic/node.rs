@@ -1,12 +1,12 @@
 //! The atomic commands that are under way at this node.
 
 use std::collections::HashMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::atomic::protocol::{AtomicPeers, Preparation, PreparedWrites};
+use crate::atomic::protocol::{Preparation, PreparedWrites};
 use crate::entity::commands::Commands;
 use crate::request::CallError;
 use stead_common::{Address, Fence};
@@ -14,7 +14,6 @@ use stead_journal::{AtomicId, AtomicOutcome};
 
 pub(crate) struct AtomicNode {
     pub(super) commands: Arc<Commands>,
-    pub(crate) peers: OnceLock<Arc<dyn AtomicPeers>>,
     /// The attempts of this node's homes that other nodes may ask for. One that is missing was aborted, or is long over.
     pub(super) outcomes: Mutex<HashMap<AtomicId, AtomicOutcome>>,
     /// The tasks that hold participants for the homes of other nodes.
@@ -30,8 +29,7 @@ pub(super) enum HomeOrder {
 
 impl AtomicNode {
     pub(crate) fn new(commands: Arc<Commands>) -> Self {
-        let (peers, outcomes, holders) = Default::default();
-        Self { commands, peers, outcomes, holders }
+        Self { commands, outcomes: Mutex::default(), holders: Mutex::default() }
     }
 
     /// The outcome of an attempt whose home this node had under `fence`, if the node is sure of it.

@@ -9,17 +9,18 @@ mod response;
 
 mod forward;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::entity::actor::Task;
 use crate::entity::admission::{Admission, AdmissionPermit};
+use crate::entity::links::LinkSlot;
 use crate::entity::remembered::RememberedAnswers;
 use crate::entity::residents::Residents;
 use crate::entity::runner::Runner;
 use crate::limiter::MethodLimiter;
-use crate::request::{CallError, Caller, MessageCaller, Request, SentBy};
+use crate::request::{CallError, Request, SentBy};
 use stead_common::clock::{self, Instant};
 use stead_common::{Address, Code, Fence, Status};
 use stead_journal::DueTimer;
@@ -30,10 +31,8 @@ pub(crate) struct Commands {
     pub(crate) residents: Arc<Residents>,
     pub(crate) admission: Arc<Admission>,
     pub(crate) remembered: RememberedAnswers,
-    /// Without one, calls of functions reach the entities of this process.
-    pub(crate) caller: OnceLock<Arc<dyn Caller>>,
-    pub(crate) message_caller: OnceLock<Arc<dyn MessageCaller>>,
-    pub(crate) limiter: OnceLock<Arc<MethodLimiter>>,
+    pub(crate) limiter: Arc<MethodLimiter>,
+    pub(crate) links: LinkSlot,
 }
 
 /// A command or a timer that may run at this node.
@@ -46,25 +45,19 @@ struct Admitted<'a> {
 }
 
 impl Commands {
-    pub(crate) fn new(
-        runner: Arc<Runner>,
-        residents: Arc<Residents>,
-        admission: Arc<Admission>,
-    ) -> Self {
-        let remembered = RememberedAnswers::new(&runner.journal);
+    pub(super) fn new(runner: Runner, limiter: MethodLimiter) -> Self {
         Self {
-            runner,
-            residents,
-            admission,
-            remembered,
-            caller: OnceLock::new(),
-            message_caller: OnceLock::new(),
-            limiter: OnceLock::new(),
+            residents: runner.activator.residents.clone(),
+            admission: Admission::new(runner.owned_shards.clone(), runner.metrics.clone()),
+            remembered: RememberedAnswers::new(&runner.journal),
+            limiter: Arc::new(limiter),
+            links: LinkSlot::default(),
+            runner: Arc::new(runner),
         }
     }
 
     /// Runs a command on the entity that its payload names.
-    pub(crate) async fn call(self: &Arc<Self>, request: &Request) -> Result<Bytes, CallError> {
+    pub(crate) async fn call(&self, request: &Request) -> Result<Bytes, CallError> {
         match request.address() {
             Ok(address) => self.deliver(request, &address).await,
             Err(status) => self.counted(request, clock::now(), Err(status.into())),
@@ -73,7 +66,7 @@ impl Commands {
 
     /// Runs a command on the entity at `address`.
     pub(crate) async fn deliver(
-        self: &Arc<Self>,
+        &self,
         request: &Request,
         address: &Address,
     ) -> Result<Bytes, CallError> {
@@ -90,11 +83,7 @@ impl Commands {
         self.counted(request, started, result)
     }
 
-    async fn run(
-        self: &Arc<Self>,
-        request: &Request,
-        address: &Address,
-    ) -> Result<Bytes, CallError> {
+    async fn run(&self, request: &Request, address: &Address) -> Result<Bytes, CallError> {
         let admitted = self.admit(request, address)?;
         let pending = self.take_turn(Task::Command(request), &admitted, request.deadline).await?;
         self.respond(pending, request, admitted).await
@@ -126,7 +115,7 @@ impl Commands {
     }
 
     async fn run_and_remember(
-        self: &Arc<Self>,
+        &self,
         request: &Request,
         address: &Address,
         revision: u64,

@@ -7,27 +7,25 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::atomic::home;
 use crate::atomic::node::AtomicNode;
 use crate::driver::{DrivenWork, StopStage, WorkDriver};
 use crate::entity::activation::Activator;
 use crate::entity::actor::Actor;
-use crate::entity::admission::Admission;
 use crate::entity::commands::Commands;
 use crate::entity::crash::{CrashReport, Crashes};
 use crate::entity::heavy::HeavyEntity;
+use crate::entity::links::NodeLinks;
 use crate::entity::load::Loader;
 use crate::entity::memory::MemoryBudget;
+use crate::entity::parts::EntityParts;
 use crate::entity::receipts::{self, ReceiptLookup};
 use crate::entity::remembered::{RememberedAnswer, RememberedAnswers};
 use crate::entity::residents::{self, Residents};
-use crate::entity::runner::Runner;
 use crate::entity::{EntitiesConfig, HotEntity};
 use crate::limits;
-use crate::outbox::{self, Outbox};
-use crate::request::{CallError, Caller, MessageCaller, Request};
-use crate::schedules::{self, Schedules};
-use crate::timers::Timers;
+use crate::outbox::Outbox;
+use crate::request::{CallError, Request};
+use crate::schedules::Schedules;
 use stead_common::telemetry::Metrics;
 use stead_common::{
     Address, Code, FairPermits, JournalName, PoolSizes, Revision, clock, spawn_essential,
@@ -47,13 +45,11 @@ pub struct WeakEntities(Weak<Inner>);
 
 pub(crate) struct Inner {
     pub(crate) commands: Arc<Commands>,
-    atomic: Arc<AtomicNode>,
     pub(crate) residents: Arc<Residents>,
     pub(crate) loader: Arc<Loader>,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) schedules: Arc<Schedules>,
-    /// The task that follows writes has only a weak reference.
-    _timers: Arc<Timers>,
+    parts: Arc<EntityParts>,
     /// Permits to evaluate live methods.
     pub(crate) live_reads: Arc<FairPermits<JournalName>>,
     pub(crate) live_every: Duration,
@@ -73,7 +69,7 @@ impl WeakEntities {
 
 impl Entities {
     /// Starts the tasks that passivate idle entities, switch entities to new modules, deliver
-    /// effects and fire timers.
+    /// effects and fire timers. Calls of other functions wait until the entities are [linked](Self::link).
     pub fn new(
         registry: Registry,
         journal: Journal,
@@ -89,24 +85,14 @@ impl Entities {
         let residents = Arc::new(Residents::new(owned_shards.clone(), budget, metrics.clone()));
         let activator = Activator {
             registry: registry.clone(),
-            owned_shards: owned_shards.clone(),
+            owned_shards,
             loader: loader.clone(),
             residents: residents.clone(),
             crashes,
-            metrics: metrics.clone(),
+            metrics,
         };
         let revisions = registry.watch();
-        let runner = Arc::new(Runner::new(registry.clone(), journal, activator, &config));
-        let admission = Admission::new(owned_shards, metrics);
-        let commands = Arc::new(Commands::new(runner.clone(), residents.clone(), admission));
-        let atomic = home::start(&commands);
-        let schedules = Schedules::new(commands.clone());
-        let (outbox, mut loops) = outbox::start(&driver, &commands, &schedules, &config);
-        let (timers, of_timers) =
-            Timers::start(&driver, &commands, &schedules, config.timers_in_memory_max);
-        follow_writes(&runner, &outbox, &timers);
-        loops.extend(of_timers);
-        loops.push(schedules::start(&driver, &schedules));
+        let (parts, loops) = EntityParts::start(&driver, journal, activator, &config);
         let tasks = [
             spawn_essential("passivation", residents::passivate_idle(residents.clone())),
             spawn_essential(
@@ -115,13 +101,12 @@ impl Entities {
             ),
         ];
         let inner = Inner {
-            commands,
-            atomic,
+            commands: parts.commands.clone(),
             residents,
             loader,
-            outbox,
-            schedules,
-            _timers: timers,
+            outbox: parts.outbox.clone(),
+            schedules: parts.schedules.clone(),
+            parts,
             live_reads: FairPermits::new(PoolSizes {
                 total: limits::LIVE_READS_MAX,
                 per_user: limits::LIVE_READS_PER_TYPE_MAX,
@@ -143,7 +128,7 @@ impl Entities {
     }
 
     pub(crate) fn atomic(&self) -> &Arc<AtomicNode> {
-        &self.inner.atomic
+        &self.inner.parts.atomic
     }
 
     /// Whether the store has a receipt for the command, which would therefore not run. Any node can tell.
@@ -158,18 +143,16 @@ impl Entities {
 
     /// Keeps methods within their declared rates and concurrency.
     pub fn limiter(&self) -> &Arc<crate::limiter::MethodLimiter> {
-        &self.inner.outbox.limiter
+        &self.inner.commands.limiter
     }
 
-    /// Says how functions on other nodes, and of other kinds, are reached. Only the first call
-    /// counts; without it, calls reach the entities of this process.
-    pub fn set_caller(&self, caller: Arc<dyn Caller>) {
-        let _ = self.inner.commands.caller.set(caller);
-    }
-
-    /// Says how the dead letters of subscriptions are retried. Only the first call counts.
-    pub fn set_message_caller(&self, caller: Arc<dyn MessageCaller>) {
-        let _ = self.inner.commands.message_caller.set(caller);
+    /// Says how other functions and nodes are reached.
+    ///
+    /// # Panics
+    ///
+    /// If the entities are linked already.
+    pub fn link(&self, links: NodeLinks) {
+        self.inner.commands.links.fill(links);
     }
 
     /// Runs a command and returns the serialized reply once everything that it saw is durable.
@@ -305,18 +288,6 @@ fn describe(actor: &Actor) -> HotEntity {
         idle: clock::now() - *actor.used_at.lock(),
         queued: actor.queued(),
     }
-}
-
-/// Hands the effects and timers of each write over within its turn, so that they keep their order.
-fn follow_writes(runner: &Runner, outbox: &Arc<Outbox>, timers: &Arc<Timers>) {
-    // Both hold the runner.
-    let (outbox, timers) = (Arc::downgrade(outbox), Arc::downgrade(timers));
-    runner.set_follow_up(Box::new(move |write, commit| {
-        if let Some(timers) = timers.upgrade() {
-            timers.note(&write);
-        }
-        outbox.upgrade().map(|outbox| outbox::take(&outbox, write, commit)).unwrap_or_default()
-    }));
 }
 
 /// Drops idle instances whose module is no longer live. Busy ones follow by themselves, before

@@ -19,7 +19,7 @@ mod large;
 mod reports;
 mod workflows;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
@@ -55,30 +55,34 @@ pub(crate) struct Runner {
     /// By service.
     size_warnings: LogThrottle<Arc<str>>,
     shadow: ShadowSlot,
-    follow_up: OnceLock<TakeFollowUp>,
-    coordinator: OnceLock<TakeHome>,
+    links: RunnerLinks,
+}
+
+/// To whom the runner passes work. Those modules run commands themselves, so the runner cannot name them.
+pub(super) struct RunnerLinks {
+    pub(super) follow_up: TakeFollowUp,
+    pub(super) coordinate: TakeHome,
 }
 
 /// Returns one receiver for each synchronous effect: it ends once the effect was tried, or will not
 /// be tried here. MUST NOT wait: it is called within turns, so that it hears of an entity's writes
 /// in their order.
-pub(crate) type TakeFollowUp =
-    Box<dyn Fn(FollowUp, &Commit) -> Vec<oneshot::Receiver<()>> + Send + Sync>;
+type TakeFollowUp = Box<dyn Fn(FollowUp, &Commit) -> Vec<oneshot::Receiver<()>> + Send + Sync>;
 
 /// Takes over a home whose guard holds the write of an atomic command. It must not wait.
-pub(crate) type TakeHome = Box<dyn Fn(LentGuard) + Send + Sync>;
+type TakeHome = Box<dyn Fn(LentGuard) + Send + Sync>;
 
 impl Runner {
-    pub(crate) fn new(
-        registry: Registry,
+    pub(super) fn new(
         journal: Journal,
         activator: Activator,
+        links: RunnerLinks,
         config: &EntitiesConfig,
     ) -> Self {
         Self {
             shadow: config.shadow.clone(),
             endings: Endings::new(config.purge_after),
-            registry,
+            registry: activator.registry.clone(),
             owned_shards: journal.owned_shards().clone(),
             journal,
             crashes: activator.crashes.clone(),
@@ -87,15 +91,8 @@ impl Runner {
             ids: Ids::new(),
             heavy: HeavyEntities::new(),
             size_warnings: LogThrottle::default(),
-            follow_up: OnceLock::new(),
-            coordinator: OnceLock::new(),
+            links,
         }
-    }
-
-    /// Says who delivers effects and fires timers. Only the first call counts; without it, they
-    /// stay in the store.
-    pub(crate) fn set_follow_up(&self, take: TakeFollowUp) {
-        let _ = self.follow_up.set(take);
     }
 
     /// Runs a command on the task of its call. If it has to run again, the error gives the result later.

@@ -62,7 +62,7 @@ async fn end(outbox: &Outbox, effect: &PendingEffect) -> Option<Result<Bytes, St
                 "a deployment has changed the method for which the step waited",
             )));
         };
-        match outbox.commands.reach(read).await {
+        match outbox.commands.links.call(read).await {
             Err(status) if status.is_rejection => return Some(Err(status)),
             Err(Status { code: Code::DeadlineExceeded, .. }) => failures = 1,
             Err(Status {

@@ -150,10 +150,8 @@ async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
         return Tried::NotOurs;
     }
     if is_message(effect) {
-        let Some(caller) = outbox.commands.message_caller.get() else {
-            return Tried::Failed(Status::unavailable("the node is starting"));
-        };
-        return Tried::of(caller.clone().call_again(effect.source.id.to_arc(), &effect.call).await);
+        let caller = outbox.commands.links.wait().await.message_caller.clone();
+        return Tried::of(caller.call_again(effect.source.id.to_arc(), &effect.call).await);
     }
     let StoredCall { service, method, payload, metadata, hops, through, .. } = effect.call.clone();
     let target = Call { service, method, payload, metadata };
@@ -200,7 +198,7 @@ async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
             .caused_by(cause.zip(Some(now))),
         ..request
     };
-    let reply = tokio::time::timeout_at(deadline, outbox.commands.reach(request)).await;
+    let reply = tokio::time::timeout_at(deadline, outbox.commands.links.call(request)).await;
     match reply {
         Ok(result) => Tried::of(result),
         Err(_) => Tried::Failed(Status::deadline_exceeded("the function did not answer in time")),

@@ -96,18 +96,17 @@ pub(super) struct SourceEffects {
 }
 
 impl Outbox {
-    pub(super) fn new(
+    pub(crate) fn new(
         commands: Arc<Commands>,
         schedules: Arc<Schedules>,
-        limiter: Arc<MethodLimiter>,
         config: &EntitiesConfig,
     ) -> Self {
         Self {
             metrics: commands.runner.metrics.clone(),
             withdrawn_ms: (0..commands.runner.owned_shards.shards()).map(|_| 0.into()).collect(),
+            limiter: commands.limiter.clone(),
             commands,
             schedules,
-            limiter,
             resumed_bytes: Semaphore::new(limits::LIMIT_EFFECTS_BYTES_MAX),
             state: Mutex::default(),
             delivered: Mutex::default(),

@@ -1,6 +1,6 @@
 //! Calls of functions to other functions.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio_util::task::AbortOnDropHandle;
@@ -17,17 +17,17 @@ use stead_registry::Kind;
 
 /// Reaches functions of every kind: entities through the router, actions in this process, views
 /// in the store.
-pub struct Callers {
+pub(crate) struct Callers {
     // Entities and actions hold this caller, so it must not keep them alive.
     entities: WeakEntities,
-    replicated: Arc<OnceLock<Replicated>>,
+    replicated: Replicated,
     cluster: Option<Arc<Clustered>>,
     actions: WeakActions,
     views: Views,
 }
 
 impl Callers {
-    pub fn new(router: &Router, actions: WeakActions, views: Views) -> Self {
+    pub(crate) fn new(router: &Router, actions: WeakActions, views: Views) -> Self {
         let (entities, cluster) = (router.entities.downgrade(), router.cluster.clone());
         let replicated = router.replicated.clone();
         Self { entities, replicated, cluster, actions, views }

@@ -255,10 +255,7 @@ async fn answer(
             }
             Err(error) => Err(Status::invalid_argument(format!("malformed: {error}"))),
         },
-        Some(Kind::Exchange(())) => match router.replicated.get() {
-            Some(replicated) => replicated.answer(payload).await,
-            None => Err(Status::unavailable("the node is starting")),
-        },
+        Some(Kind::Exchange(())) => router.replicated.answer(payload).await,
         Some(Kind::Atomic(())) => Box::pin(router.receive_atomic(sender.id, payload, follow)).await,
         Some(Kind::ViewSteps(())) => view_news::receive(router.entities.change_watchers(), payload),
         _ => Err(Status::unimplemented("nodes of this version do not know this request")),

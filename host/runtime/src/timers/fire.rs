@@ -87,9 +87,9 @@ async fn permit(
         return Ok(None);
     };
     let method = service.methods.get(row.timer.method.as_str()).filter(|it| it.limit.is_some());
-    let (Some(method), Some(limiter)) = (method, commands.limiter.get()) else { return Ok(None) };
+    let Some(method) = method else { return Ok(None) };
     let request = Request::new(service.clone(), method.clone(), row.timer.payload.clone());
-    limiter.admit(&Request { sent_by: SentBy::Timer(Arc::new(row)), ..request }).await
+    commands.limiter.admit(&Request { sent_by: SentBy::Timer(Arc::new(row)), ..request }).await
 }
 
 /// Fires the timer later, without telling the store.

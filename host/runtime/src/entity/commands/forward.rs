@@ -1,14 +1,12 @@
 //! The end of a command that waits for other functions: its synchronous effects, and its forward.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::entity::answer::AfterCommit;
 use crate::entity::commands::Commands;
 use crate::entity::key_owner::KeyOwner;
-use crate::request::{CallError, ReplyFuture, Request};
+use crate::request::{CallError, Request};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
 use stead_common::{Address, Code, Status};
@@ -19,7 +17,7 @@ use stead_wasm::{Answer, AnswerMetadata, Call};
 
 impl Commands {
     pub(super) async fn finish_elsewhere(
-        self: &Arc<Self>,
+        &self,
         answer: Answer,
         synchronous_effects: Vec<oneshot::Receiver<()>>,
         after_commit: &AfterCommit,
@@ -45,7 +43,7 @@ impl Commands {
 
     /// Has another function answer a command of `source`.
     async fn forward(
-        self: &Arc<Self>,
+        &self,
         call: Call,
         request: &Request,
         source: &Address,
@@ -59,7 +57,7 @@ impl Commands {
                 let ignores_keys =
                     matches!(forwarded.service.kind, Kind::Action | Kind::Replicated);
                 let method = forwarded.method.clone();
-                let result = self.reach(forwarded).await;
+                let result = self.links.call(forwarded).await;
                 if result.is_err() && ignores_keys && !has_no_side_effects(&method.descriptor) {
                     mark_failed_forward(request);
                 }
@@ -79,18 +77,6 @@ impl Commands {
         let labels = ResultLabels { result: Code::of(&result).name() };
         self.runner.metrics.command_forwards.get_or_create(&labels).inc();
         result
-    }
-
-    /// Calls a function, on whichever node it is.
-    pub(crate) fn reach(self: &Arc<Self>, request: Request) -> ReplyFuture {
-        if let Some(caller) = self.caller.get() {
-            return caller.call(request);
-        }
-        let commands = self.clone();
-        Box::pin(async move {
-            request.check_chain()?;
-            commands.call(&request).await.map_err(CallError::into_status)
-        })
     }
 }
 

@@ -18,7 +18,7 @@ use stead_wasm::Answer;
 
 impl Commands {
     pub(super) async fn respond(
-        self: &Arc<Self>,
+        &self,
         mut pending: PendingAnswer,
         request: &Request,
         mut admitted: Admitted<'_>,

@@ -8,7 +8,7 @@ use crate::entity::answer::{QueuedWrite, TurnResult};
 use crate::entity::change::{EntityChange, TurnRole};
 use crate::entity::follow_up::FollowUp;
 use crate::entity::instance::LiveInstance;
-use crate::entity::runner::{Runner, TakeHome};
+use crate::entity::runner::Runner;
 use crate::entity::sharing::MoveReason;
 use crate::entity::store_errors::unreadable;
 use crate::request::{CallError, Request, SentBy};
@@ -20,11 +20,6 @@ use stead_registry::Kind;
 use stead_wasm::{Answer, Failure};
 
 impl Runner {
-    /// Only the first call counts.
-    pub(crate) fn set_coordinator(&self, take: TakeHome) {
-        let _ = self.coordinator.set(take);
-    }
-
     /// Runs a home's command as if it came from the mailbox: it may have a receipt by now, or its timer may be gone.
     pub(crate) async fn run_again(&self, lock: &mut LentGuard, request: &Request) -> TurnResult {
         let task = match &request.sent_by {

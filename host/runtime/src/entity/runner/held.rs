@@ -18,9 +18,7 @@ impl Runner {
         let stored = match held.held_for {
             HeldFor::Atomic => {
                 guard.held = Some(held);
-                if let Some(take) = self.coordinator.get() {
-                    take(self.lend_loaded(guard));
-                }
+                (self.links.coordinate)(self.lend_loaded(guard));
                 return None;
             }
             HeldFor::Erasure => self.begin_erasure(&mut guard, held.change).await,

@@ -74,7 +74,7 @@ impl Runner {
         follow_up: FollowUp,
         commit: &Commit,
     ) -> Vec<oneshot::Receiver<()>> {
-        self.follow_up.get().map(|take| take(follow_up, commit)).unwrap_or_default()
+        (self.links.follow_up)(follow_up, commit)
     }
 
     /// Counts a deletion. Returns whether the write brings an expiry or a purge.

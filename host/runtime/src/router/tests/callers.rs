@@ -1,14 +1,10 @@
 //! Actions that have other functions answer.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 
-use crate::action::Actions;
-use crate::consumer::Views;
 use crate::entity::{Entities, EntitiesConfig};
 use crate::request::{Consistency, Request, SentBy};
-use crate::router::{Callers, Router};
+use crate::router::tests::node::functions;
 use stead_common::telemetry::Metrics;
 use stead_common::testing::PATIENCE;
 use stead_common::{Code, Status, clock};
@@ -58,11 +54,7 @@ async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
     registry.deploy(request).await.unwrap();
     let config = EntitiesConfig { effect_tries_max: 1, ..EntitiesConfig::default() };
     let entities = Entities::new(registry.clone(), journal.clone(), metrics.clone(), config);
-    let actions = Actions::new(registry.clone(), metrics.clone());
-    let router = Router::local(entities);
-    let views = Views::new(journal, stead_tables::QueryDatabase::sqlite("/nonexistent".as_ref()));
-    let callers = Callers::new(&router, actions.downgrade(), views);
-    actions.calls_through(Arc::new(callers));
+    let functions = functions(entities, None);
     let live = registry.live();
     let (service, method) = live.method("test.v1.Actions", "Loop").unwrap();
     let request = Request {
@@ -83,7 +75,7 @@ async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
         live: None,
         fresh: None,
     };
-    (actions.call(request, None).await, metrics)
+    (functions.actions.call(request, None).await, metrics)
 }
 
 #[tokio::test]

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,11 +12,15 @@ use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::consumer::Views;
 use crate::entity::{Entities, EntitiesConfig};
+use crate::functions::{ClusterLinks, Functions, FunctionsSetup};
 use crate::request::{Consistency, Request, SentBy};
 use crate::router::tls::PeerIdentity;
-use crate::router::{PeerService, Peers, Router, serve};
+use crate::router::{PeerReplicas, PeerService, Peers, Router, serve};
+use crate::topic::TopicPublisher;
 use stead_cluster::routes::{Route, RouteTable};
+use stead_common::broker::VoidBrokers;
 use stead_common::config::{PeerTls, Secret, TlsFiles};
 use stead_common::telemetry::Metrics;
 use stead_common::testing::PATIENCE;
@@ -25,6 +29,7 @@ use stead_journal::memory::MemoryStore;
 use stead_journal::{Journal, OwnedShards};
 use stead_registry::testing::{component, describe, describing};
 use stead_registry::{DeployRequest, Registry};
+use stead_tables::QueryDatabase;
 use stead_wasm::fixtures::{Guest, engine};
 
 pub const SHARDS: u32 = 8;
@@ -94,6 +99,8 @@ pub struct Node {
     pub routes: RouteTable,
     pub peers: Peers,
     pub router: Router,
+    /// Its replicated entities reach other nodes once this is set.
+    pub members: Arc<OnceLock<Vec<NodeId>>>,
     pub metrics: Metrics,
     /// How often it was told to follow a deployment.
     pub followed: Arc<AtomicUsize>,
@@ -102,6 +109,18 @@ pub struct Node {
     /// Stops its peer port.
     pub shutdown: CancellationToken,
     _guard: DropGuard,
+}
+
+/// With neither a query database nor a broker.
+pub fn functions(entities: Entities, cluster: Option<ClusterLinks>) -> Functions {
+    let journal = entities.inner.commands.runner.journal.clone();
+    Functions::start(FunctionsSetup {
+        entities,
+        views: Views::new(journal, QueryDatabase::sqlite("/nonexistent".as_ref())),
+        publisher: TopicPublisher::new(Arc::new(VoidBrokers), Metrics::default()),
+        message_attempts_max: 1,
+        cluster,
+    })
 }
 
 pub fn with_key(key: &str) -> PeerIdentity {
@@ -146,13 +165,16 @@ impl Cluster {
         let entities = Entities::new(registry.clone(), journal.clone(), metrics.clone(), config);
         let routes = RouteTable::new(id, SHARDS);
         let peers = Peers::new(id, identity, metrics.clone());
-        let router = Router::clustered(
-            entities,
-            registry.clone(),
-            owned_shards.clone(),
-            routes.clone(),
-            peers.clone(),
-        );
+        let members = Arc::new(OnceLock::new());
+        let known_members = members.clone();
+        let replicas = Arc::new(PeerReplicas {
+            peers: peers.clone(),
+            routes: routes.clone(),
+            shards: SHARDS,
+            members: Arc::new(move || known_members.get().cloned()),
+        });
+        let cluster = ClusterLinks { routes: routes.clone(), peers: peers.clone(), replicas };
+        let router = functions(entities, Some(cluster)).router;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
@@ -195,6 +217,7 @@ impl Cluster {
             routes,
             peers,
             router,
+            members,
             metrics,
             followed,
             following,

@@ -1,19 +1,16 @@
 //! Replicated entities over real connections.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use prost::Message as _;
 use stead_common::testing::PATIENCE;
 use stead_proto::peer::v1::{EntityData, Exchange, Exchanged};
 
-use crate::action::{Actions, WeakActions};
 use crate::entity::{Entities, EntitiesConfig};
+use crate::functions::Functions;
 use crate::limits::REPLICATED_CHANGE_BYTES_MAX;
 use crate::replicated::{EditEnd, Replicated};
 use crate::request::{Consistency, Request};
-use crate::router::tests::node::{Cluster, Node, SHARDS, acquaint, eventually};
-use crate::router::{PeerReplicas, Router};
+use crate::router::tests::node::{Cluster, Node, acquaint, eventually, functions};
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Code, Status, clock};
 use stead_journal::memory::MemoryStore;
@@ -23,22 +20,8 @@ use stead_registry::{DeployRequest, Registry};
 use stead_wasm::fixtures::{Guest, engine};
 
 fn replicate(node: &Node, members: &[&Node]) -> Replicated {
-    let members: Vec<_> = members.iter().map(|member| member.id).collect();
-    let network = PeerReplicas {
-        peers: node.peers.clone(),
-        routes: node.routes.clone(),
-        shards: SHARDS,
-        members: Arc::new(move || Some(members.clone())),
-    };
-    let replicated = Replicated::start(
-        node.router.entities.driver(),
-        node.journal.clone(),
-        WeakActions::default(),
-        Some(Arc::new(network)),
-        node.metrics.clone(),
-    );
-    node.router.serve_replicated(replicated.clone());
-    replicated
+    node.members.set(members.iter().map(|member| member.id).collect()).unwrap();
+    node.router.replicated.clone()
 }
 
 async fn add(to: &Replicated, n: i64) -> i64 {
@@ -67,13 +50,14 @@ async fn a_change_reaches_the_other_node() {
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_know_the_message_stays_connected() {
+async fn a_node_that_refuses_a_message_stays_connected() {
     let cluster = Cluster::new();
     let (a, b) = (cluster.node(1).await, cluster.node(2).await);
     acquaint(&[&a, &b]);
     let soon = || clock::now() + PATIENCE;
-    let refused = a.peers.exchange(b.id, b.address, Default::default(), soon()).await;
-    assert_eq!(refused.unwrap_err().code, Code::Unavailable);
+    let malformed = Bytes::from_static(b"\xff");
+    let refused = a.peers.exchange(b.id, b.address, malformed, soon()).await;
+    assert_eq!(refused.unwrap_err().code, Code::InvalidArgument);
     b.own(1);
     a.learn(&b, 1);
     a.call("Read").await.unwrap();
@@ -146,11 +130,7 @@ async fn call(then: &str) -> (Vec<Result<Bytes, Status>>, i64) {
     registry.deploy(request).await.unwrap();
     let config = EntitiesConfig::default();
     let entities = Entities::new(registry.clone(), journal.clone(), metrics.clone(), config);
-    let actions = Actions::new(registry.clone(), metrics.clone());
-    let router = Router::local(entities.clone());
-    let replicated =
-        Replicated::start(entities.driver(), journal, actions.downgrade(), None, metrics);
-    router.serve_replicated(replicated.clone());
+    let Functions { router, replicated, actions: _actions, .. } = functions(entities, None);
     let live = registry.live();
     let (service, method) = live.method("test.v1.Counter", "Add").unwrap();
     let mut answers = Vec::new();
