@@ -7,7 +7,7 @@ use prost::Message as _;
 use serde_json::{Value, json};
 use stead_common::limits::OUTBOX_LOOKS_EVERY;
 use stead_common::testing::PATIENCE;
-use stead_common::{Address, Code, Epoch, Fence, Message, Seq, Status};
+use stead_common::{Address, Code, Epoch, FailureOrigin, Fence, Message, Seq, Status};
 use stead_journal::{EffectId, EntityWrite, NewEffect, Store, StoredCall};
 use stead_proto::workflow::v1::{Started, StepScheduled};
 use stead_registry::verification::ongoing::{VerifyOrder, VerifyPurpose};
@@ -178,7 +178,7 @@ async fn a_step_is_undone_if_its_action_passes_on_a_timeout() {
     ] {
         node.call(flow, "Start", json!({"id": id, "steps": [step]})).await.unwrap();
         let (_, answer) = calls.recv().await.expect("a call");
-        answer.send(Err(Status { is_rejection: true, ..Status::new(code, "no") })).unwrap();
+        answer.send(Err(Status::new(code, "no").with_origin(FailureOrigin::Rejection))).unwrap();
         let found = async || node.call(flow, "Get", json!({"id": id})).await.unwrap();
         becomes(state, async || found().await["state"] == state).await;
     }

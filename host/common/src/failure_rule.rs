@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use crate::limits::RETRY_AFTER_MAX;
-use crate::status::{Code, Status};
+use crate::status::{Code, FailureOrigin, Status};
 use crate::{Message, backoff, jittered, retry_info};
 
 /// What follows a failed attempt.
@@ -44,12 +44,13 @@ impl Status {
     pub fn of_function(code: Code, message: String, details: Vec<Message>) -> Self {
         let is_passed_on =
             SDK_FAULTS.iter().any(|it| it.0 == code && has_sdk_fault(&message, it.1));
-        Self { details, is_rejection: !is_passed_on, is_passed_on, ..Self::new(code, message) }
+        let origin = if is_passed_on { FailureOrigin::PassedOn } else { FailureOrigin::Rejection };
+        Self { details, origin, ..Self::new(code, message) }
     }
 
     /// The method has not run, and its limit has room after this time.
     pub fn wait(message: impl Into<String>, after: Duration) -> Self {
-        Self { is_wait: true, ..Self::resource_exhausted(message).with_retry_after(after) }
+        Self::resource_exhausted(message).with_retry_after(after).with_origin(FailureOrigin::Wait)
     }
 
     pub fn verdict(&self) -> Verdict {
@@ -57,11 +58,11 @@ impl Status {
             // With these, a rejection says "not now".
             Code::Unavailable | Code::Aborted => Verdict::Retry,
             _ if self.retry_after().is_some() => Verdict::Retry,
-            _ if self.is_rejection => Verdict::Final,
+            _ if self.is_rejection() => Verdict::Final,
             // The host responds for a view that lacks a row, and for an entity that is gone for ever.
             Code::Ok | Code::NotFound => Verdict::Final,
             // Such as a URL, which another secret or setting may correct.
-            Code::InvalidArgument if self.is_passed_on => Verdict::Retry,
+            Code::InvalidArgument if self.is_passed_on() => Verdict::Retry,
             Code::InvalidArgument
             | Code::AlreadyExists
             | Code::FailedPrecondition
@@ -88,7 +89,7 @@ impl Status {
     pub fn retry_after(&self) -> Option<Duration> {
         let info = self.details.iter().find(|detail| &*detail.type_name == retry_info::NAME)?;
         let delay = retry_info::decode(&info.data).unwrap_or_default();
-        Some(if self.is_wait { delay } else { delay.min(RETRY_AFTER_MAX) })
+        Some(if self.is_wait() { delay } else { delay.min(RETRY_AFTER_MAX) })
     }
 
     pub fn with_retry_after(mut self, delay: Duration) -> Self {

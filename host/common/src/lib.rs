@@ -55,6 +55,6 @@ pub use message::Message;
 pub use repeater::Repeater;
 pub use rollout::{Rollout, RolloutSteps};
 pub use settings::{ModuleSettings, SETTING};
-pub use status::{Code, Status};
+pub use status::{Code, FailureOrigin, Status};
 pub use task::{essential, spawn, spawn_essential, spawn_supervised, supervise, task_failed};
 pub use throttle::LogThrottle;

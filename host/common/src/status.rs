@@ -105,34 +105,55 @@ pub struct Status {
     pub message: String,
     /// As in `google.rpc.Status.details`.
     pub details: Vec<Message>,
-    /// The function itself has rejected the call, so nothing was stored.
-    pub is_rejection: bool,
-    /// The function crashed on this node. Other nodes and clients are not told.
-    pub is_crash: bool,
-    /// A function has run, and this is a fault that it met and did not handle.
-    pub is_passed_on: bool,
-    /// A forward has failed after the function before it took effect.
+    pub origin: FailureOrigin,
+    /// A forward has failed after the function before it took effect. Any origin may come with this.
     pub follows_change: bool,
-    /// The method has not run, because of its declared limit. That is no attempt.
-    pub is_wait: bool,
     /// Replaces the HTTP status of the code, if another one is more precise (413, 415, 422, ..).
     pub http: Option<u16>,
 }
 
+/// Where a failure came from. The code alone does not tell, because a function may return any code. Retries depend on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureOrigin {
+    /// The host has refused the call, or could not complete it.
+    Host,
+    /// The function itself has rejected the call, so nothing was stored.
+    Rejection,
+    /// The function crashed on this node. Other nodes and clients are not told.
+    Crash,
+    /// A function has run, and this is a fault that it met and did not handle.
+    PassedOn,
+    /// The method has not run, because of its declared limit. That is no attempt.
+    Wait,
+}
+
 impl Status {
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        let (message, details) = (message.into(), Vec::new());
         Self {
             code,
-            message,
-            details,
-            is_rejection: false,
-            is_crash: false,
-            is_passed_on: false,
+            message: message.into(),
+            details: Vec::new(),
+            origin: FailureOrigin::Host,
             follows_change: false,
-            is_wait: false,
             http: None,
         }
+    }
+
+    pub fn with_origin(mut self, origin: FailureOrigin) -> Self {
+        self.origin = origin;
+        self
+    }
+
+    pub fn is_rejection(&self) -> bool {
+        self.origin == FailureOrigin::Rejection
+    }
+
+    pub fn is_passed_on(&self) -> bool {
+        self.origin == FailureOrigin::PassedOn
+    }
+
+    pub fn is_wait(&self) -> bool {
+        self.origin == FailureOrigin::Wait
     }
 
     pub fn with_http(mut self, status: u16) -> Self {

@@ -257,7 +257,7 @@ impl Exchange<'_> {
 /// Logs errors that the caller cannot have caused. The caller knows the request id, which leads to the log lines about
 /// the cause.
 pub fn log_failure(status: &Status, request_id: &str, path: &str) {
-    if !status.is_rejection
+    if !status.is_rejection()
         && matches!(status.code, Code::Internal | Code::Unknown | Code::DataLoss)
     {
         let (code, reason) = (status.code.name(), &*status.message);

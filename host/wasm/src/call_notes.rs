@@ -15,7 +15,7 @@ use crate::contract::Rejection;
 use crate::convert::lower_rejection;
 use crate::limits;
 use stead_common::clock::{self, Instant};
-use stead_common::{Code, Status, text};
+use stead_common::{Code, FailureOrigin, Status, text};
 
 /// Those of one instance. Cheap to clone.
 #[derive(Clone, Default)]
@@ -43,7 +43,7 @@ impl CallNotes {
     pub fn begin_call(&self) {
         let mut state = self.0.lock();
         state.call = NotesOfCall::default();
-        state.faults.retain(|fault| !fault.is_rejection);
+        state.faults.retain(|fault| !fault.is_rejection());
     }
 
     /// The action makes a call or a request, which may change something.
@@ -89,12 +89,15 @@ impl CallNotes {
     }
 
     fn note(&self, status: &Status) {
-        let &Status { code, is_rejection, follows_change, .. } = status;
-        if is_rejection && !follows_change {
+        let &Status { code, follows_change, .. } = status;
+        if status.is_rejection() && !follows_change {
             return;
         }
         let message = text::clip(&status.message, limits::FAULT_NOTED_BYTES_MAX);
-        let fault = Status { is_rejection, follows_change, ..Status::new(code, message) };
+        // No other origin makes a difference to a function that fails with it.
+        let origin =
+            if status.is_rejection() { FailureOrigin::Rejection } else { FailureOrigin::Host };
+        let fault = Status { origin, follows_change, ..Status::new(code, message) };
         let State { faults, call } = &mut *self.0.lock();
         faults.retain(|known| *known != fault);
         faults.push_back(fault);
@@ -117,8 +120,9 @@ impl CallNotes {
         let is_same =
             |fault: &&Status| fault.code == status.code && status.message.contains(&fault.message);
         if let Some(fault) = faults.iter().rev().chain(&call.crowded_out).find(is_same) {
-            status.is_rejection &= fault.is_rejection;
-            status.is_passed_on = !status.is_rejection;
+            if !(status.is_rejection() && fault.is_rejection()) {
+                status.origin = FailureOrigin::PassedOn;
+            }
             status.follows_change = fault.follows_change;
         }
         // After a server has said "later", this code does not mean "sold out".
@@ -140,7 +144,7 @@ mod tests {
     fn a_fault_is_known_among_many_and_in_a_later_call() {
         let notes = CallNotes::default();
         let is_own = |code, message: &str| {
-            notes.explain(Status::of_function(code, message.into(), Vec::new())).is_rejection
+            notes.explain(Status::of_function(code, message.into(), Vec::new())).is_rejection()
         };
         (0..1_000).for_each(|number| notes.sentence(&format!("fault {number}.")));
         assert!(!is_own(Code::Internal, "fault 0."));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use stead_common::Status;
+use stead_common::{FailureOrigin, Status};
 
 /// Why a module was refused. Each text is a sentence for the person who uploaded it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -160,7 +160,7 @@ impl Failure {
 
     /// The error for the caller. Its text comes from `crashed` if the guest is at fault.
     pub fn to_status(&self, crashed: impl FnOnce() -> String) -> Status {
-        let crash = |message| Status { is_crash: true, ..Status::internal(message) };
+        let crash = |message| Status::internal(message).with_origin(FailureOrigin::Crash);
         match self {
             Failure::NoRoom { .. } | Failure::Lost | Failure::Crowded => {
                 Status::unavailable("the node has no room for this call; try again later")

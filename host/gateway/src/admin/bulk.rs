@@ -121,7 +121,7 @@ impl BulkBatch<'_> {
 
 fn result_of(status: &Status) -> CallResult {
     let outcome = match status.verdict() {
-        _ if status.is_wait => Outcome::NotBegun,
+        _ if status.is_wait() => Outcome::NotBegun,
         Verdict::Retry => Outcome::Failed,
         Verdict::Keep => Outcome::Refused,
         // In a file of rejected lines it would get a new key, and take effect twice.

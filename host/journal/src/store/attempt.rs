@@ -1,7 +1,7 @@
 //! Why the last attempt of an effect or a timer failed.
 
 use crate::limits;
-use stead_common::{Status, text};
+use stead_common::{FailureOrigin, Status, text};
 
 /// The numbers are stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,7 +28,8 @@ const CRASHED: &str = "the entity crashed while it handled";
 impl AttemptError {
     /// Of a command for the entity that has the timer or the effect.
     pub fn of(status: &Status) -> Self {
-        let kind = if status.is_crash { FailureKind::Crash } else { FailureKind::Other };
+        let is_crash = status.origin == FailureOrigin::Crash;
+        let kind = if is_crash { FailureKind::Crash } else { FailureKind::Other };
         Self { kind, text: text::clip(&status.to_string(), limits::EFFECT_ERROR_BYTES_MAX).into() }
     }
 

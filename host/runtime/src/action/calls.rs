@@ -6,7 +6,7 @@ use crate::action::Inner;
 use crate::entity::key_owner::KeyOwner;
 use crate::limits;
 use crate::request::{KnownWrites, Request, WRITE_TOKEN, WriteToken};
-use stead_common::{Status, clock};
+use stead_common::{FailureOrigin, Status, clock};
 use stead_registry::kind::call::{ATTRIBUTE, IdempotencyKey, KEY, TIMEOUT};
 use stead_wasm::Call;
 
@@ -27,13 +27,15 @@ impl Inner {
             tracing::warn!(route, request_id = &*request.request_id, "a forward leads nowhere");
             let reason =
                 format!("{path} forwards to a function that is not deployed; the log says which");
-            Err(Status { is_passed_on: true, ..Status::internal(reason) })
+            Err(Status::internal(reason).with_origin(FailureOrigin::PassedOn))
         };
-        result.map_err(|status| Status {
-            follows_change: has_acted || status.follows_change,
+        result.map_err(|mut status| {
+            status.follows_change |= has_acted;
             // It would act again, so that is an attempt.
-            is_wait: status.is_wait && !has_acted,
-            ..status
+            if has_acted && status.is_wait() {
+                status.origin = FailureOrigin::Host;
+            }
+            status
         })
     }
 

@@ -134,7 +134,7 @@ impl Inner {
             self.counted(request, "ok");
             return Ok(());
         };
-        self.counted(request, if status.is_wait { "waits" } else { status.code.name() });
+        self.counted(request, if status.is_wait() { "waits" } else { status.code.name() });
         if status.verdict() != Verdict::Final {
             return Err(status);
         }

@@ -272,7 +272,7 @@ fn for_visitor(request: &Request, status: Status, lacks_grant: bool) -> Status {
     let is_for_operator =
         status.code == Code::Internal || status.code == Code::PermissionDenied && lacks_grant;
     match &request.service.handler {
-        Some(handler) if is_for_operator && status.is_passed_on => {
+        Some(handler) if is_for_operator && status.is_passed_on() => {
             request.add_output("", Some(format!("{}\n", status.message)));
             let prefix = &handler.prefix;
             Status::internal(format!("the handler of {prefix} failed; `stead logs` shows why"))

@@ -165,7 +165,7 @@ impl AttemptEnd {
             Self::Failed(_) => "failed",
             Self::Answered(result) => match &**result {
                 TurnResult::Ready(PendingAnswer { answer: Err(error), .. }) => match error {
-                    CallError::Status(status) if status.is_rejection => "rejected",
+                    CallError::Status(status) if status.is_rejection() => "rejected",
                     CallError::Status(_) => "failed",
                     CallError::NotHere => "moved",
                 },
@@ -319,7 +319,7 @@ impl Coordinator {
     fn refuse(&self, turn: HomeTurn, status: Status) -> PendingAnswer {
         let HomeTurn { mut lock, change, atomic, trace } = turn;
         if let SentBy::Timer(row) = &self.request.sent_by
-            && status.is_rejection
+            && status.is_rejection()
             && due_timer::report_rejection(&self.request, &self.home, &row.name, &status)
         {
             let EntityWrite { address, fence, after, at_ms, .. } = change.write;
@@ -332,7 +332,7 @@ impl Coordinator {
             lock.guard.live = None;
             return self.node.commands.runner.store_home(&mut lock, fired, &trace).into();
         }
-        if let (SentBy::Timer(row), false) = (&self.request.sent_by, status.is_rejection) {
+        if let (SentBy::Timer(row), false) = (&self.request.sent_by, status.is_rejection()) {
             let line = format!("the timer {:?} failed, and fires again: {status}\n", row.name);
             self.request.add_output(self.home.id.as_str(), Some(line));
         }

@@ -194,7 +194,7 @@ async fn call(caller: &dyn Caller, request: impl Fn() -> Request) -> Result<byte
     loop {
         match caller.call(request()).await {
             Err(wait)
-                if wait.is_wait
+                if wait.is_wait()
                     && !clock::stands_still()
                     && wait.retry_after() <= Some(limits::CONSUME_CALL_MAX) =>
             {

@@ -143,7 +143,7 @@ impl Commands {
     ) -> Result<Bytes, CallError> {
         let code = match &result {
             Ok(_) => Code::Ok,
-            Err(CallError::Status(status)) if status.is_wait => return result,
+            Err(CallError::Status(status)) if status.is_wait() => return result,
             Err(CallError::Status(status)) => status.code,
             Err(CallError::NotHere) => return result,
         };

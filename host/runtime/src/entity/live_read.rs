@@ -9,7 +9,7 @@ use crate::entity::entities::Entities;
 use crate::entity::store_errors::unreadable;
 use crate::limits;
 use crate::request::{AnswerId, CallError, Request};
-use stead_common::{Address, Seq, Status, clock};
+use stead_common::{Address, FailureOrigin, Seq, Status, clock};
 use stead_registry::kind::workflow;
 
 impl Entities {
@@ -71,7 +71,7 @@ impl Entities {
             }
             if newest == run.life_began {
                 let status = Status::not_found(format!("the workflow {id} has not been started"));
-                return Err(Status { is_rejection: true, ..status }.into());
+                return Err(status.with_origin(FailureOrigin::Rejection).into());
             }
             tokio::select! {
                 () = stops.after(count) => {}

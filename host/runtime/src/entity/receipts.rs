@@ -18,7 +18,7 @@ use crate::entity::known_keys::ReceiptKeys;
 use crate::entity::past::undone::Undone;
 use crate::limits;
 use crate::request::{CallError, Request};
-use stead_common::{Address, Repeater, Status, clock};
+use stead_common::{Address, FailureOrigin, Repeater, Status, clock};
 use stead_journal::{Commit, Journal, Receipt, StoreError, StoredCall};
 use stead_registry::kind::call::{IdempotencyKey, KeyKind, to_stored};
 use stead_wasm::{Answer, Call};
@@ -229,7 +229,7 @@ fn erased() -> CallError {
 
 /// As final as a rejection: a dead letter would keep the request of a command that is over.
 fn has_run(sentence: &str) -> CallError {
-    Status { is_rejection: true, ..Status::failed_precondition(sentence) }.into()
+    Status::failed_precondition(sentence).with_origin(FailureOrigin::Rejection).into()
 }
 
 fn used(how: &str) -> CallError {

@@ -109,7 +109,7 @@ pub(super) fn row_is_gone() -> Status {
 
 /// Whether the same read may succeed in a moment.
 fn may_pass(status: &Status) -> bool {
-    !status.is_rejection
+    !status.is_rejection()
         && matches!(
             status.code,
             Code::Unavailable

@@ -63,7 +63,7 @@ async fn end(outbox: &Outbox, effect: &PendingEffect) -> Option<Result<Bytes, St
             )));
         };
         match outbox.commands.links.call(read).await {
-            Err(status) if status.is_rejection => return Some(Err(status)),
+            Err(status) if status.is_rejection() => return Some(Err(status)),
             Err(Status { code: Code::DeadlineExceeded, .. }) => failures = 1,
             Err(Status {
                 code: Code::Unknown | Code::Unavailable | Code::ResourceExhausted | Code::Aborted,

@@ -101,7 +101,7 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
             Box::pin(workflow::after_rejection(&runner.journal, &live, source, call, status)).await
         }
         Tried::Ended(result) => result,
-        Tried::Failed(status) if status.is_wait => {
+        Tried::Failed(status) if status.is_wait() => {
             return outbox.postpone(effect, status.retry_after().unwrap_or_default());
         }
         // A workflow learns of each failure: it decides about another try.

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use crate::limiter::{LimitPermit, LimitTicket};
 use crate::limits;
 use stead_common::trace::Trace;
-use stead_common::{Address, Code, Fence, Status, clock};
+use stead_common::{Address, Code, FailureOrigin, Fence, Status, clock};
 use stead_journal::{Commit, EffectId, OutboxRow, StoredCall};
 use stead_proto::workflow::v1::StepResult;
 use stead_registry::kind::call::KEY;
@@ -139,6 +139,7 @@ fn outcome(payload: Bytes) -> Result<Bytes, Status> {
         StepResult::decode(payload).unwrap_or_default();
     match Code::from_u32(code).unwrap_or(Code::Unknown) {
         Code::Ok => Ok(reply),
-        code => Err(Status { is_rejection: rejected, ..Status::new(code, message) }),
+        code if rejected => Err(Status::new(code, message).with_origin(FailureOrigin::Rejection)),
+        code => Err(Status::new(code, message)),
     }
 }

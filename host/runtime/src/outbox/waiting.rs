@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::limits::{EFFECT_BACKOFF_MAX, WAITING_EFFECTS_MAX};
 use crate::outbox::effect::{PendingEffect, WaitingEffect};
 use crate::outbox::memory::Outbox;
-use stead_common::{Code, Shard, Status, clock, has_share, jittered};
+use stead_common::{Code, FailureOrigin, Shard, Status, clock, has_share, jittered};
 use stead_journal::{EffectId, ShardChange, ShardWrite, StoreError, StoredCall};
 use stead_registry::MethodLimit;
 use stead_registry::kind::workflow;
@@ -126,7 +126,8 @@ impl Outbox {
                 false => "the workflow was stopped; this attempt may have been made",
             };
             let mut status = Status::new(Code::Cancelled, reason);
-            (status.is_rejection, status.follows_change) = (true, !effect.is_untried());
+            status.origin = FailureOrigin::Rejection;
+            status.follows_change = !effect.is_untried();
             (effect.result, effect.permit, effect.is_withdrawn) = (Some(Err(status)), None, true);
         }
         Ok(())

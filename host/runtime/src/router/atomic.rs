@@ -135,7 +135,7 @@ impl Clustered {
             },
             // The host says UNKNOWN if it has no room for a reply, but a step stores nothing.
             Ok(PeerAnswer::Refused(status))
-                if status.code != Code::Unknown || status.is_rejection =>
+                if status.code != Code::Unknown || status.is_rejection() =>
             {
                 Err(status.into())
             }

@@ -12,7 +12,7 @@ use crate::request::{AnswerId, Consistency, LiveRead};
 use crate::router::answer::PeerAnswer;
 use stead_cluster::routes::Route;
 use stead_common::budget::{self, Budget};
-use stead_common::{Code, Epoch, Message, NodeId, Status};
+use stead_common::{Code, Epoch, FailureOrigin, Message, NodeId, Status};
 use stead_wasm::AnswerMetadata;
 
 /// Stepped when nodes of two versions could misunderstand each other.
@@ -141,10 +141,10 @@ fn refusal(status: &Status) -> Bytes {
         message: status.message.clone(),
         details: status.details.iter().map(detail).collect(),
         http: status.http.map(u32::from),
-        is_rejection: status.is_rejection,
-        is_passed_on: status.is_passed_on,
+        is_rejection: status.is_rejection(),
+        is_passed_on: status.is_passed_on(),
         follows_change: status.follows_change,
-        is_wait: status.is_wait,
+        is_wait: status.is_wait(),
     };
     refusal.encode_to_vec().into()
 }
@@ -154,17 +154,28 @@ fn status(refusal: Bytes) -> Status {
         Ok(refusal) => refusal,
         Err(error) => return Status::internal(format!("a node's answer is malformed: {error}")),
     };
+    let origin = origin(&refusal);
     let details = refusal.details.into_iter();
     Status {
         code: Code::from_u32(refusal.code).unwrap_or(Code::Unknown),
         message: refusal.message,
         details: details.map(|detail| Message::new(detail.type_name, detail.data)).collect(),
-        is_rejection: refusal.is_rejection,
-        is_passed_on: refusal.is_passed_on,
+        origin,
         follows_change: refusal.follows_change,
-        is_wait: refusal.is_wait,
-        is_crash: false,
         http: refusal.http.and_then(|http| u16::try_from(http).ok()),
+    }
+}
+
+/// A node sets at most one of these fields.
+fn origin(refusal: &Refusal) -> FailureOrigin {
+    if refusal.is_rejection {
+        FailureOrigin::Rejection
+    } else if refusal.is_passed_on {
+        FailureOrigin::PassedOn
+    } else if refusal.is_wait {
+        FailureOrigin::Wait
+    } else {
+        FailureOrigin::Host
     }
 }
 
@@ -175,6 +186,26 @@ mod tests {
 
     fn unread(bytes_max: usize) -> Arc<Budget> {
         Arc::new(Budget::new(bytes_max))
+    }
+
+    #[test]
+    fn other_nodes_learn_every_origin_but_a_crash() {
+        use FailureOrigin::{Crash, Host, PassedOn, Rejection, Wait};
+        for (sent, fields, received) in [
+            (Host, [false, false, false], Host),
+            (Rejection, [true, false, false], Rejection),
+            (PassedOn, [false, true, false], PassedOn),
+            (Wait, [false, false, true], Wait),
+            (Crash, [false, false, false], Host),
+        ] {
+            for follows_change in [false, true] {
+                let failure = Status { follows_change, ..Status::internal("no").with_origin(sent) };
+                let bytes = refusal(&failure);
+                let wire = Refusal::decode(bytes.clone()).unwrap();
+                assert_eq!([wire.is_rejection, wire.is_passed_on, wire.is_wait], fields);
+                assert_eq!(status(bytes), failure.with_origin(received));
+            }
+        }
     }
 
     #[test]

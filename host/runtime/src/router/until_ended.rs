@@ -60,11 +60,12 @@ impl Router {
         let mut failures = 0;
         loop {
             match Box::pin(self.send(read.clone())).await {
-                Err(Status {
-                    is_rejection: false,
-                    code: Code::Unknown | Code::DeadlineExceeded,
-                    ..
-                }) => failures += 1,
+                Err(status)
+                    if !status.is_rejection()
+                        && matches!(status.code, Code::Unknown | Code::DeadlineExceeded) =>
+                {
+                    failures += 1
+                }
                 result => return result,
             }
             tokio::time::sleep(backoff(failures, LIVE_RETRY_MIN, LIVE_RETRY_MAX)).await;

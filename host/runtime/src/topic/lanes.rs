@@ -178,14 +178,14 @@ impl<'a> MessageLanes<'a> {
                 limits::EFFECT_BACKOFF_MIN,
                 limits::EFFECT_BACKOFF_MAX,
             );
-            if !status.is_wait {
+            if !status.is_wait() {
                 failures += 1;
                 self.handler.publisher.count(self.group, "failed");
                 if let Some(left_out) = self.warnings.admit(&"failed", clock::now()) {
                     tracing::warn!(group = &**self.group, at = %queued.ticket, %status, left_out, "a message is retried");
                 }
             }
-            if !status.is_wait || began.elapsed() + pause > limits::GROUP_STALLED_AFTER {
+            if !status.is_wait() || began.elapsed() + pause > limits::GROUP_STALLED_AFTER {
                 self.faulty.fetch_add(usize::from(!is_faulty), Relaxed);
                 is_faulty = true;
                 *self.fault.lock() =
@@ -238,8 +238,11 @@ impl<'a> MessageLanes<'a> {
         let Err(status) = called else { return Ok("delivered") };
         let attempts_max = match status.code {
             _ if !status.may_pass() => 1,
-            _ if status.is_wait => return Err(status),
-            _ if status.is_rejection || status.is_passed_on || status.retry_after().is_some() => {
+            _ if status.is_wait() => return Err(status),
+            _ if status.is_rejection()
+                || status.is_passed_on()
+                || status.retry_after().is_some() =>
+            {
                 self.handler.attempts_max
             }
             // An outage is not the fault of the message, and a dead letter would let later ones pass it.

@@ -9,7 +9,7 @@ use crate::entity::key_owner::KeyOwner;
 use crate::request::{CallError, Request};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
-use stead_common::{Address, Code, Status};
+use stead_common::{Address, Code, FailureOrigin, Status};
 use stead_registry::descriptor::has_no_side_effects;
 use stead_registry::kind::call::{IdempotencyKey, KEY};
 use stead_registry::{Kind, Live};
@@ -71,7 +71,7 @@ impl Commands {
                     "a forward to a function that is not deployed"
                 );
                 let reason = format!("{from} forwards to {target}, which is not deployed");
-                Err(Status { is_passed_on: true, ..Status::internal(reason) })
+                Err(Status::internal(reason).with_origin(FailureOrigin::PassedOn))
             }
         };
         let labels = ResultLabels { result: Code::of(&result).name() };

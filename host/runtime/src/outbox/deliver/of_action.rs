@@ -83,7 +83,7 @@ impl AdoptedEffect {
         if outbox.drop_if_cancelled(&effect) {
             return;
         }
-        match has_room && !status.is_wait && !outbox.is_paused() {
+        match has_room && !status.is_wait() && !outbox.is_paused() {
             true => failed(&outbox, effect, status).await,
             false => outbox.release([effect.to_ref()]),
         }

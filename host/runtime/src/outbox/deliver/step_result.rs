@@ -50,7 +50,7 @@ pub(super) async fn keep(
 fn leaves_doubt(error: &Status) -> bool {
     use Code::{Cancelled, DeadlineExceeded, Internal, Unavailable, Unknown};
     matches!(error.code, Cancelled | DeadlineExceeded | Internal | Unavailable | Unknown)
-        || error.is_passed_on && error.verdict() != Verdict::Final
+        || error.is_passed_on() && error.verdict() != Verdict::Final
 }
 
 /// `is_doubtful`: the attempt may have taken effect, even if it has failed.
@@ -62,7 +62,7 @@ fn encode(token: &str, result: Result<Bytes, Status>, is_doubtful: bool) -> Byte
             token,
             code: code_for_all_releases(&status).number(),
             reply: Bytes::new(),
-            rejected: status.is_rejection || status.verdict() == Verdict::Final,
+            rejected: status.is_rejection() || status.verdict() == Verdict::Final,
             repeated: is_doubtful || status.follows_change,
             verdict: i32::from(if status.may_pass() {
                 v1::Verdict::Retryable
@@ -83,7 +83,7 @@ fn encode(token: &str, result: Result<Bytes, Status>, is_doubtful: bool) -> Byte
 fn code_for_all_releases(status: &Status) -> Code {
     let looks_final =
         matches!(status.code, Code::InvalidArgument | Code::PermissionDenied | Code::DataLoss);
-    if looks_final && !status.is_rejection && status.may_pass() {
+    if looks_final && !status.is_rejection() && status.may_pass() {
         Code::Unavailable
     } else {
         status.code
