@@ -51,7 +51,7 @@ impl Admin {
 fn described(services: &[&Arc<Service>]) -> api::ModuleDescriptors {
     let module = &services[0].module;
     let comments = Comments::of(module);
-    let typed = services.iter().filter(|service| service.handler.is_none());
+    let typed = services.iter().filter(|service| service.handler().is_none());
     let methods = typed.filter_map(|service| service.methods.values().next());
     let files = methods.map(|method| method.descriptor.parent_service().parent_file());
     let mut seen = BTreeSet::new();

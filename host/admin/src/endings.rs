@@ -38,8 +38,11 @@ impl Admin {
     /// A view could not build the row of a trimmed entity again.
     async fn is_deletion_final(&self, address: &Address) -> Result<bool, Status> {
         let live = self.registry.live();
-        let has_view =
-            live.services.values().flat_map(|it| &it.view).any(|it| it.journal == address.journal);
+        let has_view = live
+            .services
+            .values()
+            .filter_map(|it| it.view())
+            .any(|it| it.journal == address.journal);
         Ok(has_view && self.journal.beginning(address).await.map_err(from_store)?.state.is_some())
     }
 

@@ -31,8 +31,7 @@ impl Admin {
             let comment = comments.text(file.name(), method.path());
             answer.method_comments.insert(method.name().into(), comment);
         }
-        answer.table =
-            service.view.as_ref().and_then(|view| methods().find_map(|it| table(view, it)));
+        answer.table = service.view().and_then(|view| methods().find_map(|it| table(view, it)));
         Ok(answer)
     }
 }

@@ -10,7 +10,7 @@ use stead_query::AdHocQuery;
 impl Admin {
     pub(crate) async fn list_tables(&self) -> Result<api::ListTablesResponse, Status> {
         let (live, mut tables) = (self.registry.live(), Vec::new());
-        for view in live.services.values().filter_map(|it| Some(&it.view.as_ref()?.tables)) {
+        for view in live.services.values().filter_map(|it| Some(&it.view()?.tables)) {
             tables.extend(view.tables.iter().enumerate().map(|(at, table)| api::QueryTable {
                 name: table.name.clone(),
                 service: view.service.to_string(),

@@ -35,7 +35,7 @@ pub fn of(live: &Live) -> Vec<Mount> {
             let mount = mounts.entry(&files.prefix).or_insert_with(|| empty(&files.prefix, module));
             mount.files = Some(files.clone());
         }
-        if let (Some(it), Some(method)) = (&service.handler, service.methods.values().next()) {
+        if let (Some(it), Some(method)) = (service.handler(), service.methods.values().next()) {
             let mount = mounts.entry(&it.prefix).or_insert_with(|| empty(&it.prefix, module));
             let (settings, service, method) = (it.clone(), service.clone(), method.clone());
             mount.handler = Some(MountedHandler { settings, service, method });

@@ -110,7 +110,7 @@ impl Services {
         let Some((service, method)) = live.method(service, method) else {
             return Err(Status::not_found(format!("{name} is not deployed")));
         };
-        if let Some(handler) = &service.handler {
+        if let Some(handler) = service.handler() {
             let sentence = format!(
                 "{} is an HTTP handler; send it a request at {}",
                 service.name, handler.prefix

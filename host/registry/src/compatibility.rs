@@ -49,7 +49,7 @@ impl SchemaComparison {
         let consumed = reader.methods.values().filter_map(|method| method.consume.as_ref());
         let consumed =
             consumed.map(|consume| (consume.journal.as_str(), consume.event_type.as_ref()));
-        let viewed = reader.view.iter().map(|view| (view.journal.as_str(), None));
+        let viewed = reader.view().into_iter().map(|view| (view.journal.as_str(), None));
         let (written, read) = (&writer.module.pool, &reader.module.pool);
         for (journal, event_type) in consumed.chain(viewed) {
             let entity = writer.services.iter().find(|it| it.journal.as_str() == journal);

@@ -30,7 +30,7 @@ pub fn describe_service(service: &Service) -> api::Service {
         memory_bytes_max: service.limits.memory_bytes_max as u64,
         deadline: Some(time::duration(service.limits.deadline)),
         last_crash: None,
-        http_prefix: service.handler.as_ref().map(|it| it.prefix.to_string()).unwrap_or_default(),
+        http_prefix: service.handler().map(|it| it.prefix.to_string()).unwrap_or_default(),
     }
 }
 

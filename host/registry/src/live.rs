@@ -17,6 +17,7 @@ use crate::function_kind::Kind;
 use crate::http_handler::HttpHandler;
 use crate::key::KeyReader;
 use crate::lifetime::Lifetime;
+use crate::limits::HISTORY_DEFAULT;
 use crate::message_schema::MessageSchema;
 use crate::method_limit::{DeclaredLimit, MethodLimit};
 use crate::output::OutputLog;
@@ -88,30 +89,24 @@ pub struct Service {
     pub limits: InstanceLimits,
     /// How many entities may live in one WebAssembly instance.
     pub share: usize,
-    /// How many of its newest states a value entity keeps.
-    pub history: u32,
     pub lifetime: Lifetime,
-    /// Whether replicated entities are in the journal too.
-    pub is_durable: bool,
-    /// Only a view has one.
-    pub view: Option<ViewSchema>,
-    /// Where its journal is published.
-    pub publish: Option<Publish>,
-    /// A service of actions with one has a single method, which takes HTTP requests.
-    pub handler: Option<Arc<HttpHandler>>,
-    /// Only a service of actions has one.
-    pub action_pool: Option<Pool<ActionInstance>>,
-    /// Only a service of replicated entities has one.
-    pub replicated_pool: Option<Pool<ReplicatedInstance>>,
-    /// Only a view has one.
-    pub view_pool: Option<Pool<ViewInstance>>,
+    /// Its variant is that of `kind`.
+    pub(crate) of_kind: KindParts,
     /// By method name.
     pub methods: BTreeMap<Arc<str>, Arc<Method>>,
-    /// The method that takes the results of a workflow's effects. Only the host calls it.
-    pub result: Option<Arc<Method>>,
     pub in_hand: CommandsInHand,
     /// Where its output goes.
     pub output: OutputLog,
+}
+
+/// What a service has only because of its kind.
+pub(crate) enum KindParts {
+    EventSourced { publish: Option<Publish> },
+    Value { publish: Option<Publish>, history: u32 },
+    Workflow { result: Arc<Method> },
+    Replicated { pool: Pool<ReplicatedInstance>, is_durable: bool },
+    Action { pool: Pool<ActionInstance>, handler: Option<Arc<HttpHandler>> },
+    View { pool: Pool<ViewInstance>, schema: Box<ViewSchema> },
 }
 
 /// The commands of a service that are queued, running or waiting for their commit.
@@ -128,6 +123,59 @@ pub struct InHand {
 }
 
 impl Service {
+    /// Where its journal is published.
+    pub fn publish(&self) -> Option<&Publish> {
+        let (KindParts::EventSourced { publish } | KindParts::Value { publish, .. }) =
+            &self.of_kind
+        else {
+            return None;
+        };
+        publish.as_ref()
+    }
+
+    /// How many of its newest states a value entity keeps.
+    pub fn history(&self) -> u32 {
+        let KindParts::Value { history, .. } = self.of_kind else { return HISTORY_DEFAULT };
+        history
+    }
+
+    /// False only for replicated entities that are not in the journal.
+    pub fn is_durable(&self) -> bool {
+        !matches!(self.of_kind, KindParts::Replicated { is_durable: false, .. })
+    }
+
+    /// The method that takes the results of a workflow's effects. Only the host calls it.
+    pub fn result(&self) -> Option<&Arc<Method>> {
+        let KindParts::Workflow { result } = &self.of_kind else { return None };
+        Some(result)
+    }
+
+    pub fn replicated_pool(&self) -> Option<&Pool<ReplicatedInstance>> {
+        let KindParts::Replicated { pool, .. } = &self.of_kind else { return None };
+        Some(pool)
+    }
+
+    pub fn action_pool(&self) -> Option<&Pool<ActionInstance>> {
+        let KindParts::Action { pool, .. } = &self.of_kind else { return None };
+        Some(pool)
+    }
+
+    /// A service of actions with one has a single method, which takes HTTP requests.
+    pub fn handler(&self) -> Option<&Arc<HttpHandler>> {
+        let KindParts::Action { handler, .. } = &self.of_kind else { return None };
+        handler.as_ref()
+    }
+
+    pub fn view_pool(&self) -> Option<&Pool<ViewInstance>> {
+        let KindParts::View { pool, .. } = &self.of_kind else { return None };
+        Some(pool)
+    }
+
+    pub fn view(&self) -> Option<&ViewSchema> {
+        let KindParts::View { schema, .. } = &self.of_kind else { return None };
+        Some(schema)
+    }
+
     /// An entity before its first event, in a WebAssembly instance of its own.
     pub fn instantiate(&self, address: &Address) -> Result<Instance, Failure> {
         self.module.component.instantiate(self.name.as_str(), address.id.as_str(), self.limits)
@@ -135,13 +183,13 @@ impl Service {
 
     /// Its consumer groups: one for each method that consumes, and one if its journal is published.
     pub fn consumes(&self) -> impl Iterator<Item = Consume> {
-        let own = self.publish.as_ref().map(|it| it.consume(self.journal.as_str()));
+        let own = self.publish().map(|it| it.consume(self.journal.as_str()));
         self.methods.values().filter_map(|method| method.consume.clone()).chain(own)
     }
 
     /// Where its journal and the responses of its methods go.
     pub fn publishes(&self) -> impl Iterator<Item = &Publish> {
-        self.methods.values().filter_map(|method| method.publish.as_deref()).chain(&self.publish)
+        self.methods.values().filter_map(|method| method.publish.as_deref()).chain(self.publish())
     }
 
     pub fn has_durable_streams(&self) -> bool {
@@ -268,7 +316,7 @@ impl Method {
 impl Live {
     /// Whether a view reads the journal.
     pub fn has_view_of(&self, journal: &JournalName) -> bool {
-        self.services.values().flat_map(|it| &it.view).any(|view| view.journal == *journal)
+        self.services.values().filter_map(|it| it.view()).any(|view| view.journal == *journal)
     }
 
     pub fn method(&self, service: &str, method: &str) -> Option<(&Arc<Service>, &Arc<Method>)> {

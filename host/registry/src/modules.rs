@@ -88,7 +88,7 @@ impl LoadedModule {
         let routes = services.iter().flat_map(|service| routes_of(service)).collect();
         let handled = services
             .iter()
-            .filter_map(|it| Some((it.handler.as_ref()?.prefix.clone(), Some(it.name.clone()))));
+            .filter_map(|it| Some((it.handler()?.prefix.clone(), Some(it.name.clone()))));
         let prefixes =
             handled.chain(module.files.iter().map(|it| (it.prefix.clone(), None))).collect();
         let outline = Outline { digest, name: name.to_owned(), types, groups, routes, prefixes };

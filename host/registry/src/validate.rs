@@ -23,7 +23,7 @@ use crate::limits::{
     PASSIVATE_AFTER_DEFAULT, SCHEDULES_PER_MODULE_MAX, SDK_NAME_BYTES_MAX, SNAPSHOT_EVERY_DEFAULT,
     TEMPLATES_PER_METHOD_MAX,
 };
-use crate::live::{Method, Module, RESULT_METHOD, Service};
+use crate::live::{KindParts, Method, Module, RESULT_METHOD, Service};
 use crate::live_method;
 use crate::message_schema::MessageSchemas;
 use crate::method_limit::MethodLimit;
@@ -130,40 +130,49 @@ pub fn assemble(
         file_descriptor_set: description.file_descriptor_set.clone().into(),
         comments: OnceLock::new(),
     });
-    let service = |checked: CheckedType| {
-        let TypeName { service: name, kind, journal } = checked.name;
-        let Settings { limits, share, history, lifetime, is_durable, handler, .. } =
-            checked.settings;
-        let component = || module.component.clone();
-        let some_method = checked.methods.values().next().filter(|_| kind == Kind::Workflow);
-        Arc::new(Service {
-            result: some_method.map(|other| Arc::new(Method::of_host(other, &name, RESULT_METHOD))),
-            action_pool: (kind == Kind::Action)
-                .then(|| Pool::new(component(), name.to_arc(), limits)),
-            replicated_pool: (kind == Kind::Replicated)
-                .then(|| Pool::new(component(), name.to_arc(), limits)),
-            view_pool: (kind == Kind::View).then(|| Pool::new(component(), name.to_arc(), limits)),
-            name,
-            kind,
-            journal,
-            module: Arc::clone(&module),
-            snapshot_every: checked.snapshot_every,
-            passivate_after: checked.passivate_after,
-            limits,
-            share: share as usize,
-            history,
-            lifetime,
-            is_durable,
-            handler,
-            view: checked.view,
-            publish: checked.publish,
-            methods: checked.methods,
-            in_hand: Default::default(),
-            output: output.clone(),
-        })
-    };
-    let services = checked.entity_types.into_iter().map(service).collect();
+    let types = checked.entity_types.into_iter();
+    let services = types.filter_map(|checked| service(checked, &module, output)).collect();
     (module, services)
+}
+
+/// None only for a type with a fault, which [`check`] does not return: a workflow without a method, or a view without a schema.
+fn service(checked: CheckedType, module: &Arc<Module>, output: &OutputLog) -> Option<Arc<Service>> {
+    let TypeName { service: name, kind, journal } = checked.name;
+    let Settings { limits, share, history, lifetime, is_durable, handler, .. } = checked.settings;
+    let component = module.component.clone();
+    let of_kind = match kind {
+        Kind::EventSourced => KindParts::EventSourced { publish: checked.publish },
+        Kind::Value => KindParts::Value { publish: checked.publish, history },
+        Kind::Workflow => {
+            let other = checked.methods.values().next()?;
+            KindParts::Workflow { result: Arc::new(Method::of_host(other, &name, RESULT_METHOD)) }
+        }
+        Kind::Replicated => {
+            KindParts::Replicated { pool: Pool::new(component, name.to_arc(), limits), is_durable }
+        }
+        Kind::Action => {
+            KindParts::Action { pool: Pool::new(component, name.to_arc(), limits), handler }
+        }
+        Kind::View => KindParts::View {
+            pool: Pool::new(component, name.to_arc(), limits),
+            schema: Box::new(checked.view?),
+        },
+    };
+    Some(Arc::new(Service {
+        name,
+        kind,
+        journal,
+        module: Arc::clone(module),
+        snapshot_every: checked.snapshot_every,
+        passivate_after: checked.passivate_after,
+        limits,
+        share: share as usize,
+        lifetime,
+        of_kind,
+        methods: checked.methods,
+        in_hand: Default::default(),
+        output: output.clone(),
+    }))
 }
 
 /// Sentences for the author of a module, bounded in number and length.

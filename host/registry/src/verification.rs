@@ -489,9 +489,9 @@ impl Verifier {
                 if also_live && service.kind.folds_journals() {
                     code.entities.insert(service.journal.clone(), service.clone());
                 }
-                if let Some(view) = service.view.as_ref().filter(|_| !is_live) {
+                if let Some(view) = service.view().filter(|_| !is_live) {
                     let is_like = |old: &&Arc<Service>| {
-                        old.view.as_ref().is_some_and(|old| old.journal == view.journal)
+                        old.view().is_some_and(|old| old.journal == view.journal)
                     };
                     let old = live.services.get(&service.name).filter(is_like).cloned();
                     if let Some(old) = old.clone()

@@ -75,7 +75,7 @@ pub fn scans(view: &ViewSchema) -> impl Iterator<Item = String> {
 
 /// The claims that limit what a method returns.
 pub fn claims<'s>(service: &'s Service, method: &str) -> Vec<&'s str> {
-    let method = service.view.as_ref().and_then(|view| view.methods.get(method));
+    let method = service.view().and_then(|view| view.methods.get(method));
     method.and_then(ViewMethod::query).into_iter().flat_map(QueryMethod::claims).collect()
 }
 

@@ -160,7 +160,7 @@ impl DocumentSession {
         let field = &self.method.field[..];
         let read = |data: Edit, _| (other_field_with(&data, field, update), EditEnd::Undo);
         let deadline = clock::now() + limits::CALL_DEADLINE_DEFAULT;
-        let is_durable = self.request.service.is_durable;
+        let is_durable = self.request.service.is_durable();
         let found = self.replicated.edit(&self.address, is_durable, deadline, read).await?.result;
         let Some(other) = found else { return Ok(()) };
         let sentence = format!(
@@ -184,7 +184,7 @@ impl DocumentSession {
             (updates, EditEnd::Undo)
         };
         let deadline = clock::now() + limits::CALL_DEADLINE_DEFAULT;
-        let is_durable = self.request.service.is_durable;
+        let is_durable = self.request.service.is_durable();
         Ok(self.replicated.edit(&self.address, is_durable, deadline, read).await?.result)
     }
 }

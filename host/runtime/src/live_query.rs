@@ -195,7 +195,7 @@ impl Inner {
                 "since a deployment the answer depends on the caller's token; call again",
             ));
         }
-        if service.view.is_some() {
+        if service.view().is_some() {
             let request = Box::new(Request {
                 metadata: key.claims.clone().unwrap_or_default(),
                 ..Request::new(service.clone(), method.clone(), key.payload.clone())

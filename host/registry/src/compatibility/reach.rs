@@ -91,7 +91,7 @@ fn loosened((was, old): ServedMethod<'_>, (is, new): ServedMethod<'_>) -> Vec<St
         claims.iter().map(|it| format!("the query of {name} no longer uses the claim {it}"));
     let of_rule = old.access.lost_in(&new.access).into_iter().map(|lost| format!("{name} {lost}"));
     let needs_token = |service: &Service, method: &Method| {
-        let query = service.view.as_ref().and_then(|view| view.methods.get(&*method.name)?.query());
+        let query = service.view().and_then(|view| view.methods.get(&*method.name)?.query());
         query.is_some_and(|it| it.needs_token())
     };
     let is_guarded = is_withdrawn || new.access.demanded_claims().is_some();
@@ -129,7 +129,7 @@ fn lost_prefixes(old: &LoadedModule, after: &[&LoadedModule]) -> Vec<String> {
 }
 
 fn prefix_of(service: &Service) -> Option<&PathPrefix> {
-    Some(&service.handler.as_ref()?.prefix)
+    Some(&service.handler()?.prefix)
 }
 
 fn folder_of(loaded: &LoadedModule) -> Option<&str> {

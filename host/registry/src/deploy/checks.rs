@@ -68,7 +68,7 @@ pub async fn check_deploy(
             found.modules(old, new);
             // The old consumers run until the last step. Rows that an old view gets wrong are rebuilt then.
             for reader in
-                old.services.iter().filter(|it| request.canary.is_some() && it.view.is_none())
+                old.services.iter().filter(|it| request.canary.is_some() && it.view().is_none())
             {
                 meanwhile.events(new, reader);
             }
@@ -108,9 +108,9 @@ pub async fn check_deploy(
     notes.extend(found.renames.iter().map(Rename::note));
     notes.sort();
     notes.dedup();
-    let views = new.iter().flat_map(|new| &new.services).flat_map(|it| &it.view);
+    let views = new.iter().flat_map(|new| &new.services).filter_map(|it| it.view());
     for view in views.clone() {
-        let mut before = current.loaded().flat_map(|old| &old.services).flat_map(|it| &it.view);
+        let mut before = current.loaded().flat_map(|old| &old.services).filter_map(|it| it.view());
         let before = before.find(|it| it.tables.service == view.tables.service);
         notes.extend(before.and_then(|before| view_queries::new_table(before, view)));
     }

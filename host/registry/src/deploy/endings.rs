@@ -104,8 +104,8 @@ async fn new_readers(
     live: &[&Arc<Service>],
 ) -> Result<Vec<(JournalName, String)>, StoreError> {
     let mut readers = Vec::new();
-    if let Some(view) = &new.view {
-        let old = live.iter().find(|old| old.name == new.name).and_then(|old| old.view.as_ref());
+    if let Some(view) = new.view() {
+        let old = live.iter().find(|old| old.name == new.name).and_then(|old| old.view());
         let is_continued = old.is_some_and(|old| old.definition.covers(&view.definition))
             || served_definition(journal, new.name.as_str())
                 .await?

@@ -35,7 +35,7 @@ impl JournalCheck {
     pub fn reader(&self) -> (JournalName, Arc<Service>) {
         let (Self::View { new, .. } | Self::Decoding { new, .. } | Self::SameRows { new, .. }) =
             self;
-        let journal = new.view.as_ref().map_or(&new.journal, |view| &view.journal);
+        let journal = new.view().map_or(&new.journal, |view| &view.journal);
         (journal.clone(), new.clone())
     }
 

@@ -32,7 +32,7 @@ pub fn check(before: &[Arc<Service>], after: &[Arc<Service>]) -> (Vec<Break>, Ve
 
 /// Whether the reader is live, and would have had the gap found.
 fn was_sound(before: &[Arc<Service>], gap: &EventGap) -> bool {
-    before.iter().any(|service| match &service.view {
+    before.iter().any(|service| match service.view() {
         Some(view) => {
             service.name.as_str() == gap.reader
                 && DeclaredEvents::of(service).is_some()
@@ -63,7 +63,7 @@ fn missing_journals(before: &[Arc<Service>], after: &[Arc<Service>]) -> (Vec<Bre
 
 /// Those that a service reads.
 fn journals(service: &Service) -> BTreeSet<String> {
-    let view = service.view.iter().map(|view| view.journal.to_string());
+    let view = service.view().into_iter().map(|view| view.journal.to_string());
     view.chain(groups(service).into_values().map(|(journal, _)| journal)).collect()
 }
 
@@ -114,7 +114,7 @@ fn gaps(services: &[Arc<Service>]) -> Vec<EventGap> {
     let mut gaps = Vec::new();
     for service in services {
         let name = &service.name;
-        if let Some(view) = &service.view
+        if let Some(view) = service.view()
             && let Some(read) = DeclaredEvents::of(service)
             && let Some(emitted) =
                 entity(services, view.journal.as_str()).and_then(DeclaredEvents::of)

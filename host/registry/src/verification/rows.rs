@@ -33,7 +33,7 @@ pub async fn update(
     events: &[Message],
     printed: impl Fn(String),
 ) -> Result<Result<StateChange, String>, PoolError> {
-    let Some(pool) = &view.view_pool else { return Ok(Err("the service is no view".into())) };
+    let Some(pool) = view.view_pool() else { return Ok(Err("the service is no view".into())) };
     let is_deletion = |event: &Message| &*event.type_name == value::DELETED;
     let mut change = StateChange::None;
     let mut rest = events;
@@ -166,7 +166,7 @@ impl RowPair<'_> {
 
     async fn fold_life(&mut self, events: &[StoredEvent]) -> Result<(), StoreError> {
         // A view that appends rows gets one event at a time.
-        let appends = self.new.view.as_ref().is_some_and(|view| view.appends());
+        let appends = self.new.view().is_some_and(|view| view.appends());
         if matches!(self.verdict, RowVerdict::Fails(_))
             || !appends && self.step(events).await? == Ok(true)
         {
@@ -238,7 +238,7 @@ pub async fn agrees(
 
 fn are_same(view: &Service, old: Option<&Message>, new: Option<&Message>) -> bool {
     let decoded = |row: Option<&Message>| {
-        DynamicMessage::decode(view.view.as_ref()?.row.clone(), row?.data.clone()).ok()
+        DynamicMessage::decode(view.view()?.row.clone(), row?.data.clone()).ok()
     };
     old == new
         || decoded(old).zip(decoded(new)).is_some_and(|(old, new)| {
@@ -254,12 +254,12 @@ async fn after(
     events: &[Message],
 ) -> Result<Result<Option<Message>, String>, StoreError> {
     tokio::task::yield_now().await;
-    let kept = row.zip(view.view.as_ref()).map(|(row, schema)| schema.without_appended(row));
+    let kept = row.zip(view.view()).map(|(row, schema)| schema.without_appended(row));
     let row = kept.as_ref().or(row);
     Ok(match update(view, key, row, events, drop).await {
         Ok(Ok(StateChange::None)) => Ok(row.cloned()),
         Ok(Ok(StateChange::Delete)) => Ok(None),
-        Ok(Ok(StateChange::Update(row))) => match &view.view {
+        Ok(Ok(StateChange::Update(row))) => match view.view() {
             Some(schema) => schema.cells(&schema.layout, &row).map(|_| Some(row)),
             None => Ok(Some(row)),
         },

@@ -53,7 +53,7 @@ impl Inner {
     ) -> Result<Request, Status> {
         let Call { service, method, payload, metadata: own } = call;
         // A handler's own deadline is that of a stream.
-        let mut timeout = match &request.service.handler {
+        let mut timeout = match request.service.handler() {
             Some(handler) => handler.timeout.max(limits::CALL_DEADLINE_DEFAULT),
             None => limits::CALL_DEADLINE_MAX,
         };
@@ -106,5 +106,5 @@ impl Inner {
 
 /// A handler may copy its client's headers into a call, and only the host may tell a consumer of an event.
 pub(super) fn may_pass_on(request: &Request, name: &str) -> bool {
-    request.service.handler.is_none() || !name.starts_with(ATTRIBUTE)
+    request.service.handler().is_none() || !name.starts_with(ATTRIBUTE)
 }

@@ -200,7 +200,7 @@ impl HandlerCall {
     /// place, because its handler ends without the client.
     async fn take_place(&mut self) -> Result<(), Status> {
         let until = clock::now() + limits::HANDLER_STREAM_WAIT_MAX;
-        let capacity = self.request.service.action_pool.as_ref().map_or(0, |it| it.capacity());
+        let capacity = self.request.service.action_pool().map_or(0, |it| it.capacity());
         let most = (capacity * limits::HANDLER_STREAMS_PERCENT / 100).max(1);
         while self.place.is_none() && !self.has_ended() {
             let streams = &self.handler.streams;

@@ -156,7 +156,7 @@ impl RunningCall {
         let Some(messages) = &mut *input else {
             // A second read must not take a broken body for a whole one.
             let is_broken =
-                self.request.service.handler.is_some() && self.link.broken.lock().is_some();
+                self.request.service.handler().is_some() && self.link.broken.lock().is_some();
             return if is_broken { Err(CallerGone::Cancelled) } else { Ok(None) };
         };
         let idle = clock::now() + limits::STREAM_IDLE_MAX;

@@ -108,14 +108,14 @@ impl Inner {
         link: &Arc<CallerLink>,
     ) -> Result<Option<Bytes>, Status> {
         let _in_hand = self.admit(&request.service)?;
-        let Some(pool) = &request.service.action_pool else {
+        let Some(pool) = request.service.action_pool() else {
             let name = &request.service.name;
             return Err(Status::internal(format!("{name} is no service of actions")));
         };
         let until = request.deadline + limits::ACTION_GRACE;
         let pool = pool.clone();
         // A handler's request may be a POST, and proxies and clients repeat one after a 503.
-        let streams = output.is_some() && request.service.handler.is_none();
+        let streams = output.is_some() && request.service.handler().is_none();
         tokio::select! {
             biased;
             ended = tokio::time::timeout_at(until, self.serve(&pool, request, input, output, link)) => {
@@ -147,7 +147,7 @@ impl Inner {
         request.writes.get_or_insert_default();
         let request = Arc::new(request);
         let output = output.map(Arc::new);
-        let is_handler = request.service.handler.is_some();
+        let is_handler = request.service.handler().is_some();
         if input.is_none() || is_handler {
             link.let_finish();
         }
@@ -260,7 +260,7 @@ impl Inner {
         if crashes.len() < limits::CRASH_REPORTS_MAX || crashes.contains_key(&service) {
             crashes.insert(service, report);
         }
-        failure.to_status(|| match &request.service.handler {
+        failure.to_status(|| match request.service.handler() {
             Some(it) => format!("the handler of {} crashed; `stead logs` shows why", it.prefix),
             None => format!("the {what} crashed while it handled {method}; `stead logs` shows why"),
         })
@@ -271,7 +271,7 @@ impl Inner {
 fn for_visitor(request: &Request, status: Status, lacks_grant: bool) -> Status {
     let is_for_operator =
         status.code == Code::Internal || status.code == Code::PermissionDenied && lacks_grant;
-    match &request.service.handler {
+    match request.service.handler() {
         Some(handler) if is_for_operator && status.is_passed_on() => {
             request.add_output("", Some(format!("{}\n", status.message)));
             let prefix = &handler.prefix;

@@ -39,8 +39,7 @@ pub async fn all_groups(
         }
     }
     let services = || live.into_iter().flat_map(|live| live.services.values());
-    let journal_of =
-        |service: &str| Some(live?.services.get(service)?.view.as_ref()?.journal.clone());
+    let journal_of = |service: &str| Some(live?.services.get(service)?.view()?.journal.clone());
     let mut groups = BTreeMap::new();
     let mut add = |name: &str, journal, is_live, table| {
         let is_view = name.starts_with("view:");
@@ -72,7 +71,7 @@ pub async fn all_groups(
             );
         }
     }
-    for service in services().filter(|it| it.view.is_some()).map(|it| it.name.as_str()) {
+    for service in services().filter(|it| it.view().is_some()).map(|it| it.name.as_str()) {
         if !records.iter().any(|(of, record)| of == service && record.newest().is_some()) {
             add(&format!("view:{service}"), journal_of(service), true, None);
         }

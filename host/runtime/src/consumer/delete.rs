@@ -77,7 +77,7 @@ impl Consumers {
         }
         let live = self.inner.registry.live();
         let service = live.services.get(record::service_of(group)?)?;
-        service.view.as_ref().map(|_| service.name.to_string())
+        service.view().map(|_| service.name.to_string())
     }
 }
 

@@ -103,7 +103,7 @@ impl Views {
 
     /// Whether the answers of a method depend on the caller's claims. If not, live callers with different tokens share them.
     pub fn uses_claims(service: &Service, method: &Method) -> bool {
-        let method = service.view.as_ref().and_then(|view| view.methods.get(&method.name));
+        let method = service.view().and_then(|view| view.methods.get(&method.name));
         method.and_then(ViewMethod::query).is_some_and(QueryMethod::uses_claims)
     }
 
@@ -114,7 +114,7 @@ impl Views {
         text: String,
         (page_size, page_token): (u32, String),
     ) -> Result<(Vec<(String, &'static str)>, AdHocPage), Status> {
-        let views = || live.services.values().filter_map(|it| Some((it, it.view.as_ref()?)));
+        let views = || live.services.values().filter_map(|it| Some((it, it.view()?)));
         let tables: Vec<_> = views().map(|(_, view)| view.tables.clone()).collect();
         let read = tokio::task::spawn_blocking(move || {
             AdHocQuery::new(&text, &tables, page_size, &page_token)
@@ -141,7 +141,7 @@ impl Views {
 
     pub(super) async fn prepare<'r>(&self, request: &'r Request) -> Result<ViewCall<'r>, Status> {
         let Request { service, method, .. } = request;
-        let Some(view) = &service.view else {
+        let Some(view) = service.view() else {
             return Err(Status::internal(format!("{} is no view", service.name)));
         };
         let Some(method) = view.methods.get(&method.name) else {
@@ -267,7 +267,7 @@ impl ViewCall<'_> {
 }
 
 fn is_fresh(request: &Request) -> bool {
-    request.service.view.as_ref().is_some_and(|view| view.fresh.contains(&request.method.name))
+    request.service.view().is_some_and(|view| view.fresh.contains(&request.method.name))
 }
 
 fn layouts(tables: &[Arc<ViewTable>]) -> Vec<&ViewLayout> {

@@ -66,12 +66,13 @@ impl Rebuild {
         let mut pause = limits::VIEW_FIRST_LOOK_AFTER;
         loop {
             let live = self.registry.live();
-            let is_live = |name: &str| live.services.get(name).is_some_and(|it| it.view.is_some());
+            let is_live =
+                |name: &str| live.services.get(name).is_some_and(|it| it.view().is_some());
             progress.retain(|name, _| is_live(name));
             self.groups.send_modify(|groups| groups.retain(|name, _| is_live(name)));
             self.served.retain(is_live);
             let (mut is_busy, mut has_failed) = (false, false);
-            for service in live.services.values().filter(|service| service.view.is_some()) {
+            for service in live.services.values().filter(|service| service.view().is_some()) {
                 let progress = progress.entry(service.name.to_string()).or_default();
                 is_busy |= self.step(service, &live, progress).await.unwrap_or_else(|error| {
                     tracing::warn!(%error, "cannot read yet which rows of views to serve");
@@ -114,7 +115,7 @@ impl Rebuild {
         live: &Arc<Live>,
         progress: &mut ViewProgress,
     ) -> Result<bool, StoreError> {
-        let Some(view) = &service.view else { return Ok(false) };
+        let Some(view) = service.view() else { return Ok(false) };
         let (name, module, definition) =
             (service.name.as_str(), service.module.digest, &*view.definition);
         let mut stored = StoredRecord::read(&self.stores.journal, name).await?;

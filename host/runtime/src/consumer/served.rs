@@ -38,7 +38,7 @@ pub struct ServedView {
 impl ServedView {
     /// `author` is the view in the module that began the rows.
     pub fn of(rows: &RowSet, live: &Service, author: Option<&Service>) -> Option<Self> {
-        let (view, old) = (live.view.as_ref()?, author.and_then(|it| it.view.as_ref()));
+        let (view, old) = (live.view()?, author.and_then(|it| it.view()));
         let is_wider = old.is_some_and(|old| row_types::can_be_read_as(&old.row, &view.row));
         let widened_by = is_wider.then_some(live.module.digest);
         let mut served =

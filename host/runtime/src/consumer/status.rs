@@ -47,7 +47,7 @@ impl Inner {
         let services = self.registry.live().services.clone();
         let mut views = self.view_groups.clone();
         let known = views.wait_for(|groups| {
-            services.values().filter(|service| service.view.is_some()).all(|service| {
+            services.values().filter(|service| service.view().is_some()).all(|service| {
                 let mut groups = groups.get(service.name.as_str()).into_iter().flatten();
                 groups.any(|group| group.service.module.digest == service.module.digest)
             })
@@ -60,7 +60,7 @@ impl Inner {
             groups.entry(group.into()).or_default();
         }
         for (service, record) in record::all(&self.journal).await? {
-            let view = services.get(service.as_str()).and_then(|it| it.view.as_ref());
+            let view = services.get(service.as_str()).and_then(|it| it.view());
             for rows in record.all().filter(|rows| rows.table_id != 0) {
                 let live = view.filter(|_| !record.retired.contains(rows));
                 let live = live.map(|view| (view.journal.to_string(), service.clone()));

@@ -89,7 +89,7 @@ impl Subscription {
     }
 
     fn publishing(service: &Arc<Service>) -> Option<Self> {
-        let publish = service.publish.clone()?;
+        let publish = service.publish()?.clone();
         Some(Self {
             group: publish.consume(service.journal.as_str()).full_group().into(),
             journal: service.journal.clone(),
@@ -122,7 +122,7 @@ impl Subscription {
             live.by_journal(&table.journal).is_some_and(|it| it.kind == Kind::Value);
         Some(Self {
             group: table.group.as_str().into(),
-            journal: service.view.as_ref()?.journal.clone(),
+            journal: service.view()?.journal.clone(),
             start: Start::Beginning,
             service: service.clone(),
             target: EventTarget::View { author, table, gets_deletions },
@@ -168,7 +168,8 @@ pub async fn view_of(
     service: &str,
 ) -> Result<Arc<Service>, DeployError> {
     let loaded = registry.module(module).await?;
-    let found = loaded.services.iter().find(|it| it.name.as_str() == service && it.view.is_some());
+    let found =
+        loaded.services.iter().find(|it| it.name.as_str() == service && it.view().is_some());
     found.cloned().ok_or_else(|| DeployError::invalid(format!("{module} has no view {service}")))
 }
 

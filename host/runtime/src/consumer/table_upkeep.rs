@@ -147,7 +147,7 @@ async fn copy(
     step: u64,
     source: Option<RowSet>,
 ) -> Result<(), TableError> {
-    let (GroupStores { journal, database }, Some(view)) = (&stores, &service.view) else {
+    let (GroupStores { journal, database }, Some(view)) = (&stores, service.view()) else {
         return Ok(());
     };
     tracing::info!(group = table.group, "the rows of a view are being copied into a new table");
@@ -179,14 +179,14 @@ async fn complete(
     table: Arc<ViewTable>,
     is_served: bool,
 ) -> Result<(), TableError> {
-    let Some(view) = &service.view else { return Ok(()) };
+    let Some(view) = service.view() else { return Ok(()) };
     let indexed = stores.database.keep_indexes(&table, &view.table_indexes).await;
     if is_served {
         // Of views with the same name, the first has it.
         let earlier =
             live.services.values().filter(|other| other.name.as_str() < service.name.as_str());
         let taken: HashSet<&str> = earlier
-            .flat_map(|it| &it.view)
+            .filter_map(|it| it.view())
             .flat_map(|it| &it.tables.tables)
             .map(|it| &*it.name)
             .collect();

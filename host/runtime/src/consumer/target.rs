@@ -43,7 +43,7 @@ pub async fn consume(
     is_careful: bool,
 ) -> Result<Vec<ConsumeResult>, StepError> {
     let Subscription { service, target, .. } = subscription;
-    match (target, &service.view) {
+    match (target, service.view()) {
         (EventTarget::Action(_) | EventTarget::Topic(_), _) => {
             let read_at = clock::now();
             let calls = futures_util::stream::iter(entities)

@@ -143,7 +143,7 @@ impl Entities {
 /// The journal whose entities a service runs, or whose events it is a view of.
 fn journal_of<'a>(live: &'a Live, service: &str) -> Option<&'a JournalName> {
     let service = live.services.get(service)?;
-    Some(service.view.as_ref().map_or(&service.journal, |view| &view.journal))
+    Some(service.view().map_or(&service.journal, |view| &view.journal))
 }
 
 /// Whether the workflow with this newest event, whose data may be missing, has ended.

@@ -336,8 +336,7 @@ impl Entities {
                 limits::HISTORY_RANGES_MAX
             )));
         }
-        let reads =
-            |it: &&Arc<Service>| it.view.as_ref().is_some_and(|it| it.journal == address.journal);
+        let reads = |it: &&Arc<Service>| it.view().is_some_and(|it| it.journal == address.journal);
         if let Some(view) =
             live.services.values().find(reads).filter(|_| events.iter().any(|it| it.is_trimmed))
         {

@@ -228,7 +228,7 @@ async fn hand_back(
         return Tried::Failed(Status::unimplemented("the workflow is no longer deployed"));
     };
     // The service may have become an entity of another kind.
-    let Some(method) = &service.result else { return over };
+    let Some(method) = service.result() else { return over };
     let payload = step_result::payload(&live, effect, token, result);
     let mut request = Request {
         idempotency_key: Some(IdempotencyKey::of_result(effect.id)),

@@ -134,7 +134,7 @@ impl Replicated {
         address: &Address,
         may_change: bool,
     ) -> Result<ReplicaTurn<Result<HandledCommand, Status>>, Status> {
-        let Some(pool) = &request.service.replicated_pool else {
+        let Some(pool) = request.service.replicated_pool() else {
             let name = &request.service.name;
             return Err(Status::internal(format!("{name} has no replicated entities")));
         };
@@ -178,7 +178,7 @@ impl Replicated {
             true => Box::pin(twin::start(&request.service)).await,
             false => None,
         };
-        let is_durable = request.service.is_durable;
+        let is_durable = request.service.is_durable();
         let turn = self.edit(address, is_durable, request.deadline, |edit, now_ms| {
             let seed = self.inner.seeds.next_u64();
             let command = request.command(now_ms, seed, || seed);
@@ -323,7 +323,7 @@ pub fn stopping() -> Status {
 
 pub fn assurance_of(request: &Request) -> Result<Assurance, Status> {
     let assurance = Assurance::of(request.consistency);
-    if assurance == Assurance::Stored && !request.service.is_durable {
+    if assurance == Assurance::Stored && !request.service.is_durable() {
         return Err(Status::failed_precondition(format!(
             "{} lives in memory alone, so nothing of it can be stored; ask for `majority`",
             request.service.name

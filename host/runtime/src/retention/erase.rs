@@ -61,7 +61,7 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
     let service = node.registry.live().by_journal(&address.journal).cloned();
     let service = service.filter(|it| it.kind == Kind::Replicated);
     if service.is_some() || newest.is_some_and(|it| Knowledge::of_event(&it.event).is_ok()) {
-        node.replicated.erase(address, service.is_none_or(|it| it.is_durable)).await?;
+        node.replicated.erase(address, service.is_none_or(|it| it.is_durable())).await?;
         let seq = journal.load(address, None).await.map_err(unreadable)?.seq;
         journal.add_tasks(&[(address.clone(), ending::erasure(seq))]).await.map_err(unreadable)?;
     } else {

@@ -176,7 +176,7 @@ impl Entities {
     ) -> Result<Request, Status> {
         let live = self.inner.commands.runner.registry.live();
         let service = live.by_journal(&address.journal);
-        let Some((service, results)) = service.and_then(|s| Some((s, s.result.as_ref()?))) else {
+        let Some((service, results)) = service.and_then(|s| Some((s, s.result()?))) else {
             return Err(Status::failed_precondition(format!(
                 "{address} is not a workflow of a live module"
             )));

@@ -75,7 +75,7 @@ impl Turn<'_> {
             seq: self.seq,
             is_new: self.life.is_new,
             snapshot_every: service.snapshot_every,
-            history: service.history,
+            history: service.history(),
             now_ms: self.now_ms,
             has_method: &|method| service.methods.contains_key(method),
         };
