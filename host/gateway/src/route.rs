@@ -84,14 +84,14 @@ impl Endpoint {
 
     /// Whether the HTTP routes of the method speak the Durable Streams protocol.
     pub fn is_durable_stream(&self) -> bool {
-        matches!(&self.callee, Callee::Function { method, .. } if method.is_durable_stream)
+        matches!(&self.callee, Callee::Function { method, .. } if method.is_durable_stream())
     }
 
     /// Whether the host answers the method now, and again after each change.
     pub fn is_live(&self) -> bool {
         match &self.callee {
             Callee::Function { service, method } => {
-                self.server_streams && service.kind != Kind::Action && !method.is_streamed_command
+                self.server_streams && service.kind != Kind::Action && !method.is_streamed_command()
             }
             Callee::Admin | Callee::Host => false,
         }

@@ -280,7 +280,7 @@ impl Backend for Services {
             return Box::pin(ready(Err(Status::internal("a method of the host is not live"))));
         };
         // A reader of a durable stream waits after a call, which is logged.
-        let logged = match method.is_durable_stream {
+        let logged = match method.is_durable_stream() {
             true => LoggedCall::default(),
             false => LoggedCall::begin(endpoint, &payload, &context),
         };
@@ -338,7 +338,7 @@ impl Backend for Services {
         let (actions, router) = (self.actions.clone(), self.router.clone());
         Box::pin(async move {
             let answer = match output {
-                Some(output) if request.method.is_streamed_command => {
+                Some(output) if request.method.is_streamed_command() => {
                     router.stream(request, output).await.map(|()| Bytes::new())
                 }
                 Some(output) => actions.stream(request, input, output).await.map(|()| Bytes::new()),

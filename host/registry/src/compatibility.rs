@@ -46,7 +46,7 @@ impl SchemaComparison {
 
     /// What a view or the consumers of a service misread of the events that another module stores.
     pub fn events(&mut self, writer: &LoadedModule, reader: &Service) {
-        let consumed = reader.methods.values().filter_map(|method| method.consume.as_ref());
+        let consumed = reader.methods.values().filter_map(|method| method.consume());
         let consumed =
             consumed.map(|consume| (consume.journal.as_str(), consume.event_type.as_ref()));
         let viewed = reader.view().into_iter().map(|view| (view.journal.as_str(), None));

@@ -43,7 +43,7 @@ fn describe_method(method: &Method) -> api::Method {
         client_streams: method.descriptor.is_client_streaming(),
         server_streams: method.descriptor.is_server_streaming(),
         internal: method.access.is_internal,
-        consumes: method.consume.is_some(),
+        consumes: method.consume().is_some(),
     }
 }
 

@@ -184,16 +184,16 @@ impl Service {
     /// Its consumer groups: one for each method that consumes, and one if its journal is published.
     pub fn consumes(&self) -> impl Iterator<Item = Consume> {
         let own = self.publish().map(|it| it.consume(self.journal.as_str()));
-        self.methods.values().filter_map(|method| method.consume.clone()).chain(own)
+        self.methods.values().filter_map(|method| method.consume().cloned()).chain(own)
     }
 
     /// Where its journal and the responses of its methods go.
     pub fn publishes(&self) -> impl Iterator<Item = &Publish> {
-        self.methods.values().filter_map(|method| method.publish.as_deref()).chain(self.publish())
+        self.methods.values().filter_map(|method| method.publish()).chain(self.publish())
     }
 
     pub fn has_durable_streams(&self) -> bool {
-        self.methods.values().any(|method| method.is_durable_stream)
+        self.methods.values().any(|method| method.is_durable_stream())
     }
 
     /// Whether a call needs a [permit](Self::worker_permit), because the last ones were slow.
@@ -244,37 +244,83 @@ pub struct Method {
     /// Finds the entity key in the request's binary encoding. None if the service has no entities.
     pub key: Option<KeyReader>,
     pub access: Arc<Access>,
-    /// The unary method that answers this one, if it is a live method of an entity.
-    pub answered_by: Option<Arc<str>>,
+    pub(crate) responds: ResponseMode,
     /// Its answers depend on nothing but the request and the entity's state.
     pub is_cacheable: bool,
-    /// Its answer streams, and a replicated entity has a handler for it.
-    pub is_streamed_command: bool,
-    /// The reply is a `stead.stream.v1.Stream`, which lets the caller read the journal.
-    pub is_durable_stream: bool,
-    /// The method is a durable stream, and one of its routes lets clients read.
-    pub grants_journal: bool,
-    /// The journal whose events an action consumes.
-    pub consume: Option<Consume>,
-    /// The topic with whose messages the host calls it.
-    pub subscribe: Option<Box<Subscribe>>,
-    /// Where its responses to events or messages go.
-    pub publish: Option<Box<Publish>>,
+    pub(crate) source: Option<MethodSource>,
     /// The host calls it by a calendar.
     pub schedule: Option<Box<Schedule>>,
     /// Its rate and concurrency. Only an action has them.
     pub limit: Option<Box<MethodLimit>>,
     /// What it asks of the gateway.
     pub edge: Option<Box<EdgeOptions>>,
-    /// The host responds once the workflow has ended.
-    pub until_ended: bool,
     pub request: MessageSchema,
     pub response: MessageSchema,
     /// Resolved with the first command.
     pub metrics: OnceLock<CommandMetrics>,
 }
 
+/// What the host does to make the response of a method. Each way but the first is for other kinds or shapes of method, so
+/// a method has one of them.
+pub(crate) enum ResponseMode {
+    /// It passes on what the function returns.
+    Plain,
+    /// A live method of an entity. The host calls this unary method whenever the entity changes.
+    Live { answered_by: Arc<str> },
+    /// Its answer streams, and a replicated entity has a handler for it.
+    StreamedCommand,
+    /// The reply is a `stead.stream.v1.Stream`. `grants_journal`: one of its routes lets clients read the journal.
+    DurableStream { grants_journal: bool },
+    /// The host responds once the workflow has ended.
+    UntilEnded,
+}
+
+/// What the host reads in order to call a method, and where it publishes the responses.
+pub(crate) enum MethodSource {
+    /// The events of a journal, which only an action consumes.
+    Journal { consume: Consume, publish: Option<Box<Publish>> },
+    /// The messages of a broker's topic.
+    Topic { subscribe: Box<Subscribe>, publish: Option<Box<Publish>> },
+}
+
 impl Method {
+    /// The unary method that answers this one, if it is a live method of an entity.
+    pub fn answered_by(&self) -> Option<&Arc<str>> {
+        let ResponseMode::Live { answered_by } = &self.responds else { return None };
+        Some(answered_by)
+    }
+
+    pub fn is_streamed_command(&self) -> bool {
+        matches!(self.responds, ResponseMode::StreamedCommand)
+    }
+
+    pub fn is_durable_stream(&self) -> bool {
+        matches!(self.responds, ResponseMode::DurableStream { .. })
+    }
+
+    pub fn until_ended(&self) -> bool {
+        matches!(self.responds, ResponseMode::UntilEnded)
+    }
+
+    /// The journal whose events it consumes.
+    pub fn consume(&self) -> Option<&Consume> {
+        let Some(MethodSource::Journal { consume, .. }) = &self.source else { return None };
+        Some(consume)
+    }
+
+    /// The topic with whose messages the host calls it.
+    pub fn subscribe(&self) -> Option<&Subscribe> {
+        let Some(MethodSource::Topic { subscribe, .. }) = &self.source else { return None };
+        Some(subscribe)
+    }
+
+    /// Where its responses to events or messages go.
+    pub fn publish(&self) -> Option<&Publish> {
+        let (MethodSource::Journal { publish, .. } | MethodSource::Topic { publish, .. }) =
+            self.source.as_ref()?;
+        publish.as_deref()
+    }
+
     /// Whether the request, the answer or both are streams.
     pub fn streams(&self) -> bool {
         self.descriptor.is_client_streaming() || self.descriptor.is_server_streaming()
@@ -294,21 +340,15 @@ impl Method {
             descriptor: other.descriptor.clone(),
             key: None,
             access: Arc::default(),
-            answered_by: None,
+            responds: ResponseMode::Plain,
             is_cacheable: false,
-            is_streamed_command: false,
-            is_durable_stream: false,
-            grants_journal: false,
             request: other.request.clone(),
             response: other.response.clone(),
             metrics: OnceLock::new(),
-            consume: None,
-            subscribe: None,
-            publish: None,
+            source: None,
             schedule: None,
             limit: None,
             edge: None,
-            until_ended: false,
         }
     }
 }

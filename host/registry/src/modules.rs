@@ -48,7 +48,7 @@ pub struct Modules {
 
 /// The consumer groups and the subscriptions of a service, each once.
 fn groups_of(service: &Service) -> BTreeSet<(String, ServiceName)> {
-    let subscribes = service.methods.values().filter_map(|method| method.subscribe.as_ref());
+    let subscribes = service.methods.values().filter_map(|method| method.subscribe());
     let groups =
         service.consumes().map(|it| it.full_group()).chain(subscribes.map(|it| it.full_group()));
     groups.map(|group| (group, service.name.clone())).collect()
@@ -65,7 +65,7 @@ impl LoadedModule {
     /// Those that it subscribes or publishes to.
     pub fn topics(&self) -> BTreeSet<&str> {
         let methods = self.services.iter().flat_map(|it| it.methods.values());
-        let read = methods.filter_map(|it| Some(it.subscribe.as_ref()?.topic.as_str()));
+        let read = methods.filter_map(|it| Some(it.subscribe()?.topic.as_str()));
         read.chain(self.services.iter().flat_map(|it| it.publishes()).map(|it| it.topic.as_str()))
             .collect()
     }

@@ -222,14 +222,14 @@ mod tests {
         let other = "option (cloudstate.eventing) = {in: {topic: 'a'}, out: {topic: 'b'}};";
         let [own, other] =
             [own, other].map(|it| checked("action", &method(it)).unwrap().methods["On"].clone());
-        assert_eq!(own.subscribe.as_ref().unwrap().full_group(), "topic:a/t.S");
-        assert_eq!(own.subscribe, other.subscribe);
+        assert_eq!(own.subscribe().unwrap().full_group(), "topic:a/t.S");
+        assert_eq!(own.subscribe(), other.subscribe());
         let required =
-            other.publish.clone().map(|it| Box::new(Publish { is_optional: false, ..*it }));
-        assert_eq!(own.publish, required);
+            other.publish().map(|publish| Publish { is_optional: false, ..publish.clone() });
+        assert_eq!(own.publish(), required.as_ref());
         let alone =
             checked("action", &method("option (cloudstate.eventing).out = {topic: 'b'};")).unwrap();
-        assert_eq!(alone.methods["On"].publish, None);
+        assert_eq!(alone.methods["On"].publish(), None);
     }
 
     #[test]

@@ -23,7 +23,7 @@ use crate::limits::{
     PASSIVATE_AFTER_DEFAULT, SCHEDULES_PER_MODULE_MAX, SDK_NAME_BYTES_MAX, SNAPSHOT_EVERY_DEFAULT,
     TEMPLATES_PER_METHOD_MAX,
 };
-use crate::live::{KindParts, Method, Module, RESULT_METHOD, Service};
+use crate::live::{KindParts, Method, MethodSource, Module, RESULT_METHOD, ResponseMode, Service};
 use crate::live_method;
 use crate::message_schema::MessageSchemas;
 use crate::method_limit::MethodLimit;
@@ -448,24 +448,35 @@ fn check_method(
     let schedule = Schedule::is_declared(&descriptor)
         .then(|| check_schedule(&descriptor, kind, key.as_ref(), consume.is_some(), faults))
         .flatten();
+    // A method that claims two of these has a fault.
+    let responds = if let Some(answered_by) = answered_by {
+        ResponseMode::Live { answered_by }
+    } else if is_streamed_command {
+        ResponseMode::StreamedCommand
+    } else if is_durable_stream {
+        ResponseMode::DurableStream { grants_journal: descriptor::may_serve_get(&descriptor) }
+    } else if until_ended {
+        ResponseMode::UntilEnded
+    } else {
+        ResponseMode::Plain
+    };
+    let source = match (consume, subscribe) {
+        (Some(consume), _) => Some(MethodSource::Journal { consume, publish }),
+        (None, Some(subscribe)) => Some(MethodSource::Topic { subscribe, publish }),
+        (None, None) => None,
+    };
     let service = descriptor.parent_service().full_name();
     Some(Method {
         name: descriptor.name().into(),
         path: format!("/{service}/{}", descriptor.name()).into(),
         key,
         access: Arc::new(Access::of(&descriptor)),
-        answered_by,
+        responds,
         is_cacheable,
-        is_streamed_command,
-        is_durable_stream,
-        grants_journal: is_durable_stream && descriptor::may_serve_get(&descriptor),
-        consume,
-        subscribe,
-        publish,
+        source,
         schedule,
         limit,
         edge,
-        until_ended,
         request: schemas.schema(&descriptor.input())?,
         response: schemas.schema(&descriptor.output())?,
         metrics: OnceLock::new(),

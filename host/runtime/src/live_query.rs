@@ -227,8 +227,8 @@ impl Inner {
 
 /// The method of an entity that answers a live one. None for a view.
 fn answering<'a>(service: &'a Service, live: &'a Arc<Method>) -> Option<&'a Arc<Method>> {
-    let unary = live.answered_by.as_ref().and_then(|name| service.methods.get(name));
-    unary.or(live.is_durable_stream.then_some(live))
+    let unary = live.answered_by().and_then(|name| service.methods.get(name));
+    unary.or(live.is_durable_stream().then_some(live))
 }
 
 /// Whether the answers of a live method can depend on the caller's claims.

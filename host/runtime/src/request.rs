@@ -281,7 +281,8 @@ impl Request {
         }
         let mut metadata = self.metadata_for_node(trace);
         // Only the host tells a consumer of an event.
-        let hides_attributes = (self.method.consume.is_some() || self.method.subscribe.is_some())
+        let hides_attributes = (self.method.consume().is_some()
+            || self.method.subscribe().is_some())
             && self.has_attributes_of_client();
         metadata.retain(|(name, _)| {
             let is_hidden = hides_attributes && name.starts_with(ATTRIBUTE);

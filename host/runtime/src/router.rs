@@ -154,9 +154,9 @@ impl Router {
 
     async fn dispatch(&self, mut request: Request, may_wait: bool) -> Result<Bytes, Status> {
         let method = &request.method;
-        if (method.until_ended || method.limit.is_some()) && may_wait && request.live.is_none() {
+        if (method.until_ended() || method.limit.is_some()) && may_wait && request.live.is_none() {
             // No method has both.
-            let call = if method.until_ended { Self::until_ended } else { Self::limited };
+            let call = if method.until_ended() { Self::until_ended } else { Self::limited };
             return call(self, request).await;
         }
         if request.service.kind == Kind::Replicated {

@@ -53,7 +53,7 @@ pub(super) async fn call(
     let timeout = timeout.map_err(|_| Status::invalid_argument("timeout is negative"))?;
     let endpoint = services.endpoint_for_operator(&service, &method)?;
     // A line has succeeded once its workflow has begun.
-    let waits = matches!(&endpoint.callee, Callee::Function { method, .. } if method.until_ended);
+    let waits = matches!(&endpoint.callee, Callee::Function { method, .. } if method.until_ended());
     let batch = BulkBatch {
         services,
         endpoint,

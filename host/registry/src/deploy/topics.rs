@@ -38,7 +38,7 @@ pub fn unmet<'a>(
         let is_published = publishes().any(|it| it.topic == topic);
         let old = before.clone().find_map(|it| it.topics.get(topic));
         let is_required = publishes().any(|it| it.topic == topic && !it.is_optional)
-            || methods().flat_map(|it| &it.subscribe).any(|it| it.topic == topic);
+            || methods().filter_map(|it| it.subscribe()).any(|it| it.topic == topic);
         match (allow.topics.get(topic), old) {
             (Some(granted), _) if is_published && granted.name.contains(['*', '>']) => {
                 return Err(DeployError::invalid(format!(
@@ -74,7 +74,7 @@ pub fn unmet<'a>(
         }
     }
     let unfed = methods()
-        .filter(|it| it.publish.is_none() && consume::eventing(&it.descriptor).out.is_some());
+        .filter(|it| it.publish().is_none() && consume::eventing(&it.descriptor).out.is_some());
     notes.extend(unfed.map(|method| {
         format!(
             "{}: (cloudstate.eventing).out publishes nothing; it needs an `in`, and a topic of A-Za-z0-9._-",
@@ -129,7 +129,7 @@ fn groups<'a>(
     let mut groups = BTreeMap::new();
     for (loaded, grants) in modules {
         let methods = loaded.services.iter().flat_map(|it| it.methods.values());
-        for subscribe in methods.flat_map(|it| &it.subscribe) {
+        for subscribe in methods.filter_map(|it| it.subscribe()) {
             let key = (subscribe.topic.as_str(), subscribe.group.as_str());
             groups.extend(grants.topics.get(key.0).map(|topic| (key, topic.clone())));
         }

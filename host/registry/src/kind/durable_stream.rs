@@ -7,6 +7,7 @@ use stead_proto::stream::v1::Stream;
 
 use crate::Method;
 use crate::kind::decision::Decision;
+use crate::live::ResponseMode;
 use stead_common::Seq;
 use stead_wasm::Answer;
 
@@ -26,10 +27,8 @@ pub fn name_events(
     life_began: Seq,
     first_shown: Seq,
 ) -> Result<(), ForwardedGrant> {
-    if !method.is_durable_stream {
-        return Ok(());
-    }
-    name_newest_event(decision, method.grants_journal)?;
+    let ResponseMode::DurableStream { grants_journal } = method.responds else { return Ok(()) };
+    name_newest_event(decision, grants_journal)?;
     if first_shown > Seq::ZERO {
         name_first_event(&mut decision.answer, life_began, first_shown);
     }

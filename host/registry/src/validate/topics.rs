@@ -36,7 +36,7 @@ pub(super) fn of_service(
 ) -> Result<Option<Publish>, String> {
     let (mut takers, mut starts) = (BTreeMap::new(), BTreeMap::new());
     for method in methods.values() {
-        let Some(subscribe) = &method.subscribe else { continue };
+        let Some(subscribe) = method.subscribe() else { continue };
         let (group, request) = (subscribe.full_group(), method.descriptor.input());
         let taken = subscribe.type_of(request.full_name());
         if let Some(other) = takers.insert((group.clone(), taken.to_owned()), &method.name) {

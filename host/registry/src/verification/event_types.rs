@@ -178,7 +178,7 @@ fn entity<'a>(services: &'a [Arc<Service>], journal: &str) -> Option<&'a Service
 /// By group: its journal, and the types that its methods take.
 fn groups(service: &Service) -> BTreeMap<String, (String, Vec<Option<String>>)> {
     let mut groups = BTreeMap::new();
-    for consume in service.methods.values().filter_map(|method| method.consume.as_ref()) {
+    for consume in service.methods.values().filter_map(|method| method.consume()) {
         let group = groups.entry(consume.full_group());
         let (_, taken) = group.or_insert_with(|| (consume.journal.clone(), Vec::new()));
         taken.push(consume.event_type.clone());

@@ -125,7 +125,7 @@ impl Inner {
                     target.chain.repeated_by(Some(Repeater::Effect { effect: id.random() }));
             }
             target.idempotency_key.get_or_insert_with(|| IdempotencyKey::of_effect(id));
-            if target.method.until_ended {
+            if target.method.until_ended() {
                 target.metadata.push((WITHOUT_WAIT.into(), String::new()));
             }
             self.send(target).await

@@ -76,7 +76,7 @@ impl ShardReader {
         let is_view = self.subscription.table().is_some();
         // A whole page could wait for minutes, and a crash would repeat all of it.
         let mut methods = self.subscription.service.methods.values();
-        let is_limited = methods.any(|it| it.consume.is_some() && it.limit.is_some());
+        let is_limited = methods.any(|it| it.consume().is_some() && it.limit.is_some());
         let most = if is_limited { limits::CONSUMED_AT_ONCE_MAX } else { limits::FEED_PAGE_EVENTS };
         let read = |(_, it): &(u64, &mut ShardPosition)| {
             let limit = if is_view { it.page_events } else { most };

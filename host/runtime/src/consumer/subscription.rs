@@ -104,7 +104,7 @@ impl Subscription {
         let publish = match &self.target {
             EventTarget::Topic(publish) => publish,
             EventTarget::Action(methods) => {
-                methods.by_type.values().chain(&methods.any).find_map(|it| it.publish.as_deref())?
+                methods.by_type.values().chain(&methods.any).find_map(|it| it.publish())?
             }
             EventTarget::View { .. } => return None,
         };
@@ -176,7 +176,7 @@ pub async fn view_of(
 fn consumers(service: &Arc<Service>, live: &Live) -> Vec<Subscription> {
     let mut groups: BTreeMap<Arc<str>, Subscription> = BTreeMap::new();
     for method in service.methods.values() {
-        let Some(consume) = &method.consume else { continue };
+        let Some(consume) = method.consume() else { continue };
         let group: Arc<str> = consume.full_group().into();
         let subscription = groups.entry(group.clone()).or_insert_with(|| Subscription {
             group,

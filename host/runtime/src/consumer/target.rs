@@ -232,7 +232,7 @@ async fn pass_event(
             let reply = call(&*outlets.caller, request).await;
             span.answered(&reply);
             let reply = reply.map_err(PassError::Action)?;
-            let Some(publish) = method.publish.as_deref().filter(|_| !reply.is_empty()) else {
+            let Some(publish) = method.publish().filter(|_| !reply.is_empty()) else {
                 return Ok(());
             };
             (span, publish, &**group, Message::new(method.descriptor.output().full_name(), reply))
@@ -282,7 +282,7 @@ fn request(
 ) -> Request {
     let StoredEvent { seq, at_ms, event } = event;
     let metadata = cloud_event(address, seq, at_ms, &event);
-    let payload = match &method.consume {
+    let payload = match method.consume() {
         Some(consume) if consume.event_type.is_none() => any(&event),
         _ => event.data,
     };

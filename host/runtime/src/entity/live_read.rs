@@ -22,7 +22,7 @@ impl Entities {
         request: &Request,
         address: &Address,
     ) -> Result<Bytes, CallError> {
-        if request.method.until_ended {
+        if request.method.until_ended() {
             self.workflow_ended(request, address).await?;
         }
         let runner = &self.inner.commands.runner;

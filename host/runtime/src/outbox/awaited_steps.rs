@@ -19,7 +19,7 @@ fn read_of_end(outbox: &Outbox, call: &StoredCall) -> Option<Request> {
     call.result_to.as_ref()?;
     let live = outbox.commands.runner.registry.live();
     let (service, method) =
-        live.method(&call.service, &call.method).filter(|it| it.1.until_ended)?;
+        live.method(&call.service, &call.method).filter(|it| it.1.until_ended())?;
     Some(Request {
         live: Some(LiveRead::default()),
         deadline: clock::now() + LIVE_READ_MAX,

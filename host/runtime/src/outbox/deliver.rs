@@ -163,7 +163,7 @@ async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
         // The host has written it, so its reserved names stay.
         request.metadata.clone_from(&effect.call.metadata);
     }
-    if request.method.until_ended {
+    if request.method.until_ended() {
         request.metadata.push((workflow::WITHOUT_WAIT.into(), String::new()));
     }
     let own_key = match effect.own_key() {

@@ -366,7 +366,7 @@ pub enum EditEnd {
 /// Checks what a handler asks for before anything is changed.
 fn checked(request: &Request, outcome: &Outcome) -> Result<(), Failure> {
     let malformed = |reason: &str| Err(Failure::Malformed { reason: reason.into() });
-    let streams = request.method.is_streamed_command;
+    let streams = request.method.is_streamed_command();
     let has_state = !streams && matches!(outcome.state_change, StateChange::Update(_));
     if !outcome.events.is_empty() || has_state {
         return malformed(

@@ -175,7 +175,7 @@ impl<'a> StreamedCommand<'a> {
         let request = &mut self.request;
         match live.method(request.service.name.as_str(), &request.method.name) {
             Some((service, method))
-                if method.is_streamed_command && service.journal == self.address.journal =>
+                if method.is_streamed_command() && service.journal == self.address.journal =>
             {
                 (request.service, request.method) = (service.clone(), method.clone());
             }

@@ -14,7 +14,7 @@ impl Router {
     pub(super) fn until_ended(&self, request: Request) -> BoxFuture<'_, Result<Bytes, Status>> {
         Box::pin(async move {
             let is_query = workflow::is_query(&request.method);
-            if request.method.subscribe.is_some()
+            if request.method.subscribe().is_some()
                 || request.metadata.iter().any(|(name, _)| name == WITHOUT_WAIT)
             {
                 return if is_query {

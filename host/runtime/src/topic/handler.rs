@@ -47,9 +47,8 @@ impl Subscribers {
             .services
             .values()
             .flat_map(|service| service.methods.values().map(move |it| (service, it)));
-        let own = all.filter(|(_, method)| {
-            method.subscribe.as_ref().is_some_and(|it| it.full_group() == group)
-        });
+        let own =
+            all.filter(|(_, method)| method.subscribe().is_some_and(|it| it.full_group() == group));
         let methods = own.map(|(service, method)| (service.clone(), method.clone())).collect();
         Self { generation: live.generation, methods }
     }
@@ -96,20 +95,22 @@ impl Subscribers {
     }
 
     fn for_data(&self) -> impl Iterator<Item = &(Arc<Service>, Arc<Method>)> {
-        self.methods.iter().filter(|(_, it)| !it.subscribe.iter().any(|it| it.takes_tombstones()))
+        self.methods
+            .iter()
+            .filter(|(_, it)| !it.subscribe().is_some_and(|it| it.takes_tombstones()))
     }
 
     /// The method, if it is alone and names no type.
     fn only(&self) -> Option<&(Arc<Service>, Arc<Method>)> {
         let only = self.for_data().next().filter(|_| self.for_data().count() == 1)?;
-        only.1.subscribe.as_ref().filter(|it| it.message_type.is_none()).map(|_| only)
+        only.1.subscribe().filter(|it| it.message_type.is_none()).map(|_| only)
     }
 
     fn taker(&self, kind: Option<&str>) -> Option<&(Arc<Service>, Arc<Method>)> {
         let takes = |method: &Method, wanted: Option<&str>| {
             let request = method.descriptor.input();
             wanted.is_some()
-                && method.subscribe.as_ref().map(|it| it.type_of(request.full_name())) == wanted
+                && method.subscribe().map(|it| it.type_of(request.full_name())) == wanted
         };
         let find = |wanted| self.methods.iter().find(|(_, method)| takes(method, wanted));
         if kind == Some(TOMBSTONE) {
@@ -163,11 +164,11 @@ impl MessageHandler {
             .chain
             .repeated_by(Some(Repeater::Message { group: Repeater::group(group), effect }));
         let (service, method) = (request.service.clone(), request.method.clone());
-        let entity = method.publish.as_ref().and_then(|_| request.address().ok());
+        let entity = method.publish().and_then(|_| request.address().ok());
         let reply = self.caller.call(request).await;
         span.answered(&reply);
         let reply = reply?;
-        let Some(publish) = method.publish.as_deref().filter(|_| !reply.is_empty()) else {
+        let Some(publish) = method.publish().filter(|_| !reply.is_empty()) else {
             return Ok(());
         };
         let event = PublishedEvent {

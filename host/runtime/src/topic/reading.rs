@@ -44,7 +44,7 @@ impl TopicGroup {
     pub fn all(live: &Live) -> BTreeMap<Arc<str>, Self> {
         let mut all = BTreeMap::new();
         for service in live.services.values() {
-            for subscribe in service.methods.values().filter_map(|it| it.subscribe.as_deref()) {
+            for subscribe in service.methods.values().filter_map(|it| it.subscribe()) {
                 let Subscribe { topic, group, start, .. } = subscribe.clone();
                 let name: Arc<str> = subscribe.full_group().into();
                 let topic = service.module.topic(&topic).ok_or_else(|| ungranted(&topic));
