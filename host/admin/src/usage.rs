@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
@@ -47,25 +48,27 @@ impl Default for UsageHistory {
 
 impl Admin {
     /// Adds a sample of all methods to the history every few seconds.
-    pub async fn follow_usage(self) {
-        let mut tick = tokio::time::interval_at(clock::now() + USAGE_SLOT, USAGE_SLOT);
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            tick.tick().await;
-            let live = self.registry.live();
-            let methods = live.services.values().flat_map(|service| {
-                service.methods.values().map(|method| (service.name.to_arc(), method))
-            });
-            let totals = methods.map(|(service, method)| {
-                (method.path.clone(), self.metrics.totals(&service, &method.name))
-            });
-            let totals = Arc::new(totals.filter(|(_, totals)| totals.calls > 0).collect());
-            let mut samples = self.usage.samples.lock();
-            samples.push_back(UsageSample { at: clock::now(), totals });
-            while samples.len() > USAGE_SLOTS {
-                samples.pop_front();
+    pub fn follow_usage(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut tick = tokio::time::interval_at(clock::now() + USAGE_SLOT, USAGE_SLOT);
+            tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+            loop {
+                tick.tick().await;
+                let live = self.registry.live();
+                let methods = live.services.values().flat_map(|service| {
+                    service.methods.values().map(|method| (service.name.to_arc(), method))
+                });
+                let totals = methods.map(|(service, method)| {
+                    (method.path.clone(), self.metrics.totals(&service, &method.name))
+                });
+                let totals = Arc::new(totals.filter(|(_, totals)| totals.calls > 0).collect());
+                let mut samples = self.usage.samples.lock();
+                samples.push_back(UsageSample { at: clock::now(), totals });
+                while samples.len() > USAGE_SLOTS {
+                    samples.pop_front();
+                }
             }
-        }
+        })
     }
 
     /// The usage of this node.

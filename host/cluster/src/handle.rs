@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce, watch};
 use tokio_util::sync::CancellationToken;
@@ -64,66 +65,68 @@ async fn register_once(
 impl Cluster {
     /// Registers with the store, whose schema must exist. From then on a thread renews the lease,
     /// and shards are claimed. Must be called on the runtime that serves commands.
-    pub async fn start(setup: ClusterSetup) -> Result<Self, StartError> {
-        let timing = match setup.config.fast_failover {
-            true => LeaseTiming::fast(),
-            false => LeaseTiming::normal(),
-        };
-        let database = Database::parse(&setup.config.store).map_err(StartError::Url)?;
-        let info = NodeInfo {
-            peer_addr: setup.peer_addr.to_string(),
-            zone: setup.config.zone.clone(),
-            capacity: setup.config.capacity,
-            version: setup.config.version.clone(),
-            started_at_ms: clock::unix_ms(),
-            lease: timing.lease,
-        };
-        let mut store =
-            OwnershipStore::new(database.clone(), "stead ownership", timing.statement_max());
-        let expected = setup.owned_shards.shards();
-        let (registration, sent) = register(&mut store, &setup, &info, &timing).await?;
-        let me = setup.identity.node;
-        let this = Arc::new(ThisNode {
-            timing,
-            database,
-            info,
-            grants: GrantedEpochs::new(expected),
-            core: Mutex::new(Core {
-                lease: Lease::registered(registration.incarnation, sent),
-                observer: Observer::new(me),
-                renewed_alone_since: clock::boot_time(),
-            }),
-            view: watch::Sender::new(Arc::default()),
-            incarnation: watch::Sender::new(registration.incarnation),
-            store: tokio::sync::Mutex::new(store),
-            poll_now: Notify::new(),
-            failed: SetOnce::new(),
-            leaving: watch::Sender::new(false),
-            main: tokio::runtime::Handle::current(),
-            stop: CancellationToken::new(),
-            renew_now: Notify::new(),
-            moved: Notify::new(),
-            opening: Mutex::default(),
-            identity: setup.identity,
-            owned_shards: setup.owned_shards,
-            entities: setup.entities,
-            routes: setup.routes,
-            messenger: setup.messenger,
-            unconfirmed: Mutex::new(setup.renewals),
-            liveness: setup.liveness,
-            serving: setup.serving,
-            metrics: setup.metrics,
-        });
-        this.registered(&registration, sent);
-        let cluster = Self(this.clone());
-        if let Err(error) = heartbeat::start(this.clone(), setup.suspicions) {
-            // If that fails too, other nodes wait until the lease has run out.
-            let _told = cluster.leave().await;
-            return Err(StartError::Thread { reason: error.to_string() });
-        }
-        this.granted(registration.incarnation, &registration.shards).await;
-        stead_common::spawn_supervised("reconciler", reconciler::run(this));
-        Ok(cluster)
+    pub fn start(setup: ClusterSetup) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let timing = match setup.config.fast_failover {
+                true => LeaseTiming::fast(),
+                false => LeaseTiming::normal(),
+            };
+            let database = Database::parse(&setup.config.store).map_err(StartError::Url)?;
+            let info = NodeInfo {
+                peer_addr: setup.peer_addr.to_string(),
+                zone: setup.config.zone.clone(),
+                capacity: setup.config.capacity,
+                version: setup.config.version.clone(),
+                started_at_ms: clock::unix_ms(),
+                lease: timing.lease,
+            };
+            let mut store =
+                OwnershipStore::new(database.clone(), "stead ownership", timing.statement_max());
+            let expected = setup.owned_shards.shards();
+            let (registration, sent) = register(&mut store, &setup, &info, &timing).await?;
+            let me = setup.identity.node;
+            let this = Arc::new(ThisNode {
+                timing,
+                database,
+                info,
+                grants: GrantedEpochs::new(expected),
+                core: Mutex::new(Core {
+                    lease: Lease::registered(registration.incarnation, sent),
+                    observer: Observer::new(me),
+                    renewed_alone_since: clock::boot_time(),
+                }),
+                view: watch::Sender::new(Arc::default()),
+                incarnation: watch::Sender::new(registration.incarnation),
+                store: tokio::sync::Mutex::new(store),
+                poll_now: Notify::new(),
+                failed: SetOnce::new(),
+                leaving: watch::Sender::new(false),
+                main: tokio::runtime::Handle::current(),
+                stop: CancellationToken::new(),
+                renew_now: Notify::new(),
+                moved: Notify::new(),
+                opening: Mutex::default(),
+                identity: setup.identity,
+                owned_shards: setup.owned_shards,
+                entities: setup.entities,
+                routes: setup.routes,
+                messenger: setup.messenger,
+                unconfirmed: Mutex::new(setup.renewals),
+                liveness: setup.liveness,
+                serving: setup.serving,
+                metrics: setup.metrics,
+            });
+            this.registered(&registration, sent);
+            let cluster = Self(this.clone());
+            if let Err(error) = heartbeat::start(this.clone(), setup.suspicions) {
+                // If that fails too, other nodes wait until the lease has run out.
+                let _told = cluster.leave().await;
+                return Err(StartError::Thread { reason: error.to_string() });
+            }
+            this.granted(registration.incarnation, &registration.shards).await;
+            stead_common::spawn_supervised("reconciler", reconciler::run(this));
+            Ok(cluster)
+        })
     }
 
     /// Returns once the store was read. Until then the node seems to be alone, and would pass off its own
@@ -197,8 +200,8 @@ impl Cluster {
     /// Hands all shards over and takes no more. Returns once this node has none, or no other node
     /// can take the rest. [`held`](Self::held) shows the progress. Dropping the future does not
     /// undo it.
-    pub async fn drain(&self) -> Result<(), StoreError> {
-        hand_off::drain(&self.0).await
+    pub fn drain(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move { hand_off::drain(&self.0).await })
     }
 
     /// Makes any node drain, or stop draining. Returns false if the store knows no such member.
@@ -218,10 +221,12 @@ impl Cluster {
 
     /// Frees the remaining shards, tells the store that this node has left, and stops. Even after
     /// an error this node serves no shard.
-    pub async fn leave(&self) -> Result<(), StoreError> {
-        let left = hand_off::leave(&self.0).await;
-        self.stop();
-        left
+    pub fn leave(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            let left = hand_off::leave(&self.0).await;
+            self.stop();
+            left
+        })
     }
 
     /// Stops serving all shards, renewing the lease and claiming shards. Other nodes take the

@@ -129,7 +129,11 @@ impl Journal {
     /// Starts the tasks that commit, one for each lane of the store. They remove fenced shards from
     /// `owned_shards`.
     pub fn start(store: impl Store, owned_shards: OwnedShards, metrics: Metrics) -> Self {
-        let store: Arc<dyn Store> = Arc::new(store);
+        Self::start_shared(Arc::new(store), owned_shards, metrics)
+    }
+
+    /// Not generic, so that this crate compiles the committer, and not each caller.
+    fn start_shared(store: Arc<dyn Store>, owned_shards: OwnedShards, metrics: Metrics) -> Self {
         let state = Arc::<State>::default();
         let feed_notifier = FeedNotifier::new(store.feeds());
         let change_watchers = ChangeWatchers::default();

@@ -50,6 +50,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use sqlx::PgConnection;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
@@ -84,51 +85,54 @@ impl PgStore {
     /// Opens the journal of a cluster that [`prepare`] has prepared. The store removes shards from
     /// `owned_shards` when it steps their epochs. Connects once, so that an unusable database shows
     /// at the start.
-    pub async fn open(
+    pub fn open(
         url: &Secret,
         owned_shards: OwnedShards,
         metrics: Metrics,
-    ) -> Result<Self, OpenError> {
-        let database = Database::parse(url)?;
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let mut lanes = vec![Lane::new(&database)];
-        let count =
-            lane_count(&mut lanes[0], processors).await.map_err(|error| database.failed(error))?;
-        lanes.resize_with(count, || Lane::new(&database));
-        // Behind a pooler, reads could otherwise take the connections that commits need later.
-        for lane in &mut lanes[1..] {
-            let taken = tokio::time::timeout(STORE_COMMIT_CHECKED_WITHIN, lane.take()).await;
-            if let Ok(Ok(connection)) = taken {
-                lane.put_back(connection);
+    ) -> BoxFuture<'_, Result<Self, OpenError>> {
+        Box::pin(async move {
+            let database = Database::parse(url)?;
+            let processors = std::thread::available_parallelism().map_or(1, usize::from);
+            let mut lanes = vec![Lane::new(&database)];
+            let count = lane_count(&mut lanes[0], processors)
+                .await
+                .map_err(|error| database.failed(error))?;
+            lanes.resize_with(count, || Lane::new(&database));
+            // Behind a pooler, reads could otherwise take the connections that commits need later.
+            for lane in &mut lanes[1..] {
+                let taken = tokio::time::timeout(STORE_COMMIT_CHECKED_WITHIN, lane.take()).await;
+                if let Ok(Ok(connection)) = taken {
+                    lane.put_back(connection);
+                }
             }
-        }
-        let (questions, asked) = mpsc::channel(STORE_FENCES_AT_ONCE_MAX);
-        let (superfluous, pruned) = mpsc::channel(STORE_PRUNE_QUEUE_MAX);
-        let readers = ConnectionPool::new(&database, STORE_READERS);
-        let listers = ConnectionPool::new(&database, STORE_LIST_READERS);
-        let feeders = ConnectionPool::new(&database, STORE_FEED_READERS);
-        stead_common::spawn_supervised("fences", fenced::answer(readers.clone(), asked));
-        stead_common::spawn_supervised(
-            "housekeeping",
-            sweep::keep(listers.clone(), owned_shards.clone(), pruned),
-        );
-        let inner = Arc::new(Inner {
-            database,
-            known_entities: KnownEntities::new(owned_shards.clone(), listers.clone()),
-            owned_shards,
-            metrics,
-            lanes: lanes.into_iter().map(Mutex::new).collect(),
-            activations: ActivationQuery::batched(readers.clone()),
-            readers,
-            listers,
-            feeders,
-            questions,
-            superfluous,
-            closed: AtomicBool::new(false),
-        });
-        stead_common::spawn_supervised("lost events", loss::watch(Arc::downgrade(&inner)));
-        stead_common::spawn(bloat::watch(Arc::downgrade(&inner)));
-        Ok(Self(inner))
+            let (questions, asked) = mpsc::channel(STORE_FENCES_AT_ONCE_MAX);
+            let (superfluous, pruned) = mpsc::channel(STORE_PRUNE_QUEUE_MAX);
+            let readers = ConnectionPool::new(&database, STORE_READERS);
+            let listers = ConnectionPool::new(&database, STORE_LIST_READERS);
+            let feeders = ConnectionPool::new(&database, STORE_FEED_READERS);
+            stead_common::spawn_supervised("fences", fenced::answer(readers.clone(), asked));
+            stead_common::spawn_supervised(
+                "housekeeping",
+                sweep::keep(listers.clone(), owned_shards.clone(), pruned),
+            );
+            let inner = Arc::new(Inner {
+                database,
+                known_entities: KnownEntities::new(owned_shards.clone(), listers.clone()),
+                owned_shards,
+                metrics,
+                lanes: lanes.into_iter().map(Mutex::new).collect(),
+                activations: ActivationQuery::batched(readers.clone()),
+                readers,
+                listers,
+                feeders,
+                questions,
+                superfluous,
+                closed: AtomicBool::new(false),
+            });
+            stead_common::spawn_supervised("lost events", loss::watch(Arc::downgrade(&inner)));
+            stead_common::spawn(bloat::watch(Arc::downgrade(&inner)));
+            Ok(Self(inner))
+        })
     }
 
     /// A new connection to the same database.

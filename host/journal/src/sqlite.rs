@@ -56,6 +56,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use sqlx::Connection;
 use tokio::sync::Notify;
 
@@ -75,8 +76,8 @@ pub use views_file::{VIEWS_FILE, compact_views};
 impl SqliteStore {
     /// Opens (or creates) `stead.db` in a data directory, takes its exclusive lock, and migrates
     /// its schema.
-    pub async fn open(data_dir: &Path) -> Result<Self, OpenError> {
-        Self::open_with(data_dir, SqliteOptions::default()).await
+    pub fn open(data_dir: &Path) -> BoxFuture<'_, Result<Self, OpenError>> {
+        Box::pin(async move { Self::open_with(data_dir, SqliteOptions::default()).await })
     }
 
     pub async fn open_with(data_dir: &Path, options: SqliteOptions) -> Result<Self, OpenError> {

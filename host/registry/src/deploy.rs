@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::error::DeployError;
@@ -56,14 +57,16 @@ impl Registry {
     /// Loads the newest revision and makes it live. A module that cannot be loaded is left out, so
     /// that the node serves the others; `Live::broken` lists it. If the reason may pass, the module
     /// is tried again.
-    pub async fn open(engine: Engine, journal: Journal) -> Result<Self, DeployError> {
-        let modules = Modules::new(engine, journal.clone());
-        let deployer = Deployer::open(modules.clone(), journal.clone()).await?;
-        let (live, changed) = (Arc::clone(&deployer.live), deployer.changed.clone());
-        let (deploys, queued) = mpsc::channel(DEPLOYMENTS_QUEUED_MAX);
-        let (followers, waiting) = mpsc::channel(REVISION_FOLLOWERS_QUEUED_MAX);
-        stead_common::spawn_essential("deployer", deployer.run(queued, waiting));
-        Ok(Self { live, changed, deploys, followers, modules, journal })
+    pub fn open(engine: Engine, journal: Journal) -> BoxFuture<'static, Result<Self, DeployError>> {
+        Box::pin(async move {
+            let modules = Modules::new(engine, journal.clone());
+            let deployer = Deployer::open(modules.clone(), journal.clone()).await?;
+            let (live, changed) = (Arc::clone(&deployer.live), deployer.changed.clone());
+            let (deploys, queued) = mpsc::channel(DEPLOYMENTS_QUEUED_MAX);
+            let (followers, waiting) = mpsc::channel(REVISION_FOLLOWERS_QUEUED_MAX);
+            stead_common::spawn_essential("deployer", deployer.run(queued, waiting));
+            Ok(Self { live, changed, deploys, followers, modules, journal })
+        })
     }
 
     /// A module that was uploaded before.

@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
+
 use crate::limits::{CANARY_FALSE_ALARMS_MAX, ROLLOUT_CHECKED_EVERY};
 use stead_common::{Revision, clock};
 use stead_registry::canary::Canary;
@@ -12,24 +14,30 @@ use stead_registry::verification::Verifier;
 use stead_registry::{DeployError, Live, Registry};
 
 /// Runs until the registry ends. `nodes` tells how many nodes decide alike.
-pub async fn run(registry: Registry, verifier: Verifier, nodes: impl Fn() -> usize) {
-    let mut revisions = registry.watch();
-    let mut held = None;
-    loop {
-        let live = registry.live();
-        if let Some(canary) = live.canary.clone().filter(|_| held != Some(live.revision)) {
-            let look = async {
-                tokio::time::sleep(ROLLOUT_CHECKED_EVERY).await;
-                take_care(&verifier, &live, &canary, nodes().max(1)).await
-            };
-            tokio::select! {
-                changed = revisions.changed() => if changed.is_err() { return },
-                goes_on = look => if !goes_on { held = Some(live.revision) },
+pub fn run(
+    registry: Registry,
+    verifier: Verifier,
+    nodes: Box<dyn Fn() -> usize + Send + Sync>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut revisions = registry.watch();
+        let mut held = None;
+        loop {
+            let live = registry.live();
+            if let Some(canary) = live.canary.clone().filter(|_| held != Some(live.revision)) {
+                let look = async {
+                    tokio::time::sleep(ROLLOUT_CHECKED_EVERY).await;
+                    take_care(&verifier, &live, &canary, nodes().max(1)).await
+                };
+                tokio::select! {
+                    changed = revisions.changed() => if changed.is_err() { return },
+                    goes_on = look => if !goes_on { held = Some(live.revision) },
+                }
+            } else if revisions.changed().await.is_err() {
+                return;
             }
-        } else if revisions.changed().await.is_err() {
-            return;
         }
-    }
+    })
 }
 
 /// False if only an operator can go on.

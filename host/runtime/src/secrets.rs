@@ -4,6 +4,8 @@ pub mod keys;
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
+
 use crate::limits::{SECRET_BYTES_MAX, SECRETS_MAX, SECRETS_READ_EVERY};
 use crate::secrets::keys::SecretKeys;
 use stead_common::config::Secret;
@@ -41,33 +43,39 @@ impl Secrets {
     }
 
     /// Gives the stored secrets to the modules, and encrypts those anew that have an earlier key.
-    pub async fn start(&self) -> Result<(), StoreError> {
-        for record in self.0.journal.secrets().await? {
-            let SecretRecord { name, sealed, .. } = &record;
-            match self.0.keys.unseal(name, sealed) {
-                Ok((_, false)) => {}
-                Ok((value, true)) => match self.0.keys.seal(name, value.expose()) {
-                    Ok(sealed) => _ = self.0.journal.reseal_secret(&record, &sealed).await?,
-                    Err(error) => tracing::warn!(name, %error, "a secret keeps its earlier key"),
-                },
-                Err(error) => tracing::warn!(
-                    name,
-                    "functions cannot read a secret: {error}; start the node with that key, or set the \
-                     secret again"
-                ),
+    pub fn start(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            for record in self.0.journal.secrets().await? {
+                let SecretRecord { name, sealed, .. } = &record;
+                match self.0.keys.unseal(name, sealed) {
+                    Ok((_, false)) => {}
+                    Ok((value, true)) => match self.0.keys.seal(name, value.expose()) {
+                        Ok(sealed) => _ = self.0.journal.reseal_secret(&record, &sealed).await?,
+                        Err(error) => {
+                            tracing::warn!(name, %error, "a secret keeps its earlier key")
+                        }
+                    },
+                    Err(error) => tracing::warn!(
+                        name,
+                        "functions cannot read a secret: {error}; start the node with that key, or set the \
+                         secret again"
+                    ),
+                }
             }
-        }
-        self.list().await.map(drop)
+            self.list().await.map(drop)
+        })
     }
 
     /// Reads the secrets again and again: another node may have changed them. Never ends.
-    pub async fn follow(self) {
-        loop {
-            tokio::time::sleep(SECRETS_READ_EVERY).await;
-            if let Err(error) = self.list().await {
-                tracing::debug!(%error, "the secrets could not be read; functions keep the old ones");
+    pub fn follow(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                tokio::time::sleep(SECRETS_READ_EVERY).await;
+                if let Err(error) = self.list().await {
+                    tracing::debug!(%error, "the secrets could not be read; functions keep the old ones");
+                }
             }
-        }
+        })
     }
 
     /// Lists the stored secrets, and gives their present values to the modules.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::limits::CLOCK_STEP_MAX;
@@ -10,36 +11,38 @@ use stead_common::clock::{self, BootTime, ClockRecord, ClockSteering};
 use stead_journal::{Journal, StoreError};
 
 /// When it returns, [`clock::unix_ms`] is the store's time. A test host keeps its standing clock.
-pub async fn start(
+pub fn start(
     journal: &Journal,
     patience: Duration,
-) -> Result<Option<AbortOnDropHandle<()>>, StoreError> {
-    if clock::stands_still() {
-        return Ok(None);
-    }
-    let stored = journal.clock_record().await?;
-    let machine = ClockReading::of_machine();
-    let reading = machine.next(journal).await?;
-    let record = match stored {
-        Some(record) => record,
-        None if journal.newest_revision().await?.is_none() => {
-            ClockRecord::first(reading.time_us, false)
+) -> BoxFuture<'_, Result<Option<AbortOnDropHandle<()>>, StoreError>> {
+    Box::pin(async move {
+        if clock::stands_still() {
+            return Ok(None);
         }
-        // Its times are those of nodes, so a database that is ahead of them must wait like after an outage.
-        None => ClockRecord::first(reading.time_us.min(machine.time_us), true),
-    };
-    let steering = ClockSteering::resume(record, reading.time_us, patience);
-    let mut keeper = ClockKeeper {
-        journal: journal.clone(),
-        steering,
-        reading,
-        patience,
-        stored_at: None,
-        unconfirmed: 0.0,
-        is_skewed: false,
-    };
-    keeper.publish();
-    Ok(Some(AbortOnDropHandle::new(stead_common::spawn_essential("clock", keeper.run()))))
+        let stored = journal.clock_record().await?;
+        let machine = ClockReading::of_machine();
+        let reading = machine.next(journal).await?;
+        let record = match stored {
+            Some(record) => record,
+            None if journal.newest_revision().await?.is_none() => {
+                ClockRecord::first(reading.time_us, false)
+            }
+            // Its times are those of nodes, so a database that is ahead of them must wait like after an outage.
+            None => ClockRecord::first(reading.time_us.min(machine.time_us), true),
+        };
+        let steering = ClockSteering::resume(record, reading.time_us, patience);
+        let mut keeper = ClockKeeper {
+            journal: journal.clone(),
+            steering,
+            reading,
+            patience,
+            stored_at: None,
+            unconfirmed: 0.0,
+            is_skewed: false,
+        };
+        keeper.publish();
+        Ok(Some(AbortOnDropHandle::new(stead_common::spawn_essential("clock", keeper.run()))))
+    })
 }
 
 #[derive(Clone, Copy)]

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
+
 use crate::backend::{ReadKind, TableBackend, WriteKind};
 use crate::changes::{ChangeList, KnownStatements, OwnRow, select};
 use crate::error::TableError;
@@ -50,8 +52,10 @@ impl QueryDatabase {
         self.0.file_bytes()
     }
 
-    pub async fn close(&self) {
-        self.0.close().await;
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.0.close().await;
+        })
     }
 
     pub(crate) async fn changes(&self) -> Result<ChangeList, TableError> {

@@ -1,5 +1,6 @@
 //! Makes the copy of a cluster's database a cluster of its own.
 
+use futures_util::future::LocalBoxFuture;
 use sqlx::{Connection, PgConnection};
 
 use crate::error::OpenError;
@@ -35,21 +36,23 @@ impl Detachment {
     /// # Errors
     ///
     /// [`OpenError::NodesAlive`] if a node renews its lease in this database. Nothing is changed then.
-    pub async fn apply(&self, url: &Secret) -> Result<u64, OpenError> {
-        let mut home = ClusterHome::connect(url).await?;
-        let alive = OpenError::NodesAlive { store: home.database.name.clone() };
-        home.columns().await?;
-        let nodes = home.nodes().await?;
-        if nodes.iter().any(|node| node.is_member) && home.is_renewed(&nodes, LEASE).await? {
-            return Err(alive);
-        }
-        // Only now: the nodes of an older version could not start again after a migration.
-        prepare(url, SHARDS_DEFAULT).await?;
-        let present = home.present().await?;
-        let change = self.change(&mut home.connection, &nodes, present);
-        let secrets = answer(&home.database, change).await?;
-        home.close().await;
-        secrets.ok_or(alive)
+    pub fn apply<'a>(&'a self, url: &'a Secret) -> LocalBoxFuture<'a, Result<u64, OpenError>> {
+        Box::pin(async move {
+            let mut home = ClusterHome::connect(url).await?;
+            let alive = OpenError::NodesAlive { store: home.database.name.clone() };
+            home.columns().await?;
+            let nodes = home.nodes().await?;
+            if nodes.iter().any(|node| node.is_member) && home.is_renewed(&nodes, LEASE).await? {
+                return Err(alive);
+            }
+            // Only now: the nodes of an older version could not start again after a migration.
+            prepare(url, SHARDS_DEFAULT).await?;
+            let present = home.present().await?;
+            let change = self.change(&mut home.connection, &nodes, present);
+            let secrets = answer(&home.database, change).await?;
+            home.close().await;
+            secrets.ok_or(alive)
+        })
     }
 
     /// None if a node or another detachment came in between.

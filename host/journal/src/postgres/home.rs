@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use sqlx::{Connection, PgConnection};
 use tokio::time::{sleep, timeout};
 
@@ -59,24 +60,30 @@ pub struct RecordedNode {
 }
 
 impl ClusterHome {
-    pub async fn connect(url: &Secret) -> Result<Self, OpenError> {
-        let database = Database::parse(url)?;
-        let connection = database.connect().await.map_err(|error| database.failed(error))?;
-        Ok(Self { database, connection })
+    pub fn connect(url: &Secret) -> BoxFuture<'_, Result<Self, OpenError>> {
+        Box::pin(async move {
+            let database = Database::parse(url)?;
+            let connection = database.connect().await.map_err(|error| database.failed(error))?;
+            Ok(Self { database, connection })
+        })
     }
 
-    pub async fn close(self) {
-        // If this fails, the server notices by itself that the connection is gone.
-        let _ = timeout(STORE_CLOSE_MAX, self.connection.close()).await;
+    pub fn close(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            // If this fails, the server notices by itself that the connection is gone.
+            let _ = timeout(STORE_CLOSE_MAX, self.connection.close()).await;
+        })
     }
 
     /// Needs the newest schema.
-    pub async fn read(&mut self) -> Result<HomeRecord, OpenError> {
-        let present = self.present().await?;
-        let read = sqlx::query_as("SELECT cluster_id, paused, home FROM cluster");
-        let (cluster_id, paused, stored) =
-            answer(&self.database, read.fetch_one(&mut self.connection)).await?;
-        Ok(HomeRecord { cluster_id, paused, stored, present })
+    pub fn read(&mut self) -> BoxFuture<'_, Result<HomeRecord, OpenError>> {
+        Box::pin(async move {
+            let present = self.present().await?;
+            let read = sqlx::query_as("SELECT cluster_id, paused, home FROM cluster");
+            let (cluster_id, paused, stored) =
+                answer(&self.database, read.fetch_one(&mut self.connection)).await?;
+            Ok(HomeRecord { cluster_id, paused, stored, present })
+        })
     }
 
     /// The system identifier of the server, the database and the schema. They are names, so that a
@@ -100,26 +107,31 @@ impl ClusterHome {
 
     /// Makes this database the cluster's home, paused if there is a reason. Does nothing if a node or
     /// a command has done so since `seen` was read: that one has decided about the pause.
-    pub async fn settle(
-        &mut self,
-        seen: &HomeRecord,
-        pause: Option<&str>,
-    ) -> Result<(), OpenError> {
-        if seen.stored.as_ref() == Some(&seen.present) {
-            return Ok(());
-        }
-        let update = sqlx::query(
-            "UPDATE cluster SET home = $1, paused = coalesce(paused, $2) \
-             WHERE home IS NOT DISTINCT FROM $3",
-        );
-        let update = update.bind(&seen.present).bind(pause).bind(&seen.stored);
-        answer(&self.database, update.execute(&mut self.connection)).await.map(drop)
+    pub fn settle<'a>(
+        &'a mut self,
+        seen: &'a HomeRecord,
+        pause: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(), OpenError>> {
+        Box::pin(async move {
+            if seen.stored.as_ref() == Some(&seen.present) {
+                return Ok(());
+            }
+            let update = sqlx::query(
+                "UPDATE cluster SET home = $1, paused = coalesce(paused, $2) \
+                 WHERE home IS NOT DISTINCT FROM $3",
+            );
+            let update = update.bind(&seen.present).bind(pause).bind(&seen.stored);
+            answer(&self.database, update.execute(&mut self.connection)).await.map(drop)
+        })
     }
 
     /// Nodes that start from now on are paused.
-    pub async fn pause(&mut self, reason: &str) -> Result<(), OpenError> {
-        let update = sqlx::query("UPDATE cluster SET paused = coalesce(paused, $1)").bind(reason);
-        answer(&self.database, update.execute(&mut self.connection)).await.map(drop)
+    pub fn pause<'a>(&'a mut self, reason: &'a str) -> BoxFuture<'a, Result<(), OpenError>> {
+        Box::pin(async move {
+            let update =
+                sqlx::query("UPDATE cluster SET paused = coalesce(paused, $1)").bind(reason);
+            answer(&self.database, update.execute(&mut self.connection)).await.map(drop)
+        })
     }
 
     /// Ends the pause, and makes this database the cluster's home. Returns whether there was a pause.
@@ -163,39 +175,48 @@ impl ClusterHome {
 
     /// Whether a node has renewed its lease in this database since `before` was read, or does so
     /// within `wait`.
-    pub async fn is_renewed(
-        &mut self,
-        before: &[RecordedNode],
+    pub fn is_renewed<'a>(
+        &'a mut self,
+        before: &'a [RecordedNode],
         wait: Duration,
-    ) -> Result<bool, OpenError> {
-        let before: HashMap<_, _> = before.iter().map(|node| (node.id, node.renewals)).collect();
-        let is_news =
-            |node: &RecordedNode| node.is_member && before.get(&node.id) != Some(&node.renewals);
-        let until = clock::now() + wait;
-        loop {
-            let is_last = clock::now() >= until;
-            if self.nodes().await?.iter().any(is_news) {
-                return Ok(true);
+    ) -> BoxFuture<'a, Result<bool, OpenError>> {
+        Box::pin(async move {
+            let before: HashMap<_, _> =
+                before.iter().map(|node| (node.id, node.renewals)).collect();
+            let is_news = |node: &RecordedNode| {
+                node.is_member && before.get(&node.id) != Some(&node.renewals)
+            };
+            let until = clock::now() + wait;
+            loop {
+                let is_last = clock::now() >= until;
+                if self.nodes().await?.iter().any(is_news) {
+                    return Ok(true);
+                }
+                if is_last {
+                    return Ok(false);
+                }
+                sleep(RENEWALS_CHECKED_EVERY).await;
             }
-            if is_last {
-                return Ok(false);
-            }
-            sleep(RENEWALS_CHECKED_EVERY).await;
-        }
+        })
     }
 
     /// Whether the cluster came from a database of this server to which nodes are connected.
-    pub async fn is_former_home_in_use(&mut self, seen: &HomeRecord) -> Result<bool, OpenError> {
-        let Some([system, name, _]) = seen.stored.as_deref() else { return Ok(false) };
-        if seen.present.first() != Some(system) {
-            return Ok(false);
-        }
-        let read = sqlx::query_scalar(
-            "SELECT EXISTS (SELECT 1 FROM pg_stat_activity \
-             WHERE datname::text = $1 AND application_name LIKE '% ' || $2)",
-        );
-        let read = read.bind(name).bind(LEASE_CONNECTION);
-        answer(&self.database, read.fetch_one(&mut self.connection)).await
+    pub fn is_former_home_in_use<'a>(
+        &'a mut self,
+        seen: &'a HomeRecord,
+    ) -> BoxFuture<'a, Result<bool, OpenError>> {
+        Box::pin(async move {
+            let Some([system, name, _]) = seen.stored.as_deref() else { return Ok(false) };
+            if seen.present.first() != Some(system) {
+                return Ok(false);
+            }
+            let read = sqlx::query_scalar(
+                "SELECT EXISTS (SELECT 1 FROM pg_stat_activity \
+                 WHERE datname::text = $1 AND application_name LIKE '% ' || $2)",
+            );
+            let read = read.bind(name).bind(LEASE_CONNECTION);
+            answer(&self.database, read.fetch_one(&mut self.connection)).await
+        })
     }
 }
 

@@ -7,6 +7,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use sqlx::migrate::{MigrateError, Migrator};
 use sqlx::{Connection, PgConnection};
 use tokio::time::timeout;
@@ -35,9 +36,14 @@ static MIGRATIONS: LazyLock<Migrator> = LazyLock::new(|| {
 });
 
 /// Migrates the schema and returns the cluster's record. Creates the cluster if there is none.
-pub async fn prepare(url: &Secret, shards_if_new: u32) -> Result<ClusterRecord, OpenError> {
-    let database = Database::parse(url)?;
-    patiently(&database, async || prepare_once(&database, shards_if_new).await).await
+pub fn prepare(
+    url: &Secret,
+    shards_if_new: u32,
+) -> LocalBoxFuture<'_, Result<ClusterRecord, OpenError>> {
+    Box::pin(async move {
+        let database = Database::parse(url)?;
+        patiently(&database, async || prepare_once(&database, shards_if_new).await).await
+    })
 }
 
 /// The same for a command that needs the store to itself. Running nodes of an earlier release could not start again
@@ -83,30 +89,32 @@ async fn patiently<T>(
 /// Refuses a node with another cluster key than the cluster's. `key` and `previous` are derived
 /// from the node's keys. The first node sets the cluster's key, and a node that knows the present
 /// key and a new one replaces it.
-pub async fn admit(
-    url: &Secret,
-    key: &[u8; 32],
-    previous: Option<&[u8; 32]>,
-) -> Result<(), OpenError> {
-    let database = Database::parse(url)?;
-    let is_admitted = patiently(&database, async || {
-        let mut connection = database.connect().await?;
-        let known = sqlx::query(
-            "UPDATE cluster SET key_check = $1 \
-             WHERE key_check IS NULL OR key_check = $1 OR key_check = $2",
-        )
-        .bind(&key[..])
-        .bind(previous.map(|previous| &previous[..]))
-        .execute(&mut connection)
-        .await?;
-        // If this fails, the server notices by itself that the connection is gone.
-        let _ = timeout(Duration::from_millis(100), connection.close()).await;
-        Ok(known.rows_affected() > 0)
-    });
-    match is_admitted.await? {
-        true => Ok(()),
-        false => Err(OpenError::ClusterKey { store: database.name }),
-    }
+pub fn admit<'a>(
+    url: &'a Secret,
+    key: &'a [u8; 32],
+    previous: Option<&'a [u8; 32]>,
+) -> LocalBoxFuture<'a, Result<(), OpenError>> {
+    Box::pin(async move {
+        let database = Database::parse(url)?;
+        let is_admitted = patiently(&database, async || {
+            let mut connection = database.connect().await?;
+            let known = sqlx::query(
+                "UPDATE cluster SET key_check = $1 \
+                 WHERE key_check IS NULL OR key_check = $1 OR key_check = $2",
+            )
+            .bind(&key[..])
+            .bind(previous.map(|previous| &previous[..]))
+            .execute(&mut connection)
+            .await?;
+            // If this fails, the server notices by itself that the connection is gone.
+            let _ = timeout(Duration::from_millis(100), connection.close()).await;
+            Ok(known.rows_affected() > 0)
+        });
+        match is_admitted.await? {
+            true => Ok(()),
+            false => Err(OpenError::ClusterKey { store: database.name }),
+        }
+    })
 }
 
 enum PrepareError {

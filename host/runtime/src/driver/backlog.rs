@@ -39,8 +39,11 @@ pub trait WorkBacklog: Send + Sync + 'static {
 
 impl WorkDriver {
     /// Exports the age of the oldest due work of each kind that is watched by now. A slow one delays no other.
-    pub async fn measure(self) {
-        join_all(self.backlogs().into_iter().map(|(kind, it)| self.measure_kind(kind, it))).await;
+    pub fn measure(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            join_all(self.backlogs().into_iter().map(|(kind, it)| self.measure_kind(kind, it)))
+                .await;
+        })
     }
 
     async fn measure_kind(&self, kind: WorkKind, backlog: Arc<dyn WorkBacklog>) {

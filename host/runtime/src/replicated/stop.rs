@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 
+use futures_util::future::BoxFuture;
 use futures_util::future::{join, join_all};
 
 use crate::limits::{REPLICATED_RETRY_MIN, REPLICATED_STOP_MAX, REPLICATED_WANTED_MAX};
@@ -20,30 +21,34 @@ impl Replicated {
     ///
     /// A member of a cluster MUST wait for this before it hands its shards over: if all nodes stop at once, it
     /// has to take the shards of those that are faster.
-    pub async fn prepare_stop(&self) {
-        self.inner.stopping.store(true, Ordering::SeqCst);
-        self.inner.streams.stop.cancel();
-        let Some(network) = &self.inner.replication.network else { return };
-        // The last turns of streams need the owners too.
-        let stored = join(self.store_all(&**network), self.inner.streams.open.emptied());
-        if tokio::time::timeout(REPLICATED_STOP_MAX, stored).await.is_err() {
-            warn_of_loss();
-        }
+    pub fn prepare_stop(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.inner.stopping.store(true, Ordering::SeqCst);
+            self.inner.streams.stop.cancel();
+            let Some(network) = &self.inner.replication.network else { return };
+            // The last turns of streams need the owners too.
+            let stored = join(self.store_all(&**network), self.inner.streams.open.emptied());
+            if tokio::time::timeout(REPLICATED_STOP_MAX, stored).await.is_err() {
+                warn_of_loss();
+            }
+        })
     }
 
     /// Refuses new commands with UNAVAILABLE. Returns when the others have ended, and what they have
     /// changed is at the other nodes and in the journal, as far as that is possible in time.
-    pub async fn drain(&self, until: Instant) {
-        self.inner.draining.store(true, Ordering::SeqCst);
-        let stored = async {
-            self.inner.streams.open.emptied().await;
-            self.inner.in_flight.emptied().await;
-            self.inner.storage.drained().await;
-        };
-        if tokio::time::timeout_at(until, stored).await.is_err() {
-            warn_of_loss();
-        }
-        self.inner.replication.flush_all(until).await;
+    pub fn drain(&self, until: Instant) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.inner.draining.store(true, Ordering::SeqCst);
+            let stored = async {
+                self.inner.streams.open.emptied().await;
+                self.inner.in_flight.emptied().await;
+                self.inner.storage.drained().await;
+            };
+            if tokio::time::timeout_at(until, stored).await.is_err() {
+                warn_of_loss();
+            }
+            self.inner.replication.flush_all(until).await;
+        })
     }
 
     async fn store_all(&self, network: &dyn ReplicaNetwork) {

@@ -53,7 +53,7 @@ impl Host {
         let verifier = Verifier::new(registry.clone(), journal.clone(), shadow, metrics, None);
         let (metrics, config) = (Metrics::default(), EntitiesConfig::default());
         let entities = Entities::new(registry.clone(), journal, metrics, config);
-        let rollout = tokio::spawn(run(registry.clone(), verifier.clone(), || 1));
+        let rollout = tokio::spawn(run(registry.clone(), verifier.clone(), Box::new(|| 1)));
         Self { registry, verifier, entities, _rollout: AbortOnDropHandle::new(rollout) }
     }
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 use prost::Message as _;
 use stead_proto::peer::v1::peer_message::Kind;
@@ -136,8 +137,8 @@ impl Peers {
     }
 
     /// Asks whoever is at an address about its lease, on a connection of its own.
-    pub async fn contact(&self, address: SocketAddr) -> Contact {
-        contact::make(&self.0.local, address).await
+    pub fn contact(&self, address: SocketAddr) -> BoxFuture<'_, Contact> {
+        Box::pin(async move { contact::make(&self.0.local, address).await })
     }
 
     /// Hands shards over to a node. Fails if it does not take them.

@@ -73,37 +73,43 @@ struct PeerEndpoint {
 }
 
 /// Serves until `shutdown` is cancelled. Then requests have [`limits::PEER_DRAIN_MAX`] to end.
-pub async fn serve(listener: TcpListener, service: PeerService, shutdown: CancellationToken) {
-    let metrics = service.peers.metrics().clone();
-    let port = Arc::new(PeerEndpoint {
-        service,
-        http: protocol(),
-        bodies: Arc::new(Budget::new(limits::PEER_BODIES_BYTES_MAX)),
-        unread: Arc::new(Budget::new(limits::PEER_ANSWERS_BYTES_MAX)),
-        refusals: LogThrottle::new(1, limits::PEER_REFUSAL_LOGGED_EVERY),
-        shutdown: shutdown.clone(),
-    });
-    let handshakes = Arc::new(Semaphore::new(limits::PEER_HANDSHAKES_MAX));
-    let connections = TaskTracker::new();
-    while let Some(accepted) = shutdown.run_until_cancelled(listener.accept()).await {
-        match accepted {
-            Ok((stream, address)) => match handshakes.clone().try_acquire_owned() {
-                Ok(permit) if connections.len() < limits::PEER_CONNECTIONS_MAX => {
-                    connections.spawn(connection(port.clone(), stream, address, permit));
+pub fn serve(
+    listener: TcpListener,
+    service: PeerService,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let metrics = service.peers.metrics().clone();
+        let port = Arc::new(PeerEndpoint {
+            service,
+            http: protocol(),
+            bodies: Arc::new(Budget::new(limits::PEER_BODIES_BYTES_MAX)),
+            unread: Arc::new(Budget::new(limits::PEER_ANSWERS_BYTES_MAX)),
+            refusals: LogThrottle::new(1, limits::PEER_REFUSAL_LOGGED_EVERY),
+            shutdown: shutdown.clone(),
+        });
+        let handshakes = Arc::new(Semaphore::new(limits::PEER_HANDSHAKES_MAX));
+        let connections = TaskTracker::new();
+        while let Some(accepted) = shutdown.run_until_cancelled(listener.accept()).await {
+            match accepted {
+                Ok((stream, address)) => match handshakes.clone().try_acquire_owned() {
+                    Ok(permit) if connections.len() < limits::PEER_CONNECTIONS_MAX => {
+                        connections.spawn(connection(port.clone(), stream, address, permit));
+                    }
+                    Ok(_) | Err(_) => {
+                        metrics.peer_handshakes_refused.inc();
+                    }
+                },
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a peer's connection; trying again");
+                    tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
                 }
-                Ok(_) | Err(_) => {
-                    metrics.peer_handshakes_refused.inc();
-                }
-            },
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a peer's connection; trying again");
-                tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
             }
         }
-    }
-    drop(listener);
-    connections.close();
-    connections.wait().await;
+        drop(listener);
+        connections.close();
+        connections.wait().await;
+    })
 }
 
 fn protocol() -> http2::Builder<TokioExecutor> {
