@@ -51,18 +51,9 @@ pub struct BenchArgs {
     /// Measure only what the check of the state costs; write no report
     #[arg(long, group = "part")]
     checks: bool,
-    /// Measure only deployments; write no report
-    #[arg(long, group = "part")]
-    deploys: bool,
     /// Compare Rust, TypeScript and Python instead
     #[arg(long, group = "part")]
     languages: bool,
-    /// Measure replicated entities instead; write no report
-    #[arg(long, group = "part")]
-    replicated: bool,
-    /// Measure remembered answers and live methods instead; write no report
-    #[arg(long, group = "part")]
-    live: bool,
     /// Measure expiry, purging and erasure instead
     #[arg(long, group = "part", group = "timed", group = "sized")]
     endings: bool,
@@ -82,18 +73,6 @@ pub struct BenchArgs {
     /// Measure commands from Kafka instead; needs Java
     #[arg(long, group = "part")]
     kafka: bool,
-    /// Measure `stead bulk` instead; write no report
-    #[arg(long, group = "part")]
-    bulk: bool,
-    /// Measure only the list of workflows; write no report
-    #[arg(long, group = "part")]
-    workflows: bool,
-    /// Measure one service beside a greedy one instead; write no report
-    #[arg(long, group = "part")]
-    neighbours: bool,
-    /// Measure the cost of traces and of the console instead; write no report
-    #[arg(long, group = "part")]
-    observability: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long, group = "part")]
     simulate: bool,
@@ -189,7 +168,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
     } else {
         guests::build(&stead, guests::FOR_LOADS)?;
     }
-    if args.observability || args.kafka {
+    if args.kafka {
         clients::install()?;
     }
     steps::long("bench", "measuring", "all measured", || {
@@ -209,19 +188,12 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--functions", args.functions),
             ("--cluster", args.cluster),
             ("--checks", args.checks),
-            ("--deploys", args.deploys),
             ("--instructions", args.instructions),
             ("--languages", args.languages),
-            ("--replicated", args.replicated),
-            ("--live", args.live),
             ("--endings", args.endings),
             ("--queries", args.queries),
             ("--brokers", args.brokers),
             ("--kafka", args.kafka),
-            ("--bulk", args.bulk),
-            ("--workflows", args.workflows),
-            ("--neighbours", args.neighbours),
-            ("--observability", args.observability),
         ] {
             bench.args(is_given.then_some(flag));
         }

@@ -16,19 +16,8 @@ pub const CART: &str = "shopping-cart";
 /// The carts that benchmarks compare.
 pub const CARTS: &[&str] = &[CART, "many-carts", "shopping-cart-ts", "shopping-cart-py"];
 /// The guests of most other benchmarks.
-pub const FOR_LOADS: &[&str] = &[
-    CART,
-    "tck-model",
-    "tck-every-kind",
-    "chat",
-    "checkout",
-    "sessions",
-    "votes",
-    "cart-totals",
-    "hot-items",
-    "endings",
-    "replicated-model",
-];
+pub const FOR_LOADS: &[&str] =
+    &[CART, "tck-model", "tck-every-kind", "checkout", "sessions", "cart-totals", "hot-items"];
 
 /// The folders with guests. Those in another language than Rust are in a folder with the language's name.
 pub const PARENTS: [&str; 2] = ["examples", "tests/guests"];

@@ -10,8 +10,9 @@ use anyhow::Context;
 use crate::{cargo, guests, steps, test, tools};
 
 /// The compiler makes code that none of these runs small rather than fast.
-const TRAINING: [&[&str]; 4] =
-    [&["--quick"], &["--quick", "--nodes"], &["--quick", "--live"], &["--quick", "--replicated"]];
+const TRAINING: [&[&str]; 3] = [&["--quick"], &["--quick", "--nodes"], &["--quick", "--training"]];
+/// The guests that only `--training` deploys.
+const TRAINING_GUESTS: &[&str] = &["chat", "replicated-model"];
 
 /// Returns the binary. It keeps its symbols.
 pub fn build_host() -> anyhow::Result<PathBuf> {
@@ -48,6 +49,7 @@ fn train(counting: &Path, counts: &Path) -> anyhow::Result<()> {
     cargo::build(&mut test::build())?;
     let plain = cargo::host_binary("debug");
     guests::build(&plain, guests::FOR_LOADS)?;
+    guests::build(&plain, TRAINING_GUESTS)?;
     let _ = fs::remove_dir_all(counts);
     TRAINING.into_iter().try_for_each(|arguments| {
         let mut bench = Command::new(plain.with_file_name("bench"));

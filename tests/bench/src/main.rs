@@ -2,14 +2,12 @@
 
 mod atomic;
 mod brokers;
-mod bulk;
 mod carts;
 mod checks;
 mod cluster;
 mod commands;
 mod compare;
 mod compute;
-mod deploys;
 mod distance;
 mod dumps;
 mod endings;
@@ -20,24 +18,20 @@ mod hello;
 mod instructions;
 mod kafka;
 mod languages;
-mod live;
 mod load;
 mod measures;
-mod neighbours;
-mod observability;
 mod pace;
 mod page;
 mod peers;
 mod process;
 mod queries;
-mod replicated;
 mod report;
 mod shop;
 mod simulate;
 mod sizing;
 mod tokens;
+mod training;
 mod web;
-mod workflow_list;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -87,18 +81,9 @@ struct Arguments {
     /// Measure only what the check of the state costs
     #[arg(long)]
     checks: bool,
-    /// Measure only deployments
-    #[arg(long)]
-    deploys: bool,
     /// Compare Rust, TypeScript and Python instead
     #[arg(long)]
     languages: bool,
-    /// Measure replicated entities instead
-    #[arg(long)]
-    replicated: bool,
-    /// Measure remembered answers and live methods instead
-    #[arg(long)]
-    live: bool,
     /// Measure expiry, purging and erasure instead
     #[arg(long)]
     endings: bool,
@@ -117,18 +102,6 @@ struct Arguments {
     /// Measure commands from Kafka instead
     #[arg(long)]
     kafka: bool,
-    /// Measure `stead bulk` instead
-    #[arg(long)]
-    bulk: bool,
-    /// Measure only the list of workflows
-    #[arg(long)]
-    workflows: bool,
-    /// Measure one service beside a greedy one instead
-    #[arg(long)]
-    neighbours: bool,
-    /// Measure the cost of traces and of the console instead
-    #[arg(long)]
-    observability: bool,
     /// Simulate the membership and placement of large clusters instead
     #[arg(long)]
     simulate: bool,
@@ -138,6 +111,9 @@ struct Arguments {
     /// Count the instructions of the development build, and fail if they are over their budgets
     #[arg(long)]
     budgets: bool,
+    /// Measure nothing; run what the profile of `cargo xtask dist` needs beside the benchmarks
+    #[arg(long)]
+    training: bool,
     /// Be the bare server that the host is compared with, with a body of so many bytes
     #[arg(long, hide = true)]
     hello: Option<usize>,
@@ -165,10 +141,8 @@ pub struct Settings {
     pub starts: usize,
     /// As many as a node can have in memory.
     pub many_carts: usize,
-    pub live_callers: usize,
     pub purged_entities: usize,
     pub sessions_for: Duration,
-    pub bulk_lines: u64,
     pub view_rows: u64,
     pub grown_carts: u64,
     pub shop_for: Duration,
@@ -185,10 +159,8 @@ const FULL: Settings = Settings {
     replay_carts: 2_000,
     starts: 10,
     many_carts: 1_000_000,
-    live_callers: 100_000,
     purged_entities: 1_000_000,
     sessions_for: Duration::from_secs(600),
-    bulk_lines: 1_000_000,
     view_rows: 1_000_000,
     grown_carts: 1_000_000,
     shop_for: Duration::from_secs(3_600),
@@ -205,10 +177,8 @@ const QUICK: Settings = Settings {
     replay_carts: 500,
     starts: 3,
     many_carts: 20_000,
-    live_callers: 10_000,
     purged_entities: 30_000,
     sessions_for: Duration::from_secs(30),
-    bulk_lines: 30_000,
     view_rows: 100_000,
     grown_carts: 30_000,
     shop_for: Duration::from_secs(12),
@@ -268,6 +238,9 @@ async fn measure(
     if arguments.budgets {
         return instructions::check_budgets(&instructions::count().await?).map(|()| None);
     }
+    if arguments.training {
+        return training::run(settings).await.map(|()| None);
+    }
     if arguments.instructions {
         print!("\n{}", instructions::table(&instructions::count().await?));
         return Ok(None);
@@ -290,17 +263,10 @@ async fn measure(
         Arguments { dumps: true, .. } => (dumps::all(settings).await?, None),
         Arguments { nodes: true, .. } => (measures::all(settings).await?, Some("nodes")),
         Arguments { languages: true, .. } => (languages::all(settings).await?, Some("languages")),
-        Arguments { replicated: true, .. } => (replicated::all(settings).await?, None),
-        Arguments { live: true, .. } => (live::all(settings).await?, None),
         Arguments { endings: true, .. } => (endings::all(settings).await?, Some("endings")),
         Arguments { queries: true, .. } => (queries::all(settings).await?, Some("queries")),
         Arguments { brokers: true, .. } => (brokers::all(settings).await?, Some("brokers")),
         Arguments { kafka: true, .. } => (kafka::all(settings).await?, Some("kafka")),
-        Arguments { bulk: true, .. } => (bulk::all(settings).await?, None),
-        Arguments { neighbours: true, .. } => (neighbours::all(settings).await?, None),
-        Arguments { observability: true, .. } => (observability::all(settings).await?, None),
-        Arguments { deploys: true, .. } => (deploys::all(settings).await?, None),
-        Arguments { workflows: true, .. } => (workflow_list::all().await?, None),
         Arguments { checks: true, .. } => (checks::all(settings).await?, None),
         Arguments { cluster: true, .. } => (cluster::all(settings).await?, None),
         Arguments { functions: true, .. } => (functions::all(settings).await?, None),

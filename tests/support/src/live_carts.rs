@@ -38,26 +38,15 @@ struct Heard {
     quantities: Vec<AtomicU64>,
     messages: AtomicU64,
     failure: OnceLock<String>,
-    observe: Box<dyn Fn(u64, u64) + Send + Sync>,
 }
 
 impl LiveCarts {
     /// Connects one caller for each of `users`, all at once. Each cart must have an item.
     pub fn connect(host: &Host, users: &[String]) -> Self {
-        Self::observed(host, users, |_, _| ())
-    }
-
-    /// Calls `observe` for each answer, with the caller's last quantity and the new one.
-    pub fn observed(
-        host: &Host,
-        users: &[String],
-        observe: impl Fn(u64, u64) + Send + Sync + 'static,
-    ) -> Self {
         let heard = Arc::new(Heard {
             quantities: users.iter().map(|_| AtomicU64::new(0)).collect(),
             messages: AtomicU64::new(0),
             failure: OnceLock::new(),
-            observe: Box::new(observe),
         });
         let mut connections = JoinSet::new();
         for (number, users) in users.chunks(STREAMS).enumerate() {
@@ -132,7 +121,6 @@ async fn listen(address: &str, requests: &[u8], first: usize, heard: &Heard) -> 
                 let cart = std::str::from_utf8(&payload)?;
                 let now = quantity(cart).with_context(|| format!("{cart:?} has no quantity"))?;
                 let caller = first + u32::from_be_bytes(stream) as usize / 2;
-                (heard.observe)(heard.quantities[caller].load(Relaxed), now);
                 heard.messages.fetch_add(1, Relaxed);
                 heard.quantities[caller].store(now, Relaxed);
             }

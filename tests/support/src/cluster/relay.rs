@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -51,7 +50,6 @@ pub struct Relay {
     address: SocketAddr,
     state: watch::Sender<State>,
     target: Arc<Mutex<SocketAddr>>,
-    carried: Arc<AtomicU64>,
     _tasks: JoinSet<()>,
 }
 
@@ -63,22 +61,13 @@ impl Relay {
         let state = watch::Sender::new(State::default());
         let target = Arc::new(Mutex::new(target));
         let mut tasks = JoinSet::new();
-        let carried = Arc::<AtomicU64>::default();
-        tasks.spawn_on(
-            accept(listener, target.clone(), state.subscribe(), carried.clone()),
-            runtime().handle(),
-        );
+        tasks.spawn_on(accept(listener, target.clone(), state.subscribe()), runtime().handle());
         tasks.spawn_on(datagrams(socket, target.clone(), state.subscribe()), runtime().handle());
-        Self { address, state, target, carried, _tasks: tasks }
+        Self { address, state, target, _tasks: tasks }
     }
 
     pub fn address(&self) -> SocketAddr {
         self.address
-    }
-
-    /// The bytes of all connections, in both directions.
-    pub fn carried_bytes(&self) -> u64 {
-        self.carried.load(Relaxed)
     }
 
     pub fn set(&self, conditions: Conditions) {
@@ -130,30 +119,24 @@ async fn accept(
     listener: TcpListener,
     target: Arc<Mutex<SocketAddr>>,
     state: watch::Receiver<State>,
-    carried: Arc<AtomicU64>,
 ) {
     let mut connections = JoinSet::new();
     loop {
         let Ok((client, _)) = listener.accept().await else { return };
         while connections.try_join_next().is_some() {}
         let target = *target.lock().expect("no panic");
-        connections.spawn(carry(client, target, state.clone(), carried.clone()));
+        connections.spawn(carry(client, target, state.clone()));
     }
 }
 
-async fn carry(
-    client: TcpStream,
-    target: SocketAddr,
-    mut state: watch::Receiver<State>,
-    carried: Arc<AtomicU64>,
-) {
+async fn carry(client: TcpStream, target: SocketAddr, mut state: watch::Receiver<State>) {
     let cuts = state.borrow_and_update().cuts;
     let Ok(server) = TcpStream::connect(target).await else { return };
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
     let (from_client, to_client) = client.into_split();
     let (from_server, to_server) = server.into_split();
-    let there = pump(from_client, to_server, state.clone(), &carried, |now| now.blocks_there);
-    let back = pump(from_server, to_client, state.clone(), &carried, |now| now.blocks_back);
+    let there = pump(from_client, to_server, state.clone(), |now| now.blocks_there);
+    let back = pump(from_server, to_client, state.clone(), |now| now.blocks_back);
     tokio::select! {
         _ = async { tokio::join!(there, back) } => {}
         _ = state.wait_for(|now| now.cuts != cuts) => {}
@@ -164,7 +147,6 @@ async fn pump(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     mut state: watch::Receiver<State>,
-    carried: &AtomicU64,
     is_blocked: fn(&Conditions) -> bool,
 ) {
     let (sender, mut pieces) = mpsc::channel::<(Instant, Vec<u8>)>(PIECES_MAX);
@@ -174,7 +156,6 @@ async fn pump(
             let mut piece = vec![0; PIECE_BYTES];
             let Ok(bytes @ 1..) = from.read(&mut piece).await else { return };
             piece.truncate(bytes);
-            carried.fetch_add(bytes as u64, Relaxed);
             let due = Instant::now() + delays.borrow().conditions.delay;
             if sender.send((due, piece)).await.is_err() {
                 return;
