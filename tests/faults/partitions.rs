@@ -80,11 +80,7 @@ async fn a_node_without_the_store_loses_its_shards_and_comes_back() {
     tell("cut off from the store", &away);
     fill(&others[0], "meanwhile").await;
     cluster.node(0).store.heal();
-    let start = Instant::now();
-    while cluster.owned(0) == 0 {
-        assert!(start.elapsed() < PATIENCE, "the node got no shards back");
-        seconds(1).await;
-    }
+    becomes("the node gets shards back", true, async || cluster.owned(0) > 0).await;
     self::away(&cluster.services(), "meanwhile", Instant::now()).await;
     cluster.check_rows();
 }

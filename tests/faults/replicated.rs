@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use http::Method;
 use serde_json::{Value, json};
-use stead_common::testing::PATIENCE;
 use stead_tests::Client;
 use stead_tests::cluster::net::Drops;
+use stead_tests::eventually::becomes;
 
 use crate::support::{has_networks, three};
 
@@ -29,12 +29,10 @@ async fn both_sides_of_a_partition_take_votes_and_agree_after_it() {
     }
     let cluster = three(|setup| setup.networked()).await;
     cluster.host(0).deploy("votes").await;
-    let start = Instant::now();
     for services in cluster.services() {
-        while !services.try_get("/polls/none").await.is_ok_and(|status| status == 200) {
-            assert!(start.elapsed() < PATIENCE, "the poll is not served");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        let is_served =
+            async || services.try_get("/polls/none").await.is_ok_and(|status| status == 200);
+        becomes("the poll is served", true, is_served).await;
     }
     vote(&cluster.host(0).services, "first").await;
     for other in 1..cluster.len() {
@@ -52,10 +50,7 @@ async fn both_sides_of_a_partition_take_votes_and_agree_after_it() {
     cluster.net().heal(0);
     let healed = Instant::now();
     for services in cluster.services() {
-        while votes(&services).await != json!(count) {
-            assert!(healed.elapsed() < PATIENCE, "the nodes do not agree");
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        becomes("the votes at a node", json!(count), async || votes(&services).await).await;
     }
     println!("{count} votes are at all nodes {:?} after the partition", healed.elapsed());
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use stead_common::testing::PATIENCE;
 use stead_tests::cart::GUEST;
 use stead_tests::cluster::{Cluster, Setup};
+use stead_tests::eventually::eventually;
 use stead_tests::load::{Load, Outcome, try_once};
 use stead_tests::postgres::{Server, wait_for};
 use stead_tests::rng::Rng;
@@ -109,11 +110,11 @@ async fn a_standby_that_lacks_acknowledged_writes_halts_their_shards() {
     // The nodes find the loss although nobody writes.
     let halted = "SELECT count(*) FROM shard WHERE halted IS NOT NULL";
     let start = Instant::now();
-    while cluster.number(halted) < lost as i64 {
-        let halted = cluster.number(halted);
-        assert!(start.elapsed() < PATIENCE, "{halted} of {lost} shards are halted");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    eventually("the shards that lack events are halted", async || {
+        let count = cluster.number(halted);
+        if count < lost as i64 { Err(format!("{count} of {lost} are")) } else { Ok(()) }
+    })
+    .await;
     println!("{lost} shards that lack events were halted after {:?}", start.elapsed());
     assert_eq!(cluster.number(halted), lost as i64, "shards that lack nothing are halted");
     // An entity that still answers has the acknowledged change.

@@ -1,9 +1,10 @@
 //! A second node with the same identity, a node with another key, random data on the ports.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use stead_common::testing::PATIENCE;
 use stead_tests::cluster::Cluster;
+use stead_tests::eventually::becomes;
 use stead_tests::load::Load;
 use stead_tests::rng::Rng;
 use tokio::io::AsyncWriteExt;
@@ -24,10 +25,7 @@ async fn of_two_nodes_with_one_identity_the_older_ends() {
     let data = copy.path().to_owned();
     let twin = cluster.try_add(|options| options.data(&data)).await.expect("the twin starts");
     let start = Instant::now();
-    while cluster.host_mut(1).running() {
-        assert!(start.elapsed() < PATIENCE, "the older twin lives on");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    becomes("the older twin runs", false, async || cluster.host_mut(1).running()).await;
     println!("the older twin ended after {:?}", start.elapsed());
     cluster.bury(1);
     cluster.all_owned(PATIENCE).await;

@@ -11,7 +11,7 @@ use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::GUEST as CART;
 use stead_tests::client::Answer;
-use stead_tests::eventually::becomes;
+use stead_tests::eventually::{becomes, eventually};
 
 pub const SERVICE: &str = "misbehaving.v1.Misbehaving";
 
@@ -210,16 +210,14 @@ async fn a_module_that_can_activate_ends_the_backoff() {
     }
     let file = stead_tests::files::guest("misbehaving").display().to_string();
     host.stead(&["deploy", &file, "--yes"]).await.ok();
-    let start = Instant::now();
-    loop {
+    eventually("the backoff ends", async || {
         let answer = ask(&host, "victim", "ok", 0).await;
         if answer.status == StatusCode::OK {
-            break;
+            return Ok(());
         }
-        answer.refused(503, "unavailable");
-        assert!(start.elapsed() < PATIENCE, "it still backs off");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        Err(answer.refused(503, "unavailable"))
+    })
+    .await;
     assert_eq!(count(&host, "victim").await, "1");
     let crash = host.entity(SERVICE, "victim").await["lastCrash"].clone();
     assert!(crash["retryTime"].is_null(), "{crash}");

@@ -3,7 +3,6 @@
 mod lives;
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use stead_common::limits;
@@ -31,15 +30,7 @@ async fn table(host: &Host) -> BTreeMap<String, u64> {
 }
 
 async fn table_becomes(host: &Host, expected: &BTreeMap<String, u64>) {
-    let start = Instant::now();
-    loop {
-        let found = table(host).await;
-        if found == *expected {
-            return;
-        }
-        assert!(start.elapsed() < PATIENCE, "expected {expected:?}, found {found:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    becomes("the table", expected.clone(), async || table(host).await).await;
 }
 
 fn counts(counts: &[(&str, u64)]) -> BTreeMap<String, u64> {

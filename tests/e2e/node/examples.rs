@@ -1,23 +1,20 @@
 //! The examples over HTTP, in a real host that may be killed.
 
-use std::time::{Duration, Instant};
-
 use http::Method;
 use serde_json::{Value, json};
-use stead_common::testing::PATIENCE;
 use stead_tests::Host;
+use stead_tests::eventually::eventually;
 
 /// Repeats a GET until the condition holds.
 async fn until(host: &Host, path: &str, so: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    eventually(path, async || {
         let answer = host.services.get(path).await.ok();
         if so(&answer) {
-            return answer;
+            return Ok(answer);
         }
-        assert!(Instant::now() < deadline, "{path} still answers {answer}; {}", host.log());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        Err(format!("it still answers {answer}; {}", host.log()))
+    })
+    .await
 }
 
 async fn send(host: &Host, method: Method, path: &str, body: &Value) -> Value {

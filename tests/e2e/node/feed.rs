@@ -1,7 +1,6 @@
 //! `WatchEvents`: the feed of events for external programs, over gRPC.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use serde_json::json;
@@ -10,6 +9,7 @@ use stead_proto::admin::v1::admin_client::AdminClient;
 use stead_proto::admin::v1::{FeedEvent, WatchEventsRequest};
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
+use stead_tests::eventually::eventually;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
@@ -218,17 +218,13 @@ async fn readers_have_a_bound_and_those_that_go_away_make_room() {
 
 /// Starts to read as soon as the host admits another reader.
 async fn room(reader: &mut Reader) -> Streaming<FeedEvent> {
-    let start = Instant::now();
-    loop {
-        match reader.try_watch(from_("now")).await {
-            Ok(events) => return events,
-            Err(status) => {
-                assert_eq!(status.code(), Code::ResourceExhausted, "{status}");
-                assert!(start.elapsed() < PATIENCE, "{status}");
-            }
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    eventually("room for a reader", async || {
+        reader.try_watch(from_("now")).await.map_err(|status| {
+            assert_eq!(status.code(), Code::ResourceExhausted, "{status}");
+            status.to_string()
+        })
+    })
+    .await
 }
 
 #[tokio::test]

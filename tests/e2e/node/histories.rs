@@ -1,12 +1,11 @@
 //! Histories as things that one works with: compared, searched, copied, tried and exported.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cart::{GUEST, SERVICE};
+use stead_tests::eventually::becomes;
 use stead_tests::files;
 use stead_tests::model::{EVENT_SOURCED, EVERY_KIND, effect, emit};
 
@@ -100,16 +99,11 @@ async fn events_name_the_revision_whose_code_their_entity_had() {
 }
 
 async fn row_becomes(host: &Host, id: &str, expected: &str) {
-    let start = Instant::now();
-    loop {
+    becomes(id, Some(json!(expected)), async || {
         let row = host.services.post(&format!("/{VIEW}/Get"), &json!({"id": id})).await;
-        let text = row.status.is_success().then(|| row.json()["text"].clone());
-        if text.as_ref().is_some_and(|text| text == expected) {
-            return;
-        }
-        assert!(start.elapsed() < PATIENCE, "{id}: expected {expected:?}, found {text:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        row.status.is_success().then(|| row.json()["text"].clone())
+    })
+    .await;
 }
 
 #[tokio::test]

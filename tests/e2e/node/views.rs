@@ -8,6 +8,7 @@ use stead_common::testing::PATIENCE;
 use stead_common::{Address, Fence, Message, Seq};
 use stead_journal::sqlite::SqliteStore;
 use stead_journal::{EntityWrite, Store};
+use stead_tests::eventually::becomes;
 use stead_tests::{Host, files};
 
 const MODEL: &str = "/stead.tck.v1.EventSourcedModel/Process";
@@ -57,12 +58,8 @@ pub async fn row(host: &Host, id: &str) -> Option<String> {
     answer.status.is_success().then(|| answer.json()["text"].as_str().expect("a text").to_owned())
 }
 
-pub async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let start = Instant::now();
-    while !is_so().await {
-        assert!(start.elapsed() < PATIENCE, "{what}");
-        tokio::time::sleep(POLL_EVERY).await;
-    }
+pub async fn until(what: &str, is_so: impl AsyncFnMut() -> bool) {
+    becomes(what, true, is_so).await;
 }
 
 async fn version(host: &Host, version: u32) -> Value {

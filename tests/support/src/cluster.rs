@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use crate::client::Client;
+use crate::eventually::becomes;
 use crate::host::{Host, Options, Refused, Stopped};
 use crate::postgres::Server;
 use addresses::AddressBlock;
@@ -26,7 +27,6 @@ const SERVICES_PORT: u16 = 7832;
 const ADMIN_PORT: u16 = 7833;
 const PEER_PORT: u16 = 7834;
 pub const SHARDS: u32 = 64;
-const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// The options of a cluster.
 #[derive(Default)]
@@ -414,12 +414,10 @@ impl Cluster {
 
     /// Waits until every node answers a call of the cart.
     pub async fn all_serve(&self) {
-        let start = Instant::now();
         for services in self.services() {
-            while !services.try_get("/carts/nobody").await.is_ok_and(|status| status == 200) {
-                assert!(start.elapsed() < PATIENCE, "{} does not serve", services.base());
-                tokio::time::sleep(POLL_EVERY).await;
-            }
+            let serves =
+                async || services.try_get("/carts/nobody").await.is_ok_and(|status| status == 200);
+            becomes(&format!("{} serves", services.base()), true, serves).await;
         }
     }
 

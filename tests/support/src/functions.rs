@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 
 use crate::Host;
 use crate::client::Client;
+use crate::eventually::eventually;
 use crate::model::{EVENT_SOURCED, EVERY_KIND};
 use crate::rng::Rng;
 use stead_common::testing::PATIENCE;
@@ -112,7 +113,7 @@ impl FunctionLoad {
         }
         let services = place(&self.places, 0);
         for ((service, id), expected) in &marks {
-            quiet(&format!("{service} {id}"), async || {
+            eventually(&format!("{service} {id}"), async || {
                 let found = found(host, service, id).await;
                 let missing: Vec<_> =
                     expected.iter().filter(|mark| !found.contains_key(*mark)).collect();
@@ -129,7 +130,7 @@ impl FunctionLoad {
         let mut completed = BTreeMap::new();
         for order in &orders {
             let path = format!("/orders/{}", order.id);
-            quiet(&path, async || {
+            eventually(&path, async || {
                 let status = services.get(&path).await.ok();
                 let state = status["state"].as_str().unwrap_or_default().to_owned();
                 if state != "COMPLETED" && state != "FAILED" {
@@ -175,7 +176,7 @@ async fn accounts_are_right(services: &Client, completed: &BTreeMap<String, bool
 async fn views_are_right(host: &Host, services: &Client) {
     for entity in 0..ENTITIES {
         let id = format!("e{entity}");
-        quiet(&format!("the row of {id}"), async || {
+        eventually(&format!("the row of {id}"), async || {
             let values = values(host, MODEL, &id).await;
             if values.is_empty() {
                 return Ok(());
@@ -208,14 +209,6 @@ async fn found(host: &Host, service: &str, id: &str) -> BTreeMap<String, usize> 
         *found.entry(value).or_insert(0) += 1;
     }
     found
-}
-
-async fn quiet(what: &str, mut check: impl AsyncFnMut() -> Result<(), String>) {
-    let start = Instant::now();
-    while let Err(reason) = check().await {
-        assert!(start.elapsed() < PATIENCE, "{what}: {reason}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 }
 
 /// Repeats a command with the same key, at changing hosts, until it is acknowledged.

@@ -11,6 +11,7 @@ use stead_common::testing::PATIENCE;
 use tempfile::TempDir;
 
 use crate::client::Client;
+use crate::eventually::eventually;
 use crate::files;
 
 const POLL_EVERY: Duration = Duration::from_millis(2);
@@ -260,11 +261,11 @@ impl Host {
 
     /// Returns once the log contains this. The host writes its log a little after it answers.
     pub async fn logs(&self, text: &str) {
-        let start = Instant::now();
-        while !self.log().contains(text) {
-            assert!(start.elapsed() < PATIENCE, "the log never says {text:?}:\n{}", self.log());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually(&format!("the log says {text:?}"), async || {
+            let log = self.log();
+            if log.contains(text) { Ok(()) } else { Err(format!("it says\n{log}")) }
+        })
+        .await;
     }
 
     /// Sets the limit of `ulimit -f` for the running process.

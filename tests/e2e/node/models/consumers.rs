@@ -1,9 +1,7 @@
 //! Events that a consumer or a view cannot take, and groups whose service comes and goes.
 
-use std::time::{Duration, Instant};
-
 use serde_json::{Value, json};
-use stead_common::testing::PATIENCE;
+use stead_tests::eventually::eventually;
 use stead_tests::model::{self, BESIDE_EVERY_KIND, EVENT_SOURCED, Model};
 use stead_tests::{Host, files};
 
@@ -17,30 +15,25 @@ async fn emit(model: &Model, id: &str, values: &[&str]) {
 }
 
 async fn row_becomes(host: &Host, id: &str, text: &str) {
-    let start = Instant::now();
-    loop {
+    eventually(&format!("the row of {id}"), async || {
         let answer = host.services.post(&format!("/{MODEL_VIEW}/Get"), &json!({"id": id})).await;
         if answer.status.is_success() && answer.json()["text"] == text {
-            return;
+            return Ok(());
         }
-        assert!(start.elapsed() < PATIENCE, "the row of {id}: {}", answer.text());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        Err(answer.text().to_string())
+    })
+    .await;
 }
 
 async fn lags(host: &Host, group: &str, id: &str, seq: u64) -> Value {
-    let start = Instant::now();
-    loop {
+    eventually(&format!("{id} lags behind"), async || {
         let group = consumer(host, group).await;
         let laggards = group["laggards"].as_array().expect("a list");
-        if let Some(laggard) =
-            laggards.iter().find(|laggard| laggard["entity_id"] == id && laggard["seq"] == seq)
-        {
-            return laggard.clone();
-        }
-        assert!(start.elapsed() < PATIENCE, "{id} does not lag behind: {group}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        let found =
+            laggards.iter().find(|laggard| laggard["entity_id"] == id && laggard["seq"] == seq);
+        found.cloned().ok_or_else(|| group.to_string())
+    })
+    .await
 }
 
 #[tokio::test]

@@ -1,10 +1,8 @@
 //! The model action, called over gRPC.
 
-use std::time::{Duration, Instant};
-
 use futures_util::StreamExt;
-use stead_common::testing::PATIENCE;
 use stead_tests::Host;
+use stead_tests::eventually::eventually;
 use stead_tests::model::{self, BESIDE_EVERY_KIND, EVENT_SOURCED};
 use stead_tests::tck::action_model_client::ActionModelClient;
 use stead_tests::tck::process_step::Step;
@@ -184,28 +182,23 @@ impl Model {
 
     /// Waits for the first call of ActionTwo with this id.
     async fn a_call_of_two(&self, id: &str) -> Vec<String> {
-        let start = Instant::now();
-        loop {
+        eventually(id, async || {
             let events = self.calls_of_two(id).await;
-            if !events.is_empty() {
-                return events;
+            if events.is_empty() {
+                return Err("no effect has reached it".to_owned());
             }
-            assert!(start.elapsed() < PATIENCE, "no effect reached {id}");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+            Ok(events)
+        })
+        .await
     }
 
     /// Waits until a metric has a value.
     pub async fn until(&self, metric: &str, is_wanted: impl Fn(f64) -> bool) -> f64 {
-        let start = Instant::now();
-        loop {
+        eventually(metric, async || {
             let value = self.host.metric(metric).await;
-            if is_wanted(value) {
-                return value;
-            }
-            assert!(start.elapsed() < PATIENCE, "{metric} is {value}");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+            if is_wanted(value) { Ok(value) } else { Err(format!("it is {value}")) }
+        })
+        .await
     }
 }
 
