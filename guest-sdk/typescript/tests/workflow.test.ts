@@ -5,7 +5,7 @@ import { crc32 } from "node:zlib";
 import { Call, Code, Rejection, State, Status, workflow, type WorkflowContext } from "@stead/sdk";
 import { message, service } from "@stead/sdk/protobuf";
 import { workflowScenario } from "@stead/sdk/testing";
-import { DroppedKind, StepResult } from "@stead/sdk/workflow";
+import { Compensating, Completed, DroppedKind, StepResult } from "@stead/sdk/workflow";
 import { expect, test } from "vitest";
 import { build, HEAD } from "./project.js";
 
@@ -308,4 +308,31 @@ test("a workflow has 100 markers, and a request 4 MiB", async () => {
   };
   await run("start 4194304\nstate COMPLETED 0", code);
   await run("start 4194305\nstate FAILED 8", code);
+});
+
+test.each([
+  ["that fits", "x".repeat(4096), "x".repeat(4096)],
+  ["of ASCII", "x".repeat(4097), "x".repeat(4096)],
+  ["of two bytes for each character", "ü".repeat(2049), "ü".repeat(2048)],
+  ["of three bytes for each character", "☕".repeat(1366), "☕".repeat(1365)],
+  ["of surrogate pairs", "x" + "🛒".repeat(1024), "x" + "🛒".repeat(1023)],
+])("an error's text %s keeps the whole characters of its first 4,096 bytes", async (_, text, kept) => {
+  const flow = await run("start\nstate FAILED 9", () => Promise.reject(new Rejection(Code.FailedPrecondition, text)));
+  expect(flow.status.message).toBe(kept);
+});
+
+test("a history replays whose error an earlier release has cut at 1,365 characters", async () => {
+  const code = async (ctx: WorkflowContext) => {
+    await step(ctx, "a");
+    throw new Rejection(Code.FailedPrecondition, "x".repeat(5000));
+  };
+  const cut = { code: Code.FailedPrecondition, message: "x".repeat(1365) };
+  const stored = (name: string, data: Uint8Array) => `${name}=${Buffer.from(data).toString("hex")}`;
+  const history = (await run("start\nundone a", code)).journal.map(({ typeName, data }) => {
+    const name = typeName.split(".").pop();
+    if (name === "Compensating") return stored(name, Compensating.encode(cut));
+    return stored(name, name === "Completed" ? Completed.encode(cut) : data);
+  });
+  expect(history).toContain(stored("Compensating", Compensating.encode(cut)));
+  await run(`stored ${history.join(" ")}\nstate FAILED 9\nmessage ${cut.message}`, code);
 });

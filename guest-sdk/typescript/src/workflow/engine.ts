@@ -5,6 +5,7 @@
 // Where the code has to run until it waits for something, a generator here yields. `guest/` then runs its queue of promises, and
 // a test waits for the one of Node.
 
+import { utf8 } from "#codec";
 import { Ambient, seedOf, useAmbient, within } from "../ambient.js";
 import type { Message } from "../contract.js";
 import { type Any, pack } from "../protobuf/google.js";
@@ -24,8 +25,8 @@ const EVENTS_MAX = 10_000;
 const EVENT_BYTES_MAX = 1 << 20;
 /** The bytes of a reply or a request that fit into one event, beside its other fields. */
 export const PART_BYTES_MAX = EVENT_BYTES_MAX - 16 * 1024;
-/** The most characters of an error's text that are kept; UTF-8 takes up to three bytes for each. */
-const MESSAGE_MAX = 1365;
+/** The most bytes of an error's text that are kept. */
+const MESSAGE_BYTES_MAX = 4 << 10;
 
 /** With the first attempt of a step, the events that follow from those before, so that a replay asks for them again. */
 const ASKED = new Set(["TimerSet", "Committed", "Continuing", "Compensating", "Completed"].map((name) => `stead.workflow.v1.${name}`));
@@ -377,14 +378,14 @@ export class Engine {
     } else {
       const packed = pack(this.program.result, result ?? {});
       const unread = [...new Set(run.kept.map(({ name }) => `a signal ${name} was never read`))].sort();
-      const remarks = [...this.remarks, ...unread].join("; ").slice(0, MESSAGE_MAX);
+      const remarks = clipped([...this.remarks, ...unread].join("; "));
       if (packed.value.length + 256 <= EVENT_BYTES_MAX) return this.complete(0, remarks, packed);
       const text =
         `the workflow's result has ${packed.value.length} bytes, and at most ${EVENT_BYTES_MAX - 256} fit; return a reference to it`;
       rejection = new Rejection(Code.ResourceExhausted, text);
     }
     const { code } = rejection;
-    const message = rejection.message.slice(0, MESSAGE_MAX);
+    const message = clipped(rejection.message);
     Object.assign(this.status, { code, message });
     if (run.undos.some(({ call }) => call) || run.someStep((step) => step.undo)) {
       this.status.state = State.COMPENSATING;
@@ -412,7 +413,7 @@ export class Engine {
     const remarks = this.lackingUndos.map(
       (name) => `; the step "${name}" may have taken effect and was not undone, because its compensation needs its response`,
     );
-    this.complete(this.status.code, this.status.message + remarks.join("").slice(0, MESSAGE_MAX), undefined);
+    this.complete(this.status.code, this.status.message + clipped(remarks.join("")), undefined);
   }
 
   private complete(code: number, message: string, result: Any | undefined): void {
@@ -442,7 +443,7 @@ export class Engine {
   current(): Status {
     const status: Status = { ...this.status, compensated: [...this.status.compensated], waitingFor: [], retrying: [] };
     const unseen = this.state === State.RUNNING && this.promises.unseen();
-    if (unseen) status.message = this.describeUnseen(unseen.error).slice(0, MESSAGE_MAX);
+    if (unseen) status.message = clipped(this.describeUnseen(unseen.error));
     if (this.state === State.RUNNING || this.state === State.COMPENSATING) status.dropped = this.run.dropped.listed();
     for (const wait of this.run.waits()) {
       if (wait.kind !== "step") {
@@ -472,6 +473,20 @@ function undoOf({ number, name, undo, attempt }: StepWait, outcome: StepOutcome,
 
 function rejectionOf({ code, message, details }: StepCompleted): Rejection {
   return fromRecord({ code, message, details: details.map(({ typeUrl, value }) => ({ typeName: typeUrl.split("/").pop()!, data: value })) });
+}
+
+/** The longest beginning of a text that has whole characters and fits the limit in UTF-8. */
+function clipped(text: string): string {
+  // A unit of UTF-16 takes three bytes at most.
+  if (text.length * 3 <= MESSAGE_BYTES_MAX) return text;
+  let bytes = 0;
+  let end = 0;
+  for (const character of text) {
+    bytes += utf8(character).length;
+    if (bytes > MESSAGE_BYTES_MAX) break;
+    end += character.length;
+  }
+  return text.slice(0, end);
 }
 
 function joined(parts: Uint8Array[]): Uint8Array {
