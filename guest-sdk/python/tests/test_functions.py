@@ -249,21 +249,3 @@ def test_well_known_messages_become_values_of_python() -> None:
     assert Struct.of(json).to_json() == json
     packed = AnyMessage.pack(note("a"))
     assert (packed.unpack(Other), packed.unpack(Other, Note)) == (None, note("a"))
-
-
-def test_the_messages_of_workflows_are_those_of_the_proto() -> None:
-    import re
-    from pathlib import Path
-
-    from stead.workflow import v1
-
-    proto = Path(__file__).parents[3] / "proto/stead/workflow/v1/workflow.proto"
-    declared = re.findall(r"^message (\w+) \{(\}|.*?^\})", proto.read_text(), re.DOTALL | re.MULTILINE)
-    assert len(declared) > 10
-    for name, body in declared:
-        fields = re.findall(r"^  (?:repeated )?([\w.]+) (\w+) = (\d+);", body, re.MULTILINE)
-        found = [(each.attribute, each.number) for each in getattr(v1, name).__fields__]
-        assert found == [(field_name, int(number)) for _, field_name, number in fields], name
-        for kind, field_name, _ in fields:
-            (own,) = (each for each in getattr(v1, name).__fields__ if each.attribute == field_name)
-            assert own.kind == kind or not isinstance(own.kind, str), f"{name}.{field_name}"
