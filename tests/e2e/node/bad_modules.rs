@@ -33,25 +33,24 @@ async fn refused(bytes: Vec<u8>) -> String {
 }
 
 #[track_caller]
-fn names(message: &str, words: &[&str]) {
-    let found = words.iter().any(|word| message.to_lowercase().contains(word));
-    assert!(found, "none of {words:?} is in: {message}");
+fn says(message: &str, reason: &str) {
+    assert!(message.contains(reason), "{reason:?} is not in: {message}");
 }
 
 #[tokio::test]
 async fn what_is_no_wasm_file_is_refused() {
-    names(&refused(b"this is not WebAssembly".to_vec()).await, &["wasm", "webassembly"]);
-    names(&refused(Vec::new()).await, &["empty", "wasm", "webassembly"]);
+    says(&refused(b"this is not WebAssembly".to_vec()).await, "this is not a WebAssembly file");
+    says(&refused(Vec::new()).await, "the module is empty");
 }
 
 #[tokio::test]
 async fn a_core_module_is_refused() {
-    names(&refused(wat("(module)")).await, &["core module", "component"]);
+    says(&refused(wat("(module)")).await, "a core WebAssembly module, not a component");
 }
 
 #[tokio::test]
 async fn a_component_of_another_world_is_refused() {
-    names(&refused(wat("(component)")).await, &["stead:function"]);
+    says(&refused(wat("(component)")).await, "does not export stead:function/discovery");
 }
 
 #[tokio::test]
@@ -60,14 +59,14 @@ async fn an_import_that_is_not_granted_is_named() {
     let name = b"evil-sockets";
     let import = [&[1, 0, name.len() as u8][..], name, &[3, 1]].concat();
     let bytes = [&cart()[..], &[10, import.len() as u8], &import].concat();
-    names(&refused(bytes).await, &["evil-sockets"]);
+    says(&refused(bytes).await, "imports evil-sockets, which is not granted");
 }
 
 #[tokio::test]
 async fn a_truncated_upload_is_refused() {
     let mut half = cart();
     half.truncate(half.len() / 2);
-    refused(half).await;
+    says(&refused(half).await, "the component is invalid: unexpected end-of-file");
 }
 
 #[tokio::test]
@@ -95,7 +94,7 @@ async fn a_module_of_more_than_256_mib_is_refused() {
     big.set_len(256 * 1024 * 1024 + 1).expect("it grows");
     let ended = host.stead(&["deploy", &file.display().to_string(), "--yes"]).await;
     assert_ne!(ended.code, 0);
-    names(&ended.stderr, &["256 mib", "268435456"]);
+    says(&ended.stderr, "a module may have 256 MiB");
 }
 
 #[tokio::test]
@@ -119,7 +118,7 @@ async fn a_module_of_more_than_256_mib_is_refused_before_any_of_it_came() {
     }
     let answer = String::from_utf8_lossy(&answer);
     assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
-    names(&answer, &["the module has 268435457 bytes; the limit is 268435456"]);
+    says(&answer, "the module has 268435457 bytes; the limit is 268435456");
 
     let channel = tonic::transport::Endpoint::from_shared(host.admin.base().to_owned()).unwrap();
     let mut admin = AdminClient::new(channel.connect().await.expect("the admin API"));
@@ -134,7 +133,7 @@ async fn a_module_of_more_than_256_mib_is_refused_before_any_of_it_came() {
     let refused = tokio::time::timeout(PATIENCE, admin.upload_module(stream)).await;
     let refused = refused.expect("an answer in time").expect_err("it is too large");
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");
-    names(refused.message(), &["the module has 268435457 bytes; the limit is 268435456"]);
+    says(refused.message(), "the module has 268435457 bytes; the limit is 268435456");
     host.deploy(GUEST).await;
 }
 
@@ -151,45 +150,44 @@ async fn a_body_that_grows_beyond_256_mib_is_refused() {
 }
 
 /// Deploys a guest whose description of itself has the fault that its name says.
-async fn refused_guest(name: &str, words: &[&str]) {
+async fn refused_guest(name: &str, reason: &str) {
     let file = files::guest(&format!("misbehaving-{name}"));
-    names(&refused(std::fs::read(file).expect("the guest")).await, words);
+    says(&refused(std::fs::read(file).expect("the guest")).await, reason);
 }
 
 #[tokio::test]
 async fn a_descriptor_without_the_named_service_is_refused() {
-    refused_guest("no-service", &["misbehaving.v1.absent"]).await;
+    refused_guest("no-service", "misbehaving.v1.Absent: no such service").await;
 }
 
 #[tokio::test]
 async fn a_method_without_an_entity_key_is_refused() {
-    refused_guest("no-key", &["entity_key"]).await;
+    refused_guest("no-key", "misbehaving.v1.Request has no entity key").await;
 }
 
 #[tokio::test]
 async fn handler_missing() {
-    refused_guest("no-handler", &["stead:function/action, which the component does not export"])
-        .await;
+    refused_guest("no-handler", "stead:function/action, which the component does not export").await;
 }
 
 #[tokio::test]
 async fn an_unknown_kind_is_refused() {
-    refused_guest("unknown-kind", &["oracle"]).await;
+    refused_guest("unknown-kind", "this host has no kind \"oracle\"").await;
 }
 
 #[tokio::test]
 async fn a_description_that_is_garbage_is_refused() {
-    refused_guest("garbage-descriptor", &["descriptor"]).await;
-    refused_guest("no-types", &["entity type", "no entity"]).await;
-    refused_guest("bad-journal-name", &["../mis behaving"]).await;
-    refused_guest("duplicate-journal", &["twice", "more than once", "unique", "two"]).await;
-    refused_guest("unknown-setting", &["colour"]).await;
+    refused_guest("garbage-descriptor", "the file descriptor set is invalid").await;
+    refused_guest("no-types", "the module describes no entity type").await;
+    refused_guest("bad-journal-name", "the journal name \"../mis behaving\" is not").await;
+    refused_guest("duplicate-journal", "has the journal name \"misbehaving\" too").await;
+    refused_guest("unknown-setting", "this host has no setting \"colour\"").await;
 }
 
 #[tokio::test]
 async fn a_description_that_never_comes_is_refused() {
-    refused_guest("describe-traps", &["describe"]).await;
-    refused_guest("describe-loops", &["describe"]).await;
+    refused_guest("describe-traps", "failed to describe itself: trap").await;
+    refused_guest("describe-loops", "failed to describe itself: the call took longer than").await;
 }
 
 #[tokio::test]

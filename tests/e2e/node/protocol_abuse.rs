@@ -16,6 +16,8 @@ const INVALID_ARGUMENT: &str = "3";
 const RESOURCE_EXHAUSTED: &str = "8";
 const UNIMPLEMENTED: &str = "12";
 
+const NO_KEY: &str = "field user_id is the entity's key and must not be empty";
+
 fn add_item() -> String {
     format!("/{SERVICE}/AddItem")
 }
@@ -30,10 +32,11 @@ async fn wrong_entity_id() {
     let mut without = item("");
     without.as_object_mut().expect("an item").remove("userId");
     let large = "a".repeat(MIB);
-    for (item, word) in [(item(""), "user_id"), (without, "user_id"), (item(&large), "1024")] {
+    let too_large = "the entity's key has 1048576 bytes; the limit is 1024";
+    for (item, expected) in [(item(""), NO_KEY), (without, NO_KEY), (item(&large), too_large)] {
         let message = host.services.post(&add_item(), &item).await.refused(400, "invalid_argument");
         assert!(message.len() < 4096, "the key comes back in the message");
-        assert!(message.contains(word), "{message}");
+        assert_eq!(message, expected);
     }
     let entities = host.admin.get("/v1/entities").await.ok();
     assert!(entities["entities"].as_array().is_none_or(Vec::is_empty), "{entities}");
@@ -45,7 +48,7 @@ async fn wrong_entity_id_of_a_forward_or_an_effect() {
     ask(&host, "victim", "ok", 0).await.ok();
     // Both name no entity.
     let message = ask(&host, "victim", "forward", 0).await.refused(400, "invalid_argument");
-    assert!(message.contains("id"), "{message}");
+    assert_eq!(message, "field id is the entity's key and must not be empty");
     ask(&host, "victim", "effect", 0).await.ok();
     let kept = async || {
         let metrics = host.metrics().await;
@@ -96,13 +99,15 @@ async fn missing_payload() {
     let host = Host::with_guest(GUEST).await;
     for content_type in ["application/json", "application/proto"] {
         let sent = host.services.send(Method::POST, &add_item(), content_type, "").await;
-        sent.refused(400, "invalid_argument");
+        assert_eq!(sent.refused(400, "invalid_argument"), NO_KEY, "{content_type}");
     }
     // An empty message names no entity; no message at all is not what the method takes.
-    for (body, expected) in [(frame(b""), INVALID_ARGUMENT), (Vec::new(), UNIMPLEMENTED)] {
+    let no_message = "the request has no message; this method takes exactly one";
+    let cases = [(frame(b""), INVALID_ARGUMENT, NO_KEY), (Vec::new(), UNIMPLEMENTED, no_message)];
+    for (body, status, message) in cases {
         let ended = host.grpc(&add_item(), &body, &[]).await;
-        assert_eq!(ended.status, expected, "{body:?}: {ended:?}");
-        assert!(!ended.message.is_empty(), "{body:?}: {ended:?}");
+        assert_eq!(ended.status, status, "{body:?}: {ended:?}");
+        assert_eq!(ended.message, message, "{body:?}");
     }
     host.add("ada", "kettle", 1).await.ok();
 }
@@ -113,12 +118,14 @@ async fn oversized_message() {
     let body = vec![b' '; 4 * MIB + 1];
     for content_type in ["application/json", "application/proto"] {
         let sent = host.services.send(Method::POST, &add_item(), content_type, body.clone()).await;
-        sent.refused(StatusCode::PAYLOAD_TOO_LARGE.as_u16(), "resource_exhausted");
+        let message = sent.refused(StatusCode::PAYLOAD_TOO_LARGE.as_u16(), "resource_exhausted");
+        assert_eq!(message, "the request has more than 4194304 bytes");
     }
     // One body only announces the size, the other has it.
     for body in [&frame(&body)[..8], &frame(&body)] {
         let ended = host.grpc(&add_item(), body, &[]).await;
         assert_eq!(ended.status, RESOURCE_EXHAUSTED, "{ended:?}");
+        assert_eq!(ended.message, "the message has 4194305 bytes; the limit is 4194304");
     }
     host.add("ada", "kettle", 1).await.ok();
     assert_eq!(host.cart("ada").await["kettle"], 1, "the host goes on");
