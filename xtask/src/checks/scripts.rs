@@ -1,10 +1,11 @@
 //! Lints every file in JavaScript, TypeScript, Python and Java, and checks the types of those that are no tests. A file
-//! is checked wherever it is, unless `xtask/lint/unchecked.txt` lists it.
+//! is checked wherever it is, unless `xtask/lint/unchecked.txt` lists it. Prettier checks the format of TypeScript,
+//! unless `xtask/lint/unformatted.txt` lists the file.
 
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use serde_json::json;
 
 use crate::languages::{python, typescript};
@@ -12,39 +13,56 @@ use crate::{clients, steps, tools};
 
 const LINT: &str = "xtask/lint";
 const UNCHECKED: &str = "xtask/lint/unchecked.txt";
+const UNFORMATTED: &str = "xtask/lint/unformatted.txt";
 const JAVASCRIPT: &[&str] = &["js", "mjs", "cjs", "jsx"];
 const TYPESCRIPT: &[&str] = &["ts", "mts", "cts", "tsx"];
 const PYTHON: &[&str] = &["py", "pyi"];
 
 pub fn check() -> anyhow::Result<()> {
-    let list = std::fs::read_to_string(tools::root().join(UNCHECKED))?;
-    let unchecked: BTreeSet<_> = list.lines().filter(|line| !line.starts_with('#')).collect();
-    let mut files = crate::sources::all()?.clone();
-    for file in &unchecked {
-        // Otherwise a new file of that name would not be checked.
-        ensure!(files.remove(*file), "{UNCHECKED} lists {file}, which is gone; remove that line");
-    }
-    let of = |endings: &[&str]| -> Vec<&str> {
-        let has_ending = |file: &&str| endings.iter().any(|it| file.ends_with(&format!(".{it}")));
-        files.iter().map(String::as_str).filter(has_ending).collect()
-    };
-    let (javascript, typescript, python) = (of(JAVASCRIPT), of(TYPESCRIPT), of(PYTHON));
+    let unchecked = exempt_files(UNCHECKED)?;
+    let javascript = files_of(JAVASCRIPT, &unchecked)?;
+    let typescript = files_of(TYPESCRIPT, &unchecked)?;
+    let python = files_of(PYTHON, &unchecked)?;
+    let java = files_of(&["java"], &unchecked)?;
+    let formatted = files_of(TYPESCRIPT, &exempt_files(UNFORMATTED)?)?;
     steps::long(
         "scripts",
-        "ESLint, tsc, ruff, mypy and Checkstyle",
+        "ESLint, Prettier, tsc, ruff, mypy and Checkstyle",
         "all scripts are in order",
         || {
             steps::all([
                 eslint(&[&javascript[..], &typescript].concat()),
+                prettier(&formatted),
                 // JavaScript has no annotations, so what cannot be inferred may be anything.
                 tsc(&sources(&javascript), false, &unchecked),
                 tsc(&sources(&typescript), true, &unchecked),
                 python::lint(&python),
                 python::check_types(&sources(&python)),
-                checkstyle(&of(&["java"])),
+                checkstyle(&java),
             ])
         },
     )
+}
+
+/// Reads a list of files that a check leaves alone.
+fn exempt_files(list: &str) -> anyhow::Result<BTreeSet<&'static str>> {
+    let all = crate::sources::all()?;
+    let text = std::fs::read_to_string(tools::root().join(list))?;
+    let mut exempt = BTreeSet::new();
+    for line in text.lines().filter(|line| !line.starts_with('#')) {
+        // Otherwise a new file of that name would not be checked.
+        let Some(file) = all.get(line) else {
+            bail!("{list} lists {line}, which is gone; remove that line");
+        };
+        exempt.insert(file.as_str());
+    }
+    Ok(exempt)
+}
+
+fn files_of(endings: &[&str], exempt: &BTreeSet<&str>) -> anyhow::Result<Vec<&'static str>> {
+    let has_ending = |file: &str| endings.iter().any(|end| file.ends_with(&format!(".{end}")));
+    let all = crate::sources::all()?.iter().map(String::as_str);
+    Ok(all.filter(|file| has_ending(file) && !exempt.contains(file)).collect())
 }
 
 /// Those whose types are checked here: no tests, and none that are checked with their project.
@@ -55,14 +73,30 @@ fn sources<'a>(files: &[&'a str]) -> Vec<&'a str> {
     files.iter().copied().filter(|file| !is_test(file) && !has_project(file)).collect()
 }
 
-fn eslint(files: &[&str]) -> anyhow::Result<()> {
+/// A program of `xtask/lint/package.json`, which runs in the root.
+fn npm_tool(name: &str) -> anyhow::Result<Command> {
     let dir = tools::root().join(LINT);
-    let (package, modules) = (dir.join("package.json"), dir.join("node_modules"));
-    let done = "installed ESLint from npm";
+    let package = dir.join("package.json");
+    let modules = dir.join("node_modules");
+    let done = "installed ESLint and Prettier from npm";
     clients::once("scripts", done, &package, &modules, || clients::npm_install(&dir))?;
-    let mut eslint = Command::new(modules.join(".bin/eslint"));
-    eslint.arg("--config").arg(dir.join("eslint.config.mjs")).arg("--max-warnings=0");
-    tools::run(eslint.args(files).current_dir(tools::root())).context("ESLint found faults")
+    let mut tool = Command::new(modules.join(".bin").join(name));
+    tool.current_dir(tools::root());
+    Ok(tool)
+}
+
+fn eslint(files: &[&str]) -> anyhow::Result<()> {
+    let mut eslint = npm_tool("eslint")?;
+    eslint.arg("--config").arg(tools::root().join(LINT).join("eslint.config.mjs"));
+    tools::run(eslint.arg("--max-warnings=0").args(files)).context("ESLint found faults")
+}
+
+fn prettier(files: &[&str]) -> anyhow::Result<()> {
+    let mut prettier = npm_tool("prettier")?;
+    prettier.args(["--check", "--log-level=warn"]).args(files);
+    tools::run(&mut prettier).with_context(|| {
+        format!("format the files above: `{LINT}/node_modules/.bin/prettier --write FILE`")
+    })
 }
 
 fn checkstyle(files: &[&str]) -> anyhow::Result<()> {

@@ -3,6 +3,7 @@
 mod imports;
 
 pub mod circles;
+pub mod dense;
 pub mod markdown;
 
 use std::collections::BTreeSet;
