@@ -20,7 +20,6 @@ pub enum Unit {
     PerSecond,
     EventsPerSecond,
     Bytes,
-    Nanos,
     Percent,
     Kib,
     Micros,
@@ -119,7 +118,6 @@ impl Result {
 impl Unit {
     fn number(self, value: f64) -> String {
         match self {
-            Unit::Nanos => thousands(value),
             Unit::Kib if value >= 1_000.0 => thousands(value),
             Unit::Percent => format!("{value:.2}"),
             Unit::PerSecond if value < 100.0 => format!("{value:.1}"),
@@ -133,7 +131,6 @@ impl Unit {
             Unit::PerSecond => "/s",
             Unit::EventsPerSecond => " events/s",
             Unit::Bytes => " bytes",
-            Unit::Nanos => " ns",
             Unit::Percent => " %",
             Unit::Kib => " KiB",
             Unit::Micros => " µs",
