@@ -169,7 +169,8 @@ fn a_path_climbs_one_module_at_most() {
 fn few_files_use_each_other_in_a_circle() {
     let mut faults = String::new();
     for src in CRATES {
-        let files = without_test_modules(sources(src));
+        let mut files = without_test_modules(sources(src));
+        files.retain(|file| !file.is_generated());
         for circle in circles(src, &files) {
             if circle.len() > CIRCLE_FILES_MAX {
                 let _ = writeln!(faults, "{src}: {} files: {}", circle.len(), circle.join(" "));
