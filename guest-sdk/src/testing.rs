@@ -28,6 +28,7 @@ mod expected;
 mod fakes;
 mod replicated;
 mod schedule;
+mod setters;
 mod test_host;
 mod text_file;
 mod together;

@@ -4,8 +4,9 @@ use std::fmt::Debug;
 
 use prost::Message;
 
+use super::setters::command_setters;
 use super::together::ONLY_COMMANDS;
-use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
+use super::{Then, invocation_of, reencoded, reencoded_reply};
 use crate::context::{Context, Invocation};
 use crate::instance::replicated::{ONLY_FOREVER, within_limits};
 use crate::outcome::{Handled, StateChange};
@@ -34,29 +35,7 @@ impl<E: Replicated> ReplicatedScenario<E> {
         self
     }
 
-    /// The time of the next commands, in milliseconds since 1970; the default is 0.
-    pub fn at_ms(mut self, now_ms: u64) -> Self {
-        self.invocation.now_ms = now_ms;
-        self
-    }
-
-    /// The seed for the random numbers of the next commands; the default is 0.
-    pub fn with_seed(mut self, seed: u64) -> Self {
-        self.invocation.seed = seed;
-        self
-    }
-
-    /// The metadata of the next commands; the default is none.
-    pub fn with_metadata<const N: usize>(mut self, entries: [(&str, &str); N]) -> Self {
-        self.invocation.metadata = metadata_of(entries, &self.invocation);
-        self
-    }
-
-    /// Gives the next commands a setting.
-    pub fn with_setting(mut self, name: &str, value: &str) -> Self {
-        set_setting(&mut self.invocation, name, value);
-        self
-    }
+    command_setters!();
 
     /// Runs one command: `when(Cart::add_item, AddLineItem { .. })`.
     pub fn when<C, R>(mut self, handler: Handler<E, C, R>, command: C) -> Then<Self, R>

@@ -6,8 +6,9 @@ use std::time::Duration;
 use prost::Message;
 
 use super::schedule::{self, Schedule, Timed};
+use super::setters::command_setters;
 use super::together::{Participant, Party};
-use super::{Then, invocation_of, metadata_of, reencoded, reencoded_reply, set_setting};
+use super::{Then, invocation_of, reencoded, reencoded_reply};
 use crate::context::{Context, Invocation, Outcome};
 use crate::instance::value::finish;
 use crate::lifetime::Ending;
@@ -46,29 +47,7 @@ impl<V: Value> ValueScenario<V> {
         self
     }
 
-    /// The time of the next commands, in milliseconds since 1970; the default is 0.
-    pub fn at_ms(mut self, now_ms: u64) -> Self {
-        self.invocation.now_ms = now_ms;
-        self
-    }
-
-    /// The seed for the random numbers of the next commands; the default is 0.
-    pub fn with_seed(mut self, seed: u64) -> Self {
-        self.invocation.seed = seed;
-        self
-    }
-
-    /// The metadata of the next commands; the default is none.
-    pub fn with_metadata<const N: usize>(mut self, entries: [(&str, &str); N]) -> Self {
-        self.invocation.metadata = metadata_of(entries, &self.invocation);
-        self
-    }
-
-    /// Gives the next commands a setting.
-    pub fn with_setting(mut self, name: &str, value: &str) -> Self {
-        set_setting(&mut self.invocation, name, value);
-        self
-    }
+    command_setters!();
 
     /// Gives the entity's type the setting [`expire_after`](crate::EntityType::expire_after), which a
     /// scenario cannot read from `export!`. A given state counts as written when the next command or

@@ -97,7 +97,7 @@ fn members(source: &str, name: &str) -> Vec<String> {
         if !(is_all_public || is_impl || declares("pub struct ")) {
             continue;
         }
-        for (_, member) in visible(body(rest), 4) {
+        for member in declarations_in(body(rest), source) {
             let Some(member) = member.strip_prefix("pub ").or(is_all_public.then_some(member))
             else {
                 continue;
@@ -111,6 +111,19 @@ fn members(source: &str, name: &str) -> Vec<String> {
                 None if ["", "where"].contains(&word(member)) => {}
                 None => found.push(format!("::{}", word(member))),
             }
+        }
+    }
+    found
+}
+
+/// The text from each declaration in a body on. A macro without arguments stands for the declarations that it has.
+fn declarations_in<'a>(block: &'a str, source: &'a str) -> Vec<&'a str> {
+    let mut found = Vec::new();
+    for (line, rest) in visible(block, 4) {
+        let called = line.strip_suffix("!();");
+        match called.and_then(|name| source.find(&format!("macro_rules! {name} {{"))) {
+            Some(start) => found.extend(visible(body(&source[start..]), 8).map(|(_, rest)| rest)),
+            None => found.push(rest),
         }
     }
     found
