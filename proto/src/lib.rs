@@ -12,6 +12,10 @@ tonic::include_proto!("stead");
 pub mod admin {
     pub mod v1 {
         tonic::include_proto!("stead.admin.v1");
+
+        impl LiveRevision {
+            pub const TYPE_NAME: &str = "stead.admin.v1.LiveRevision";
+        }
     }
 }
 
@@ -68,5 +72,18 @@ pub mod grpc {
 pub mod google {
     pub mod api {
         tonic::include_proto!("google.api");
+    }
+
+    pub mod rpc {
+        /// `google.rpc.Status`, which gRPC sends in a trailer if an error has details.
+        #[derive(Clone, PartialEq, prost::Message)]
+        pub struct RpcStatus {
+            #[prost(int32, tag = "1")]
+            pub code: i32,
+            #[prost(string, tag = "2")]
+            pub message: String,
+            #[prost(message, repeated, tag = "3")]
+            pub details: Vec<prost_types::Any>,
+        }
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 
+use prost::Message as _;
 use stead_proto::admin::v1 as api;
 use stead_proto::time;
 
 use crate::entities::crash_report;
 use crate::errors::{from_deploy, from_store};
 use crate::{Admin, page, verify};
-use stead_common::{Digest, Revision, Status};
+use stead_common::{Digest, Message, Revision, Status};
 use stead_journal::ModuleRecord;
 use stead_registry::deploy::messages::{deploy_request, deploy_response, grants, rule};
 use stead_registry::{Allowed, DeployError, Service, describe_service};
@@ -33,9 +34,12 @@ impl Admin {
     }
 
     /// Adds what is live to the reason why a revision was not made.
-    pub(crate) fn with_live(&self, status: Status) -> Status {
-        let message = format!("{}\n{}", status.message, self.registry.live().told());
-        Status { message, ..status }
+    pub(crate) fn with_live(&self, mut status: Status) -> Status {
+        let live = self.registry.live();
+        status.message = format!("{}\n{}", status.message, live.told());
+        let detail = api::LiveRevision { revision: live.revision.0 };
+        status.details.push(Message::new(api::LiveRevision::TYPE_NAME, detail.encode_to_vec()));
+        status
     }
 
     pub(crate) async fn roll_back(

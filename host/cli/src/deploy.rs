@@ -86,8 +86,7 @@ pub fn plan_request(
 
 /// Adds what is live to a failure, unless the host has done so.
 async fn with_live(admin: &mut AdminConnection, mut failed: Failed, before: u64) -> Failed {
-    let last = failed.message.lines().last().unwrap_or_default();
-    if last == "nothing is live" || last.starts_with("revision ") && last.contains(" is live") {
+    if failed.detail_types.iter().any(|name| name == api::LiveRevision::TYPE_NAME) {
         return failed;
     }
     let asked = tokio::time::timeout(limits::CLIENT_CONNECT_TIMEOUT, admin.services()).await;

@@ -36,11 +36,13 @@ pub struct Failed {
     pub code: Option<Code>,
     /// Says what is wrong and what to do. Several errors have a line each.
     pub message: String,
+    /// The names of the types of the details that the host has sent.
+    pub detail_types: Vec<String>,
 }
 
 impl Failed {
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, code: None, message: message.into() }
+        Self { exit, code: None, message: message.into(), detail_types: Vec::new() }
     }
 
     /// An error on this machine.
@@ -62,7 +64,12 @@ impl Failed {
 
     /// An error that the host answered.
     pub fn status(code: Code, message: impl Into<String>) -> Self {
-        Self { exit: Exit::Refused, code: Some(code), message: message.into() }
+        Self {
+            exit: Exit::Refused,
+            code: Some(code),
+            message: message.into(),
+            detail_types: Vec::new(),
+        }
     }
 
     /// One line of JSON: `{"error":{"exit":"refused","code":"not_found","message":".."}}`.

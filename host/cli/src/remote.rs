@@ -7,6 +7,8 @@ use std::future::poll_fn;
 use std::path::Path;
 
 use http::{Request, Response, StatusCode};
+use prost::Message;
+use stead_proto::google::rpc::RpcStatus;
 use tonic::body::Body;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
@@ -104,7 +106,7 @@ impl Remote {
             "" => "the host gave no reason",
             message => message,
         };
-        Failed::status(code, message)
+        Failed { detail_types: detail_types(status), ..Failed::status(code, message) }
     }
 
     fn broken(&self, cause: &(dyn Error + 'static)) -> Failed {
@@ -162,6 +164,12 @@ fn unreachable_host(url: &str, port: HostPort, error: &(dyn Error + 'static)) ->
         "cannot reach {url}: {reason}; name another host with {}",
         port.flag()
     ))
+}
+
+fn detail_types(status: &tonic::Status) -> Vec<String> {
+    let details = RpcStatus::decode(status.details()).unwrap_or_default().details;
+    let names = details.iter().filter_map(|detail| detail.type_url.rsplit('/').next());
+    names.map(str::to_owned).collect()
 }
 
 fn innermost(error: &(dyn Error + 'static)) -> String {

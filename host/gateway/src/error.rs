@@ -13,6 +13,7 @@ use crate::body::Body;
 use crate::limits;
 use stead_codec::frame::{GRPC_MESSAGE, GRPC_STATUS};
 use stead_common::{Code, Status};
+use stead_proto::google::rpc::RpcStatus;
 
 pub const GRPC_DETAILS: HeaderName = HeaderName::from_static("grpc-status-details-bin");
 pub const GRPC_ACCEPT_ENCODING: HeaderName = HeaderName::from_static("grpc-accept-encoding");
@@ -25,17 +26,6 @@ pub const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Control characters, non-ASCII characters and the percent sign.
 const IN_GRPC_MESSAGE: &AsciiSet = &CONTROLS.add(b'%');
-
-/// `google.rpc.Status`.
-#[derive(Clone, PartialEq, prost::Message)]
-struct RpcStatus {
-    #[prost(int32, tag = "1")]
-    code: i32,
-    #[prost(string, tag = "2")]
-    message: String,
-    #[prost(message, repeated, tag = "3")]
-    details: Vec<prost_types::Any>,
-}
 
 /// A response of trailers only.
 pub fn grpc(status: &Status) -> Response<Body> {
