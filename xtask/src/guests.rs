@@ -25,14 +25,14 @@ pub const PARENTS: [&str; 2] = ["examples", "tests/guests"];
 /// Tests count the instructions of these, so they are always built as users build them.
 const WITH_BUDGETS: [&str; 2] = [CART, "tck-every-kind"];
 /// With other settings than those of `stead build`, cargo would compile all build dependencies again.
-const RELEASE_PROFILE: [(&str, &str); 3] = [
+const RELEASE_PROFILE: [(&str, &str); 4] = [
+    ("CARGO_PROFILE_RELEASE_LTO", "fat"),
     ("CARGO_PROFILE_RELEASE_PANIC", "abort"),
     ("CARGO_PROFILE_RELEASE_STRIP", "debuginfo"),
     ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1"),
 ];
-/// Optimising a guest as a whole takes most of its build.
-const QUICK_PROFILE: [(&str, &str); 2] =
-    [("CARGO_PROFILE_RELEASE_LTO", "off"), ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")];
+/// Saves a third of a guest's build. Another setting of LTO would have cargo compile all build dependencies again.
+const QUICK_PROFILE: [(&str, &str); 1] = [("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")];
 
 /// The guest `misbehaving-NAME` is a copy of this one, with NAME in its selector.
 const MISBEHAVING: &str = "misbehaving";
@@ -302,7 +302,6 @@ impl Guest {
     pub fn compile_ahead(&self) -> anyhow::Result<()> {
         let mut command = cargo::cargo(&["rustc", "--lib", "--crate-type=cdylib", "--release"]);
         command.args(["--target", GUEST_TARGET, "--package", &self.name]).envs(RELEASE_PROFILE);
-        command.env("CARGO_PROFILE_RELEASE_LTO", "fat");
         command.args(["--", "-C", "link-arg=-zstack-size=65536"]);
         tools::output(cargo::at_low_priority(&mut command)).map(drop)
     }

@@ -28,15 +28,15 @@ const WASI_HANDLER: &str = "wasi:http/incoming-handler@";
 
 /// Overrides the release profile of the package. The names of functions stay in the module, because backtraces
 /// of traps need them.
-const PROFILE: [(&str, &str); 3] = [
+const PROFILE: [(&str, &str); 4] = [
+    ("CARGO_PROFILE_RELEASE_LTO", "fat"),
     ("CARGO_PROFILE_RELEASE_PANIC", "abort"),
     ("CARGO_PROFILE_RELEASE_STRIP", "debuginfo"),
     ("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1"),
 ];
 
-/// The same, unless the user has set the variable.
-const OPTIMISATION: [(&str, &str); 2] =
-    [("CARGO_PROFILE_RELEASE_OPT_LEVEL", "3"), ("CARGO_PROFILE_RELEASE_LTO", "fat")];
+/// It is 3, unless the user has set this variable.
+const OPT_LEVEL: &str = "CARGO_PROFILE_RELEASE_OPT_LEVEL";
 
 /// Rust's own default is 1 MiB, which every hot entity would reserve.
 const STACK_BYTES: usize = 64 * 1024;
@@ -135,10 +135,8 @@ async fn compile(dir: &Path, package: &Package, options: &BuildOptions) -> anyho
     }
     cargo.args(["--", "-C", &format!("link-arg=-zstack-size={STACK_BYTES}")]);
     cargo.envs(PROFILE);
-    for (variable, value) in OPTIMISATION {
-        if std::env::var_os(variable).is_none() {
-            cargo.env(variable, value);
-        }
+    if std::env::var_os(OPT_LEVEL).is_none() {
+        cargo.env(OPT_LEVEL, "3");
     }
     let failed = || match options.messages {
         ToolMessages::Shown => {
