@@ -15,4 +15,5 @@ mod old_examples;
 mod projects;
 mod releases;
 mod sdks;
+mod slow;
 mod stores;

@@ -14,7 +14,6 @@ mod cli;
 pub mod consumers;
 mod crash;
 mod deploy;
-mod documents;
 pub mod durable_streams;
 pub mod edges;
 mod examples;

@@ -13,11 +13,23 @@ use crate::tools::programs::{self, Program};
 use crate::{cargo, clients, dist, releases, steps, tools};
 
 pub const HOST: &str = "host";
-/// Among the needs of a suite: every guest in Rust that tests use.
+/// Among the needs of a suite: the guests in Rust that the default suites use.
 pub const RUST_GUESTS: &str = "rust-guests";
 /// Among the needs of a suite: a host that carries the built TypeScript SDK, for `stead new`.
 pub const HOST_WITH_SDK: &str = "host-with-sdk";
-const ONLY_FOR_BENCHMARKS: [&str; 4] = ["cart-totals", "lots", "lots-without-view", "many-carts"];
+/// No default suite uses these. They are built if a suite names them, or when a test asks.
+const RARE_GUESTS: [&str; 10] = [
+    "calendars",
+    "cart-totals",
+    "jobs",
+    "lots",
+    "lots-without-view",
+    "many-carts",
+    "readings",
+    "sessions",
+    "shared-document",
+    "shopping-cart-wasip2",
+];
 
 /// The folder of a run, with its programs and a file for each fixture: empty, or with the error.
 pub struct Fixtures {
@@ -88,8 +100,7 @@ impl Fixtures {
         let guests = guests::all()?;
         let rust = guests.iter().filter(|it| it.is_rust()).map(|guest| guest.name.as_str());
         let is_needed = |name: &&str| {
-            needs.contains(name)
-                || needs.contains(&RUST_GUESTS) && !ONLY_FOR_BENCHMARKS.contains(name)
+            needs.contains(name) || needs.contains(&RUST_GUESTS) && !RARE_GUESTS.contains(name)
         };
         let rust: Vec<_> = rust.filter(is_needed).collect();
         let is_other =

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::Test;
 use super::fixtures::Fixtures;
-use crate::{cargo, sources, tools};
+use crate::{cargo, guests, sources, tools};
 
 /// The tests of new projects run these.
 pub const TEMPLATES: &str = "host/cli/templates/";
@@ -72,10 +72,11 @@ impl Target {
             _ => (package_name, "--lib".into()),
         };
         let package_dir = Path::new(package["manifest_path"].as_str()?).parent()?;
-        let name = if package_dir.starts_with(tools::root().join("examples")) {
-            format!("examples/{name}")
-        } else {
-            name.to_owned()
+        // The tests of guests are named by their folder, in every language.
+        let is_parent = |parent: &&str| package_dir.starts_with(tools::root().join(parent));
+        let name = match guests::PARENTS.into_iter().find(is_parent) {
+            Some(parent) => format!("{parent}/{name}"),
+            None => name.to_owned(),
         };
         Some(Self {
             name,

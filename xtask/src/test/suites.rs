@@ -59,13 +59,7 @@ pub const SUITES: &[Suite] = &[
     Suite {
         name: "sdks",
         about: "the SDKs in TypeScript and Python, and the tests of all examples",
-        tests: &[
-            "guest-sdk/",
-            "examples/",
-            "tests/guests/",
-            "e2e::manual::",
-            "e2e::outgoing::sdks::",
-        ],
+        tests: &["guest-sdk/", "examples/", "tests/guests/", "e2e::sdks::"],
         needs: &["typescript", "typescript-packages", "python", "manual-ts", "manual-py"],
         ..CI
     },
@@ -91,6 +85,7 @@ pub const SUITES: &[Suite] = &[
             "shopping-cart-ts",
             "shopping-cart-py",
             "shopping-cart-c",
+            "shopping-cart-wasip2",
             "shopping-cart-go",
             "tck-model-ts",
             "tck-model-py",
@@ -129,7 +124,7 @@ pub const SUITES: &[Suite] = &[
         name: "stores",
         about: "deletion, queries, schedules and backups, on SQLite and in clusters",
         tests: &["e2e::stores::"],
-        needs: &[RUST_GUESTS, "postgresql", "faketime"],
+        needs: &[RUST_GUESTS, "postgresql", "faketime", "calendars", "sessions"],
         ..CI
     },
     Suite {
@@ -151,6 +146,13 @@ pub const SUITES: &[Suite] = &[
         about: "NATS and Apache Kafka; needs Java and Maven",
         tests: &["e2e::brokers::"],
         needs: &["topics", "clients", "nats", "kafka"],
+        ..CI
+    },
+    Suite {
+        name: "slow",
+        about: "the slowest tests of one node",
+        tests: &["e2e::slow::"],
+        needs: &[RUST_GUESTS, "postgresql", "shared-document"],
         ..CI
     },
     Suite {
