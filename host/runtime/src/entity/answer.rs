@@ -25,7 +25,7 @@ pub(crate) struct PendingAnswer {
 
 /// What comes between the commit and the response.
 ///
-/// These steps run on the task of the call, and end if the caller goes away. What must follow a write in any case
+/// These steps run on the task of the call, and end if the caller goes away. Work that must follow a write in any case
 /// belongs in its [`FollowUp`](crate::entity::follow_up::FollowUp).
 pub(crate) enum AfterCommit {
     /// The host has answered, without the entity's state.
