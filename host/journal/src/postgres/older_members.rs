@@ -41,27 +41,30 @@ pub struct OlderMember {
 }
 
 /// The members below a level, after watching them for a lease.
-enum Watched {
+enum WatchedMembers {
     Running(OlderMember),
     Silent(Vec<OlderMember>),
 }
 
-async fn watch(connection: &mut PgConnection, level: NodeLevel) -> Result<Watched, sqlx::Error> {
+async fn watch(
+    connection: &mut PgConnection,
+    level: NodeLevel,
+) -> Result<WatchedMembers, sqlx::Error> {
     let silent = read(connection, level).await?;
     let began = clock::now();
     while !silent.is_empty() && began.elapsed() < OLDER_MEMBER_SILENT_FOR {
         tokio::time::sleep(FAST_LEASE_RENEW_EVERY).await;
         let present = read(connection, level).await?;
         if let Some(running) = present.into_iter().find(|member| !silent.contains(member)) {
-            return Ok(Watched::Running(running));
+            return Ok(WatchedMembers::Running(running));
         }
     }
-    Ok(Watched::Silent(silent))
+    Ok(WatchedMembers::Silent(silent))
 }
 
 /// Whether a member of any earlier release renews its lease.
 pub async fn any_runs(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    Ok(matches!(watch(connection, NodeLevel::OURS).await?, Watched::Running(_)))
+    Ok(matches!(watch(connection, NodeLevel::OURS).await?, WatchedMembers::Running(_)))
 }
 
 /// Returns a member that is too old and runs. If all are silent, declares them dead: they were killed, or the store is
@@ -70,8 +73,8 @@ pub async fn fence_unless_running(
     connection: &mut PgConnection,
 ) -> Result<Option<OlderMember>, sqlx::Error> {
     let silent = match watch(connection, OLDEST_NEIGHBOUR.level).await? {
-        Watched::Running(member) => return Ok(Some(member)),
-        Watched::Silent(members) => members,
+        WatchedMembers::Running(member) => return Ok(Some(member)),
+        WatchedMembers::Silent(members) => members,
     };
     for member in silent {
         let fence = sqlx::query(FENCE)
