@@ -35,7 +35,7 @@ make_system() {
     mount --types proc proc "$system/proc"
     mount --rbind /sys "$system/sys"
     mount --rbind /dev "$system/dev"
-    as root update-ca-certificates >/dev/null
+    as root update-ca-certificates >/dev/null 2>&1
     as root useradd --create-home stranger
 }
 
@@ -53,6 +53,8 @@ add_rustup() {
     for target in $(rustup target list --installed | grep wasm32); do
         as root rustup target remove --toolchain "${toolchain##*/}" "$target" 2>/dev/null
     done
+    # Both users share it, and rustup writes there.
+    chmod -R a+rwX "$system/opt/rustup"
 }
 
 # Copies the files of the working tree, so that a change is tested before its commit.

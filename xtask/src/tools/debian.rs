@@ -46,6 +46,10 @@ pub fn install(packages: &[&str]) -> anyhow::Result<()> {
     let mut packages = BTreeSet::from_iter(packages.iter().copied());
     packages.extend(unfinished.split_whitespace());
     let packages = Vec::from_iter(packages);
+    // The note was that of an installation which has ended meanwhile.
+    if packages.is_empty() {
+        return Ok(());
+    }
     // A service that was there before is somebody's, and stays as it is.
     let is_ours = |(package, service): &(&str, &str)| {
         let is_new = !Path::new("/etc/init.d").join(service).exists();
