@@ -193,8 +193,9 @@ async fn the_expiry_of_an_earlier_release_outlasts_a_deletion_and_a_restore() {
     let site = deployed(StoreKind::Sqlite, 0).await;
     site.run(SESSION, FOR_AN_HOUR).await;
     let store = stop(site).await;
-    // That release stored no marks. The search for them is due again after the outage.
+    // That release stored no marks. Nor has it noted that the search for them is done.
     execute(&store, "DELETE FROM retention WHERE seq > 0").await;
+    execute(&store, "DELETE FROM view_row WHERE key = ' retention'").await;
     let site = node(store, DAY, "1h").await;
     site.logs("restores now find the expiries").await;
     site.run(SESSION, &["delete"]).await;
