@@ -122,10 +122,13 @@ async fn oversized_message() {
         assert_eq!(message, "the request has more than 4194304 bytes");
     }
     // One body only announces the size, the other has it.
-    for body in [&frame(&body)[..8], &frame(&body)] {
+    for (body, message) in [
+        (&frame(&body)[..8], "the message has 4194305 bytes; the limit is 4194304"),
+        (&frame(&body), "the request has more than 4194304 bytes"),
+    ] {
         let ended = host.grpc(&add_item(), body, &[]).await;
         assert_eq!(ended.status, RESOURCE_EXHAUSTED, "{ended:?}");
-        assert_eq!(ended.message, "the message has 4194305 bytes; the limit is 4194304");
+        assert_eq!(ended.message, message);
     }
     host.add("ada", "kettle", 1).await.ok();
     assert_eq!(host.cart("ada").await["kettle"], 1, "the host goes on");
