@@ -14,6 +14,7 @@ use stead_common::testing::PATIENCE;
 use stead_tests::cluster::{Cluster, Setup};
 use stead_tests::eventually::{becomes, eventually};
 use stead_tests::functions::{FunctionLoad, GUESTS, move_to};
+use stead_tests::host::Options;
 use stead_tests::load::{Load, Outcome, try_once};
 use stead_tests::model::{EVENT_SOURCED, emit, forward};
 use stead_tests::rng::Rng;
@@ -254,13 +255,13 @@ async fn views_are_served_and_rebuilt_beside_a_node_of_the_newest_release() {
 async fn a_node_of_the_newest_release_takes_part_until_a_later_feature_is_in_use() {
     let release = files::release();
     let mut cluster = Setup::nodes(2).prepare();
-    cluster.try_add(|options| options.binary(&release)).await.expect("the release starts");
+    // Otherwise the tombstones of erasures stay for a day.
+    let brief = |options: Options| options.env("STEAD_TEST_SMALL_LIMITS", "TOMBSTONE_KEPT");
+    cluster.try_add(|options| brief(options).binary(&release)).await.expect("the release starts");
     for guest in ["tck-every-kind", cart::GUEST] {
         cluster.host(0).deploy(guest).await;
     }
-    // Otherwise the tombstones of erasures stay for a day.
-    let new = cluster.try_add(|options| options.env("STEAD_TEST_SMALL_LIMITS", "TOMBSTONE_KEPT"));
-    new.await.expect("the node starts");
+    cluster.try_add(brief).await.expect("the node starts");
     takes_part(&cluster, 1).await;
     let version = env!("CARGO_PKG_VERSION");
     let status = cluster.host(1).stead(&["cluster", "status"]).await.ok().stdout;

@@ -22,10 +22,12 @@ const SOURCE: &str = r#"syntax = "proto3"; import "stead/options.proto"; import 
     message Found { repeated Lot lots = 1; }
     message Total { int64 total = 1; }
     message Mixed { repeated Lot lots = 1; int64 total = 2; }
+    message Best { string seller = 1; int64 cents = 2; }
+    message Ranking { repeated Best sellers = 1; }
     message Paged { string page_token = 1; }
     service Lots {
         rpc List(Nothing) returns (Found); rpc Of(Ask) returns (Found); rpc Sum(Nothing) returns (Total);
-        rpc Mix(Nothing) returns (Mixed); rpc Half(Paged) returns (Found);
+        rpc Mix(Nothing) returns (Mixed); rpc Half(Paged) returns (Found); rpc Rank(Nothing) returns (Ranking);
     }"#;
 
 struct InMemory;
@@ -257,6 +259,6 @@ fn a_query_that_reads_all_rows_says_why() {
 fn a_text_that_only_the_rules_of_69c1b509_accept_still_works() {
     // In PostgreSQL the last name is the column, which is not grouped.
     let text = r#"SELECT seller, max(cents) AS "Cents" FROM lots GROUP BY seller ORDER BY cents"#;
-    let method = declared("List", text).unwrap();
+    let method = declared("Rank", text).unwrap();
     assert_eq!(method.query().edition, crate::tree::SqlEdition::First);
 }

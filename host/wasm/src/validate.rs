@@ -458,6 +458,8 @@ mod tests {
     #[test]
     fn information_comes_back_as_it_was() {
         for flags in 0..1_u64 << 13 {
+            // Two bits are no longer in use.
+            let flags = flags & !(0b11 << 10);
             let bytes = ((flags * 12_345) << 16 | flags).to_le_bytes();
             assert_eq!(ModuleInfo::from_bytes(bytes).to_bytes(), bytes);
         }
