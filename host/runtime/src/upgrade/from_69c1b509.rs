@@ -273,7 +273,7 @@ impl ReadingStart<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stead_common::broker::{BrokerTopic, Brokers, VoidBrokers};
+    use stead_common::broker::{BrokerTopic, LogIdentity, TopicLog, VoidBrokers};
     use stead_common::telemetry::Metrics;
     use stead_journal::OwnedShards;
     use stead_journal::memory::MemoryStore;
@@ -286,11 +286,14 @@ mod tests {
         let journal =
             Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
         let topic = BrokerTopic { connection: "default".into(), name: "readings".into() };
-        let mut log = VoidBrokers.log(&topic, "sensors").await?;
-        log.kind = BrokerKind::Kafka;
-        log.identity.id = "log".into();
-        log.partitions = [(0, Ok(0..9))].into();
-        log.group = [(0, group)].into();
+        let log = TopicLog {
+            kind: BrokerKind::Kafka,
+            identity: LogIdentity { id: "log".into(), created_ns: 0 },
+            home: String::new(),
+            partitions: [(0, Ok(0..9))].into(),
+            group: [(0, group)].into(),
+            set_by_others: Default::default(),
+        };
         let older = SubscriptionRecord {
             furthest: [(0, 7)].into(),
             ..SubscriptionRecord::of(&topic, &log)
