@@ -1,6 +1,7 @@
 //! The basis of all other crates of the host: ids, errors, configuration, limits, time and metrics.
 //! It does no I/O, except that it reads the configuration, writes the log and asks the operating system about itself.
 
+pub mod account;
 pub mod backoff;
 pub mod broker;
 pub mod budget;

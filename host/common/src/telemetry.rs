@@ -112,6 +112,12 @@ pub struct LimitLabels {
     pub limit: Arc<str>,
 }
 
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+pub struct DroppedLabels {
+    pub work: &'static str,
+    pub reason: &'static str,
+}
+
 /// Makes histograms of times.
 #[derive(Clone)]
 pub struct Seconds;
@@ -240,6 +246,8 @@ metrics! {
     receipts_held: Gauge,
     /// Dead letters in the store. Only the owner of the first shard counts them.
     dead_letters: Gauge,
+    /// Pieces of work that will never be done, by kind and by reason: `operator`, `cancellation`, `deletion` or `erasure`.
+    dropped_work: Family<DroppedLabels, Counter>,
     /// How long the oldest work in this node's shards has been due, by kind.
     work_overdue_seconds: Family<WorkLabels, Gauge<f64, AtomicU64>>,
     /// Steps of background work that failed, as when the store is away, by kind.
