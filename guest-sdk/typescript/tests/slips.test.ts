@@ -184,6 +184,38 @@ export default action(Actor, { service: Notes });`;
   ]);
 });
 
+test("a strict host tells a property that was written from one that a spread has brought", () => {
+  const source = `${HEAD}import { message } from "@stead/sdk/protobuf";
+const Loan = message("test.Loan", () => [[1, "id", "string"], [2, "member", "string"]]);
+const Hold = message("test.Hold", () => [[1, "id", "string"], [2, "until", "string"]]);
+const Book = message("test.Book", () => [[1, "id", "string"], [2, "title", "string"], [3, "borrower", "string"]]);
+class Actor {
+  add(ctx, { text }) {
+    const loan = Loan.decode(Loan.encode(Loan({ id: "a", member: "ada" })));
+    const made = {
+      literal: () => ({ id: "a", member: "ada", title: "Dune" }),
+      complete: () => ({ id: "a", title: "Dune", borrower: "", member: "ada" }),
+      beside: () => ({ ...Book({}), until: Hold({}).until }),
+      spread: () => ({ ...loan, borrower: "ada" }),
+      whole: () => loan,
+    };
+    Book.encode(made[text]());
+    return {};
+  }
+  read() { return {}; }
+}
+export default action(Actor, { service: Notes });`;
+  const built = build({ "src/index.js": source }).component();
+  const dropped = (text: string) => {
+    const component = new Component(built);
+    component.watchSlips();
+    component.act("test.Notes", "Add", Note.encode({ text }));
+    return /the property (\w+) is dropped/.exec(component.printed())?.[1];
+  };
+  expect(["literal", "complete", "beside"].map(dropped)).toEqual(["member", "member", "until"]);
+  expect(["spread", "whole"].map(dropped)).toEqual([undefined, undefined]);
+});
+
 test("an error that an entity returns is named", async () => {
   expect(await changed(() => new Rejection(Code.FailedPrecondition, "already lent"))).toEqual([
     "warning: get returned a Rejection, which counts as a success: write `throw` in place of `return`",

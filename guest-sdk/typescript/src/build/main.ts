@@ -18,6 +18,7 @@ import { Failure } from "./failure.js";
 import { refuseFloatingWaits } from "./floating.js";
 import { generate, readDescriptors, write } from "./generate.js";
 import { silenceGoTools } from "./go-tools.js";
+import { writtenLiterals } from "./literals.js";
 import { load, rehearseLoad, startLoader, type Task } from "./loading.js";
 import { type Project, readProject } from "./project.js";
 import { withPlainHandlerErrors } from "./handler-errors.js";
@@ -91,7 +92,8 @@ async function prepared(project: Project, bundle: Bundle, set: FileDescriptorSet
   return { task: taskOf(bundle, unused, set, intl), optional };
 }
 
-function taskOf({ code, positions, wasm }: Bundle, unused: string[], set: FileDescriptorSet, intl: string): Task {
+function taskOf(bundle: Bundle, unused: string[], set: FileDescriptorSet, intl: string): Task {
+  const { code, positions, wasm } = bundle;
   const { version } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
   const sdk = `stead-sdk-typescript/${version}`;
   const linked = wasm.length > 0 ? linkWasm(readEngine(), wasm) : undefined;
@@ -99,6 +101,7 @@ function taskOf({ code, positions, wasm }: Bundle, unused: string[], set: FileDe
 descriptors: Uint8Array.fromBase64("${Buffer.from(withoutComments(set)).toString("base64")}"),
 positions: ${JSON.stringify(positions)},
 unused: ${JSON.stringify(unused)},
+literals: ${JSON.stringify(writtenLiterals(bundle))},
 intl: ${intl},${linked ? `\nwasm: ${linked.source},` : ""}
 sdk: "${sdk}" }`;
   // The bundle begins in the second line, as `positions` says.

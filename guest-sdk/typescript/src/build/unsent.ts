@@ -55,6 +55,17 @@ export function unusedMessageWarnings({ sources, tree }: Bundle): string[] {
   });
 }
 
+/** Tells whether a callee is a generated message type, or a method of a generated service. */
+export function makesMessageIn(tree: AnyNode): (callee: AnyNode) => boolean {
+  const declarators = ofType(tree, "VariableDeclarator");
+  const types = new Map(declarators.flatMap(messageDeclaredBy));
+  const services = new Set(declarators.flatMap(serviceDeclaredBy));
+  return (callee) => {
+    if (callee.type === "Identifier") return types.has(callee.name);
+    return callee.type === "MemberExpression" && callee.object.type === "Identifier" && services.has(callee.object.name);
+  };
+}
+
 function discardedInOwnCode(sources: Bundle["sources"], tree: AnyNode): AnyNode[] {
   const own = within(tree, (node) => !sources.hasOwnCode(node));
   return own.flatMap(discardedBy).sort((one, other) => one.start - other.start);

@@ -64,6 +64,8 @@ export interface Built {
   positions: Positions;
   /** The interfaces that `build/bundle.ts` has not seen the code use. The host refuses their calls, or comes too late. */
   unused: readonly string[];
+  /** The JSON of `build/literals.ts`. */
+  literals: string;
   /** The imported .wasm files, by their names. */
   wasm?: Record<string, Linked>;
   sdk: string;

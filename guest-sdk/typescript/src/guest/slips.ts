@@ -1,5 +1,6 @@
 // Prints slips for a strict host, which shows each of them once.
 
+import { knowLiterals, type WrittenLiteral } from "../slips/dropped.js";
 import { watchSlips } from "../slips/watch.js";
 import { built, engine } from "./engine.js";
 import { framesOf } from "./stack.js";
@@ -19,6 +20,7 @@ export function printSlips(): void {
     printed.add(text);
     engine.print(`${MARK}${text.replaceAll("\n", " ")}${placeInSource()}\n`);
   };
+  knowLiterals(JSON.parse(built.literals) as WrittenLiteral[]);
   watchSlips(report);
   watchPromises(report);
 }

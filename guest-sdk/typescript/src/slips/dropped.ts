@@ -22,6 +22,20 @@ interface Part {
   value: unknown;
 }
 
+/** An object literal in the user's code. */
+export interface WrittenLiteral {
+  names: string[];
+  /** It also has a spread, or a computed name. */
+  hasMore: boolean;
+}
+
+/** Empty in the test kit, which runs code that no build has seen. */
+let literals: readonly WrittenLiteral[] = [];
+
+export function knowLiterals(all: readonly WrittenLiteral[]): void {
+  literals = all;
+}
+
 /** A sentence for each. */
 export function droppedProperties(typeName: string, fields: Declaration, value: object): Set<string> {
   const found = new Set<string>();
@@ -103,7 +117,7 @@ function unknownProperty(
   const oneof = fields().find(([, name, , label]) => label === "oneof" && name === key)?.[4];
   const meant = oneof ? `${oneof}: { case: "${key}", value: .. }` : similarName(key, properties.keys());
   const isMisspelt = meant !== undefined && !(meant in owner);
-  if (!isMisspelt && isOfOtherMessage(owner, keys, key, properties)) return "";
+  if (!isMisspelt && isOfOtherMessage(owner, keys, key, properties) && !isWritten(keys, key)) return "";
   // An object of a class has more than its message on purpose.
   const isLiteral = Object.getPrototypeOf(owner) === Object.prototype;
   const isLost = isLiteral && given !== undefined;
@@ -119,6 +133,24 @@ function isOfOtherMessage(owner: object, keys: string[], key: string, wanted: Pr
     if (properties.size === 1) return keys.every((name) => name === key || name === "$type");
     // A spread leaves its properties side by side, unless it overwrites some, as in `{ ...state, ...command }`.
     return areAdjacent(keys, properties) || hasAll(owner, wanted);
+  });
+}
+
+/** Whether a literal that names the property makes an object with just these keys. */
+function isWritten(keys: string[], key: string): boolean {
+  return literals.some(({ names, hasMore }) => {
+    if (!names.includes(key)) return false;
+    if (!hasMore) return names.join() === keys.join();
+    // `{ ...state, id }` somewhere in the code says nothing about a request that is passed on as it came.
+    return names.every((name) => keys.includes(name)) && !isWholeMessage(keys);
+  });
+}
+
+function isWholeMessage(keys: string[]): boolean {
+  const own = keys.filter((name) => name !== "$type");
+  return messageTypes.some((type) => {
+    const properties = propertiesOf(declarationOf(type));
+    return own.length === properties.size && own.every((name) => properties.has(name));
   });
 }
 
