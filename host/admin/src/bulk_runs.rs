@@ -6,6 +6,7 @@ use stead_proto::admin::v1::update_bulk_run_request::Change;
 use crate::Admin;
 use crate::errors::from_store;
 use crate::limits::{BULK_DESCRIPTION_BYTES_MAX, BULK_RUN_KEPT, BULK_RUNS_MAX};
+use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::{Status, clock, text};
 use stead_runtime::receipt_sweep::{BulkRuns, OpenBulkRun};
 
@@ -14,7 +15,7 @@ impl Admin {
         &self,
         request: api::UpdateBulkRunRequest,
     ) -> Result<api::BulkRun, Status> {
-        let api::UpdateBulkRunRequest { run, change, task, description } = request;
+        let api::UpdateBulkRunRequest { run, change, task, description, skipped_lines } = request;
         let change = Change::try_from(change).map_err(|_| {
             Status::invalid_argument(format!("change is {change}; it must be NONE, OPEN or CLOSE"))
         })?;
@@ -37,7 +38,16 @@ impl Admin {
             let (open, runs) = (record.value.is_open(run), record.value);
             match (was_open, open) {
                 (false, true) => tracing::info!(run, description, "an operator began a bulk run"),
-                (true, false) => tracing::info!(run, description, "a bulk run has ended"),
+                (true, false) => {
+                    tracing::info!(run, description, "a bulk run has ended");
+                    let skipped = DroppedWork {
+                        work: OwedWork::BulkLine,
+                        reason: DropReason::Operator,
+                        count: skipped_lines,
+                        owner: description,
+                    };
+                    note_dropped(&self.metrics, skipped);
+                }
                 _ => {}
             }
             let rival = runs.open.into_iter().find(|it| it.task == task && it.run != run);

@@ -5,6 +5,7 @@
 //! sentences, its command and its page.
 
 mod cluster;
+mod dropped;
 mod failures;
 mod finding;
 mod groups;
@@ -70,6 +71,7 @@ impl Admin {
         );
         findings.extend(secrets);
         findings.extend(self.check_stalls());
+        findings.extend(dropped::findings(&self.metrics));
         findings.extend(self.check_overdue_work());
         findings.extend(self.check_crashed_entities());
         findings.extend(self.usage.failures.lock().findings());

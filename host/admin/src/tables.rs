@@ -6,6 +6,7 @@ use stead_proto::admin::v1::run_query_request::Format;
 use crate::{Admin, page};
 use stead_common::Status;
 use stead_query::AdHocQuery;
+use stead_runtime::consumer::AdHocAnswer;
 
 impl Admin {
     pub(crate) async fn list_tables(&self) -> Result<api::ListTablesResponse, Status> {
@@ -25,13 +26,14 @@ impl Admin {
         &self,
         request: api::RunQueryRequest,
     ) -> Result<api::RunQueryResponse, Status> {
-        let api::RunQueryRequest { query, format, page_size, page_token } = request;
+        let api::RunQueryRequest { query, format, page_size, page_token, fresh } = request;
         let format = Format::try_from(format).map_err(|_| {
             Status::invalid_argument(format!("format is {format}; it must be JSON_LINES or CSV"))
         })?;
         let (size, is_first) = (page::size(page_size)? as u32, page_token.is_empty());
         let (live, views) = (self.registry.live(), self.consumers.views());
-        let (columns, page) = views.ad_hoc(&live, query, (size, page_token)).await?;
+        let AdHocAnswer { columns, page, warnings } =
+            views.ad_hoc(&live, query, (size, page_token), fresh).await?;
         let text = match format {
             Format::Unspecified | Format::JsonLines => page.json_lines(&columns),
             Format::Csv => page.csv(&columns, is_first),
@@ -41,6 +43,7 @@ impl Admin {
             text,
             row_count: page.rows.len() as u32,
             next_page_token: page.next_page_token.unwrap_or_default(),
+            warnings,
         })
     }
 }

@@ -215,6 +215,7 @@ impl BulkCommand<'_> {
             change: change.into(),
             task: self.task,
             description,
+            skipped_lines: 0,
         }
     }
 
@@ -271,7 +272,7 @@ impl BulkCommand<'_> {
     }
 
     async fn send(&mut self, run: &mut SavedRun, counts: LineCounts) -> Result<(), Failed> {
-        let [opening, closing] = [Change::Open, Change::Close].map(|it| self.update(run, it));
+        let [opening, mut closing] = [Change::Open, Change::Close].map(|it| self.update(run, it));
         run.store = self.admin.call(AdminApi::update_bulk_run, opening.clone()).await?.store;
         self.progress.save(run).await?;
         let job = BulkJob {
@@ -283,6 +284,7 @@ impl BulkCommand<'_> {
         };
         sender::send(job, &mut self.progress, counts).await?;
         if self.progress.counts().await?.open() == 0 {
+            closing.skipped_lines = self.progress.newly_skipped().await?;
             // Before the end, after which --again would forget them.
             self.files.write_rejected(&mut self.progress).await?;
             self.admin.call(AdminApi::update_bulk_run, closing).await?;

@@ -83,9 +83,11 @@ impl QueryPages {
             format: self.format.into(),
             page_size: self.left.min(LIST_PAGE_MAX) as i32,
             page_token,
+            fresh: false,
         };
         let page = self.admin.call(AdminApi::run_query, request).await;
         let page = page.map_err(|failed| self.query.located(failed, !out.is_json()))?;
+        page.warnings.iter().for_each(|warning| out.warn(warning));
         self.left = self.left.saturating_sub(page.row_count as usize);
         self.token = Some(page.next_page_token.clone()).filter(|it| !it.is_empty());
         Ok(Some(page))

@@ -31,6 +31,7 @@ mod target;
 
 mod catching_up;
 mod comparison;
+mod completeness;
 mod freshness;
 mod live_rows;
 mod query;
@@ -46,6 +47,7 @@ mod delete;
 mod feed;
 mod status;
 mod table_transfer;
+mod unread;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -72,7 +74,7 @@ use stead_registry::{Registry, Start};
 
 pub use all_groups::{JournalGroup, all_groups};
 pub use feed::{FedEvent, Feed, FeedError, FeedFilter, FeedStart};
-pub use query::Views;
+pub use query::{AdHocAnswer, Views};
 pub use record::service_of;
 pub use status::GroupStatus;
 pub use stores::GroupStores;
@@ -214,6 +216,8 @@ impl Consumers {
         let accept = |record: &mut GroupRecord| record.gaps = record.gaps.saturating_sub(gaps);
         GroupRecord::change(journal, group, accept).await.map_err(unavailable)?;
         tracing::warn!(target: OPERATOR, group, gaps, "an operator accepted the gaps of a group");
+        // Each gap had at least one event.
+        unread::note_given_up(&self.inner.metrics, group, gaps);
         Ok(gaps)
     }
 

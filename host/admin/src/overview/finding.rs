@@ -6,6 +6,9 @@ use stead_proto::admin::v1::finding::Severity;
 use crate::limits::FINDING_DETAIL_BYTES_MAX;
 use stead_common::text;
 
+/// Each node counts its own, so findings of this kind add up. Their summary ends with the count.
+pub const DROPPED_WORK: &str = "dropped_work";
+
 /// Builds the message of the admin API, which describes the fields.
 #[derive(Clone, Debug)]
 pub struct Finding(pub api::Finding);
@@ -67,6 +70,12 @@ impl Finding {
         self
     }
 
+    fn add(&mut self, count: u64) {
+        self.0.count = self.0.count.saturating_add(count);
+        let words = self.0.summary.trim_end_matches(|letter: char| letter.is_ascii_digit());
+        self.0.summary = format!("{words}{}", self.0.count);
+    }
+
     /// A severity of a later release counts as a problem.
     pub fn is_problem(&self) -> bool {
         self.0.severity() != Severity::Notice
@@ -103,6 +112,8 @@ pub fn merge(all: &mut Vec<Finding>, node_id: &str, of_node: Vec<Finding>) {
         let at = known.unwrap_or(all.len());
         if known.is_none() {
             all.push(finding);
+        } else if finding.0.kind == DROPPED_WORK {
+            all[at].add(finding.0.count);
         }
         let nodes = &mut all[at].0.node_ids;
         if !node_id.is_empty() && !nodes.iter().any(|known| known == node_id) {

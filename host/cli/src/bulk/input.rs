@@ -105,12 +105,15 @@ impl HostRows {
                 format: api::run_query_request::Format::JsonLines.into(),
                 page_size: LIST_PAGE_MAX as i32,
                 page_token: self.token.clone(),
+                fresh: true,
             };
             let page = admin.call(AdminApi::run_query, request).await?;
             (self.has_ended, self.token) = (page.next_page_token.is_empty(), page.next_page_token);
             let names: Vec<_> = page.columns.into_iter().map(|it| it.name).collect();
-            self.warnings.clear();
-            let columns = form.columns(&names, &mut self.warnings).map_err(Failed::usage)?;
+            let mut warnings = page.warnings;
+            let columns = form.columns(&names, &mut warnings).map_err(Failed::usage)?;
+            warnings.retain(|warning| !self.warnings.contains(warning));
+            self.warnings.extend(warnings);
             let columns: Vec<_> =
                 columns.into_iter().flatten().map(|it| (form.is_key(&it.path), it)).collect();
             lines.extend(page.text.lines().map(|row| self.line(of_row(row, &columns), row, form)));

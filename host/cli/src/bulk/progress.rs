@@ -233,6 +233,15 @@ impl ProgressFile {
         self.run("UPDATE outcome SET state = 'rejected', reason = 'skipped, and may have taken effect' WHERE state IN ('sent', 'failed')").await
     }
 
+    /// The skipped lines that no file of rejected lines has yet.
+    pub async fn newly_skipped(&mut self) -> Result<u64, Failed> {
+        let count = sqlx::query_scalar(
+            "SELECT count(*) FROM outcome WHERE state = 'rejected' AND file IS NULL AND reason LIKE 'skipped, and may have taken effect%'",
+        );
+        let count = count.fetch_one(&mut self.db).await;
+        self.checked(count)
+    }
+
     pub async fn counts(&mut self) -> Result<LineCounts, Failed> {
         let row = sqlx::query_as(
             "SELECT (SELECT count(*) FROM line), count(*) FILTER (WHERE state = 'succeeded'), count(*) FILTER (WHERE state = 'rejected'),

@@ -3,6 +3,7 @@
 use crate::consumer::Consumers;
 use crate::consumer::all_groups::all_groups;
 use crate::consumer::record::{self, StoredRecord};
+use crate::consumer::unread;
 use stead_common::Status;
 use stead_common::log::OPERATOR;
 use stead_journal::StoreError;
@@ -29,6 +30,8 @@ impl Consumers {
                 "the store has no group {group:?}; `stead consumers list` shows what it has"
             )));
         };
+        let ends = inner.journal.feed_ends().await.map_err(failed)?;
+        let given_up = unread::count(&inner.journal, group, &ends).await.map_err(failed)?;
         // The positions and the record go last, so that an interrupted deletion can be repeated.
         if let Some(service) = record::service_of(group) {
             self.forget_rows(service, group, false).await?;
@@ -51,6 +54,7 @@ impl Consumers {
             self.forget_rows(service, group, true).await?;
         }
         tracing::warn!(target: OPERATOR, group, "an operator deleted a group");
+        unread::note_given_up(&inner.metrics, group, given_up);
         Ok(())
     }
 

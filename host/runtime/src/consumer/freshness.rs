@@ -113,7 +113,7 @@ impl Freshness {
         self.0.positions.lock().get(&table.id).is_some_and(|read| read.strong_count() > 0)
     }
 
-    async fn wait_for_all(&self, table: &Arc<ViewTable>, until: Instant) -> Result<(), Status> {
+    pub async fn wait_for_all(&self, table: &Arc<ViewTable>, until: Instant) -> Result<(), Status> {
         let reason = match tokio::time::timeout_at(until, self.next_wait(table)).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => format!("its progress cannot be read: {error}"),

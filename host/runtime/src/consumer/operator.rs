@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 use crate::consumer::entity_events::EntityEvents;
-use crate::consumer::record;
 use crate::consumer::shard_position::{FEED_START, ShardPosition, is_recovered};
 use crate::consumer::shard_reader::ShardReader;
+use crate::consumer::{record, unread};
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Seq, Shard, Status};
 use stead_journal::StoreError;
@@ -76,6 +76,10 @@ impl ShardReader {
         ends.retain(|it| {
             positions.contains_key(&it.shard) && (shards.is_empty() || shards.contains(&it.shard))
         });
+        let mut given_up = 0;
+        if to == Start::Now {
+            given_up = unread::count(journal, group, &ends).await.map_err(unavailable)?;
+        }
         let begin = |record: &mut GroupRecord| {
             let began = (0..journal.feeds()).map(Shard).map(|shard| {
                 let end = ends.iter().find(|it| it.shard == shard);
@@ -93,6 +97,7 @@ impl ShardReader {
         }
         let from = if to == Start::Now { "now" } else { "the beginning" };
         tracing::warn!(target: OPERATOR, group, from, "an operator reset a group");
+        unread::note_given_up(&self.metrics, group, given_up);
         if is_lost {
             positions.clear();
             return Err(Status::unavailable("some shards could not be reset; a retry is safe"));
@@ -154,6 +159,7 @@ impl ShardReader {
             return Err(Status::unavailable("the skip could not be stored; a retry is safe"));
         }
         tracing::warn!(target: OPERATOR, group, %address, event = %seq, "an operator skipped an event");
+        unread::note_given_up(&self.metrics, group, 1);
         Ok(())
     }
 }

@@ -45,6 +45,15 @@ pub(super) struct ViewCall<'r> {
     pub tables: Vec<Arc<ViewTable>>,
 }
 
+/// One page of an operator's query.
+pub struct AdHocAnswer {
+    /// The name and the type of each.
+    pub columns: Vec<(String, &'static str)>,
+    pub page: AdHocPage,
+    /// On the first page: the writes that the views lack.
+    pub warnings: Vec<String>,
+}
+
 impl Views {
     /// Nothing is served yet.
     pub fn new(journal: Journal, database: QueryDatabase) -> Self {
@@ -107,13 +116,15 @@ impl Views {
         method.and_then(ViewMethod::query).is_some_and(QueryMethod::uses_claims)
     }
 
-    /// One page of a query over all live views, with the name and the type of each column.
+    /// One page of a query over all live views. With `is_fresh`, it fails if they lack writes that are still to come.
     pub async fn ad_hoc(
         &self,
         live: &Live,
         text: String,
         (page_size, page_token): (u32, String),
-    ) -> Result<(Vec<(String, &'static str)>, AdHocPage), Status> {
+        is_fresh: bool,
+    ) -> Result<AdHocAnswer, Status> {
+        let is_first = page_token.is_empty();
         let views = || live.services.values().filter_map(|it| Some((it, it.view()?)));
         let tables: Vec<_> = views().map(|(_, view)| view.tables.clone()).collect();
         let read = tokio::task::spawn_blocking(move || {
@@ -133,10 +144,14 @@ impl Views {
             wanted.push((name, service.module.digest, &view.definition));
         }
         let tables = self.served.tables(&wanted, Some(query.read.query())).await?;
+        if is_first && is_fresh {
+            self.require_complete(&tables).await?;
+        }
         query.read.adapt_to(&layouts(&tables));
         let rows = self.stores.database.query(ReadKind::AdHoc, &query.read, &ids(&tables)).await?;
         let page = query.page(rows)?;
-        Ok((query.columns, page))
+        let warnings = if is_first { self.lacks(&tables).await? } else { Vec::new() };
+        Ok(AdHocAnswer { columns: query.columns, page, warnings })
     }
 
     pub(super) async fn prepare<'r>(&self, request: &'r Request) -> Result<ViewCall<'r>, Status> {

@@ -189,14 +189,25 @@ async fn a_value_that_fits_no_column_holds_up_only_its_entity(host: &Host) {
     let error = view["laggards"][0]["error"].as_str().expect("a reason");
     assert!(error.contains("200000"), "{error}");
 
+    let query = "SELECT id FROM lots";
+    let repair = ["bulk", "Lot/Raise", "--query", query, "--dry-run"];
+    let blocked = "lacks writes of the entity \"far\"";
+    let refused = host.stead(&repair).await;
+    assert!(refused.code != 0 && refused.stderr.contains(blocked), "{refused:?}");
+    let shown = host.stead(&["sql", query]).await;
+    assert!(shown.code == 0 && shown.stderr.contains(blocked), "{shown:?}");
+
     let group = view["group"].as_str().expect("a name");
     host.stead(&["consumers", "skip", group, "far", "2", "--yes"]).await.ok();
+    assert!(host.findings("notice").await.contains(&"dropped_work:1".to_owned()));
     eventually("the entity catches up", async || {
         let counted = ask(&host.services, "CountBids", json!({})).await;
         (counted["bids"] == 12).then_some(()).ok_or_else(|| counted.to_string())
     })
     .await;
     has_bids(host, 12).await;
+    let warned = host.stead(&repair).await;
+    assert!(warned.code == 0 && warned.stderr.contains("has skipped"), "{warned:?}");
 
     // Its deletion does not wait for the next attempt.
     command(host, "Offer", json!({"id": "far", "endsAtSeconds": i64::MAX.to_string()})).await;
