@@ -5,6 +5,7 @@ use crate::entity::turn::Turn;
 use crate::entity::{life, receipts};
 use crate::request::SentBy;
 use crate::timers::due_timer;
+use stead_common::CallChain;
 use stead_common::trace::context_to_bytes;
 use stead_journal::{EntityWrite, NewEffect, StoredCall, TimerUpdate};
 use stead_registry::kind::{self, Decision, ending};
@@ -56,7 +57,14 @@ impl Turn<'_> {
     fn effect(&self, mut call: StoredCall) -> NewEffect {
         self.trace.name_in(&mut call.metadata);
         kind::complete_key(self.service.kind, &mut call, self.life.began);
-        let chain = self.request.chain.through(&self.request.method.path);
+        let path = &self.request.method.path;
+        // A step begins a new chain, so that a workflow can trade steps for signals for as long as it likes.
+        let is_step = call.result_to.is_some();
+        let chain = if is_step {
+            CallChain::default().through(path)
+        } else {
+            self.request.chain.through(path)
+        };
         let call = StoredCall {
             hops: chain.hops(),
             through: chain.names().iter().map(|name| name.to_string()).collect(),
