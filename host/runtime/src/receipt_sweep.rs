@@ -17,12 +17,14 @@ use crate::limits::{
 use crate::limits::{IDEMPOTENCY_KEPT, LIST_PAGE_MAX, RECEIPT_SWEEP_EVERY};
 use crate::topic::Topics;
 use stead_common::clock::{self, Instant};
-use stead_common::{Repeater, Shard};
+use stead_common::{JournalName, Repeater, Shard};
 use stead_journal::{Journal, StoreError};
+use stead_registry::{Kind, Registry};
 
 pub use bulk_runs::{BulkRuns, OpenBulkRun};
 
 pub struct ReceiptSweep {
+    registry: Registry,
     journal: Journal,
     topics: Topics,
     subscriptions: HashMap<u64, SubscriptionHold>,
@@ -33,8 +35,9 @@ pub struct ReceiptSweep {
 }
 
 impl ReceiptSweep {
-    pub fn new(journal: Journal, topics: Topics) -> Self {
+    pub fn new(registry: Registry, journal: Journal, topics: Topics) -> Self {
         Self {
+            registry,
             journal,
             topics,
             subscriptions: HashMap::new(),
@@ -42,6 +45,12 @@ impl ReceiptSweep {
             swept_at: None,
             round_began: clock::now(),
         }
+    }
+
+    fn workflow_journals(&self) -> Vec<JournalName> {
+        let live = self.registry.live();
+        let workflows = live.services.values().filter(|service| service.kind == Kind::Workflow);
+        workflows.map(|service| service.journal.clone()).collect()
     }
 
     async fn sweep(&mut self) -> Result<(), StoreError> {
@@ -55,7 +64,9 @@ impl ReceiptSweep {
         });
         self.subscriptions = holds.collect();
         let pending = PendingRepeaters::read(&self.journal, &self.subscriptions, until_ms).await?;
-        let runs = steps::OpenRuns::read(&self.journal, self.swept_ms, until_ms).await?;
+        let workflows = self.workflow_journals();
+        let runs =
+            steps::OpenRuns::read(&self.journal, &workflows, self.swept_ms, until_ms).await?;
         let is_held = |repeater, expires_at_ms| {
             pending.holds(repeater, expires_at_ms) || runs.hold(repeater, expires_at_ms)
         };

@@ -69,7 +69,7 @@ impl WorkingNode {
             erasure_log(config, &data_dir)?,
         );
         let upkeep = vec![
-            driver.drive(ReceiptSweep::new(journal.clone(), topics.clone())),
+            driver.drive(ReceiptSweep::new(registry.clone(), journal.clone(), topics.clone())),
             driver.drive(WorkflowList::new(registry.clone(), journal.clone())),
             driver.drive(WorkflowListing::new(entities.clone(), registry.clone(), journal.clone())),
         ];
