@@ -45,7 +45,7 @@ impl Admin {
                 let all = WorkflowFilter::new(journal.clone(), state, limit + 1);
                 let filter =
                     WorkflowFilter { step: step.into(), since_ms, before: before.clone(), ..all };
-                for (id, row) in self.journal.workflows(&filter).await.map_err(from_store)? {
+                for (id, row) in workflow::find(&self.journal, &filter).await.map_err(from_store)? {
                     found.insert((row.started_ms, Address { journal: journal.clone(), id }), row);
                     if found.len() > limit + 1 {
                         found.pop_first();

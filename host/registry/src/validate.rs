@@ -145,7 +145,11 @@ fn service(checked: CheckedType, module: &Arc<Module>, output: &OutputLog) -> Op
         Kind::Value => KindParts::Value { publish: checked.publish, history },
         Kind::Workflow => {
             let other = checked.methods.values().next()?;
-            KindParts::Workflow { result: Arc::new(Method::of_host(other, &name, RESULT_METHOD)) }
+            let start = descriptor::start_of_workflow(other.descriptor.parent_service())?;
+            KindParts::Workflow {
+                start: start.name().into(),
+                result: Arc::new(Method::of_host(other, &name, RESULT_METHOD)),
+            }
         }
         Kind::Replicated => {
             KindParts::Replicated { pool: Pool::new(component, name.to_arc(), limits), is_durable }

@@ -1,5 +1,8 @@
 //! Operators find workflows and act on them, and callers wait for their ends.
 
+mod callers;
+mod parents;
+
 use serde_json::{Value, json};
 use stead_common::testing::PATIENCE;
 use stead_tests::cli::{Ended, stead};
@@ -43,6 +46,14 @@ fn states(list: &Value) -> String {
 async fn lists(host: &Host, query: &str, expected: &str) {
     let look = async || states(&host.admin.get(&format!("/v1/workflows?{query}")).await.ok());
     becomes("the list", expected.to_owned(), look).await;
+}
+
+async fn dropped(host: &Host, work: &str, reason: &str, count: u64) {
+    let name = format!("stead_dropped_work_total{{work=\"{work}\",reason=\"{reason}\"}} ");
+    let look = async || -> Option<u64> {
+        host.metrics().await.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok())
+    };
+    becomes(&name, Some(count), look).await;
 }
 
 /// The gate in the request of each step, as a replay gives it.
@@ -135,6 +146,10 @@ async fn an_operator_finds_workflows_and_brings_each_to_its_end() {
     {
         host.logs(words).await;
     }
+    // One was skipped, and the termination has left one undone.
+    dropped(host, "compensation", "operator", 2).await;
+    dropped(host, "step", "operator", 1).await;
+    dropped(host, "signal", "cancellation", 1).await;
     let status = outcome(host, "a").await;
     assert_eq!(status["compensated"], json!(["reserve"]));
     host.passivate("saga", "a").await;
@@ -150,6 +165,21 @@ async fn an_operator_finds_workflows_and_brings_each_to_its_end() {
     lists(host, "states=FAILED", "").await;
     host.admin.post("/v1/entities/saga/b:restore", &json!({})).await.ok();
     lists(host, "states=FAILED", "b:failed").await;
+}
+
+#[tokio::test]
+async fn a_workflow_is_found_at_each_of_its_paused_steps() {
+    let host = &Host::with_guest(GUEST).await;
+    set_gate(host, "mail", true).await;
+    set_gate(host, "credit", true).await;
+    start(host, "a", &["commit", "all mail credit"]).await;
+    start(host, "b", &["commit", "all mail"]).await;
+    lists(host, "states=PAUSED&step=mail", "a:paused b:paused").await;
+    lists(host, "states=PAUSED&step=credit", "a:paused").await;
+    set_gate(host, "credit", false).await;
+    assert_eq!(workflows(host, "resume Sagas --all --step credit").await.ok().json()["changed"], 1);
+    lists(host, "step=credit", "").await;
+    lists(host, "step=mail", "a:paused b:paused").await;
 }
 
 #[tokio::test]
@@ -356,7 +386,7 @@ async fn clients_and_steps_wait_for_an_end_while_a_node_dies() {
     lists(host, "entityType=child", &ids.map(|id| format!("{id}:retrying")).join(" ")).await;
     let hasty = host.services.with_header("connect-timeout-ms", "100");
     hasty
-        .post("/sagas.v1.Children/Execute", &json!({"id": "a"}))
+        .post("/sagas.v1.Children/Execute", &json!({"id": "a", "orders": ["pass ship"]}))
         .await
         .refused(504, "deadline_exceeded");
     workflows(host, "cancel saga a").await.ok();

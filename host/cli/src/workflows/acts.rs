@@ -3,6 +3,7 @@
 use serde_json::json;
 use stead_proto::admin::v1 as api;
 use stead_proto::admin::v1::workflow::State;
+use stead_proto::admin::v1::workflow_step::State as StepState;
 
 use crate::act_on_all::ActOnAll;
 use crate::admin::{AdminApi, AdminConnection};
@@ -24,12 +25,13 @@ pub enum OperatorAct {
 }
 
 impl OperatorAct {
+    /// A workflow's state is that of its worst branch, so a paused one may also have a step to retry.
     fn fits(self) -> &'static [State] {
         use State::{Compensating, Crashed, Paused, Retrying, Running, Stuck};
         match self {
-            Self::Retry => &[Retrying, Stuck, Crashed],
+            Self::Retry => &[Retrying, Stuck, Crashed, Paused],
             Self::Skip => &[Stuck],
-            Self::Resume => &[Paused],
+            Self::Resume => &[Paused, Crashed],
             Self::Cancel => &[Running, Retrying, Crashed],
             Self::Terminate => &[Running, Retrying, Crashed, Paused, Compensating, Stuck],
         }
@@ -157,7 +159,10 @@ async fn matching(
                         || it.step.as_ref().is_some_and(|step| step.next_attempt_time.is_some())
                 }
                 OperatorAct::Cancel => !it.committed,
-                OperatorAct::Skip | OperatorAct::Resume | OperatorAct::Terminate => true,
+                OperatorAct::Resume => {
+                    it.step.as_ref().is_some_and(|step| step.state() == StepState::Paused)
+                }
+                OperatorAct::Skip | OperatorAct::Terminate => true,
             }
     };
     let mut ids = Vec::new();

@@ -6,27 +6,37 @@
 
 mod children;
 mod events;
+mod failing_steps;
 mod markers;
+mod parents;
 mod progress;
 mod rows;
 mod runs;
+mod starter;
 mod status;
+mod undone_work;
 mod writes;
 
 use crate::{Method, descriptor};
 
-pub use children::after_rejection;
+pub use children::{after_rejection, has_started_child, note_lost_result, work_of_step};
 pub use events::{
     commands, has_hosts_fields, is_of_workflow, is_terminated, retried, stops_steps, terminated,
 };
+pub use failing_steps::find;
 pub use markers::replayed_markers;
+pub use parents::needed_children;
 pub use progress::{WorkflowNews, WorkflowProgress};
 pub use rows::{
     PresentRun, StepFate, is_listed, is_withdrawn, listed, may_compensate, present_run,
     schedule_request_id, step_fate,
 };
 pub use runs::{first_kept_run, trimmed_runs};
-pub use status::{end_at, ended_status, is_end, with_crash};
+pub use starter::Starter;
+pub use status::{
+    end_at, ended_run, ended_status, is_end, undone_by_erasure, why_gone, with_crash,
+};
+pub use undone_work::UndoneWork;
 pub(super) use writes::add_life_to_key;
 pub use writes::{WorkflowTurn, list_as_crashed};
 

@@ -12,6 +12,7 @@ use crate::entity::store_errors::unreadable;
 use crate::limits;
 use crate::request::{AnswerId, CallError, Request};
 use stead_common::{Address, FailureOrigin, Seq, Status, clock};
+use stead_registry::kind::ending::Reason;
 use stead_registry::kind::workflow;
 
 impl Entities {
@@ -72,7 +73,16 @@ impl Entities {
                 return Ok(());
             }
             if newest == run.life_began {
-                let status = Status::not_found(format!("the workflow {id} has not been started"));
+                let reason = Box::pin(workflow::why_gone(journal, address)).await;
+                let fate = match reason.map_err(unreadable)? {
+                    None => "has not been started",
+                    Some(Reason::Deleted) => "was deleted, so its result is gone",
+                    Some(Reason::Erased) => "was erased, so its result is gone",
+                    Some(Reason::Expired) => {
+                        "has ended and expired; a longer `retention` would have kept its result"
+                    }
+                };
+                let status = Status::not_found(format!("the workflow {id} {fate}"));
                 return Err(status.with_origin(FailureOrigin::Rejection).into());
             }
             tokio::select! {

@@ -5,9 +5,15 @@ mod api {
     stead_sdk::include_proto!("sagas.v1");
 }
 
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
 use std::time::Duration;
 
-use api::{Children, ChildrenClient, Gates, GatesClient, Key, Plan, Rounds, Sagas, Setting};
+use api::{
+    Children, ChildrenClient, Gates, GatesClient, Key, Plan, Rounds, RoundsClient, Sagas,
+    SagasClient, Setting,
+};
 use stead_sdk::{Code, Context, Ctx, Outcome, Rejection, Value, Workflow, reject};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -44,6 +50,29 @@ impl Workflow for Saga {
                 }
                 ("abort", id) => {
                     drop(ctx.step("abort", ChildrenClient::abort(Key { id: id.into() })).await?)
+                }
+                ("all", gates) => {
+                    let begin = |gate| ctx.step(gate, pass(gate)).retries(0, HOUR);
+                    let mut open: Vec<_> = gates.split(' ').map(begin).collect();
+                    poll_fn(|cx| {
+                        open.retain_mut(|step| Pin::new(step).poll(cx).is_pending());
+                        if open.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+                    })
+                    .await;
+                }
+                ("spawn", id) => {
+                    let plan = Plan { id: id.into(), orders: Vec::new() };
+                    ctx.step("spawn", RoundsClient::start(plan)).await?;
+                }
+                ("await", id) => {
+                    ctx.step("await", RoundsClient::outcome(Key { id: id.into() })).await?;
+                }
+                ("peek", id) => {
+                    let status = ctx.step("peek", SagasClient::start(rest(id))).await?;
+                    let with = if status.result.is_some() { "with" } else { "without" };
+                    return Ok(Key {
+                        id: format!("{} {with} a result", status.state().as_str_name()),
+                    });
                 }
                 ("nap", _) => ctx.sleep(Duration::from_millis(1)).await,
                 ("signal", _) => drop(ctx.signal::<Key>("Nudge").await),

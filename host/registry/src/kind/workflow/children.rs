@@ -1,13 +1,15 @@
-//! Compensations that cancel another workflow. A CANCEL method rejects whatever is not running, but a compensation must
-//! tolerate that there is nothing to undo.
+//! Steps that start another workflow or wait for it, and compensations that cancel it.
 
 use bytes::Bytes;
 
-use crate::kind::ending::later;
+use crate::kind::call::KEY;
+use crate::kind::ending::{Reason, later};
 use crate::kind::workflow::events::step_of;
 use crate::kind::workflow::rows::detail;
+use crate::kind::workflow::status::why_gone;
 use crate::{Kind, Live, descriptor};
-use stead_common::{Address, Code, Seq, Status, clock};
+use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
+use stead_common::{Address, Code, Repeater, Seq, Status, clock};
 use stead_journal::{Journal, StoredCall, WorkflowState};
 
 #[derive(Debug)]
@@ -17,7 +19,50 @@ enum ChildWork {
     Stands(&'static str),
 }
 
-/// The result of a call that its target has rejected.
+/// What all attempts of a step have in common. By it a child knows the step that has started it.
+pub fn work_of_step(parent: &Address, call: &StoredCall) -> Option<Repeater> {
+    let (_, key) = call.metadata.iter().find(|(name, _)| name == KEY)?;
+    Some(Repeater::step(parent, key, 0))
+}
+
+/// Whether the store shows that this step has started its child. False if the store fails.
+pub async fn has_started_child(
+    journal: &Journal,
+    live: &Live,
+    parent: &Address,
+    call: &StoredCall,
+) -> bool {
+    let Some(child) = target_of(live, call) else { return false };
+    let Ok(Some(row)) = journal.workflow(&child).await else { return false };
+    let work = detail(&row).starter.and_then(|starter| starter.work());
+    work.is_some() && work == work_of_step(parent, call)
+}
+
+/// Counts the result for which a step has waited in vain, if the child was deleted or erased.
+pub async fn note_lost_result(journal: &Journal, live: &Live, parent: &Address, call: &StoredCall) {
+    let Some(child) = target_of(live, call) else { return };
+    let reason = match why_gone(journal, &child).await {
+        Ok(Some(Reason::Deleted | Reason::Expired)) => DropReason::Deletion,
+        Ok(Some(Reason::Erased)) => DropReason::Erasure,
+        Ok(None) | Err(_) => return,
+    };
+    // Without the parent's id, which is often that of the erased child too.
+    let owner = parent.journal.as_str();
+    note_dropped(
+        journal.metrics(),
+        DroppedWork { work: OwedWork::ChildResult, reason, count: 1, owner },
+    );
+}
+
+/// The entity that a step calls.
+pub(super) fn target_of(live: &Live, call: &StoredCall) -> Option<Address> {
+    let (service, method) = live.method(&call.service, &call.method)?;
+    let id = method.key.as_ref()?.read(&call.payload).ok()?;
+    Some(Address { journal: service.journal.clone(), id })
+}
+
+/// The result of a call that its target has rejected. A CANCEL method rejects whatever is not running, but a compensation
+/// must tolerate that there is nothing to undo.
 pub async fn after_rejection(
     journal: &Journal,
     live: &Live,
@@ -58,8 +103,7 @@ async fn child_work(
     {
         return None;
     }
-    let id = method.key.as_ref()?.read(&call.payload).ok()?;
-    let child = Address { journal: service.journal.clone(), id };
+    let child = target_of(live, call)?;
     if code == Code::NotFound {
         // It may have completed, and been deleted since the parent began.
         let may_have_expired = |kept| later(parent.started_ms, kept) <= clock::unix_ms();

@@ -6,17 +6,20 @@
 //! The row names one step: a compensation if there is one, or else the oldest step that is paused, retried or running,
 //! in this order. If no step is open, it names the step that ended last.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost::Message as _;
 
 use crate::history::{History, HistoryStep};
 use crate::kind::lives::Lives;
 use crate::kind::workflow::events::{name, read, step_of};
+use crate::kind::workflow::starter::Starter;
+use crate::kind::workflow::undone_work::UndoneWork;
 use crate::limits::{
     ENTITY_ID_BYTES_MAX, WORKFLOW_ERROR_BYTES_MAX, WORKFLOW_NAME_BYTES_MAX,
     WORKFLOW_OPEN_STEPS_MAX, WORKFLOW_STEPS_SHOWN_MAX,
 };
+use stead_common::account::{DropReason, OwedWork};
 use stead_common::text::clip;
 use stead_common::{Address, Code, Message, Seq};
 use stead_journal::{
@@ -43,6 +46,11 @@ pub(super) struct WorkflowDetail {
     pub is_cancelled: bool,
     #[prost(bool, tag = "5")]
     pub may_compensate: bool,
+    #[prost(message, optional, tag = "10")]
+    pub starter: Option<Starter>,
+    /// Every step that is paused or retried has the name of the shown one. Earlier releases do not say so.
+    #[prost(bool, tag = "11")]
+    pub names_all_failing_steps: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -56,6 +64,8 @@ pub struct WorkflowProgress {
     /// The first event with signals for a run that has not started yet.
     carried_from: Option<Seq>,
     open: BTreeMap<u32, WorkflowStep>,
+    /// The steps that a failure would undo, and whose compensations have not begun.
+    undoable: BTreeSet<u32>,
     news: WorkflowNews,
     /// The last steps that have ended, and the last acts. Only a progress that was read has them.
     past: Option<(VecDeque<WorkflowStep>, VecDeque<WorkflowAct>)>,
@@ -69,7 +79,9 @@ pub struct WorkflowNews {
     /// The code of a run has ended, or was cancelled.
     pub has_stopped: bool,
     pub has_continued: bool,
+    /// How much work the status lists as dropped.
     pub dropped: u64,
+    pub undone: UndoneWork,
     /// For the log.
     pub warnings: Vec<String>,
 }
@@ -138,11 +150,13 @@ impl WorkflowProgress {
     pub fn row(&self, seq: Seq) -> Option<Box<WorkflowRow>> {
         let mut detail = self.detail.clone();
         detail.shown.step = self.holding_step().cloned().or(detail.shown.step);
+        let step = detail.shown.step.as_ref().map(|step| step.name.clone()).unwrap_or_default();
+        detail.names_all_failing_steps = self.failing_steps().all(|failing| failing.name == step);
         Some(Box::new(WorkflowRow {
             seq,
             state: self.state()?,
             started_ms: self.started_ms,
-            step: detail.shown.step.as_ref().map(|it| it.name.clone()).unwrap_or_default(),
+            step,
             schedule_run: self.schedule_run,
             detail: detail.encode_to_vec().into(),
         }))
@@ -164,6 +178,33 @@ impl WorkflowProgress {
         (steps.into_iter().chain(self.open.into_values()).collect(), acts.into())
     }
 
+    /// None before the start, and for a later run that an earlier release has begun.
+    pub fn starter(&self) -> Option<&Starter> {
+        self.detail.starter.as_ref()
+    }
+
+    pub(super) fn failing_steps(&self) -> impl Iterator<Item = &WorkflowStep> {
+        self.open
+            .values()
+            .filter(|step| matches!(step.state(), StepState::Retrying | StepState::Paused))
+    }
+
+    /// Leaves out the attempts that have begun, because those are counted with the outbox.
+    pub(super) fn undone_by_erasure(&self) -> UndoneWork {
+        let mut undone = UndoneWork::default();
+        let (compensations, steps): (Vec<_>, Vec<_>) = self
+            .failing_steps()
+            .filter(|step| step.state() == StepState::Paused || step.next_attempt_time.is_some())
+            .partition(|step| step.compensation);
+        undone.add(OwedWork::Step, DropReason::Erasure, steps.len());
+        undone.add(
+            OwedWork::Compensation,
+            DropReason::Erasure,
+            compensations.len() + self.undoable.len(),
+        );
+        undone
+    }
+
     /// The compensation, or else the oldest of the steps that do worst.
     fn holding_step(&self) -> Option<&WorkflowStep> {
         self.open.values().rev().max_by_key(|it| (it.compensation, it.state))
@@ -182,6 +223,7 @@ impl WorkflowProgress {
                 (self.news.has_stopped, self.news.has_continued) = (true, true);
             }
             "Started" => {
+                self.detail.starter = Starter::of_run(event, self.detail.shown.run);
                 (self.carried_from, self.detail.may_compensate) = (None, false);
                 (self.phase, self.started_ms) = (Some(WorkflowState::Running), at_ms);
                 self.detail.shown.start_time = Some(timestamp(at_ms));
@@ -192,8 +234,11 @@ impl WorkflowProgress {
             "StepScheduled" => self.scheduled(read(event, kind).unwrap_or_default(), at_ms),
             "StepFailed" => self.failed(&read(event, kind).unwrap_or_default()),
             "StepCompleted" => {
-                let v1::StepCompleted { step, code, message, .. } =
+                let v1::StepCompleted { step, code, message, uncertain, .. } =
                     read(event, kind).unwrap_or_default();
+                if code != 0 && !uncertain {
+                    self.undoable.remove(&step);
+                }
                 if let Some(step) = self.open.remove(&step) {
                     let state = if code == 0 { StepState::Succeeded } else { StepState::Failed };
                     self.close(WorkflowStep { error: error(code, &message), ..step }, state);
@@ -205,11 +250,15 @@ impl WorkflowProgress {
             }
             "TimerFired" | "Signalled" => self.detail.shown.due_time = None,
             "Committed" => {
+                self.undoable.clear();
                 (self.detail.shown.committed, self.detail.may_compensate) = (true, false)
             }
             "Continuing" => {
                 self.has_set_timers = true;
-                self.dropped(&read::<v1::Continuing>(event, kind).unwrap_or_default().dropped);
+                self.undoable.clear();
+                let v1::Continuing { dropped } = read(event, kind).unwrap_or_default();
+                self.news.undone.add_listed(&dropped, DropReason::Cancellation);
+                self.dropped(&dropped);
             }
             "Retried" => {
                 self.act(kind, &read::<v1::Retried>(event, kind).unwrap_or_default().reason)
@@ -220,6 +269,7 @@ impl WorkflowProgress {
             "Skipped" => {
                 let v1::Skipped { step, reason, .. } = read(event, kind).unwrap_or_default();
                 self.act(kind, &reason);
+                self.news.undone.add(OwedWork::Compensation, DropReason::Operator, 1);
                 if let Some(step) = self.open.remove(&step) {
                     self.close(step, StepState::Skipped);
                 }
@@ -261,6 +311,11 @@ impl WorkflowProgress {
             step.entity_id = clip(&event.entity_id, ENTITY_ID_BYTES_MAX).into();
             step.set_state(StepState::Retrying);
         } else if self.open.len() < WORKFLOW_OPEN_STEPS_MAX {
+            if event.compensation {
+                self.undoable.pop_last();
+            } else if event.undo_checksum != 0 && self.undoable.len() < WORKFLOW_OPEN_STEPS_MAX {
+                self.undoable.insert(event.step);
+            }
             let step = WorkflowStep {
                 name: clip(&event.name, WORKFLOW_NAME_BYTES_MAX).into(),
                 state: StepState::Running.into(),
@@ -335,6 +390,15 @@ impl WorkflowProgress {
                 self.detail.shown.error
             )),
         }
+        let reason = if state == WorkflowState::Terminated {
+            DropReason::Operator
+        } else {
+            DropReason::Cancellation
+        };
+        let begun = self.open.values().filter(|step| step.compensation).count();
+        if state != WorkflowState::Completed {
+            self.news.undone.add(OwedWork::Compensation, reason, begun + self.undoable.len());
+        }
         // Neither an older SDK nor the host's termination names any.
         if dropped.is_empty() {
             let kind = DroppedKind::AbandonedStep.into();
@@ -343,6 +407,9 @@ impl WorkflowProgress {
                 name: it.name.clone(),
                 count: 1,
             }));
+            self.news.undone.add(OwedWork::Step, reason, self.open.len() - begun);
+        } else {
+            self.news.undone.add_listed(&dropped, reason);
         }
         self.dropped(&dropped);
         for step in std::mem::take(&mut self.open).into_values() {

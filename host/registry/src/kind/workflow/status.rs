@@ -7,8 +7,12 @@ use prost::Message as _;
 
 use crate::Method;
 use crate::history::{self, History, HistoryStep};
+use crate::kind::ending::Reason;
 use crate::kind::workflow::events::{name, read};
+use crate::kind::workflow::progress::WorkflowProgress;
 use crate::kind::workflow::rows::present_run;
+use crate::kind::workflow::starter::Starter;
+use crate::kind::workflow::undone_work::UndoneWork;
 use crate::limits::REPLAY_BATCH_BYTES;
 use stead_common::{Address, Code, Message, Seq};
 use stead_journal::{Journal, StoreError};
@@ -25,12 +29,22 @@ pub async fn ended_status(
     address: &Address,
     last: Seq,
 ) -> Result<Option<Message>, StoreError> {
+    Ok(ended_run(journal, address, last).await?.map(|(status, _)| status))
+}
+
+/// The same, with a progress that knows only the workflow's starter.
+pub async fn ended_run(
+    journal: &Journal,
+    address: &Address,
+    last: Seq,
+) -> Result<Option<(Message, Box<WorkflowProgress>)>, StoreError> {
     let Some(end) = end_at(journal, address, last).await? else { return Ok(None) };
     let Completed { code, message, result, at_ms: ended_ms, dropped } = end;
     let state = if code == 0 { State::Completed } else { State::Failed }.into();
     let mut status =
         Status { state, code, message, result, ended_ms, dropped, ..Status::default() };
     let mut compensations = HashMap::new();
+    let mut progress = Box::<WorkflowProgress>::default();
     let after = present_run(journal, address, last).await?.after;
     let mut history = History::new(journal, address, after, last);
     while let Some(step) = history.next().await? {
@@ -42,6 +56,7 @@ pub async fn ended_status(
         for event in events.iter().map(|stored| &stored.event) {
             if let Some(started) = read::<Started>(event, "Started") {
                 (status.started_ms, status.committed) = (started.at_ms, false);
+                progress.detail.starter = Starter::of_run(event, status.run);
             } else if let Some(Continued { run }) = read(event, "Continued") {
                 status.run = run;
             } else if name(event) == "Committed" {
@@ -53,7 +68,25 @@ pub async fn ended_status(
             }
         }
     }
-    Ok(Some(Message::new(STATUS, status.encode_to_vec())))
+    Ok(Some((Message::new(STATUS, status.encode_to_vec()), progress)))
+}
+
+/// None unless the workflow's newest event is a tombstone.
+pub async fn why_gone(journal: &Journal, address: &Address) -> Result<Option<Reason>, StoreError> {
+    let newest = journal.newest_events(std::slice::from_ref(address)).await?.pop().flatten();
+    Ok(newest.and_then(|newest| history::reason(&newest.event)))
+}
+
+/// What the erasure of an entity drops if it is a workflow, besides its stored calls and timers.
+pub async fn undone_by_erasure(
+    journal: &Journal,
+    address: &Address,
+) -> Result<UndoneWork, StoreError> {
+    let row = journal.workflow(address).await?.filter(|row| !row.state.has_ended());
+    let Some(row) = row else { return Ok(UndoneWork::default()) };
+    let run = present_run(journal, address, row.seq).await?;
+    let progress = WorkflowProgress::read(journal, address, run.after, row.seq).await?;
+    Ok(progress.undone_by_erasure())
 }
 
 /// How the workflow has ended with event `last`, if it has.

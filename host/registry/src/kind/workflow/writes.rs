@@ -3,6 +3,7 @@
 use crate::kind::workflow::events::name_targets;
 use crate::kind::workflow::progress::{WorkflowNews, WorkflowProgress};
 use crate::kind::workflow::rows::schedule_run;
+use crate::kind::workflow::starter::Starter;
 use crate::kind::{call, ending};
 use crate::{Lifetime, Live};
 use stead_common::Seq;
@@ -18,12 +19,17 @@ pub struct WorkflowTurn<'a> {
     pub request_id: &'a str,
     /// Its code has crashed on a result that is still missing.
     pub is_stuck: bool,
+    /// The sender of the command, if that may start the workflow.
+    pub starter: Option<Starter>,
 }
 
 impl WorkflowTurn<'_> {
-    /// Adds the targets of new steps, the workflow's row in the list, and the trim of earlier runs.
+    /// Adds the targets of new steps, the starter of a new run, the workflow's row in the list, and the trim of earlier runs.
     pub fn complete(self, write: &mut EntityWrite, live: &Live) -> WorkflowNews {
         name_targets(write, live);
+        if let Some(starter) = self.starter.as_ref().or(self.progress.starter()) {
+            starter.add_to(&mut write.events);
+        }
         if self.progress.state().is_none() {
             self.progress.schedule_run = schedule_run(self.request_id);
         }

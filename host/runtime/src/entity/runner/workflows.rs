@@ -1,6 +1,8 @@
 //! What the turn of a workflow has beyond that of an entity: it is known to be stuck or not, and its news are counted and
 //! logged. The rules for its writes and replies are in [`workflow`].
 
+mod starts;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,7 +15,7 @@ use crate::entity::runner::Runner;
 use crate::request::{Request, SentBy};
 use stead_common::telemetry::{TypeLabels, WorkflowLabels};
 use stead_common::trace::Trace;
-use stead_common::{Address, clock};
+use stead_common::{Address, Status, clock};
 use stead_journal::{EntityWrite, Journal};
 use stead_registry::Service;
 use stead_registry::kind::workflow::{self, WorkflowNews, WorkflowTurn};
@@ -21,19 +23,25 @@ use stead_registry::output::OutputEntry;
 use stead_wasm::Answer;
 
 impl Runner {
-    /// The status of a stuck workflow says so.
+    /// The status of a stuck workflow says so, and a START does not show the run of another caller.
     pub(super) fn workflow_replied(
         &self,
         guard: &TurnGuard,
         live: &LiveInstance,
         request: &Request,
         reply: &mut Bytes,
-    ) {
+    ) -> Result<(), Status> {
         if self.crashes.stuck.contains(&guard.actor.address, live.fence)
             && let Some(with_crash) = workflow::with_crash(&request.method, reply)
         {
             *reply = with_crash;
         }
+        if live.service.is_started_by(&request.method)
+            && let Some(first) = live.life.workflow.as_ref().and_then(|progress| progress.starter())
+        {
+            return starts::check_repeated(first, request, &guard.actor.address, reply);
+        }
+        Ok(())
     }
 
     pub(super) fn store_workflow(
@@ -46,8 +54,10 @@ impl Runner {
     ) -> QueuedWrite {
         let address = &guard.actor.address;
         self.crashes.stuck.continued(address, &request.sent_by);
+        let progress = live.life.workflow.get_or_insert_default();
         let news = WorkflowTurn {
-            progress: live.life.workflow.get_or_insert_default(),
+            starter: progress.state().is_none().then(|| starts::starter_of(request)),
+            progress,
             life_began: live.life.began,
             lifetime: &live.service.lifetime,
             request_id: &request.request_id,
@@ -119,6 +129,7 @@ impl Runner {
             .workflow_dropped
             .get_or_create(&TypeLabels { service: name.clone() })
             .inc_by(news.dropped);
+        news.undone.note(metrics, &address.to_string());
         if let Some(end) = news.end {
             let labels = WorkflowLabels { service: name, state: end.name() };
             metrics.workflow_ends.get_or_create(&labels).inc();

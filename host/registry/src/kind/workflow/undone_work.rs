@@ -1,0 +1,35 @@
+//! What a workflow lets go of, for the [account](stead_common::account).
+
+use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
+use stead_common::telemetry::Metrics;
+use stead_proto::workflow::v1::{Dropped, DroppedKind};
+
+/// Work that is dropped once a write is stored.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UndoneWork(Vec<(OwedWork, DropReason, u64)>);
+
+impl UndoneWork {
+    pub(super) fn add(&mut self, work: OwedWork, reason: DropReason, count: usize) {
+        if count > 0 {
+            self.0.push((work, reason, count as u64));
+        }
+    }
+
+    /// Takes the list at the end of a run. A skipped compensation was counted at its skip, and a wait is no work.
+    pub(super) fn add_listed(&mut self, listed: &[Dropped], reason: DropReason) {
+        for (kind, work) in [
+            (DroppedKind::UnreadSignal, OwedWork::Signal),
+            (DroppedKind::AbandonedStep, OwedWork::Step),
+        ] {
+            let of_kind = listed.iter().filter(|dropped| dropped.kind() == kind);
+            self.add(work, reason, of_kind.map(|dropped| dropped.count as usize).sum());
+        }
+    }
+
+    /// Call it once the write is stored. `owner` is for the log.
+    pub fn note(self, metrics: &Metrics, owner: &str) {
+        for (work, reason, count) in self.0 {
+            note_dropped(metrics, DroppedWork { work, reason, count, owner });
+        }
+    }
+}
