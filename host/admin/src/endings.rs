@@ -17,7 +17,7 @@ use stead_runtime::retention::{Erased, log};
 /// What no erasure can know of.
 const ELSEWHERE: [&str; 2] = [
     "other entities, and the systems that functions call, keep what they were sent; so do logs, traces and what actions \
-     have printed, and brokers and the dead letters of subscriptions keep their messages",
+     have printed, and brokers keep their messages, as do the dead letters of subscriptions that name no entity",
     "backups keep it until they expire; the erasure log repeats the erasure when one is restored",
 ];
 

@@ -109,7 +109,7 @@ impl Backend for AdminBackend {
                     Box::pin(self.calls.call(&self.admin, payload, context)).await
                 }
                 Ok(method) if method.of_gateway() == Some(GatewayMethod::CallInBulk) => {
-                    Box::pin(bulk::call(&self.calls.services, payload, context)).await
+                    Box::pin(bulk::call(&self.admin, &self.calls.services, payload, context)).await
                 }
                 Ok(method) => self.admin.call(method, payload).await,
                 Err(status) => Err(status),

@@ -27,7 +27,7 @@ use crate::route::{Callee, Endpoint, Routes};
 use stead_admin::reflection::Reflection;
 use stead_admin::{Admin, OPENAPI_PATH};
 use stead_common::clock::Instant;
-use stead_common::{CallChain, Repeater, Status};
+use stead_common::{CallChain, Status};
 use stead_registry::{DocumentMethod, Kind, Live, Method, Registry, Service};
 use stead_runtime::action::Actions;
 use stead_runtime::action::Replies;
@@ -131,14 +131,14 @@ impl Services {
         endpoint: &Endpoint,
         payload: Bytes,
         context: CallContext,
-        repeater: Option<Repeater>,
+        chain: CallChain,
     ) -> Result<Bytes, Status> {
         let Callee::Function { service, method } = &endpoint.callee else {
             return self.host.call(endpoint, payload);
         };
         let logged = LoggedCall::begin(endpoint, &payload, &context);
         let mut request = request(endpoint, service, method, payload, context);
-        request.chain = CallChain::default().repeated_by(repeater);
+        request.chain = chain;
         logged.end(match service.kind {
             Kind::View => Box::pin(async move { self.views.call(&request).await }).await,
             Kind::Action => self.actions.call(request, None).await,

@@ -14,6 +14,8 @@ mod record;
 
 mod effects;
 mod gate;
+mod messages;
+mod unread;
 
 mod expire;
 mod late_forks;

@@ -15,6 +15,7 @@ mod atomic;
 mod callers;
 mod connection;
 mod contact;
+mod erased;
 mod limited;
 mod link;
 mod messages;
@@ -42,6 +43,7 @@ use stead_proto::peer::v1::Call;
 use crate::action::Output;
 use crate::atomic::protocol::AtomicPeers;
 use crate::entity::Entities;
+use crate::entity::runner::erased::origin_to_check;
 use crate::limits;
 use crate::replicated::Replicated;
 use crate::request::{CallError, Consistency, Request, SentBy, WRITE_TOKEN};
@@ -160,7 +162,10 @@ impl Router {
             return call(self, request).await;
         }
         if request.service.kind == Kind::Replicated {
-            return Box::pin(self.replicated.call(request)).await;
+            return match origin_to_check(&request) {
+                Some(origin_ms) => Box::pin(self.call_unless_erased(request, origin_ms)).await,
+                None => Box::pin(self.replicated.call(request)).await,
+            };
         }
         let Some(cluster) = &self.cluster else {
             return self.entities.call(request).await.map_err(CallError::into_status);
@@ -311,6 +316,7 @@ impl Clustered {
             revision: revision.0,
             module: module.map(|digest| Bytes::copy_from_slice(&digest.0)),
             from_function: request.sent_by != SentBy::Client,
+            origin_ms: request.chain.origin_ms().unwrap_or_default(),
             functions: request.chain.hops(),
             function_names: request.chain.names().iter().map(|name| (**name).into()).collect(),
             has_timeout: request.has_timeout,

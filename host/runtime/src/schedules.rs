@@ -18,6 +18,7 @@ use crate::limits;
 use crate::request::{CallError, SentBy};
 use crate::schedules::state::{NEVER_MS, TIMER};
 use crate::timers::due_timer;
+use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::telemetry::CommandLabels;
 use stead_common::{Address, Fence, Revision, Seq, Status, clock};
 use stead_journal::{
@@ -142,6 +143,11 @@ impl Schedules {
         if after == before {
             return Ok(());
         }
+        // A pause or a deploy has come between the time of a run and its start.
+        let is_due = |state: &ScheduleState| state.next_ms.is_some_and(|ms| ms <= write.at_ms);
+        let drops_run = result.is_none()
+            && before.as_ref().is_some_and(is_due)
+            && !after.as_ref().is_some_and(is_due);
         let set = after.map(|state| {
             let (due_ms, payload) = (state.next_ms.unwrap_or(NEVER_MS), state.encode_to_vec());
             let set = StoredTimer {
@@ -156,6 +162,15 @@ impl Schedules {
         write.timers.push(TimerUpdate { name: TIMER.into(), set });
         let name = write.address.id.clone();
         runner.append_for_host(write).wait().await.map_err(unconfirmed)?;
+        if drops_run {
+            let dropped = DroppedWork {
+                work: OwedWork::Timer,
+                reason: DropReason::Operator,
+                count: 1,
+                owner: name.as_str(),
+            };
+            account::note_dropped(&runner.metrics, dropped);
+        }
         if let Some(result) = result {
             self.count(name.as_str(), result);
         }

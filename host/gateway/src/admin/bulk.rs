@@ -17,9 +17,10 @@ use crate::backend::CallContext;
 use crate::limits;
 use crate::route::{Callee, Endpoint};
 use crate::services::Services;
+use stead_admin::Admin;
 use stead_common::clock::{self, Instant};
 use stead_common::failure_rule::Verdict;
-use stead_common::{Repeater, Status, text};
+use stead_common::{CallChain, Repeater, Status, text};
 use stead_registry::kind::call::IdempotencyKey;
 use stead_registry::kind::workflow::WITHOUT_WAIT;
 
@@ -31,11 +32,13 @@ struct BulkBatch<'a> {
     endpoint: Endpoint,
     context: CallContext,
     run: u64,
+    chain: CallChain,
     timeout: Duration,
     begins_until: Instant,
 }
 
 pub(super) async fn call(
+    admin: &Admin,
     services: &Services,
     payload: Bytes,
     context: CallContext,
@@ -54,6 +57,7 @@ pub(super) async fn call(
     let endpoint = services.endpoint_for_operator(&service, &method)?;
     // A line has succeeded once its workflow has begun.
     let waits = matches!(&endpoint.callee, Callee::Function { method, .. } if method.until_ended());
+    let began_ms = admin.start_of_bulk_run(run).await?;
     let batch = BulkBatch {
         services,
         endpoint,
@@ -65,6 +69,7 @@ pub(super) async fn call(
             ..context
         },
         run,
+        chain: CallChain::default().repeated_by(Some(Repeater::Bulk { run })).with_origin(began_ms),
         timeout: timeout.min(limits::CALL_DEADLINE_MAX),
         begins_until: clock::now() + limits::BULK_CALLS_BEGIN_WITHIN,
     };
@@ -114,8 +119,8 @@ impl BulkBatch<'_> {
             deadline: self.context.deadline.min(clock::now() + self.timeout),
             ..self.context.clone()
         };
-        let (request, repeater) = (call.request.into(), Some(Repeater::Bulk { run: self.run }));
-        self.services.call_as_operator(&self.endpoint, request, context, repeater).await
+        let request = call.request.into();
+        self.services.call_as_operator(&self.endpoint, request, context, self.chain.clone()).await
     }
 }
 

@@ -19,7 +19,7 @@ use crate::stream::source::AnswerSource;
 use stead_admin::{Admin, decoded_message};
 use stead_codec::transcode;
 use stead_common::config::AdminRole;
-use stead_common::{Address, Code, Seq, Status};
+use stead_common::{Address, CallChain, Code, Seq, Status};
 use stead_registry::Kind;
 use stead_runtime::action::Replies;
 use stead_runtime::action::stream::Messages;

@@ -32,6 +32,8 @@ pub struct EntityWrite {
     pub timers: Vec<TimerUpdate>,
     /// Cancels all timers from before this write.
     pub ends_timers: bool,
+    /// How many of those were still owed, for the account of dropped work. It is not stored.
+    pub dropped_timers: u32,
     /// The last update of a key counts.
     pub tasks: Vec<TaskUpdate>,
     /// The store may drop events before this number, now or later, but never the newest one.
@@ -82,6 +84,7 @@ impl EntityWrite {
             result_of: None,
             timers: Vec::new(),
             ends_timers: false,
+            dropped_timers: 0,
             tasks: Vec::new(),
             forget_before: None,
             workflow: None,

@@ -24,6 +24,7 @@ impl EntityWrite {
             ends_timers,
             tasks,
             forget_before,
+            dropped_timers: _,
             snapshot: _,
             receipt: _,
             result_of: _,

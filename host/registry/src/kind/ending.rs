@@ -135,6 +135,9 @@ pub struct TaskDetail {
     /// Of an erasure: the time by which the log names its life, noted before the events go.
     #[prost(uint64, tag = "14")]
     pub began_ms: u64,
+    /// Of the purge of an erasure: the origin of the work that has ordered it. Older work stores nothing under the id.
+    #[prost(uint64, tag = "15")]
+    pub ordered_ms: u64,
 }
 
 impl TaskDetail {
@@ -246,15 +249,22 @@ pub fn complete_erasure(write: &mut EntityWrite) {
         kept_effects: write.effects.iter().map(|it| it.id.0.to_vec()).collect(),
         ..TaskDetail::default()
     };
-    if !write.effects.is_empty() {
-        let kept = TaskDetail {
-            kept_effects: detail.kept_effects.clone(),
-            deleted_ms: write.at_ms,
-            ..TaskDetail::default()
-        };
-        write.tasks.push(kept.task(purge(write.head()), write.at_ms));
-    }
+    let at_ms = write.at_ms;
+    date_erasure(write, at_ms);
     write.tasks.push(TaskUpdate { detail: detail.encode_to_vec().into(), ..erasure(write.head()) });
+}
+
+/// Sets the purge of a write that erases, with the time at which the erasure was ordered.
+pub fn date_erasure(write: &mut EntityWrite, ordered_ms: u64) {
+    let detail = TaskDetail {
+        kept_effects: write.effects.iter().map(|effect| effect.id.0.to_vec()).collect(),
+        deleted_ms: write.at_ms,
+        ordered_ms: ordered_ms.min(write.at_ms),
+        ..TaskDetail::default()
+    };
+    let key = purge(write.head());
+    write.tasks.retain(|task| task.key != key);
+    write.tasks.push(detail.task(key, write.at_ms));
 }
 
 /// It is due before all other tasks.

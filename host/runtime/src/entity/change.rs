@@ -51,6 +51,8 @@ pub(crate) enum TurnRole {
     Own,
     /// A call that another entity's atomic command has named.
     Participant,
+    /// A command of work that is older than the entity's erasure. Nobody commits its write, unless that erases again.
+    BeforeErasure { erased_ms: u64 },
 }
 
 /// When the write of a turn goes to the journal. [`WriteTime::of`] decides it once, and later stages only follow.
@@ -66,8 +68,10 @@ pub(crate) enum WriteTime {
 pub(crate) enum HeldFor {
     /// The other turns of an atomic command. One write commits all of them.
     Atomic,
-    /// The check that nothing forbids the erasure, such as a fork.
-    Erasure,
+    /// The check that nothing forbids the erasure, such as a fork, and the number of the timers that it drops.
+    Erasure { is_of_timer: bool },
+    /// The number of the timers that it drops.
+    Deletion { is_of_timer: bool },
     /// The stored rows of its timers with a calendar, which may have a run that is due.
     Calendars,
 }
@@ -102,8 +106,12 @@ impl WriteTime {
         if change.atomic.is_some() || role == TurnRole::Participant {
             return Self::Held(HeldFor::Atomic);
         }
-        if change.erases {
-            return Self::Held(HeldFor::Erasure);
+        if change.write.is_deletion() {
+            let is_of_timer = matches!(sent_by, SentBy::Timer(_));
+            if change.erases {
+                return Self::Held(HeldFor::Erasure { is_of_timer });
+            }
+            return Self::Held(HeldFor::Deletion { is_of_timer });
         }
         if !change.ends_instance() && calendars.must_read(&change.write, sent_by) {
             return Self::Held(HeldFor::Calendars);

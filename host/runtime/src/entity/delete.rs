@@ -7,6 +7,7 @@ use crate::entity::endings::Endings;
 use crate::entity::entities::Entities;
 use crate::entity::hold::HeldEntity;
 use crate::entity::life;
+use crate::entity::runner::ended_timers::EndedTimers;
 use crate::entity::store_errors::unreadable;
 use crate::request::CallError;
 use stead_common::log::OPERATOR;
@@ -36,6 +37,7 @@ impl Entities {
         {
             let mut write = held.next_write().await?;
             ending::complete_deletion(&mut write, Duration::ZERO);
+            EndedTimers::read(journal, &mut write).await?;
             let at_ms = write.at_ms;
             held.store(write).await?;
             tracing::warn!(target: OPERATOR, %address, "an operator deleted an entity that had only timers");
@@ -73,6 +75,7 @@ impl Entities {
         let purge_ms = write.tasks.iter().filter_map(|task| task.due_ms).max().unwrap_or_default();
         let tasks = journal.tasks_of(address).await.map_err(unreadable)?;
         write.tasks.extend(Lives::of(&tasks).missing_mark);
+        EndedTimers::read(journal, &mut write).await?;
         let seq = held.store(write).await?;
         tracing::warn!(target: OPERATOR, %address, event = %seq, "an operator deleted an entity");
         Ok((seq, purge_ms))

@@ -1,5 +1,6 @@
 //! What the entities of a node share with the task that expires, purges, trims and erases them.
 
+pub(crate) mod erasures;
 pub(crate) mod expiry;
 pub(crate) mod forks;
 mod pace;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
 
+use crate::entity::endings::erasures::KnownErasures;
 use crate::entity::endings::pace::RetentionPace;
 use crate::limits::{
     CLOCK_STEP_MAX, ENTITIES_NAMED_MAX, ERASURE_LOOKS_EVERY, ERASURE_WAIT_MAX, ERASURES_QUEUED_MAX,
@@ -28,6 +30,7 @@ pub struct Endings {
     pub(crate) look: Notify,
     erasures: mpsc::Sender<Address>,
     begun: Mutex<Option<mpsc::Receiver<Address>>>,
+    pub(crate) log: KnownErasures,
     pub(crate) pace: RetentionPace,
     claimed: Mutex<HashSet<Address>>,
     released: Notify,
@@ -57,6 +60,7 @@ impl Endings {
             look: Notify::new(),
             erasures,
             begun: Mutex::new(Some(begun)),
+            log: KnownErasures::default(),
             pace: RetentionPace::default(),
             claimed: Mutex::default(),
             released: Notify::new(),

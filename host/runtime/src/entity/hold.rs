@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use crate::entity::actor::LentGuard;
 use crate::entity::entities::Entities;
 use crate::entity::runner::Runner;
+use crate::entity::runner::ended_timers::EndedTimers;
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits;
 use crate::request::CallError;
@@ -100,6 +101,7 @@ impl HeldEntity {
     pub(crate) async fn store(&self, write: EntityWrite) -> Result<Seq, CallError> {
         let head = write.head();
         self.runner.count_deletion(&write);
+        let ended_timers = EndedTimers::of(&write);
         let stops = write.ends_timers;
         let commit = match write.workflow {
             Some(_) => self.runner.append_for_host(write),
@@ -110,6 +112,10 @@ impl HeldEntity {
         if stops {
             self.runner.journal.change_watchers().workflow_stopped(&self.address);
         }
-        stored.map(|()| head).map_err(unconfirmed)
+        stored.map_err(unconfirmed)?;
+        if let Some(timers) = ended_timers {
+            timers.note(&self.runner.metrics);
+        }
+        Ok(head)
     }
 }

@@ -15,6 +15,8 @@ mod writes;
 mod held;
 
 mod atomic;
+pub(crate) mod ended_timers;
+pub(crate) mod erased;
 mod large;
 mod reports;
 mod workflows;

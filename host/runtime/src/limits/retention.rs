@@ -49,6 +49,8 @@ pub const ERASURE_LOOKS_EVERY: Duration = Duration::from_millis(10);
 pub const ERASURES_QUEUED_MAX: usize = 1_024;
 /// A node reads the entries of the erasure log again until they are so old, since clocks differ and commits take time.
 pub const ERASURES_REREAD_FOR: Duration = Duration::from_secs(30);
+/// After so many erasures of its own, a node frees what it has in memory of the erasure log.
+pub const ERASURES_NOTED_MAX: usize = 65_536;
 /// A fork that was announced but is not there keeps the events of its source for this long.
 pub const FORK_AWAITED_FOR: Duration = Duration::from_secs(60 * 60);
 /// After a deploy that changes an expiry, the search for its entities is repeated once, for nodes that were late.

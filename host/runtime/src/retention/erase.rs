@@ -11,13 +11,15 @@ use std::path::Path;
 use prost::Message as _;
 
 use crate::consumer::{self, GroupStores, JournalGroup};
+use crate::entity::runner::ended_timers::EndedTimers;
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::replicated::Knowledge;
 use crate::request::CallError;
 use crate::retention::outcome::{RetentionNode, fence_of};
 use crate::retention::purge::row_deletion;
 use crate::retention::readers::{JournalReaders, feed_of};
-use crate::retention::{effects, late_forks, log};
+use crate::retention::{effects, late_forks, log, messages, unread};
+use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, Seq, Status};
 use stead_journal::{
@@ -69,10 +71,10 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
         journal.add_tasks(&[(address.clone(), ending::erasure(seq))]).await.map_err(unreadable)?;
     } else {
         let held = node.entities.hold(address).await?;
-        timers =
-            journal.timers_of(address, usize::MAX >> 1).await.map_err(unreadable)?.len() as u64;
         let mut write = held.next_write().await?;
         ending::complete_erasure(&mut write);
+        EndedTimers::read(journal, &mut write).await?;
+        timers = u64::from(write.dropped_timers);
         held.store(write).await?;
     }
     tracing::warn!(target: OPERATOR, %address, "an operator erased an entity");
@@ -130,8 +132,19 @@ impl Erasing<'_> {
         let is_kept = |row: &OutboxRow| kept.iter().any(|kept| *kept == row.id.0);
         (erased.effects, erased.dead_letters) =
             effects::drop_oldest(journal, self.node, (address, fence), kept.len(), is_kept).await?;
-        self.note_consumers(task, &mut erased).await.map_err(unreadable)?;
+        let unread = self.note_consumers(task, &mut erased).await.map_err(unreadable)?;
         self.purge(address, fence, task.key.seq, &mut erased).await?;
+        for (group, count) in unread {
+            let dropped = DroppedWork {
+                work: OwedWork::Event,
+                reason: DropReason::Erasure,
+                count,
+                owner: &group,
+            };
+            account::note_dropped(journal.metrics(), dropped);
+        }
+        erased.dead_letters +=
+            messages::drop_dead_letters(journal, address).await.map_err(unreadable)?;
         self.drop_effects_of_actions(task, &mut erased).await?;
         erased.receipts = journal
             .blank_receipts(address, &detail.kept_receipt, u64::MAX)
@@ -151,7 +164,8 @@ impl Erasing<'_> {
             let origin =
                 journal.origins(std::slice::from_ref(address)).await.map_err(unreadable)?.pop();
             let life = LifeId { origin: origin.unwrap_or_default(), began_ms: detail.began_ms };
-            log::add(journal, address, life, self.log_file).await?;
+            let entry = log::add(journal, address, life, self.log_file).await?;
+            node.entities.endings().log.note(&entry).await;
         }
         let done: Vec<_> =
             tasks.into_iter().map(|task| TaskOutcome { task, again: None }).collect();
@@ -190,12 +204,13 @@ impl Erasing<'_> {
         Ok(())
     }
 
+    /// Returns each consumer group with the number of events that it will miss. A view misses nothing, because its row goes.
     async fn note_consumers(
         &self,
         task: &RetentionTask,
         erased: &mut Erased,
-    ) -> Result<(), StoreError> {
-        let Some(node) = self.node else { return Ok(()) };
+    ) -> Result<Vec<(String, u64)>, StoreError> {
+        let Some(node) = self.node else { return Ok(Vec::new()) };
         let readers = JournalReaders::read(self.stores, &node.registry.live(), [task]).await?;
         let consumers = readers.groups(&task.address).filter(|group| !group.is_view);
         erased.beyond_reach.extend(consumers.map(|group| {
@@ -204,7 +219,19 @@ impl Erasing<'_> {
                 group.name
             )
         }));
-        Ok(())
+        let mut missed = Vec::new();
+        for progress in readers.of(&task.address) {
+            if progress.group.is_view {
+                continue;
+            }
+            match unread::count(&self.stores.journal, progress, task).await {
+                Ok(count) => missed.push((progress.group.name.to_string(), count)),
+                // Damaged events must not keep the entity from being erased.
+                Err(StoreError::Corrupt { .. } | StoreError::Purged { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(missed)
     }
 
     async fn purge(

@@ -7,6 +7,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::entity::delete::has_ended;
 use crate::entity::endings::expiry::{expire_after, idle_since_ms};
+use crate::entity::runner::ended_timers::EndedTimers;
 use crate::limits::{ENTITIES_ENDED_AT_ONCE, RETENTION_BACKOFF_MIN};
 use crate::retention::gate;
 use crate::retention::outcome::{BROKEN, RetentionNode, TaskBatch, addresses, with_newest};
@@ -78,17 +79,22 @@ pub async fn run(node: &RetentionNode, batch: &mut TaskBatch) -> Result<(), Stor
     }
     let looks = stream::iter(unchanged).map(async |(task, seq, entity, remains, expiry_ms)| {
         let reason = gate::keeps_alive(journal, &task.address, &remains, expiry_ms).await?;
-        Ok::<_, StoreError>((task, seq, entity, reason.map(String::from)))
+        Ok::<_, StoreError>((task, seq, entity, remains.has_timers, reason.map(String::from)))
     });
     let looks: Vec<_> = looks.buffer_unordered(ENTITIES_ENDED_AT_ONCE).try_collect().await?;
     let mut deletions = Vec::new();
-    for (task, seq, entity, reason) in looks {
+    for (task, seq, entity, has_timers, reason) in looks {
         if let Some(reason) = reason {
             batch.wait(task, &reason);
             continue;
         }
-        let write = node.entities.deletion(&entity, seq, Reason::Expired);
-        deletions.push(async move { entity.store(write).await.is_ok() });
+        let mut write = node.entities.deletion(&entity, seq, Reason::Expired);
+        deletions.push(async move {
+            if has_timers && EndedTimers::read(journal, &mut write).await.is_err() {
+                return false;
+            }
+            entity.store(write).await.is_ok()
+        });
     }
     batch.removed += join_all(deletions).await.into_iter().filter(|is_stored| *is_stored).count();
     Ok(())

@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 
 use crate::entity::endings::forks::{self, ForkLife};
+use crate::entity::runner::ended_timers::EndedTimers;
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits::FORK_ERASURE_WAIT_MAX;
 use crate::limits::{ERASURE_LOOKS_EVERY, IDEMPOTENCY_KEPT};
@@ -116,6 +117,7 @@ pub async fn begin_requested(node: &RetentionNode, address: &Address) -> Result<
         if life == Some(ForkLife::Last) {
             let mut write = held.next_write().await?;
             ending::complete_erasure(&mut write);
+            EndedTimers::read(journal, &mut write).await?;
             held.store(write).await?;
             tracing::warn!(target: OPERATOR, %source, %address, "a fork is erased with its source");
             is_begun = true;

@@ -11,9 +11,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
+use crate::entity::endings::erasures::hash;
 use crate::entity::store_errors::unreadable;
 use crate::limits::{
     ERASURE_LINE_BYTES_MAX, ERASURE_LOG_BYTES_MAX, ERASURES_REREAD_FOR, LIST_PAGE_MAX,
@@ -33,12 +33,6 @@ struct ErasureLine {
     hash: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     life: String,
-}
-
-fn hash(salt: &[u8; 16], address: &Address) -> [u8; 32] {
-    let parts: [&[u8]; 4] =
-        [salt, address.journal.as_str().as_bytes(), &[0], address.id.as_str().as_bytes()];
-    parts.into_iter().fold(Sha256::new(), Sha256::chain_update).finalize().into()
 }
 
 /// Finds the entries about an entity.
@@ -173,7 +167,7 @@ pub(super) async fn add(
     address: &Address,
     life: LifeId,
     file: Option<&Path>,
-) -> Result<(), Status> {
+) -> Result<Erasure, Status> {
     let mut salt = [0; 16];
     match journal.erasures(None, 1).await.map_err(unreadable)?.first() {
         Some(first) => salt = first.salt,
@@ -182,7 +176,8 @@ pub(super) async fn add(
     let entry =
         Erasure { at_ms: clock::unix_ms(), salt, hash: hash(&salt, address), life: Some(life) };
     journal.add_erasure(&entry).await.map_err(unreadable)?;
-    write(journal, file, vec![entry]).await
+    write(journal, file, vec![entry]).await?;
+    Ok(entry)
 }
 
 /// A file that is new gets the whole log instead of these entries.

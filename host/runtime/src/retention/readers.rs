@@ -12,10 +12,11 @@ use stead_registry::Live;
 #[cfg_attr(test, derive(Default))]
 pub struct JournalReaders(HashMap<JournalName, Vec<GroupProgress>>);
 
-struct GroupProgress {
-    group: JournalGroup,
-    positions: HashMap<Shard, u64>,
-    laggards: HashMap<Address, Laggard>,
+/// How far one group has read.
+pub struct GroupProgress {
+    pub group: JournalGroup,
+    pub positions: HashMap<Shard, u64>,
+    pub laggards: HashMap<Address, Laggard>,
 }
 
 /// The feed that has an entity's events.
@@ -58,7 +59,7 @@ impl JournalReaders {
         Ok(Self(readers))
     }
 
-    fn of(&self, address: &Address) -> impl Iterator<Item = &GroupProgress> {
+    pub fn of(&self, address: &Address) -> impl Iterator<Item = &GroupProgress> {
         self.0.get(&address.journal).into_iter().flatten()
     }
 

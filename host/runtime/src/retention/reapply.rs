@@ -18,7 +18,9 @@ use crate::retention::record::RetentionRecord;
 use crate::retention::{gate, late_forks};
 use crate::upgrade::from_ca77ce74;
 use stead_common::{Address, Seq, Status, clock};
-use stead_journal::{Deleted, EntityFilter, EntityWrite, Erasure, Journal, StoreError, TaskKind};
+use stead_journal::{
+    Deleted, EntityFilter, EntityWrite, Erasure, Journal, OutboxRow, StoreError, TaskKind,
+};
 use stead_registry::kind::ending::{self, TaskDetail};
 use stead_registry::kind::lives::Lives;
 
@@ -155,7 +157,7 @@ async fn erased_before(
     Ok(Some(end))
 }
 
-/// The erased entities that have nothing but timers, effects or receipts.
+/// The erased entities that have nothing but timers, receipts, or effects and dead letters that name them.
 async fn without_events(
     journal: &Journal,
     index: &ErasureIndex,
@@ -180,8 +182,13 @@ async fn without_events(
         journal.owned_shards().held().into_iter().map(|(shard, _)| shard).collect();
     let mut effects = journal.outbox(&shards, None, LIST_PAGE_MAX).await?;
     while let Some(last) = effects.last() {
-        effects.iter().for_each(|it| note(&it.source));
+        effects.iter().flat_map(named_by).for_each(&mut note);
         effects = journal.outbox(&shards, Some(last.id), LIST_PAGE_MAX).await?;
+    }
+    let mut dead_letters = journal.dead_letters(None, LIST_PAGE_MAX).await?;
+    while let Some(last) = dead_letters.last() {
+        dead_letters.iter().flat_map(named_by).for_each(&mut note);
+        dead_letters = journal.dead_letters(Some(last.id), LIST_PAGE_MAX).await?;
     }
     let mut found = Vec::new();
     for address in erased {
@@ -190,6 +197,11 @@ async fn without_events(
         }
     }
     Ok(found)
+}
+
+/// The entities whose erasure drops the row.
+fn named_by(row: &OutboxRow) -> impl Iterator<Item = &Address> {
+    [Some(&row.source), row.call.cause.as_deref(), row.call.target.as_deref()].into_iter().flatten()
 }
 
 async fn erase(stores: &GroupStores, address: &Address, end: Seq) -> Result<(), CallError> {

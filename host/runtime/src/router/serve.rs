@@ -179,7 +179,8 @@ impl Clustered {
             request_id: call.request_id.into(),
             consistency: messages::consistency_of(call.consistency),
             chain: CallChain::of(call.functions, call.function_names)
-                .repeated_by(Repeater::decode(&call.repeater)),
+                .repeated_by(Repeater::decode(&call.repeater))
+                .with_origin(call.origin_ms),
             has_timeout: call.has_timeout,
             answer_metadata: call.takes_metadata.then(Arc::default),
             writes: call.write_tokens.map(|given| Arc::new(KnownWrites::new(given))),

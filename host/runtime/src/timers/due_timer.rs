@@ -6,7 +6,7 @@ use crate::entity::ids::Ids;
 use crate::limits;
 use crate::request::{Request, SentBy};
 use stead_common::telemetry::{Metrics, ResultLabels};
-use stead_common::{Address, Status, clock, trace};
+use stead_common::{Address, CallChain, Status, clock, trace};
 use stead_journal::{DueTimer, Journal, TimerRow, TimerUpdate};
 use stead_registry::Service;
 use stead_registry::calendar::PLANNED;
@@ -46,7 +46,10 @@ pub(crate) async fn request(
     metrics.timers.get_or_create(&ResultLabels { result: "fired" }).inc();
     let payload = row.timer.payload.clone();
     let set_by = row.timer.trace.and_then(|bytes| trace::context_from(&bytes));
+    // A timer may be set for a time that has passed long ago.
+    let set_ms = due.token.origin().map_or(0, |origin| origin.set_ms);
     Ok(Some(Request {
+        chain: CallChain::default().with_origin(due.due_ms.max(set_ms)),
         metadata,
         deadline: clock::now() + limits::TIMER_DEADLINE,
         request_id: format!("timer-{}", ids.command_id()).into(),

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::entity::endings::erasures::is_erased_after;
+use crate::entity::store_errors::unreadable;
 use crate::limits;
 use crate::request::{Caller, MessageCaller, ReplyFuture, Request};
 use crate::topic::backlog::TopicBacklog;
@@ -11,6 +13,7 @@ use crate::topic::decode::{self, ANY};
 use crate::topic::gate::ReadingGates;
 use crate::topic::message::ReceivedMessage;
 use crate::topic::publisher::{PublishedEvent, TopicPublisher};
+use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::broker::{BrokerError, BrokerTopic, DeliveryTicket};
 use stead_common::trace::{self, SpanKind};
 use stead_common::{Address, Fence, Message, Repeater, Seq, Status, clock, text};
@@ -90,6 +93,11 @@ impl Subscribers {
         }))
     }
 
+    /// None if the message is for an action, or cannot be read.
+    fn entity(&self, message: &ReceivedMessage) -> Option<Address> {
+        self.request(message).ok()??.address().ok()
+    }
+
     pub fn skip_tombstones(&self) -> bool {
         !self.methods.is_empty() && self.for_data().count() == self.methods.len()
     }
@@ -162,7 +170,8 @@ impl MessageHandler {
         let effect = message.dead_letter_id(0).random();
         request.chain = request
             .chain
-            .repeated_by(Some(Repeater::Message { group: Repeater::group(group), effect }));
+            .repeated_by(Some(Repeater::Message { group: Repeater::group(group), effect }))
+            .with_origin(message.origin_ms);
         let (service, method) = (request.service.clone(), request.method.clone());
         let entity = method.publish().and_then(|_| request.address().ok());
         let reply = self.caller.call(request).await;
@@ -191,6 +200,29 @@ impl MessageHandler {
         })
     }
 
+    /// Drops a failed message if it is older than the erasure of its entity, because its dead letter would keep the data.
+    pub async fn drop_if_erased(
+        &self,
+        group: &str,
+        message: &ReceivedMessage,
+    ) -> Result<bool, Status> {
+        let entity = Subscribers::of(&self.registry.live(), group).entity(message);
+        let Some(entity) = entity else { return Ok(false) };
+        let is_erased = message.origin_ms > 0
+            && is_erased_after(&self.journal, &entity, message.origin_ms)
+                .await
+                .map_err(unreadable)?;
+        if is_erased {
+            self.note_dropped(group, DropReason::Erasure, 1);
+        }
+        Ok(is_erased)
+    }
+
+    pub fn note_dropped(&self, group: &str, reason: DropReason, count: u64) {
+        let dropped = DroppedWork { work: OwedWork::Message, reason, count, owner: group };
+        account::note_dropped(&self.publisher.metrics, dropped);
+    }
+
     /// Stores a message as an effect, and makes that a dead letter. After a crash in between, the effect is an attempt more.
     pub async fn give_up(
         &self,
@@ -203,8 +235,8 @@ impl MessageHandler {
             Status::unavailable(format!("its dead letter is not stored: {error}"))
         };
         let subscribers = Subscribers::of(&self.registry.live(), group);
-        let entity = subscribers.request(message).ok().flatten().and_then(|it| it.address().ok());
-        let entity = entity.map(|it| format!(", for {it}")).unwrap_or_default();
+        let target = subscribers.entity(message);
+        let entity = target.as_ref().map(|target| format!(", for {target}")).unwrap_or_default();
         let (place, now_ms) =
             (format!("{ticket} of {}{entity}", message.topic()), clock::unix_ms());
         if self.journal.effect(id).await.map_err(|it| unstored(&it))?.is_none() {
@@ -217,6 +249,7 @@ impl MessageHandler {
                 timeout_ms: limits::CONSUME_CALL_MAX.as_millis() as u64,
                 request_id: format!("message-{}", message.id()),
                 created_ms: now_ms,
+                target: target.map(Arc::new),
                 ..message.to_stored(&place)
             };
             let mut write = EntityWrite::new(subscription_address(group), fence, Seq::ZERO, now_ms);

@@ -24,8 +24,9 @@ pub struct MessageLanes<'a> {
     group: &'a Arc<str>,
     fence: Fence,
     keys: KeyReading,
-    /// The log at the start, if there were dead letters. Only a message that it had then can be one of them.
-    lettered: Option<&'a TopicLog>,
+    /// The log at the start. Only a message that it had then can come again, or be a dead letter.
+    log: &'a TopicLog,
+    had_dead_letters: bool,
     calls: Semaphore,
     subscribers: Mutex<Arc<Subscribers>>,
     /// Why a message is being retried.
@@ -52,14 +53,27 @@ impl<'a> MessageLanes<'a> {
         handler: &'a MessageHandler,
         (group, fence): (&'a Arc<str>, Fence),
         keys: KeyReading,
-        lettered: Option<&'a TopicLog>,
+        log: &'a TopicLog,
+        had_dead_letters: bool,
         fault: &'a Mutex<Option<String>>,
     ) -> Self {
         let subscribers = Mutex::new(Arc::new(Subscribers::of(&handler.registry.live(), group)));
         let (calls, warnings) =
             (Semaphore::new(limits::SUBSCRIPTION_CALLS_AT_ONCE), LogThrottle::default());
         let faulty = AtomicUsize::new(0);
-        Self { handler, group, fence, keys, lettered, calls, subscribers, fault, faulty, warnings }
+        Self {
+            handler,
+            group,
+            fence,
+            keys,
+            log,
+            had_dead_letters,
+            calls,
+            subscribers,
+            fault,
+            faulty,
+            warnings,
+        }
     }
 
     /// Reads until `ending` is ready or the events end, and then goes on for a moment with what it has.
@@ -123,11 +137,11 @@ impl<'a> MessageLanes<'a> {
         }
     }
 
-    fn may_be_dead_letter(&self, ticket: DeliveryTicket) -> bool {
-        self.lettered.is_some_and(|log| match log.partitions.get(&ticket.partition.unwrap_or(0)) {
+    fn was_in_log(&self, ticket: DeliveryTicket) -> bool {
+        match self.log.partitions.get(&ticket.partition.unwrap_or(0)) {
             Some(Ok(kept)) => ticket.offset < kept.end,
             _ => true,
-        })
+        }
     }
 
     fn is_owner(&self) -> bool {
@@ -144,8 +158,13 @@ impl<'a> MessageLanes<'a> {
     }
 
     fn queued(&self, mut delivery: Delivery) -> QueuedMessage {
-        let (message, subscribers) =
-            (ReceivedMessage::of(self.group, self.keys, &mut delivery), self.subscribers());
+        let mut message = ReceivedMessage::of(self.group, self.keys, &mut delivery);
+        // The clock of a broker or a publisher must not make a new message older than an erasure.
+        let now_ms = clock::unix_ms();
+        if !self.was_in_log(delivery.ticket) || message.origin_ms > now_ms {
+            message.origin_ms = now_ms;
+        }
+        let subscribers = self.subscribers();
         let read = subscribers.request(&message);
         let request = read.as_ref().ok().and_then(Option::as_ref);
         let lane = request.and_then(|request| match &request.method.key {
@@ -209,7 +228,7 @@ impl<'a> MessageLanes<'a> {
         let _permit = self.calls.acquire().await;
         let dead_letter = || queued.message.dead_letter_id(queued.at_ms);
         // A rejection leaves no receipt, and the same call might succeed now.
-        if self.may_be_dead_letter(queued.ticket) {
+        if self.had_dead_letters && self.was_in_log(queued.ticket) {
             let found = self.handler.journal.effect(dead_letter()).await;
             if found.map_err(|error| Status::unavailable(error.to_string()))?.is_some() {
                 return Ok("skipped");
@@ -253,6 +272,9 @@ impl<'a> MessageLanes<'a> {
         *counted += 1;
         if *counted < attempts_max {
             return Err(status);
+        }
+        if self.handler.drop_if_erased(self.group, &queued.message).await? {
+            return Ok("skipped");
         }
         let place = (dead_letter(), queued.ticket);
         self.handler

@@ -30,6 +30,8 @@ pub struct ReceivedMessage {
     /// Why no code can take it.
     pub fault: Option<String>,
     pub keys: KeyReading,
+    /// The time that is compared with erasures. 0 if it is not known.
+    pub origin_ms: u64,
 }
 
 /// What a retry of a subscription's dead letter would send, if it can be read.
@@ -88,7 +90,7 @@ impl ReceivedMessage {
         headers.push((MESSAGE_TOPIC.into(), std::mem::take(&mut delivery.topic)));
         let key = content.key.take().filter(|key| key.len() <= MESSAGE_HEADER_BYTES_MAX);
         content.headers.extend(key.map(|key| (MESSAGE_KEY.into(), key)));
-        Self { content, idempotency_key, fault, keys }
+        Self { content, idempotency_key, fault, keys, origin_ms: delivery.at_ms }
     }
 
     pub fn subject(&self) -> Option<&str> {
@@ -136,7 +138,12 @@ impl ReceivedMessage {
         if self.keys == KeyReading::Decoded {
             metadata.push((KEY_DECODED.into(), "true".into()));
         }
-        StoredCall { payload: self.content.data.clone(), metadata, ..StoredCall::default() }
+        StoredCall {
+            payload: self.content.data.clone(),
+            metadata,
+            origin_ms: (self.origin_ms > 0).then_some(self.origin_ms),
+            ..StoredCall::default()
+        }
     }
 
     /// With its place.
@@ -149,7 +156,7 @@ impl ReceivedMessage {
         let place = take(PLACE).unwrap_or_default();
         let keys = take(KEY_DECODED).map_or(KeyReading::Verbatim, |_| KeyReading::Decoded);
         let content = TopicMessage { key: None, headers, data: call.payload.clone() };
-        (Self { content, idempotency_key, fault, keys }, place)
+        (Self { content, idempotency_key, fault, keys, origin_ms: call.time_of_origin() }, place)
     }
 }
 

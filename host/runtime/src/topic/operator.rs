@@ -5,6 +5,7 @@ use crate::topic::Topics;
 use crate::topic::reading::TopicGroup;
 use crate::topic::record::{PositionRecord, SubscriptionRecord, TopicPosition};
 use crate::topic::start::{ReadingStart, StartFault, ends, firsts};
+use stead_common::account::DropReason;
 use stead_common::broker::PartitionOffsets;
 use stead_common::config::BrokerKind;
 use stead_common::{Status, clock};
@@ -53,6 +54,7 @@ impl Topics {
             let last = record.positions.iter().find(|it| !it.is_copy).cloned().unwrap_or_default();
             let own = record.find(&topic.name, &log).cloned().unwrap_or_default();
             let next = resolve(&start, to, &own.next, &last.next).await?;
+            let skipped = offsets_between(&own.furthest, &next);
             let mut position = TopicPosition {
                 is_moved: true,
                 furthest: own.furthest,
@@ -66,6 +68,7 @@ impl Topics {
             record.put(position);
             record.turn += 1;
             if stored.store(journal).await.map_err(unavailable)? {
+                self.handler.note_dropped(name, DropReason::Operator, skipped);
                 break PositionMove { from: last.next, to: next };
             }
         };
@@ -83,7 +86,9 @@ impl Topics {
         loop {
             let mut record = PositionRecord::read(journal, name).await.map_err(unavailable)?;
             let gaps = std::mem::take(&mut record.value.gaps);
+            let offsets = std::mem::take(&mut record.value.gap_offsets);
             if record.store(journal).await.map_err(unavailable)? {
+                self.handler.note_dropped(name, DropReason::Operator, offsets.max(gaps));
                 tracing::warn!(
                     group = name,
                     gaps,
@@ -101,6 +106,16 @@ impl Topics {
             ))
         })
     }
+}
+
+/// At most so many messages lie between the two: an offset may belong to another subject, or to a transaction.
+fn offsets_between(from: &PartitionOffsets, to: &PartitionOffsets) -> u64 {
+    let mut offsets: u64 = 0;
+    for (partition, first) in from {
+        let end = to.get(partition).unwrap_or(first);
+        offsets = offsets.saturating_add(end.saturating_sub(*first));
+    }
+    offsets
 }
 
 /// `own` is the position in this log, and `last` that in the log that was read last.

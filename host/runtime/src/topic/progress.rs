@@ -35,10 +35,16 @@ struct State {
     read: PartitionOffsets,
     unfinished: BTreeSet<(i32, u64)>,
     finished: Vec<DeliveryTicket>,
-    gaps: Vec<String>,
+    gaps: Vec<TopicGap>,
     stalled: BTreeMap<i32, String>,
     /// Since then the broker has had unread messages, and has sent none.
     idle_since: Option<Instant>,
+}
+
+/// Offsets that the broker has removed before they were read.
+struct TopicGap {
+    offsets: u64,
+    sentence: String,
 }
 
 impl ReadingProgress {
@@ -80,7 +86,7 @@ impl ReadingProgress {
                         place(self.kind, partition, first)
                     );
                     tracing::warn!(group = &*self.group, lost, "{gap}");
-                    state.gaps.push(gap);
+                    state.gaps.push(TopicGap { offsets: lost, sentence: gap });
                 }
             }
             TopicEvent::Epoch { partition, epoch } => {
@@ -153,7 +159,10 @@ impl ReadingProgress {
             record.value.put(position.clone());
             if let Some(last) = gaps.last() {
                 record.value.gaps += gaps.len() as u64;
-                record.value.last_gap.clone_from(last);
+                for gap in &gaps {
+                    record.value.gap_offsets = record.value.gap_offsets.saturating_add(gap.offsets);
+                }
+                record.value.last_gap.clone_from(&last.sentence);
             }
             if record.store(journal).await? {
                 return Ok(Some(Acknowledgement { tickets, position: position.next }));
@@ -197,7 +206,7 @@ impl State {
         is_new
     }
 
-    fn take(&mut self, kind: BrokerKind) -> (TopicPosition, Vec<DeliveryTicket>, Vec<String>) {
+    fn take(&mut self, kind: BrokerKind) -> (TopicPosition, Vec<DeliveryTicket>, Vec<TopicGap>) {
         let floor = |(&partition, &read): (&i32, &u64)| {
             let first = self.unfinished.range((partition, 0)..=(partition, u64::MAX)).next();
             (partition, first.map_or(read, |(_, offset)| *offset))

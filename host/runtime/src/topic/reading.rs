@@ -195,8 +195,14 @@ impl GroupReading {
                 () = reader_ends => {}
             }
         };
-        let lettered = had_dead_letters.then_some(&log);
-        let lanes = MessageLanes::new(&self.handler, (name, fence), keys, lettered, &self.retried);
+        let lanes = MessageLanes::new(
+            &self.handler,
+            (name, fence),
+            keys,
+            &log,
+            had_dead_letters,
+            &self.retried,
+        );
         lanes.run(events, &progress, ending).await;
         end.cancel();
         *self.retried.lock() = None;

@@ -40,6 +40,9 @@ pub struct PositionRecord {
     /// An older node has fed this journal or service of actions from Kafka, so its ids are whole keys.
     #[prost(string, optional, tag = "5")]
     pub verbatim_keys_for: Option<String>,
+    /// The offsets in those gaps. Older nodes do not count them.
+    #[prost(uint64, tag = "6")]
+    pub gap_offsets: u64,
 }
 
 /// How far a subscription has read one topic or subject in one log.

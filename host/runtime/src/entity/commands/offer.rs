@@ -54,6 +54,8 @@ impl Commands {
                             .is_some_and(|key| live.receipts.keys.lacks(key))
                 };
                 request.is_some_and(is_new)
+                    && request
+                        .is_some_and(|request| runner.follows_erasures(request, address, fence))
                     && live.generation == generation
                     && live.fence == fence
                     && live.try_claim()

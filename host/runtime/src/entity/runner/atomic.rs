@@ -9,6 +9,8 @@ use crate::entity::change::{EntityChange, TurnRole};
 use crate::entity::follow_up::FollowUp;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::Runner;
+use crate::entity::runner::ended_timers::EndedTimers;
+use crate::entity::runner::erased::note_dropped_call;
 use crate::entity::sharing::MoveReason;
 use crate::entity::store_errors::unreadable;
 use crate::request::{CallError, Request, SentBy};
@@ -55,9 +57,10 @@ impl Runner {
         if let Some(write) = lock.last_write() {
             write.ended().await;
         }
-        let result = loop {
+        let (result, erased_ms) = loop {
             self.load_locked(lock, &request.trace).await?;
             let guard = &mut lock.guard;
+            let erased_ms = self.later_erasure(guard, request).await?;
             let live = guard.live.as_mut().filter(|live| live.fence == fence);
             let live = live.ok_or(CallError::NotHere)?;
             if !live.claim().await {
@@ -77,7 +80,7 @@ impl Runner {
             let permit = request.service.worker_permit().await;
             let result = permit.run(|| self.turn(guard, request, None, TurnRole::Participant));
             if let Some(result) = result {
-                break result;
+                break (result, erased_ms);
             }
         };
         let guard = &mut lock.guard;
@@ -86,6 +89,12 @@ impl Runner {
             return Ok((pending.answer?, None, Trace::default()));
         }
         let held = guard.held.take().ok_or_else(|| Status::internal("a held write is missing"))?;
+        if erased_ms.is_some() {
+            // The other entities change as if the command had run just before the erasure.
+            guard.live = None;
+            note_dropped_call(&self.metrics, request);
+            return Ok((Answer::None, None, Trace::default()));
+        }
         lock.is_ahead = true;
         let HeldChange { mut change, trace, .. } = *held;
         if let Some(live) = &mut guard.live {
@@ -109,16 +118,20 @@ impl Runner {
         Ok(())
     }
 
-    /// Completes a write that sets timers with a calendar.
+    /// Completes a write that sets timers with a calendar, or that ends all timers.
     pub(crate) async fn keep_due_runs(
         &self,
         guard: &mut TurnGuard,
         write: &mut EntityWrite,
         sent_by: &SentBy,
     ) -> Result<(), Status> {
+        if write.ends_timers {
+            let is_of_timer = matches!(sent_by, SentBy::Timer(_));
+            return Box::pin(self.read_ended_timers(guard, write, is_of_timer)).await;
+        }
         let (earlier, mut unknown) = (guard.last_write(), KnownCalendars::default());
         let calendars = guard.live.as_mut().map_or(&mut unknown, |live| &mut live.calendars);
-        if write.ends_timers || !calendars.must_read(write, sent_by) {
+        if !calendars.must_read(write, sent_by) {
             return Ok(());
         }
         if let Some(earlier) = earlier {
@@ -159,6 +172,9 @@ impl Runner {
             guard.actor.note_size(live.seq, &live.life, live.instance.memory_bytes());
         }
         self.note_endings(write);
+        if let Some(timers) = EndedTimers::of(write) {
+            timers.note(&self.metrics);
+        }
     }
 
     /// Has the effects and timers of a participant's write followed, which `commit` stores.

@@ -21,7 +21,12 @@ impl Runner {
                 (self.links.coordinate)(self.lend_loaded(guard));
                 return None;
             }
-            HeldFor::Erasure => self.begin_erasure(&mut guard, held.change).await,
+            HeldFor::Erasure { is_of_timer } => {
+                self.begin_erasure(&mut guard, held.change, is_of_timer).await
+            }
+            HeldFor::Deletion { is_of_timer } => {
+                self.store_deletion(&mut guard, held.change, is_of_timer, &held.trace).await
+            }
             HeldFor::Calendars => self.store_calendars(&mut guard, held.change, &held.trace).await,
         };
         // If the caller has gone away, an erasure's task is found in the store.
@@ -34,16 +39,31 @@ impl Runner {
         &self,
         guard: &mut TurnGuard,
         change: EntityChange,
+        is_of_timer: bool,
     ) -> Result<PendingAnswer, Status> {
-        let EntityChange { write, answer, synchronous, .. } = change;
+        let EntityChange { mut write, answer, synchronous, .. } = change;
         self.endings.check_erasable().await?;
         let forks = endings::all_forks(&self.journal, &write.address).await.map_err(unreadable)?;
         if !forks.is_empty() {
             return Err(endings::has_forks(&write.address, &forks));
         }
+        self.read_ended_timers(guard, &mut write, is_of_timer).await?;
         let QueuedWrite { answer, commit, steps } = self.append(guard, write, answer, synchronous);
         let after_commit = AfterCommit::FinishErasure(steps);
         Ok(PendingAnswer { answer: Ok(answer), commit: Some(commit), after_commit })
+    }
+
+    async fn store_deletion(
+        &self,
+        guard: &mut TurnGuard,
+        change: EntityChange,
+        is_of_timer: bool,
+        trace: &Trace,
+    ) -> Result<PendingAnswer, Status> {
+        let EntityChange { mut write, answer, synchronous, .. } = change;
+        self.read_ended_timers(guard, &mut write, is_of_timer).await?;
+        self.note_events(None, &write, trace);
+        Ok(self.append(guard, write, answer, synchronous).into())
     }
 
     /// Stores a write that sets timers with a calendar. A failure drops the instance, which has applied the write.

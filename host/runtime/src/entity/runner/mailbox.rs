@@ -81,7 +81,12 @@ impl Runner {
             QueuedTask::Command(request) => match self.look_up(guard, request).await {
                 ReceiptLookup::Answered(kept, commit) => Some(from_receipt(kept, commit).into()),
                 ReceiptLookup::New(further_key) => {
-                    self.turn_on_worker(guard, request, further_key).await
+                    let role = match self.later_erasure(guard, request).await {
+                        Ok(Some(erased_ms)) => TurnRole::BeforeErasure { erased_ms },
+                        Ok(None) => TurnRole::Own,
+                        Err(status) => return Some(status.into()),
+                    };
+                    self.turn_on_worker(guard, request, further_key, role).await
                 }
             },
             QueuedTask::Timer(due) => Box::pin(self.timer_turn(guard, due)).await,
@@ -95,6 +100,7 @@ impl Runner {
         guard: &mut TurnGuard,
         request: &Request,
         further_key: Option<String>,
+        role: TurnRole,
     ) -> Option<TurnResult> {
         if let Some(live) = &mut guard.live
             && !live.claim().await
@@ -102,7 +108,7 @@ impl Runner {
             return None;
         }
         let permit = request.service.worker_permit().await;
-        permit.run(|| self.turn(guard, request, further_key, TurnRole::Own))
+        permit.run(|| self.turn(guard, request, further_key, role))
     }
 
     async fn timer_turn(&self, guard: &mut TurnGuard, due: &DueTimer) -> Option<TurnResult> {
@@ -125,7 +131,7 @@ impl Runner {
         let mut span = request.span(SpanKind::Consumer, "timer ");
         span.text("stead.timer.name", &due.name);
         request.trace = span.trace();
-        self.turn_on_worker(guard, &request, None).await
+        self.turn_on_worker(guard, &request, None, TurnRole::Own).await
     }
 
     /// Drops an instance that must not run another turn: it was asked to go, a write of it was not

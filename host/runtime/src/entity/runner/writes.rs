@@ -8,6 +8,7 @@ use crate::entity::change::EntityChange;
 use crate::entity::follow_up::FollowUp;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::Runner;
+use crate::entity::runner::ended_timers::EndedTimers;
 use stead_common::telemetry::{DeletionLabels, TypeLabels};
 use stead_common::trace::{self, Trace};
 use stead_journal::{Commit, EffectId, EntityWrite};
@@ -45,7 +46,11 @@ impl Runner {
     ) -> QueuedWrite {
         let keeps_pace = self.note_endings(&write);
         let follow_up = FollowUp::of(&write, synchronous);
+        let ended_timers = EndedTimers::of(&write);
         let commit = self.journal.append(write);
+        if let Some(timers) = ended_timers {
+            timers.note_after(commit.clone(), self.metrics.clone());
+        }
         // A write that was refused at once must not hide the ones before it, for which the next
         // activation waits.
         if matches!(commit.outcome(), Some(Err(_))) {

@@ -1,0 +1,200 @@
+//! Tells whether work is older than the erasure of the entity that it calls.
+//!
+//! Receipts cannot tell: they expire, a restored backup lacks them, and a call without a key has none. So work carries
+//! the time of its origin, which is compared with the erasure log.
+//!
+//! A node keeps the end of the log in memory, back to the oldest work that it has seen. Only the owner of a shard erases
+//! its entities, so the node reads the log again only under a new fence.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use parking_lot::RwLock;
+use sha2::{Digest as _, Sha256};
+
+use crate::limits::{ERASURES_NOTED_MAX, ERASURES_REREAD_FOR, IDEMPOTENCY_KEPT, LIST_PAGE_MAX};
+use stead_common::{Address, Fence, clock};
+use stead_journal::{Erasure, Journal, StoreError};
+use stead_registry::kind::ending::{self, TaskDetail};
+
+/// What this node has in memory of the erasure log.
+#[derive(Default)]
+pub(crate) struct KnownErasures {
+    known: RwLock<Option<LogEnd>>,
+    /// Keeps a reading from replacing an entry that was noted meanwhile.
+    changing: tokio::sync::Mutex<()>,
+}
+
+/// The entries of the log from a time on.
+#[derive(Default)]
+struct LogEnd {
+    since_ms: u64,
+    /// The node held these before it read the log.
+    fences: HashSet<Fence>,
+    salts: BTreeSet<[u8; 16]>,
+    /// The time of the last entry with each hash.
+    logged_ms: HashMap<[u8; 32], u64>,
+    newest_ms: u64,
+    /// The entries that this node has added since the reading.
+    noted: usize,
+}
+
+impl KnownErasures {
+    /// Whether it is certain, without the store, that the entity was not erased after `origin_ms`.
+    pub(crate) fn rules_out(
+        &self,
+        address: &Address,
+        fence: Option<Fence>,
+        origin_ms: u64,
+    ) -> bool {
+        self.known.read().as_ref().is_some_and(|end| {
+            end.covers(fence, origin_ms) && end.logged_after(address, origin_ms).is_none()
+        })
+    }
+
+    /// The time of the entity's erasure, if that is after `origin_ms`. Without the fence of the entity's shard, it may
+    /// miss what other nodes have erased while this one ran.
+    pub(crate) async fn erased_after(
+        &self,
+        journal: &Journal,
+        address: &Address,
+        fence: Option<Fence>,
+        origin_ms: u64,
+    ) -> Result<Option<u64>, StoreError> {
+        if self.rules_out(address, fence, origin_ms) {
+            return Ok(None);
+        }
+        let changing = self.changing.lock().await;
+        let is_known = self.known.read().as_ref().is_some_and(|end| end.covers(fence, origin_ms));
+        if !is_known {
+            // Twice as far back, so that ever older work causes few readings.
+            let age_ms = clock::unix_ms().saturating_sub(origin_ms);
+            let margin_ms = age_ms.max(ERASURES_REREAD_FOR.as_millis() as u64);
+            let end = LogEnd::read(journal, origin_ms.saturating_sub(margin_ms)).await?;
+            *self.known.write() = Some(end);
+        }
+        let logged_ms =
+            self.known.read().as_ref().and_then(|end| end.logged_after(address, origin_ms));
+        drop(changing);
+        let Some(logged_ms) = logged_ms else { return Ok(None) };
+        let erased_ms = time_of_erasure(journal, address, logged_ms).await?;
+        Ok((origin_ms < erased_ms).then_some(erased_ms))
+    }
+
+    /// Takes an entry that this node has stored. The entity must not be loaded before this returns.
+    pub(crate) async fn note(&self, entry: &Erasure) {
+        let _changing = self.changing.lock().await;
+        let mut known = self.known.write();
+        known.take_if(|end| end.noted >= ERASURES_NOTED_MAX);
+        if let Some(end) = known.as_mut() {
+            end.add(entry);
+            end.noted += 1;
+        }
+    }
+}
+
+impl LogEnd {
+    async fn read(journal: &Journal, since_ms: u64) -> Result<Self, StoreError> {
+        let held = journal.owned_shards().held();
+        let fences = held.into_iter().map(|(shard, epoch)| Fence { shard, epoch }).collect();
+        let mut end = Self { since_ms, fences, ..Self::default() };
+        let mut after = Erasure { at_ms: since_ms, hash: [0; 32], salt: [0; 16], life: None };
+        loop {
+            let page = journal.erasures(Some(&after), LIST_PAGE_MAX).await?;
+            for entry in &page {
+                end.add(entry);
+                after = *entry;
+            }
+            if page.len() < LIST_PAGE_MAX {
+                return Ok(end);
+            }
+        }
+    }
+
+    fn add(&mut self, entry: &Erasure) {
+        self.salts.insert(entry.salt);
+        self.logged_ms.insert(entry.hash, entry.at_ms);
+        self.newest_ms = self.newest_ms.max(entry.at_ms);
+    }
+
+    fn covers(&self, fence: Option<Fence>, origin_ms: u64) -> bool {
+        self.since_ms <= origin_ms && fence.is_none_or(|fence| self.fences.contains(&fence))
+    }
+
+    fn logged_after(&self, address: &Address, origin_ms: u64) -> Option<u64> {
+        if self.newest_ms <= origin_ms {
+            return None;
+        }
+        let times = self.salts.iter().filter_map(|salt| self.logged_ms.get(&hash(salt, address)));
+        let logged_ms = *times.max()?;
+        // After the clock was set back, new work would look older than the entry.
+        let is_ahead = logged_ms > clock::unix_ms();
+        (origin_ms < logged_ms && !is_ahead).then_some(logged_ms)
+    }
+}
+
+/// Whether any node has erased the entity after `origin_ms`. It reads the log each time, so it is for rare cases.
+pub(crate) async fn is_erased_after(
+    journal: &Journal,
+    address: &Address,
+    origin_ms: u64,
+) -> Result<bool, StoreError> {
+    let end = LogEnd::read(journal, origin_ms).await?;
+    let Some(logged_ms) = end.logged_after(address, origin_ms) else { return Ok(false) };
+    Ok(origin_ms < time_of_erasure(journal, address, logged_ms).await?)
+}
+
+/// The log has the time at which an erasure ended. But in a backlog, the work behind the order to erase is for the id's
+/// next life. So the time of that order counts, for as long as receipts stop the work that has run in between.
+async fn time_of_erasure(
+    journal: &Journal,
+    address: &Address,
+    logged_ms: u64,
+) -> Result<u64, StoreError> {
+    let tasks = journal.tasks_of(address).await?;
+    let mut details = tasks.iter().map(|task| TaskDetail::of(&task.detail));
+    let Some(last) = details.rfind(|detail| detail.ordered_ms > 0) else { return Ok(logged_ms) };
+    let has_receipts = ending::later(last.deleted_ms, IDEMPOTENCY_KEPT) > clock::receipts_ms();
+    let erased_ms = if has_receipts { last.ordered_ms } else { last.deleted_ms };
+    // A restore repeats an erasure long after its entry.
+    Ok(erased_ms.min(logged_ms))
+}
+
+/// What the log has in place of an address.
+pub(crate) fn hash(salt: &[u8; 16], address: &Address) -> [u8; 32] {
+    let parts: [&[u8]; 4] =
+        [salt, address.journal.as_str().as_bytes(), &[0], address.id.as_str().as_bytes()];
+    parts.into_iter().fold(Sha256::new(), Sha256::chain_update).finalize().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stead_common::telemetry::Metrics;
+    use stead_common::{Epoch, Shard};
+    use stead_journal::OwnedShards;
+    use stead_journal::memory::MemoryStore;
+
+    #[tokio::test]
+    async fn the_log_is_read_again_for_older_work_and_under_a_new_fence() {
+        let journal =
+            Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
+        let known = KnownErasures::default();
+        let erase = async |id: &str, at_ms: u64| {
+            let hash = hash(&[1; 16], &Address::new("j", id));
+            journal.add_erasure(&Erasure { at_ms, hash, salt: [1; 16], life: None }).await.unwrap();
+        };
+        let ask = async |id: &str, fence: Option<Fence>, origin_ms: u64| {
+            known.erased_after(&journal, &Address::new("j", id), fence, origin_ms).await.unwrap()
+        };
+        let now_ms = clock::unix_ms();
+        erase("old", 1_000).await;
+        erase("ahead", now_ms + 3_600_000).await;
+        assert_eq!(ask("ahead", None, now_ms).await, None);
+        assert_eq!(ask("old", None, 999).await, Some(1_000));
+        assert_eq!(ask("old", None, 1_000).await, None);
+
+        erase("elsewhere", 2_000).await;
+        let gained = Fence { shard: Shard(0), epoch: Epoch(77) };
+        assert_eq!(ask("elsewhere", Some(gained), 999).await, Some(2_000));
+    }
+}
