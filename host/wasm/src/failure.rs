@@ -76,6 +76,11 @@ pub enum Failure {
         "the instance wanted more memory than its limit of {max_bytes} bytes; see the option memory_max_mib"
     )]
     Memory { max_bytes: usize },
+    /// The command has run, but the entity might not load again if it were stored.
+    #[error(
+        "the entity is full: this command would take it beyond its {max_mib} MiB of memory, so nothing was changed; remove data from it, divide its data among entities, or deploy it with a higher memory_max_mib"
+    )]
+    Full { max_mib: usize },
     #[error("malformed answer: {reason}")]
     Malformed { reason: String },
     /// An event or a state is too large to store. The request may be the cause, so the caller learns the limit.
@@ -98,7 +103,7 @@ pub enum Failure {
     #[error("another entity of the same instance failed")]
     Lost,
     /// The instance holds or held other entities, which may be the cause. Only an instance of its own shows what the
-    /// call needs.
+    /// call needs. A nearly full entity also fails with this if only a fresh instance shows that.
     #[error("the memory that the entity shares with others is full")]
     Crowded,
 }
@@ -122,7 +127,7 @@ impl Failure {
         match self {
             Failure::Trap { .. } => "trap",
             Failure::Deadline { .. } => "deadline",
-            Failure::Memory { .. } => "memory",
+            Failure::Memory { .. } | Failure::Full { .. } => "memory",
             Failure::Malformed { .. } | Failure::Oversized { .. } => "malformed",
             Failure::LargeState { .. } => "large_state",
             Failure::Refused { .. } => "refused",
@@ -133,7 +138,7 @@ impl Failure {
         }
     }
 
-    /// Whether it cannot happen to an entity in an instance of its own.
+    /// Whether it cannot happen to an entity in a fresh instance of its own.
     pub fn comes_from_sharing(&self) -> bool {
         matches!(self, Failure::Lost | Failure::Crowded)
     }
@@ -151,6 +156,7 @@ impl Failure {
             Failure::Trap { .. }
             | Failure::Memory { .. }
             | Failure::Malformed { .. }
+            | Failure::Full { .. }
             | Failure::Oversized { .. }
             | Failure::LargeState { .. }
             | Failure::Diverged { .. }
@@ -174,6 +180,9 @@ impl Failure {
             Failure::Oversized { .. } => crash(format!(
                 "{self}, so nothing was changed; send less, or have the function divide the data among events or entities"
             )),
+            Failure::Full { .. } => {
+                Status::resource_exhausted(self.to_string()).with_origin(FailureOrigin::Crash)
+            }
             // Only a strict host fails a command for it.
             Failure::Diverged { .. } => crash(format!("{self}; nothing was changed")),
         }

@@ -4,6 +4,8 @@
 //! Instances must not be called from within a `tokio::task::LocalSet`, which cannot give its worker
 //! to another thread.
 
+mod reserve;
+
 use tokio::sync::OwnedMutexGuard;
 use wasmtime::Store;
 use wasmtime::component::ResourceAny;
@@ -17,6 +19,7 @@ use crate::limits;
 use crate::shared::{Running, SharedInstance};
 use crate::store::StoreData;
 use crate::trail::Trail;
+use reserve::LoadReserve;
 use stead_common::Message;
 use stead_common::random::mix;
 
@@ -34,6 +37,7 @@ pub struct Instance {
     is_displaced: bool,
     is_retired: bool,
     large_state: Option<Box<Failure>>,
+    reserve: Option<Box<LoadReserve>>,
     has_handled: bool,
     /// Of the random numbers of the last call without a command.
     seed: u64,
@@ -80,6 +84,7 @@ impl SharedInstance {
             is_displaced: false,
             is_retired: false,
             large_state: None,
+            reserve: None,
             has_handled: false,
             seed,
             trail: Some(Trail::default()),
@@ -171,6 +176,9 @@ impl Instance {
     }
 
     pub fn restore(&mut self, state: &Message) -> Result<(), Failure> {
+        if self.has_reserve() {
+            return self.restore_with_reserve(state);
+        }
         if self.trail.is_some() {
             self.set_trail(Some(Trail::from(Some(state.clone()))));
         }
@@ -184,6 +192,9 @@ impl Instance {
 
     /// Any number of events; the caller batches.
     pub fn apply(&mut self, events: &[Message]) -> Result<(), Failure> {
+        if self.has_reserve() {
+            return self.apply_with_reserve(events);
+        }
         self.extend_trail(events);
         self.begin_replay();
         let events: Vec<_> = events.iter().map(convert::lower_message).collect();

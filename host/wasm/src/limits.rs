@@ -108,6 +108,22 @@ pub const HTTP_REQUESTS_AT_ONCE_MAX: usize = 256;
 /// Bodies that the host holds for `stead:function/http`, of all modules together.
 pub const HTTP_BODIES_BYTES_MAX: usize = 256 * MIB;
 
+// The reserve of an entity at its limits. Parts are parts of its limit of memory.
+/// An entity is nearly full if less than this part is left.
+pub const NEARLY_FULL_PART: usize = 4;
+/// With the reserve, a load has so many times the memory, and each event so many times the deadline of a command.
+pub const RESERVE_MEMORY_FACTOR: usize = 2;
+pub const RESERVE_DEADLINE_FACTOR: u32 = 4;
+/// Beyond the limit, the memory grows only for types of events that have taken at most this part.
+pub const RESERVE_EVENT_TYPE_PART: usize = 8;
+/// Further types of events count as if they had taken their part.
+pub const RESERVE_EVENT_TYPES_MAX: usize = 256;
+/// An entity that exceeds its limit by more than this part stores no event.
+pub const RESERVE_WRITES_PART: usize = 2;
+/// A deploy's verification grants less than a load: this part beyond the limit, and so many times the deadline.
+pub const RESERVE_VERIFIED_PART: usize = 4;
+pub const RESERVE_VERIFIED_DEADLINE_FACTOR: u32 = 2;
+
 // What a guest may return.
 pub const TYPE_NAME_BYTES_MAX: usize = 256;
 /// Has room for a reply that a workflow stores, and for the events that follow from it.

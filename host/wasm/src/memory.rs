@@ -68,7 +68,8 @@ impl MemoryLimiter {
     pub fn new(bytes_max: usize) -> Self {
         Self {
             bytes: 0,
-            bytes_max: bytes_max.min(limits::GUEST_MEMORY_BYTES_MAX),
+            bytes_max: bytes_max
+                .min(limits::GUEST_MEMORY_BYTES_MAX * limits::RESERVE_MEMORY_FACTOR),
             kept_bytes: 0,
             resource_bytes: 0,
             share: None,

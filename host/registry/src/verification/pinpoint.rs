@@ -36,7 +36,7 @@ pub async fn pinpoint(
     if is_terminated || service.kind == Kind::Value && state.is_none() {
         return Ok(None);
     }
-    let mut instance = match service.instantiate(address) {
+    let mut instance = match with_reserve(service, address) {
         Ok(instance) => instance,
         Err(failure) => return unreadable(&last, failure),
     };
@@ -68,7 +68,7 @@ pub async fn pinpoint(
                 Err(_) => {}
             }
         }
-        instance = match service.instantiate(address) {
+        instance = match with_reserve(service, address) {
             Ok(instance) => instance,
             Err(failure) => return unreadable(&last, failure),
         };
@@ -116,7 +116,7 @@ async fn first_fault(
     address: &Address,
     mut before: usize,
 ) -> Result<Option<(StoredEvent, Failure)>, StoreError> {
-    let Ok(mut instance) = service.instantiate(address) else { return Ok(None) };
+    let Ok(mut instance) = with_reserve(service, address) else { return Ok(None) };
     if state.is_some_and(|state| instance.restore(&state).is_err()) {
         return Ok(None);
     }
@@ -143,7 +143,7 @@ async fn fault_after_snapshot(
 ) -> Result<Option<Failure>, StoreError> {
     let stored = journal.load(address, None).await?;
     let Some(snapshot) = stored.snapshot else { return Ok(None) };
-    let Ok(mut instance) = service.instantiate(address) else { return Ok(None) };
+    let Ok(mut instance) = with_reserve(service, address) else { return Ok(None) };
     if instance.restore(&snapshot.state).is_err() {
         return Ok(None);
     }
@@ -157,6 +157,13 @@ async fn fault_after_snapshot(
         }
     }
     Ok(None)
+}
+
+/// A node loads an entity with a reserve if its limits are not enough.
+fn with_reserve(service: &Service, address: &Address) -> Result<Instance, Failure> {
+    let Service { module, name, limits, .. } = service;
+    let id = address.id.as_str();
+    module.component.instantiate_with_reserve(name.as_str(), id, *limits, limits.for_verification())
 }
 
 fn messages(events: &[StoredEvent]) -> Vec<Message> {

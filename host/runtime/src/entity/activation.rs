@@ -78,7 +78,13 @@ impl Activator {
         };
         let fence = Fence { shard: actor.shard, epoch };
         let replay = span.trace().span(SpanKind::Internal, format_args!("replay"));
-        let mut loaded = match self.load(&service, &actor, is_alone).await {
+        let mut loaded = self.load(&service, &actor, is_alone).await;
+        if loaded.as_ref().is_ok_and(|loaded| loaded.instance.needs_reserve(service.limits)) {
+            drop(loaded);
+            loaded =
+                Box::pin(self.loader.load(&service, &actor.address, None, Home::WithReserve)).await;
+        }
+        let mut loaded = match loaded {
             Ok(loaded) => loaded,
             Err(error) => {
                 span.fail("load", &error.to_string());
@@ -90,9 +96,7 @@ impl Activator {
                 return Err(failure);
             }
         };
-        let keys = loaded.receipt_keys.take();
-        let receipts = EntityReceipts::load(&self.loader.journal, &actor.address, keys).await;
-        let receipts = receipts.map_err(|error| self.failed(guard, &service, error.into()))?;
+        let receipts = EntityReceipts::new(loaded.receipt_keys.take());
         drop(replay);
         drop(permit);
         if loaded.life.is_erased {
@@ -124,7 +128,7 @@ impl Activator {
             receipts,
             share,
         });
-        if actor.take_large_state() {
+        if actor.take_large_state() || live.instance.uses_reserve() {
             live.next_snapshot += limits::LARGE_STATE_REST;
             // The checks of the state take snapshots too.
             live.instance.set_trail(None);
@@ -308,7 +312,7 @@ fn cause(failure: &Failure) -> String {
     match failure {
         Failure::Trap { .. } | Failure::Diverged { .. } => "the live module crashed".into(),
         Failure::Deadline { .. } => "the live module took too long".into(),
-        Failure::Memory { .. } => "the live module ran out of memory".into(),
+        Failure::Memory { .. } | Failure::Full { .. } => "the live module ran out of memory".into(),
         Failure::Malformed { .. } | Failure::Oversized { .. } | Failure::LargeState { .. } => {
             "the live module gave a malformed answer".into()
         }

@@ -34,6 +34,7 @@ impl CrashReport {
             Failure::Trap { backtrace, .. } => clip(backtrace),
             Failure::Deadline { .. }
             | Failure::Memory { .. }
+            | Failure::Full { .. }
             | Failure::Malformed { .. }
             | Failure::Oversized { .. }
             | Failure::LargeState { .. }

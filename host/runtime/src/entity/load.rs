@@ -32,6 +32,8 @@ pub(crate) struct Loader {
 pub(super) enum Home<'a> {
     /// One of its own.
     Alone,
+    /// One of its own, with more memory and time than the type's limits. A replay into it is slower.
+    WithReserve,
     /// One with other entities of its type.
     Shared(&'a InstanceGroups),
 }
@@ -57,6 +59,12 @@ pub(super) enum LoadError {
     /// Of a value entity: the store has dropped the state that was asked for.
     #[error("the state {at} is no longer kept; the oldest one that is has the version {oldest}")]
     Forgotten { at: Seq, oldest: Seq },
+}
+
+impl LoadError {
+    pub(super) fn is_at_limit(&self) -> bool {
+        matches!(self, Self::Guest(failure) if failure.is_at_limit())
+    }
 }
 
 impl Loader {
@@ -87,7 +95,26 @@ impl Loader {
     ///
     /// A snapshot that the guest cannot read, or over which it crashes, is left aside: the events
     /// alone give the same state.
+    ///
+    /// A load that runs out of memory or time is repeated with a reserve.
     pub(super) async fn load(
+        &self,
+        service: &Service,
+        address: &Address,
+        at: Option<Seq>,
+        mut home: Home<'_>,
+    ) -> Result<LoadedInstance, LoadError> {
+        loop {
+            match self.load_into(service, address, at, home).await {
+                Err(error) if error.is_at_limit() && !matches!(home, Home::WithReserve) => {
+                    home = Home::WithReserve
+                }
+                loaded => return loaded,
+            }
+        }
+    }
+
+    async fn load_into(
         &self,
         service: &Service,
         address: &Address,
@@ -108,7 +135,8 @@ impl Loader {
             false => stored.entity.snapshot.as_ref().map(|snapshot| &snapshot.state),
         };
         let shared_max = service.limits.memory_bytes_max / limits::SHARE_STATE_PART;
-        let home = if state.is_some_and(|it| it.size() > shared_max) { Home::Alone } else { home };
+        let is_large = state.is_some_and(|state| state.size() > shared_max);
+        let home = if is_large && matches!(home, Home::Shared(_)) { Home::Alone } else { home };
         let loaded = match is_value {
             true => self.load_value(service, address, (at, stored), home).await?,
             false => self.load_events(service, address, (at, stored), home).await?,
@@ -168,7 +196,9 @@ impl Loader {
         let mut replayed =
             self.replay(service, address, &mut loaded, (until, &newest_events), home).await;
         // A restore leaves holes in the memory, which a state near the limit may have no room for.
-        if has_snapshot && matches!(replayed, Err(LoadError::Guest(Failure::Memory { .. }))) {
+        let lacks_room = loaded.instance.uses_reserve()
+            || matches!(replayed, Err(LoadError::Guest(Failure::Memory { .. })));
+        if has_snapshot && lacks_room {
             loaded = LoadedInstance::empty(service, address, home).await?;
             loaded.seq = run.after;
             replayed =
@@ -280,8 +310,9 @@ impl Loader {
         address: &Address,
         start: Option<Snapshot>,
         until: Seq,
+        home: Home<'_>,
     ) -> Result<LoadedInstance, LoadError> {
-        let mut loaded = LoadedInstance::empty(service, address, Home::Alone).await?;
+        let mut loaded = LoadedInstance::empty(service, address, home).await?;
         if let Some(Snapshot { seq, state }) = start {
             loaded.restore(service, &state).await?;
             loaded.seq = seq;
@@ -296,7 +327,8 @@ impl Loader {
         loaded: &mut LoadedInstance,
         until: Seq,
     ) -> Result<(), LoadError> {
-        self.replay(service, address, loaded, (until, &[]), Home::Alone).await
+        let home = if loaded.instance.has_reserve() { Home::WithReserve } else { Home::Alone };
+        self.replay(service, address, loaded, (until, &[]), home).await
     }
 
     async fn apply_commands(
@@ -408,6 +440,19 @@ impl LoadedInstance {
             Home::Alone => {
                 (service.worker_permit().await.run(|| service.instantiate(address))?, None)
             }
+            Home::WithReserve => {
+                let Service { module, name, limits, .. } = service;
+                let id = address.id.as_str();
+                let start = || {
+                    module.component.instantiate_with_reserve(
+                        name.as_str(),
+                        id,
+                        *limits,
+                        limits.for_load(),
+                    )
+                };
+                (service.worker_permit().await.run(start)?, None)
+            }
             Home::Shared(groups) => {
                 let (instance, member) = groups.join(service, address).await?;
                 (instance, Some(member))
@@ -434,7 +479,15 @@ impl LoadedInstance {
         service: &Service,
         events: &[Message],
     ) -> Result<(), Failure> {
-        self.step(service, |instance| instance.apply(events)).await
+        if !self.instance.has_reserve() {
+            return self.step(service, |instance| instance.apply(events)).await;
+        }
+        // Each event is a call of its own, and short calls do not give their worker to other tasks.
+        for some in events.chunks(limits::RESERVE_STEP_EVENTS) {
+            self.step(service, |instance| instance.apply(some)).await?;
+            tokio::task::yield_now().await;
+        }
+        Ok(())
     }
 
     /// A load gives up on a shared instance that has little memory left. It might fill it, or have to leave at once.

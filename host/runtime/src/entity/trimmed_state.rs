@@ -1,7 +1,7 @@
 //! The state that takes the place of trimmed events. No replay can correct it later, so it is checked first.
 
 use crate::entity::entities::Entities;
-use crate::entity::load::{LoadError, LoadedInstance};
+use crate::entity::load::{Home, LoadError, LoadedInstance};
 use crate::entity::twin;
 use crate::limits::{MIB, TRIM_CHECKED_EVENTS, TRIM_STATE_BYTES_MAX};
 use stead_common::{Address, Message, Seq};
@@ -46,13 +46,22 @@ impl Entities {
                  it, or declare its number `reserved`"
             ));
         }
-        let mut folded = loader.fold(service, address, None, at).await.map_err(failed)?;
+        let mut home = Home::Alone;
+        let mut folded = loader.fold(service, address, None, at, home).await;
+        if folded.as_ref().is_err_and(LoadError::is_at_limit) {
+            home = Home::WithReserve;
+            folded = loader.fold(service, address, None, at, home).await;
+        }
+        let mut folded = folded.map_err(failed)?;
         let state = snapshot(&mut folded).await?;
         if state.size() > TRIM_STATE_BYTES_MAX {
             return Err(format!("the state is larger than {} MiB", TRIM_STATE_BYTES_MAX / MIB));
         }
         let start = Some(Snapshot { seq: at, state: state.clone() });
-        let mut restored = loader.fold(service, address, start, at).await.map_err(failed)?;
+        let mut restored = loader.fold(service, address, start, at, home).await.map_err(failed)?;
+        if restored.instance.uses_reserve() {
+            return Err("the state needs more than memory_max_mib when it is restored".into());
+        }
         let (all, some) = (&mut folded.instance, &mut restored.instance);
         let lost =
             service.worker_permit().await.run(|| twin::lost_field(service, address, all, some));

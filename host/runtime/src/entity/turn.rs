@@ -117,9 +117,10 @@ impl Turn<'_> {
     }
 
     fn call_guest(&mut self, command: &Command) -> Result<GuestResponse, Failure> {
-        let handled = self.instance.handle(command);
+        let handled = self.instance.handle_unless_full(command);
         if let Some(shadow) = self.shadow
             && !self.instance.is_displaced()
+            && !self.instance.uses_reserve()
         {
             let method = &self.request.method;
             shadow.take(self.service, self.address, self.seq, method, command, &handled);

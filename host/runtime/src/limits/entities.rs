@@ -7,6 +7,8 @@ use stead_common::limits::{KIB, MIB};
 pub const COMMAND_BYTES_IN_FLIGHT_MAX: usize = 256 * MIB;
 /// After this many turns of an entity, its task yields to others.
 pub const TURNS_PER_RUN_MAX: usize = 64;
+/// After this many events, a load with a reserve yields to other tasks.
+pub const RESERVE_STEP_EVENTS: usize = 8;
 pub const ACTIVATION_BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Entities that are loaded at the same time: of all types, of one type, and of a type even if
 /// others have taken up the rest.
@@ -28,6 +30,8 @@ pub const CRASH_REPORTS_MAX: usize = 1_000;
 pub const CRASH_REPORT_BYTES_MAX: usize = 8 * KIB;
 /// Workflows of which a node remembers that their code crashes, and the dead letters that it searches for them.
 pub const STUCK_WORKFLOWS_MAX: usize = 20_000;
+/// The restores of one entity by which the host tells whether a repeated command was undone.
+pub const RESTORES_REMEMBERED_MAX: usize = 1_000;
 
 // Workflows.
 /// After this time the host terminates a workflow without its code.

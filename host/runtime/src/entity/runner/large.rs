@@ -63,7 +63,7 @@ impl Runner {
         let most = request.service.limits.memory_bytes_max;
         if bytes > most - most / SHARE_RESERVE_PART {
             let reason = format!(
-                "the entity takes {} of its {} MiB. When they are full, its commands fail, and it may not load; raise \
+                "the entity takes {} of its {} MiB. When they are full, commands that add data are refused; raise \
                  memory_max_mib, or divide its data among entities",
                 bytes / MIB,
                 most / MIB

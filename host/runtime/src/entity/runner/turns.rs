@@ -18,9 +18,9 @@ use stead_wasm::{Answer, CallStart, Failure};
 impl Runner {
     /// Runs a command on the instance. Afterwards there may be no instance.
     ///
-    /// None if it failed only because the instance is shared, or because a check needed a snapshot of a large state. It
-    /// has changed nothing then, and is to run again. Each happens once, because the entity is loaded into an instance
-    /// of its own, or without checks.
+    /// None if it failed only because the instance is shared or nearly full, or because a check needed a snapshot of a
+    /// large state. It has changed nothing then, and is to run again. Each happens once, because the entity is loaded
+    /// into an instance of its own, with a reserve, or without checks.
     pub(super) fn turn(
         &self,
         guard: &mut TurnGuard,
@@ -156,6 +156,12 @@ impl Runner {
         let method = &request.method.name;
         self.record_crash(live, guard, request, failure, format!("handle {method}"));
         let status = failure.to_status(|| {
+if matches!(failure, Failure::Memory { .. }) {
+return format!(
+                    "the entity crashed while it handled {method}, because it ran out of memory; nothing was changed. \
+                     Divide its data among entities, or deploy it with a higher memory_max_mib"
+);
+}
             format!(
                 "the entity crashed while it handled {method}; nothing was changed, and `stead entity get` shows why"
             )
