@@ -25,6 +25,7 @@ const SQLITE: &[MigrationSource] = &[
     (11, "timers", include_str!("../migrations/sqlite/0011_timers.sql")),
     (12, "workflows", include_str!("../migrations/sqlite/0012_workflows.sql")),
     (13, "atomic", include_str!("../migrations/sqlite/0013_atomic.sql")),
+    (14, "receipt events", include_str!("../migrations/sqlite/0014_receipt_events.sql")),
 ];
 
 const POSTGRES: &[MigrationSource] = &[
@@ -46,6 +47,7 @@ const POSTGRES: &[MigrationSource] = &[
     (16, "fence", include_str!("../migrations/postgres/0016_fence.sql")),
     (17, "atomic", include_str!("../migrations/postgres/0017_atomic.sql")),
     (18, "neighbours", include_str!("../migrations/postgres/0018_neighbours.sql")),
+    (19, "receipt events", include_str!("../migrations/postgres/0019_receipt_events.sql")),
 ];
 
 pub fn sqlite() -> Migrator {

@@ -38,6 +38,8 @@ pub(super) async fn keeps_the_owner_of_a_receipt_until_an_erasure(mut fixture: i
         expires_at_ms: FUTURE_MS,
         owner: Some(OWNER),
         repeater: Some(Repeater::Effect { effect: 7 }),
+        last_event: Some(stead_common::Seq::ZERO),
+        origin: u32::MAX,
     };
     let read = async |store: &dyn Store| store.receipt(&a, ["k"; 2], 0).await.unwrap().unwrap();
     fixture.commit(&[with(receipt.clone())]).await;

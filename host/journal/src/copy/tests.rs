@@ -19,6 +19,8 @@ async fn fill(store: &dyn Store) -> CopyCounts {
         expires_at_ms,
         owner: Some(crate::ReceiptOwner { scope: [1; 12], likely: [2; 12] }),
         repeater: Some(stead_common::Repeater::Effect { effect: 1 }),
+        last_event: Some(stead_common::Seq(3)),
+        origin: 4,
     };
     for id in 0..30 {
         let id = format!("cart {id}");

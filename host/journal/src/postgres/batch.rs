@@ -301,6 +301,9 @@ impl<'a> PgBatch<'a> {
                 receipt.expires_at_ms.into(),
                 receipt.owner.map(|it| it.encode()).unwrap_or_default().into(),
                 receipt.repeater.map(|it| it.encode()).unwrap_or_default().into(),
+                // The arrays have no NULL, so zero stands for it.
+                receipt.last_event.map_or(0, |seq| seq.0 + 1).into(),
+                u64::from(receipt.origin).into(),
             ];
             self.rows.push(BatchPart::Receipts, write.fence, row);
         }

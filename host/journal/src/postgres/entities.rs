@@ -137,14 +137,14 @@ impl EntityStore for PgStore {
     ) -> Result<Option<Receipt>, StoreError> {
         // Two look-ups by the whole primary key. With the expiry or a list of keys in the condition, a plan that was
         // made for a small table would read other rows too.
-        let statement = "SELECT request_hash, reply, expires_at_ms, owner, repeater, key FROM receipt \
+        let statement = "SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, key FROM receipt \
              WHERE shard_id = $1 AND journal = $2 AND id = $3 AND key = $4 \
-             UNION ALL SELECT request_hash, reply, expires_at_ms, owner, repeater, key FROM receipt \
+             UNION ALL SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, key FROM receipt \
              WHERE shard_id = $1 AND journal = $2 AND id = $3 AND key = $5 AND $4 <> $5";
         let query = self.0.about(address, statement);
         let query = query.bind(keys[0].as_bytes()).bind(keys[1].as_bytes());
         let rows = rows(&self.0.readers, query).await?;
-        let found = rows.iter().map(|row| receipt_row(row, text(row, 5)?, address));
+        let found = rows.iter().map(|row| receipt_row(row, text(row, 7)?, address));
         let mut found = found.collect::<Result<Vec<_>, _>>()?;
         found.retain(|receipt| receipt.expires_at_ms > now_ms);
         Ok(found.into_iter().min_by_key(|receipt| receipt.key != keys[0]))
@@ -171,7 +171,7 @@ impl EntityStore for PgStore {
     ) -> Result<Vec<(Address, Receipt)>, StoreError> {
         let (of, key) = after.unzip();
         let query = sqlx::query(
-            "SELECT request_hash, reply, expires_at_ms, owner, repeater, journal, id, key FROM receipt \
+            "SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, journal, id, key FROM receipt \
              WHERE expires_at_ms > $1 AND ($2 OR (journal, id, key) > ($3, $4, $5)) \
              ORDER BY journal, id, key LIMIT $6",
         )
@@ -183,8 +183,8 @@ impl EntityStore for PgStore {
         .bind(number(limit as u64));
         let rows = rows(&self.0.listers, query).await?;
         let found = |row: &PgRow| {
-            let address = row.address(5)?;
-            let receipt = receipt_row(row, text(row, 7)?, &address)?;
+            let address = row.address(7)?;
+            let receipt = receipt_row(row, text(row, 9)?, &address)?;
             Ok((address, receipt))
         };
         rows.iter().map(found).collect()
@@ -267,7 +267,18 @@ fn receipt_row(row: &PgRow, key: &str, address: &Address) -> Result<Receipt, Sto
     let owner = get::<Option<&[u8]>>(row, 3)?;
     let owner = owner.map(|it| ReceiptOwner::decode(it).ok_or_else(wrong)).transpose()?;
     let repeater = get::<Option<&[u8]>>(row, 4)?.and_then(Repeater::decode);
-    Ok(Receipt { key: key.into(), request_hash, reply, expires_at_ms, owner, repeater })
+    let last_event = get::<Option<i64>>(row, 5)?.map(|seq| Seq(seq as u64));
+    let origin = get::<Option<i64>>(row, 6)?.unwrap_or(0) as u32;
+    Ok(Receipt {
+        key: key.into(),
+        request_hash,
+        reply,
+        expires_at_ms,
+        owner,
+        repeater,
+        last_event,
+        origin,
+    })
 }
 
 fn summary(row: &PgRow) -> Result<EntitySummary, StoreError> {

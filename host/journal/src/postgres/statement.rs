@@ -250,13 +250,15 @@ impl BatchPart {
             Self::Receipts => (
                 ENTITIES,
                 "bytea journal, bytea id, bytea key, bytea request_hash, bytea reply, bigint expires_at_ms, \
-                 bytea owner, bytea repeater",
-                "INSERT INTO receipt (shard_id, journal, id, key, request_hash, reply, expires_at_ms, owner, repeater) \
+                 bytea owner, bytea repeater, bigint next_event, bigint origin",
+                "INSERT INTO receipt (shard_id, journal, id, key, request_hash, reply, expires_at_ms, owner, repeater, \
+                    last_event, origin) \
                  SELECT e.shard_id, e.journal, e.id, e.key, e.request_hash, e.reply, e.expires_at_ms, \
-                    nullif(e.owner, ''), nullif(e.repeater, '') FROM {ROWS} \
+                    nullif(e.owner, ''), nullif(e.repeater, ''), nullif(e.next_event, 0) - 1, nullif(e.origin, 0) \
+                 FROM {ROWS} \
                  ON CONFLICT (shard_id, journal, id, key) DO UPDATE SET request_hash = excluded.request_hash, \
                     reply = excluded.reply, expires_at_ms = excluded.expires_at_ms, owner = excluded.owner, \
-                    repeater = excluded.repeater",
+                    repeater = excluded.repeater, last_event = excluded.last_event, origin = excluded.origin",
             ),
             Self::Effects => (
                 EFFECTS,

@@ -87,6 +87,10 @@ impl Inner {
                     SqliteValue::Int(receipt.expires_at_ms as i64),
                     receipt.owner.map_or(SqliteValue::Null, |it| SqliteValue::Blob(it.encode())),
                     receipt.repeater.map_or(SqliteValue::Null, |it| SqliteValue::Blob(it.encode())),
+                    receipt
+                        .last_event
+                        .map_or(SqliteValue::Null, |seq| SqliteValue::Int(seq.0 as i64)),
+                    SqliteValue::Int(receipt.origin.into()),
                 ]);
                 rows.receipts.push((new, receipt.expires_at_ms));
             }

@@ -20,8 +20,8 @@ use crate::sqlite::readers::json_list;
 /// Copies the rows whose numbers are in the first parameter, in that order.
 macro_rules! copy {
     () => {
-        "INSERT OR REPLACE INTO receipt (entity, key, request_hash, reply, expires_at_ms, owner, repeater) \
-         SELECT n.entity, n.key, n.request_hash, n.reply, n.expires_at_ms, n.owner, n.repeater \
+        "INSERT OR REPLACE INTO receipt (entity, key, request_hash, reply, expires_at_ms, owner, repeater, last_event, origin) \
+         SELECT n.entity, n.key, n.request_hash, n.reply, n.expires_at_ms, n.owner, n.repeater, n.last_event, n.origin \
          FROM json_each($1) k CROSS JOIN new_receipt n ON n.no = k.value"
     };
 }

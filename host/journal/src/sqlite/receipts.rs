@@ -9,15 +9,18 @@ use crate::sqlite::readers::get;
 use crate::sqlite::segment::unseal;
 use crate::store::{Receipt, ReceiptOwner};
 use crate::stored_row::{StoredRow, number};
-use stead_common::{Address, Repeater};
+use stead_common::{Address, Repeater, Seq};
 
-const ONE: &str = "SELECT request_hash, reply, expires_at_ms, owner, repeater, key, 0 FROM new_receipt WHERE no IN (?4, ?5) \
-    UNION ALL SELECT request_hash, reply, expires_at_ms, owner, repeater, key, 1 FROM receipt WHERE entity = ?1 AND key IN (?2, ?3)";
+const ONE: &str = "SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, key, 0 \
+    FROM new_receipt WHERE no IN (?4, ?5) \
+    UNION ALL SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, key, 1 \
+    FROM receipt WHERE entity = ?1 AND key IN (?2, ?3)";
 
 macro_rules! listed {
     ($from:literal, $condition:literal) => {
         concat!(
-            "SELECT * FROM (SELECT r.request_hash, r.reply, r.expires_at_ms, r.owner, r.repeater, e.journal, e.id, r.key, e.no FROM ",
+            "SELECT * FROM (SELECT r.request_hash, r.reply, r.expires_at_ms, r.owner, r.repeater, r.last_event, r.origin, \
+             e.journal, e.id, r.key, e.no FROM ",
             $from,
             " ON r.entity = e.no WHERE r.expires_at_ms > ?1 AND (e.journal, e.id) >= (?3, ?4) \
              AND (?2 OR (e.journal, e.id, r.key) > (?3, ?4, ?5)) ",
@@ -35,7 +38,7 @@ const ALL: &str = concat!(
     ),
     " UNION ALL ",
     listed!("(SELECT *, max(no) FROM new_receipt GROUP BY entity, key) r CROSS JOIN entity e", ""),
-    " ORDER BY 6, 7, 8 LIMIT ?6 + 0"
+    " ORDER BY 8, 9, 10 LIMIT ?6 + 0"
 );
 
 impl Inner {
@@ -49,9 +52,9 @@ impl Inner {
         let new = keys.map(|key| self.new_receipts.lock().number(no, key));
         let query = sqlx::query(ONE).bind(no).bind(keys[0]).bind(keys[1]).bind(new[0]).bind(new[1]);
         let mut rows = self.readers.all(query).await?;
-        rows.sort_by_key(|row| get::<bool>(row, 6).ok());
+        rows.sort_by_key(|row| get::<bool>(row, 8).ok());
         for key in keys {
-            let row = rows.iter().find(|row| get::<&str>(row, 5).is_ok_and(|found| found == key));
+            let row = rows.iter().find(|row| get::<&str>(row, 7).is_ok_and(|found| found == key));
             if let Some(row) = row
                 && get::<i64>(row, 2)? as u64 > now_ms
             {
@@ -93,8 +96,8 @@ impl Inner {
             .bind(limit as i64);
         let rows = self.listers.all(query).await?;
         let found = |row: &SqliteRow| {
-            let address = row.address(5)?;
-            let receipt = receipt_row(row, get(row, 8)?, get(row, 7)?, &address)?;
+            let address = row.address(7)?;
+            let receipt = receipt_row(row, get(row, 10)?, get(row, 9)?, &address)?;
             Ok((address, receipt))
         };
         rows.iter().map(found).collect()
@@ -122,5 +125,16 @@ fn receipt_row(
     let owner = get::<Option<&[u8]>>(row, 3)?;
     let owner = owner.map(|it| ReceiptOwner::decode(it).ok_or_else(wrong)).transpose()?;
     let repeater = get::<Option<&[u8]>>(row, 4)?.and_then(Repeater::decode);
-    Ok(Receipt { key: key.into(), request_hash, reply, expires_at_ms, owner, repeater })
+    let last_event = get::<Option<i64>>(row, 5)?.map(|seq| Seq(seq as u64));
+    let origin = get::<Option<i64>>(row, 6)?.unwrap_or(0) as u32;
+    Ok(Receipt {
+        key: key.into(),
+        request_hash,
+        reply,
+        expires_at_ms,
+        owner,
+        repeater,
+        last_event,
+        origin,
+    })
 }

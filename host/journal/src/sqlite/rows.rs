@@ -135,8 +135,9 @@ impl RowStatement {
                 "",
             ),
             RowStatement::NewReceipt => (
-                "INSERT INTO new_receipt (no, entity, key, request_hash, reply, expires_at_ms, owner, repeater) VALUES ",
-                8,
+                "INSERT INTO new_receipt (no, entity, key, request_hash, reply, expires_at_ms, owner, repeater, \
+                 last_event, origin) VALUES ",
+                10,
                 "",
             ),
             RowStatement::Outbox => (

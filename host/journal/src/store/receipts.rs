@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::error::StoreError;
 use crate::store::outbox::EffectId;
-use stead_common::Repeater;
+use stead_common::{Repeater, Seq};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Receipt {
@@ -17,6 +17,10 @@ pub struct Receipt {
     /// None if only one caller can have the key, or if the receipt has the [old form](Self::reply_and_owner).
     pub owner: Option<ReceiptOwner>,
     pub repeater: Option<Repeater>,
+    /// The number of the command's last event, or zero if it had none. Releases up to 0.2.0 did not store it.
+    pub last_event: Option<Seq>,
+    /// If an action has chosen the key: a hash of the method with which the chain of calls began. Otherwise zero.
+    pub origin: u32,
 }
 
 /// To whom an idempotency key belongs, as two hashes.

@@ -43,13 +43,15 @@ pub(crate) struct LiveInstance {
 }
 
 impl LiveInstance {
-    /// Adds to the change of a turn what only the instance knows: the date of its receipt, the write that an atomic
+    /// Adds to the change of a turn what only the instance knows: the last event for its receipt, the write that an atomic
     /// command has seen, and the stored fields of a value entity that its module does not know.
     #[inline]
     pub(super) fn complete_write(&mut self, outcome: &mut TurnOutcome) {
         let TurnOutcome::Changed(change) = outcome else { return };
-        if let Some(receipt) = &mut change.write.receipt {
-            self.receipts.date(receipt);
+        let write = &mut change.write;
+        if let Some(receipt) = &mut write.receipt {
+            let count = write.events.len();
+            receipt.last_event = Some(if count == 0 { Seq::ZERO } else { write.after.plus(count) });
         }
         if let Some(atomic) = &mut change.atomic {
             atomic.seen_write.clone_from(&self.last_write);

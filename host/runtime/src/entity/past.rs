@@ -72,7 +72,7 @@ impl Entities {
         if tombstone.is_some_and(|(seq, _)| seq != new.after) {
             return Err(not_deleted(address).into());
         }
-        let receipt = Some(undone.into_receipt(&new));
+        let receipt = Some(undone.into_receipt(&new, at));
         let lives = Lives::of(&tasks);
         let mut expiry = lives.expiry_at(at);
         // Otherwise nothing could undo an expiry that was far too short.

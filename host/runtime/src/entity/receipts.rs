@@ -10,6 +10,8 @@
 //! A receipt belongs to the caller that sent the command. Two requests with the same key are compared by their meaning,
 //! not by their bytes.
 
+pub(super) mod shared_keys;
+
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
@@ -31,8 +33,6 @@ pub(super) struct EntityReceipts {
     /// On their way to the journal, until they can be read there. The oldest is first.
     pending: VecDeque<(Receipt, Commit)>,
     pub(super) keys: ReceiptKeys,
-    /// A new receipt with an earlier expiry might pass for one that a restore has undone.
-    earliest_expiry_ms: u64,
 }
 
 /// What the receipts say of a command.
@@ -47,6 +47,8 @@ pub(super) struct KeptAnswer {
     pub(super) answer: Answer,
     /// The command had participants, which its receipt does not name.
     pub(super) is_atomic: bool,
+    /// As in its receipt.
+    pub(super) origin: u32,
 }
 
 /// Looks among the receipts on their way, and in the journal if one is given.
@@ -114,19 +116,8 @@ async fn read(
 
 impl EntityReceipts {
     /// `keys` are those of all stored receipts, if they were read.
-    pub(super) async fn load(
-        journal: &Journal,
-        address: &Address,
-        keys: Option<Vec<String>>,
-    ) -> Result<Self, StoreError> {
-        let earliest_expiry_ms =
-            Undone::earliest_expiry_ms(journal, address, keys.as_deref()).await?;
-        Ok(Self { pending: VecDeque::new(), keys: ReceiptKeys::of(keys), earliest_expiry_ms })
-    }
-
-    /// For the receipt of each turn, before it is stored.
-    pub(super) fn date(&self, receipt: &mut Receipt) {
-        receipt.expires_at_ms = receipt.expires_at_ms.max(self.earliest_expiry_ms);
+    pub(super) fn new(keys: Option<Vec<String>>) -> Self {
+        Self { pending: VecDeque::new(), keys: ReceiptKeys::of(keys) }
     }
 
     pub(super) fn push(&mut self, receipt: Receipt, commit: Commit) {
@@ -171,6 +162,9 @@ pub(super) fn issue(
         reply,
         owner: KeyOwner::of(request).map(|owner| owner.0),
         repeater: request.chain.repeater(),
+        // The instance adds it once the write is complete.
+        last_event: None,
+        origin: shared_keys::origin(request),
         expires_at_ms: now_ms + limits::IDEMPOTENCY_KEPT.as_millis() as u64,
     }
 }
@@ -204,13 +198,24 @@ fn answer_of_same_caller(
             known.any(|known| receipt.request_hash == hash(request, content, is_atomic, known))
         };
         if is_for(ReceiptContent::Reply) {
-            return Ok(KeptAnswer { answer: Answer::Reply(reply), is_atomic });
+            return Ok(KeptAnswer {
+                answer: Answer::Reply(reply),
+                is_atomic,
+                origin: receipt.origin,
+            });
         }
         if is_for(ReceiptContent::Forward)
             && let Some(call) = decode(&reply)
         {
-            return Ok(KeptAnswer { answer: Answer::Forward(call), is_atomic });
+            return Ok(KeptAnswer {
+                answer: Answer::Forward(call),
+                is_atomic,
+                origin: receipt.origin,
+            });
         }
+    }
+    if shared_keys::has_other_origin(request, receipt.origin) {
+        return Err(used("for another request, by another consumer group or function"));
     }
     Err(used("for another request"))
 }

@@ -1,0 +1,6 @@
+-- The number of the command's last event, and a hash of the method with which its chain of calls began. Both are NULL in
+-- the receipts of earlier releases.
+ALTER TABLE receipt ADD COLUMN last_event INTEGER;
+ALTER TABLE receipt ADD COLUMN origin INTEGER;
+ALTER TABLE new_receipt ADD COLUMN last_event INTEGER;
+ALTER TABLE new_receipt ADD COLUMN origin INTEGER;
