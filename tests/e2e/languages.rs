@@ -1,12 +1,14 @@
 //! The same entities, served by one language after the other.
 
 mod callers;
+mod full;
 mod growth;
 mod indexes;
 mod large;
 mod own_fields;
 mod sandbox;
 mod sections;
+mod shared_keys;
 mod state;
 mod tasks;
 mod wasi;

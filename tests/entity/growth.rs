@@ -122,3 +122,31 @@ async fn entities_that_grow_spread_before_an_instance_is_full() {
     let grown = moves(&node, "grown");
     assert!(grown > 0.0 && grown < 2.0 * entities as f64, "{grown} moves of {entities}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_load_that_together_take_longer_than_the_deadline() {
+    const EVENTS: usize = 40;
+    let node = TestNode::sized(&["misbehaving"], 10).await;
+    // It stops all snapshots.
+    assert_eq!(tell(&node, 0, "hoard", 1).await, Ok(1));
+    for count in 2..=EVENTS {
+        assert_eq!(tell(&node, 0, "slow-event", 50_000_000).await, Ok(count));
+    }
+    let node = TestNode::again(&node.store).await;
+    let mut count = tell(&node, 0, "count", 0).await;
+    // On a busy machine, the load outlasts its first caller.
+    while count == Err(Code::DeadlineExceeded) {
+        count = tell(&node, 0, "count", 0).await;
+    }
+    assert_eq!(count, Ok(EVENTS));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_entity_refuses_only_commands_that_need_more_memory() {
+    let node = TestNode::sized(&["misbehaving"], 10).await;
+    assert_eq!(tell(&node, 0, "hoard", 60).await, Ok(1));
+    for count in 2..5 {
+        assert_eq!(tell(&node, 0, "hoard", 5).await, Err(Code::ResourceExhausted));
+        assert_eq!(tell(&node, 0, "ok", 0).await, Ok(count));
+    }
+}

@@ -26,10 +26,8 @@ impl CartEvents for Consumer {
         let Some(item) = event.item else { return ctx.reply(()) };
         let quantity = u32::try_from(item.quantity).unwrap_or_default();
         let count = Count { product_id: item.product_id, name: item.name, quantity };
-        let of = |name| ctx.metadata().get(name).unwrap_or_default();
-        let key = format!("{}/{}", of("ce-sequence"), of("ce-subject"));
         // If this fails, the host sends the event again. The key makes a repeated event count once.
-        ctx.call(ItemClient::count(count).with_idempotency_key(&key))?;
+        ctx.call(ItemClient::count(count).with_idempotency_key(ctx.command_id()))?;
         ctx.reply(())
     }
 }

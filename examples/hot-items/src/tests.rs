@@ -28,7 +28,6 @@ fn what_was_added_is_counted() {
             told.borrow_mut().push(count);
             Ok(())
         })
-        .with_metadata([("ce-subject", "ada"), ("ce-sequence", "7")])
         .when(Consumer::added, added(2))
         .then_reply(());
     assert_eq!(*counts.borrow(), [count(2)]);

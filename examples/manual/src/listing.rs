@@ -28,10 +28,8 @@ impl Action for Rewarder {}
 
 impl Rewards for Rewarder {
     fn reward(&self, ctx: &mut Context<Self>, event: Reserved) -> Outcome<Self, ()> {
-        let of = |name| ctx.metadata().get(name).unwrap_or_default();
-        let key = format!("{}/{}", of("ce-sequence"), of("ce-subject"));
         let points = Points { customer: event.customer, points: event.seats };
-        ctx.call(WalletsClient::earn(points).with_idempotency_key(&key))?;
+        ctx.call(WalletsClient::earn(points).with_idempotency_key(ctx.command_id()))?;
         ctx.reply(())
     }
 }

@@ -54,8 +54,6 @@ async fn a_command_that_a_restore_has_undone_is_not_reported_as_done() {
             host.stead(&["entity", "restore", kind.model, "a", "--at", at]).await.ok()
         };
         let kept = send("kept").await.ok();
-        // Commands are told apart by their millisecond.
-        host.passivate(kind.model, "a").await;
         let undone = send("undone").await.ok();
         restore("1").await;
         assert_eq!(send("kept").await.ok(), kept);
@@ -67,6 +65,11 @@ async fn a_command_that_a_restore_has_undone_is_not_reported_as_done() {
         restore("2").await;
         assert_eq!(send("undone").await.ok(), undone);
         send("later").await.refused(400, "failed_precondition");
+
+        // This state follows from the first restore.
+        restore("4").await;
+        assert_eq!(send("later").await.ok(), later);
+        send("undone").await.refused(400, "failed_precondition");
     }
 }
 

@@ -25,8 +25,7 @@ export const listings = view({
 export class Rewarder {
   // sample: consumer
   async reward(ctx: ActionContext, { customer, seats }: Reserved) {
-    const key = `${ctx.metadata.get("ce-sequence")}/${ctx.metadata.get("ce-subject")}`;
-    await ctx.call(Wallets.earn({ customer, points: seats }).withIdempotencyKey(key));
+    await ctx.call(Wallets.earn({ customer, points: seats }).withIdempotencyKey(ctx.commandId));
   }
   // sample: end
 }

@@ -16,5 +16,5 @@ class Table(View, Listings, journal="show", older=[one_seat]):
 
 class Rewarder(Action, Rewards):
     def reward(self, ctx: ActionContext, event: Reserved) -> None:
-        key = f"{ctx.metadata.get('ce-sequence')}/{ctx.metadata.get('ce-subject')}"
-        ctx.call(WalletsClient.earn(Points(customer=event.customer, points=event.seats)).with_idempotency_key(key))
+        points = Points(customer=event.customer, points=event.seats)
+        ctx.call(WalletsClient.earn(points).with_idempotency_key(ctx.command_id))
