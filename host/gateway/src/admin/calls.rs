@@ -69,7 +69,7 @@ impl OperatorCalls {
             let (entity, request_id) =
                 (address.as_ref().map(Address::to_string), &*context.request_id);
             tracing::info!(method = name, entity, request_id, "an operator calls a method");
-            self.services.call_as_operator(&endpoint, input, context, None).await?
+            self.services.call_as_operator(&endpoint, input, context, CallChain::default()).await?
         } else {
             self.services.call(&endpoint, input, context).await?
         };
