@@ -14,7 +14,7 @@ use crate::task::Task;
 /// what an instance keeps in memory, in a `RefCell` say, may be lost after any call.
 ///
 /// The effects of an action start before its answer leaves, even if that is a rejection. A panic drops those that have
-/// not left with a message of a stream.
+/// not left with a message of a stream, except in an HTTP handler.
 pub trait Action: Default + 'static {}
 
 /// The messages of a streamed request, in the order in which they were sent.

@@ -72,6 +72,8 @@ pub struct Context<E> {
     /// (`E::State`). Untyped, because a service's trait is the same for every kind.
     changes: Option<Box<dyn Any>>,
     effects: Effects,
+    /// A pointer, so that a module without an HTTP handler does not import `tasks` for it.
+    announce: Option<fn(&Effect)>,
     timers: Vec<TimerChange>,
     lifetime: Lifetime,
     #[cfg(not(target_arch = "wasm32"))]
@@ -100,6 +102,7 @@ impl<E: 'static> Context<E> {
             invocation,
             changes: None,
             effects: Effects::default(),
+            announce: None,
             timers: Vec::new(),
             lifetime: Lifetime::default(),
             #[cfg(not(target_arch = "wasm32"))]
@@ -118,6 +121,11 @@ impl<E: 'static> Context<E> {
         #[cfg(not(target_arch = "wasm32"))]
         let handled = Handled { together: self.together, ..handled };
         (changes, handled)
+    }
+
+    /// From now on, the host learns of each effect when it is added.
+    pub(crate) fn announce_effects(&mut self) {
+        self.announce = Some(host::announce);
     }
 
     pub(crate) fn effects(&self) -> Effects {
@@ -154,7 +162,11 @@ impl<E: 'static> Context<E> {
     }
 
     fn add_effect<R>(&mut self, call: Call<R>, synchronous: bool) {
-        self.effects.borrow_mut().push(Effect { call: call.into_untyped(), synchronous });
+        let effect = Effect { call: call.into_untyped(), synchronous };
+        if let Some(announce) = self.announce {
+            announce(&effect);
+        }
+        self.effects.borrow_mut().push(effect);
     }
 
     /// The idempotency key of the caller, or else an id that the host generated. It stays the same

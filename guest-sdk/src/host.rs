@@ -32,6 +32,8 @@ mod imports {
     thread_local! {
         /// Set by what only an action can call, so that other modules do not import `calls` for it.
         static CLOCK: Cell<Option<fn() -> Option<u64>>> = const { Cell::new(None) };
+        /// An older host takes the announcement of an effect for a call.
+        static TAKES_ANNOUNCEMENTS: Cell<bool> = const { Cell::new(true) };
     }
 
     /// The time of the command, or the present one in an action that has waited.
@@ -80,6 +82,21 @@ mod imports {
 
     pub(crate) fn start_call(call: UntypedCall) -> Result<u32, Rejection> {
         Ok(tasks::start_call(&call.into())?)
+    }
+
+    /// Gives the host a copy, which it starts if the handler ends without handing the effect over.
+    pub(crate) fn announce(effect: &Effect) {
+        if !TAKES_ANNOUNCEMENTS.get() {
+            return;
+        }
+        let kind = if effect.synchronous { "EffectSync" } else { "Effect" };
+        let mut call = types::Call::from(effect.call.clone());
+        call.method = [kind, &call.service, &call.method].join("/");
+        call.service = "stead.Host".to_owned();
+        if let Ok(task @ 1..) = tasks::start_call(&call) {
+            TAKES_ANNOUNCEMENTS.set(false);
+            cancel(task);
+        }
     }
 
     pub(crate) fn start_sleep(milliseconds: u64) -> Result<u32, Rejection> {
@@ -180,6 +197,9 @@ mod native {
     pub(crate) fn send(answer: Answer<Vec<u8>>, effects: Vec<Effect>) -> Result<(), Gone> {
         current().map_or(Err(Gone::Cancelled), |host| host.borrow_mut().send(answer, effects))
     }
+
+    /// A test has no limits, and fails at a panic.
+    pub(crate) fn announce(_: &Effect) {}
 
     pub(crate) fn call(call: UntypedCall) -> Result<Vec<u8>, Rejection> {
         after(answer_call(call))

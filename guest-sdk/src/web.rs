@@ -67,6 +67,7 @@ fn dispatch<H: Handler>(
     _method: &str,
     payload: &[u8],
 ) -> Outcome<H, Vec<u8>> {
+    ctx.announce_effects();
     let last = serve(handler, ctx, decode_request("stead.web.v1.HandlerRequest", payload)?)?;
     ctx.reply(last.encode_to_vec())
 }

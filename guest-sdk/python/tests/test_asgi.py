@@ -278,6 +278,18 @@ def test_an_effect_outlasts_an_error_after_the_response():
     assert web._host.effects == [effect(store(Note(text="a")))]
 
 
+def test_the_host_learns_of_an_effect_before_the_handler_goes_on(monkeypatch):
+    announced = []
+    monkeypatch.setattr("stead.testing.tasks.FakeTasks.start_call", lambda _, target: announced.append(target) or 0)
+
+    async def handle(receive, send):
+        asgi.context().effect(store(Note(text="a")))
+        assert [(each.service, each.method) for each in announced] == [("stead.Host", "Effect/web.Notes/Store")]
+        await respond(send)
+
+    served(handle).fetch("/")
+
+
 def test_a_failed_startup_fails_the_request():
     with pytest.raises(RuntimeError, match="startup has failed:\nno key"):
         http_scenario(lambda _, __, send: send({"type": "lifespan.startup.failed", "message": "no key"})).fetch("/")

@@ -3325,6 +3325,10 @@ pub mod stead {
             #[allow(unused_unsafe, clippy::all)]
             /// 128 calls of an action run at once, and the others wait for their turn. Calls to the same entity run one
             /// after the other, in the order in which they were started.
+            ///
+            /// A call of `Effect/SERVICE/METHOD` or `EffectSync/SERVICE/METHOD` of `stead.Host` starts no task, and returns 0.
+            /// It announces an effect with this payload and metadata, which a later message or the conclusion brings. If
+            /// none does, the host still starts the effect of an HTTP handler, and logs that of another action.
             #[allow(async_fn_in_trait)]
             pub fn start_call(target: &Target) -> Result<Task, Rejection> {
                 unsafe {

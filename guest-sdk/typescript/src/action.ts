@@ -69,8 +69,6 @@ export function* handleCall(running: Loop, type: ActionType, handlers: any, comm
     if (crash) throw withHint(crash.error, running);
   } catch (error) {
     if (handler) yield* handler.saveEffects(context, running);
-    const dropped = new Set(CommandContext.effects(context).map(({ call }) => `${call.service}/${call.method}`));
-    if (dropped.size > 0) console.error(`${command.method} has crashed, so its effects for ${[...dropped].join(", ")} are dropped`);
     throw error;
   }
   if (handler && answer!.tag === "ok" && running.isBusy) handler.reportLeftWork(command, running);

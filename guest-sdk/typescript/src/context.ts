@@ -1,5 +1,6 @@
 // What a handler learns about its command, and asks for.
 
+import { announce } from "./announce.js";
 import { CLAIM, type Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf, withCalendar } from "./call.js";
 import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, Target, TimerChange } from "./contract.js";
 import { NO_BYTES, NONE } from "./contract.js";
@@ -458,6 +459,16 @@ export class ActionContext extends CommandContext {
     const context = Object.create(ActionContext.prototype);
     context.command_ = command;
     return context;
+  }
+
+  override effect(call: Call<any>): void {
+    super.effect(call);
+    announce(this.effects_!.at(-1)!);
+  }
+
+  override effectSync(call: Call<any>): void {
+    super.effectSync(call);
+    announce(this.effects_!.at(-1)!);
   }
 
   /**

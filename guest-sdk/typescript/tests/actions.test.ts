@@ -1,6 +1,6 @@
 // Asynchronous actions in the test kit.
 
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { action, type ActionContext, Code, Rejection } from "../src/index.js";
 import { message } from "../src/protobuf/codec.js";
 import { service } from "../src/protobuf/service.js";
@@ -128,15 +128,4 @@ test("a stub gets the claims of callAs, which must be an object", async () => {
     scenarioOf(async (ctx) => (await ctx.callAs(claims as never, Other.fast({ text: "tea" }))).text).answering(Other.fast, ({ text }, user) => ({ text: `${text} for ${user.sub}` }));
   (await calling({ sub: "ada" }).when("run")).thenReply({ text: "tea for ada" });
   for (const wrong of ["ada", undefined, Promise.resolve({})]) await expect(calling(wrong).when("run")).rejects.toThrow("ctx.callAs takes claims");
-});
-
-test("a crash logs the effects that it drops", async () => {
-  const error = vi.spyOn(console, "error").mockImplementation(() => {});
-  onTestFinished(() => error.mockRestore());
-  const scenario = scenarioOf((ctx) => {
-    ctx.effect(Other.fast({}));
-    throw new Error("after an effect");
-  });
-  await expect(scenario.when("run")).rejects.toThrow("after an effect");
-  expect(error.mock.calls).toEqual([["Run has crashed, so its effects for test.Other/Fast are dropped"]]);
 });

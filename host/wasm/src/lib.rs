@@ -81,6 +81,7 @@ pub use resident::counts_touched_pages;
 pub use sdk::needs_newer_host;
 pub use shared::SharedInstance;
 pub use slow_services::{CallStart, SlowServices, WorkerPermit};
+pub use tasks::announced::AnnouncedEffect;
 pub use tasks::turn::take_turn;
 pub use trail::Trail;
 pub use twins::{TwinRecord, Twins};

@@ -1,6 +1,7 @@
 //! The host's side of `stead:function/tasks`: an action starts what `calls` would wait for, and takes the
 //! results as they come.
 
+pub mod announced;
 pub mod room;
 pub mod table;
 pub mod turn;
@@ -19,6 +20,7 @@ use crate::contract::{Answer, Call, HostCalls, Rejection};
 use crate::convert;
 use crate::failure::Interrupt;
 use crate::store::StoreData;
+use crate::tasks::announced::AnnouncedEffect;
 use crate::tasks::room::{Held, TaskRoom};
 use crate::tasks::table::{Ended, TaskNumber, TaskPurpose, Tasks};
 use crate::tasks::turn::take_turn;
@@ -31,6 +33,8 @@ const ONLY_ACTIONS: Interrupt = Interrupt::Forbidden(
     "the function started a task (stead:function/tasks), which only an action may; an entity asks with \
      an effect or a forward",
 );
+
+const NO_TASK: TaskNumber = 0;
 
 pub type StartResult = wasmtime::Result<(Result<TaskNumber, types::Rejection>,)>;
 type WaitResult = wasmtime::Result<(Option<(TaskNumber, Finished)>,)>;
@@ -89,12 +93,18 @@ fn start_call(mut store: StoreContextMut<'_, StoreData>, (target,): (types::Call
         return started(Err(refusal));
     }
     let call = convert::call(target).map_err(wasmtime::Error::new)?;
+    let (tasks, host_calls) = of_action(store.data_mut())?;
+    let bytes = bytes_of(&call);
+    if let Some(effect) = AnnouncedEffect::of(&call, bytes, &tasks.room) {
+        host_calls.announce(effect);
+        return started(Ok(NO_TASK));
+    }
     // As a call that blocks does: to start thousands of them takes its time.
     store.data_mut().clock.extend();
     let (tasks, host_calls) = of_action(store.data_mut())?;
     tasks.notes.reaches_out();
     let purpose = TaskPurpose::Reach([&*call.service, "/", &*call.method].concat().into());
-    started(tasks.spawn(purpose, bytes_of(&call), |tasks, held| {
+    started(tasks.spawn(purpose, bytes, |tasks, held| {
         let (turn, room, notes) =
             (take_turn(&tasks.calls), tasks.room.clone(), tasks.notes.clone());
         let called = host_calls.call(call);

@@ -18,8 +18,10 @@ Duration = timedelta | float
 #: What a token would say about a user, such as `{"sub": "ada", "roles": ["staff"]}`.
 Claims = Mapping[str, object]
 
+#: The service of the host's own methods.
+HOST = "stead.Host"
 #: The host's own method that takes a `UserCall`.
-CALL_AS = "stead.Host", "CallAs"
+CALL_AS = HOST, "CallAs"
 TIMEOUT_MS = "stead-timeout-ms"
 IDEMPOTENCY_KEY = "stead-idempotency-key"
 RESULT_TO = "stead-result-to"

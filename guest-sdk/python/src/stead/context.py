@@ -12,6 +12,7 @@ from stead._contract import NO_ANSWER, AfterMs, AtMs, Command, Effect, Encoded, 
 from stead._random import split_mix
 from stead.call import (
     CLAIM,
+    HOST,
     PLANNED_MS,
     STREAM_TURN,
     TIMEOUT_MS,
@@ -358,6 +359,30 @@ class AnyActionContext(AnyContext):
     """What `ActionContext` and `AsyncActionContext` have in common."""
 
     _watch: _tasks.Pending | None = None
+    #: An older host takes the announcement of an effect for a call.
+    _host_takes_announcements = True
+
+    def effect(self, call: Call[Any], *, synchronous: bool = False) -> None:
+        """Calls another function before the answer, or its next message, leaves. The result is ignored, and a failure
+        is retried. The answer waits for the first try if the effect is synchronous."""
+        super().effect(call, synchronous=synchronous)
+        self._announce(self._effects[-1])
+
+    def _announce(self, effect: Effect) -> None:
+        """Gives the host a copy, because no code runs after a call has exceeded a limit."""
+        tasks = _host.current.tasks
+        if tasks is None or not self._host_takes_announcements:
+            return
+        kind = "EffectSync" if effect.synchronous else "Effect"
+        call = effect.call
+        try:
+            task = tasks.start_call(Target(HOST, f"{kind}/{call.service}/{call.method}", call.payload, call.metadata))
+        except Rejected:
+            # The effect is too large, which the host reports when it gets the effect itself.
+            return
+        if task != 0:
+            AnyActionContext._host_takes_announcements = False
+            tasks.cancel(task)
 
     def _signal(self) -> _tasks.Pending:
         if self._watch is None:

@@ -134,6 +134,8 @@ export class FakeHost implements Host {
   }
 
   startCall(given: Target): number {
+    // A scenario has no limits, so it needs no announcement of an effect.
+    if (given.service === HOST && given.method.startsWith("Effect")) return 0;
     const ofUser = given.service === HOST ? UserCall.decode(given.payload) : undefined;
     const target = { ...given, ...ofUser };
     const name = `${target.service}/${target.method}`;

@@ -127,7 +127,7 @@ test("crashes and stacks say what has happened, and where", async () => {
   expect(await (await host.fetch("/stack")).text()).toMatch(/^Error: here\n {4}at .*site\.ts:\d+\)\n/);
 });
 
-test.each(["Thrown", "Later", "Timer", "Job", "Stuck"])("an effect outlasts a crash: %s", async (how) => {
+test.each(["Thrown", "Later", "Timer", "Job", "Stuck", "Time"])("an effect outlasts a crash: %s", async (how) => {
   await host.fetch(`/effect/${how}`);
   await logged(`test.${how}`);
   expect(host.log()).not.toContain("are dropped");

@@ -105,6 +105,7 @@ app.get("/effect/:how", async (c) => {
   if (how === "Later") c.executionCtx.waitUntil(c.env.sleep(5).then(effect));
   else if (how === "Timer" || how === "Job") c.executionCtx.waitUntil(c.env.sleep(5).then(() => (effect(), (how === "Job" ? queueMicrotask : setTimeout)(fail), c.env.sleep(1000))));
   else effect();
+  if (how === "Time") for (;;);
   if (how === "Stuck") await new Promise(() => {});
   return how === "Timer" || how === "Job" ? c.text("accepted") : fail();
 });

@@ -18,7 +18,7 @@ from stead._aio import threads
 from stead._aio.loop import Loop, no_running_loop
 from stead._aio.tls import wrap_bio
 from stead._contract import Answer, Effect, Target
-from stead.call import TIMEOUT_MS
+from stead.call import HOST, TIMEOUT_MS
 from stead.http import HttpRequest, HttpResponse
 from stead.rejection import Code, Gone, Rejected
 from stead.testing.host import FakeHost
@@ -69,6 +69,9 @@ class FakeTasks:
         return math.inf if timeout_ms is None else self._host.slept_ms + int(timeout_ms)
 
     def start_call(self, target: Target) -> int:
+        # A scenario has no limits, so it needs no announcement of an effect.
+        if target.service == HOST and target.method.startswith("Effect"):
+            return 0
         timeout_ms = next((entry.value for entry in target.metadata if entry.name == TIMEOUT_MS), None)
         return self._start(lambda: self._host.call(target), self._limit_ms(timeout_ms))
 
