@@ -13,6 +13,7 @@ mod host_calls;
 mod response_head;
 mod run;
 pub mod stream;
+mod unstarted;
 mod user_call;
 
 use std::collections::HashMap;
@@ -31,6 +32,7 @@ use stead_common::telemetry::Metrics;
 use stead_common::{InFlight, InFlightPermit, LogThrottle, Status, has_share, random::Seeds};
 use stead_registry::{InHand, Registry, Service};
 
+pub(crate) use effects::name_unstarted;
 pub use handler::HandlerBody;
 pub use response_head::is_kept_from_handlers;
 pub use stream::{Input, Messages, Output, Replies};

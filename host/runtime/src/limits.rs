@@ -51,6 +51,10 @@ pub const STARTED_EFFECTS_MAX: usize = 4_096;
 pub const ACTION_EFFECT_STORED_AFTER: Duration = Duration::from_millis(10);
 /// The stored effects of a service of actions are spread over at least so many sources.
 pub const ACTION_EFFECT_SOURCES_MIN: u32 = 4_096;
+/// An action's stored effect names so many of the entities that the action has called.
+pub const ACTION_EFFECT_ENTITIES_MAX: usize = 16;
+/// Effects that stay, and that the report of an erasure lists by id.
+pub const ERASURE_EFFECTS_NAMED_MAX: usize = 20;
 /// Erasures that a node remembers for the actions that still run.
 pub const RECENT_ERASURES_MAX: usize = 100_000;
 /// Messages and bytes of one streamed answer that the client has not read yet.

@@ -2,6 +2,7 @@
 
 mod bodies;
 mod components;
+mod effects;
 mod heads;
 mod users;
 

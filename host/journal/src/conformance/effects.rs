@@ -193,14 +193,15 @@ pub async fn finds_changes_and_erases_the_effects_about_an_entity(mut fixture: i
     effects[0].call.cause = Some(ada.clone().into());
     effects[1].call.cause = Some(adam.into());
     effects[2].call.target = Some(ada.clone().into());
+    effects[3].call.called = vec![ada.clone()];
     let write = EntityWrite { effects, ..write("a", 0, 1) };
     let fence = write.fence;
     fixture.commit(&[write]).await;
     let store = fixture.store();
     for (journal, after, limit, found) in [
-        ("carts", None, 9, vec![id(1), id(3)]),
+        ("carts", None, 9, vec![id(1), id(3), id(4)]),
         ("carts", None, 1, vec![id(1)]),
-        ("carts", Some(id(1)), 9, vec![id(3)]),
+        ("carts", Some(id(1)), 9, vec![id(3), id(4)]),
         ("games", None, 9, vec![]),
     ] {
         let rows = store.effects_about(journal, &ada, after, limit).await.unwrap();

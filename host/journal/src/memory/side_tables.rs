@@ -200,8 +200,8 @@ impl OutboxStore for MemoryStore {
         limit: usize,
     ) -> Result<Vec<OutboxRow>, StoreError> {
         let is_wanted = |OutboxRow { source, call, .. }: &OutboxRow| {
-            source.journal.as_str() == journal
-                && [call.cause.as_deref(), call.target.as_deref()].contains(&Some(entity))
+            let is_about = [call.cause.as_deref(), call.target.as_deref()].contains(&Some(entity));
+            source.journal.as_str() == journal && (is_about || call.called.contains(entity))
         };
         Ok(self.state()?.side_tables.effects(after, limit, is_wanted))
     }

@@ -71,6 +71,8 @@ pub struct StoredCall {
     pub cause: Option<Arc<Address>>,
     /// The entity that an action's effect calls. Its erasure drops the effect too.
     pub target: Option<Arc<Address>>,
+    /// Entities that the action had called. The effect may be for somebody else, so their erasure only reports it.
+    pub called: Vec<Address>,
     /// Its command has erased the source.
     pub outlives_erasure: bool,
     /// The encoded result of a step whose workflow could not take it.
@@ -123,7 +125,7 @@ pub trait OutboxStore {
     async fn outbox_of(&self, source: &Address, limit: usize)
     -> Result<Vec<OutboxRow>, StoreError>;
 
-    /// Effects and dead letters from sources of `journal` whose cause or target may be this entity, ordered by id: at
+    /// Effects and dead letters from sources of `journal` whose call may mention this entity, ordered by id: at
     /// most `limit`, beginning after `after`. Others can be among them, because the database only compares bytes.
     async fn effects_about(
         &self,
@@ -151,7 +153,7 @@ impl StoredCall {
         self.cause.is_some() || self.target.is_some()
     }
 
-    /// The bytes that an encoded call contains if this is its cause or its target.
+    /// The bytes that an encoded call contains if this is its cause, its target, or among the called entities.
     pub(crate) fn mention_of(entity: &Address) -> Vec<u8> {
         AddressRecord::from(entity).encode_to_vec()
     }
@@ -162,7 +164,9 @@ impl StoredCall {
             self.metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
         let texts = self.service.len() + self.method.len() + self.request_id.len();
         let through: usize = self.through.iter().map(String::len).sum();
+        let called: usize = self.called.iter().map(|entity| entity.id.as_str().len()).sum();
         texts
+            + called
             + through
             + self.payload.len()
             + metadata
@@ -184,6 +188,7 @@ impl StoredCall {
             created_ms: self.created_ms,
             cause: self.cause.as_deref().map(AddressRecord::from),
             target: self.target.as_deref().map(AddressRecord::from),
+            called: self.called.iter().map(AddressRecord::from).collect(),
             outlives_erasure: self.outlives_erasure,
             result: self.result.clone(),
         };
@@ -193,7 +198,7 @@ impl StoredCall {
     /// None for bytes that [`encode`](Self::encode) did not write.
     pub fn decode(bytes: Bytes) -> Option<Self> {
         let record = StoredCallRecord::decode(bytes).ok()?;
-        let address = |it: AddressRecord| Arc::new(Address::new(it.journal, it.id));
+        let address = |entity: AddressRecord| Address::new(entity.journal, entity.id);
         Some(Self {
             service: record.service,
             method: record.method,
@@ -205,8 +210,9 @@ impl StoredCall {
             result_to: record.result_to,
             request_id: record.request_id,
             created_ms: record.created_ms,
-            cause: record.cause.map(address),
-            target: record.target.map(address),
+            cause: record.cause.map(address).map(Arc::new),
+            target: record.target.map(address).map(Arc::new),
+            called: record.called.into_iter().map(address).collect(),
             outlives_erasure: record.outlives_erasure,
             result: record.result,
         })
@@ -244,6 +250,8 @@ struct StoredCallRecord {
     outlives_erasure: bool,
     #[prost(bytes = "bytes", optional, tag = "14")]
     result: Option<Bytes>,
+    #[prost(message, repeated, tag = "20")]
+    called: Vec<AddressRecord>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -304,6 +312,7 @@ mod tests {
                 created_ms: times.1,
                 cause: has_token.then(|| Address::new(&*texts[0], &*texts[1]).into()),
                 target: has_token.then(|| Address::new(&*texts[2], &*texts[3]).into()),
+                called: vec![Address::new(&*texts[1], &*texts[2])],
                 outlives_erasure: has_token,
                 result: has_token.then(Bytes::new),
             };

@@ -1,10 +1,11 @@
 //! The effects of actions and replicated entities.
 //!
 //! A response waits until each effect has ended or is stored. The first attempt begins at once, so a quick effect costs
-//! no write, and works on a node that has no shard or no store.
+//! no write, and works on a node that has no shard or no store. While the store is paused, there is no attempt.
 //!
 //! A stored effect lies in a shard of the node that ran the action. It names the entities whose erasure deletes it.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +18,13 @@ use crate::action::Inner;
 use crate::action::calls::may_pass_on;
 use crate::entity::key_owner::KeyOwner;
 use crate::limits::{
-    ACTION_EFFECT_STORED_AFTER, EFFECT_BACKOFF_MAX, EFFECT_BACKOFF_MIN, EFFECT_TIMEOUT_DEFAULT,
+    ACTION_EFFECT_STORED_AFTER, EFFECT_BACKOFF_MAX, EFFECT_BACKOFF_MIN, EFFECT_ERROR_BYTES_MAX,
+    EFFECT_TIMEOUT_DEFAULT,
 };
 use crate::request::{Consistency, Request};
+use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::telemetry::EffectLabels;
-use stead_common::{Address, Code, Repeater, Status, Verdict, clock};
+use stead_common::{Address, Code, Repeater, Status, Verdict, clock, text};
 use stead_journal::{EffectId, NewEffect, StoredCall};
 use stead_registry::kind::call::{IdempotencyKey, KEY, RESERVED, TIMEOUT, to_stored};
 use stead_registry::kind::workflow::WITHOUT_WAIT;
@@ -33,6 +36,7 @@ type ResponseHold = mpsc::Sender<Status>;
 
 struct StartedEffect {
     call: Call,
+    called: Arc<[Address]>,
     /// Why it gets no attempt before it is stored.
     refusal: Option<Status>,
     /// With one, it stays in memory while the store is away or the node has no shard.
@@ -44,25 +48,17 @@ struct StartedEffect {
 
 impl Inner {
     /// Calls the functions in order, and waits for the synchronous ones. Their replies are dropped. After an error
-    /// the call must not be acknowledged.
+    /// the call must not be acknowledged. `called` has the entities that the action has called.
     pub(super) async fn perform(
         self: &Arc<Self>,
         request: &Request,
         effects: Vec<Effect>,
+        called: Arc<[Address]>,
     ) -> Result<(), Status> {
         if effects.is_empty() {
             return Ok(());
         }
-        let (actions, shared, guest) =
-            (self.clone(), Arc::new(request.clone()), self.in_flight.enter());
-        let (hold, mut losses) = mpsc::channel(1);
-        // On a task of its own, so that a caller that goes away takes no effect with it.
-        stead_common::spawn(async move {
-            let _guest = guest;
-            for effect in effects {
-                actions.start(&shared, effect, &hold).await;
-            }
-        });
+        let mut losses = self.start_all(request, effects, called);
         match Box::pin(timeout_at(request.deadline, losses.recv())).await {
             Ok(loss) => loss.map_or(Ok(()), Err),
             Err(_) => Err(Status::deadline_exceeded(
@@ -71,7 +67,34 @@ impl Inner {
         }
     }
 
-    async fn start(self: &Arc<Self>, request: &Arc<Request>, effect: Effect, hold: &ResponseHold) {
+    /// The receiver ends when the response may leave.
+    pub(super) fn start_all(
+        self: &Arc<Self>,
+        request: &Request,
+        effects: Vec<Effect>,
+        called: Arc<[Address]>,
+    ) -> mpsc::Receiver<Status> {
+        let actions = self.clone();
+        let shared = Arc::new(request.clone());
+        let guest = self.in_flight.enter();
+        let (hold, losses) = mpsc::channel(1);
+        // On a task of its own, so that a caller that goes away takes no effect with it.
+        stead_common::spawn(async move {
+            let _guest = guest;
+            for effect in effects {
+                actions.start(&shared, effect, called.clone(), &hold).await;
+            }
+        });
+        losses
+    }
+
+    async fn start(
+        self: &Arc<Self>,
+        request: &Arc<Request>,
+        effect: Effect,
+        called: Arc<[Address]>,
+        hold: &ResponseHold,
+    ) {
         let Effect { call, synchronous } = effect;
         let permits = self.started_effects.clone();
         let (permit, refusal) = if synchronous {
@@ -92,6 +115,7 @@ impl Inner {
         let (has_room, (untried, tried)) = (permit.is_some(), oneshot::channel());
         let effect = StartedEffect {
             call,
+            called,
             refusal,
             permit,
             hold: is_promised.then(|| hold.clone()),
@@ -119,6 +143,9 @@ impl Inner {
     /// An attempt, with the key that the outbox gives the later ones. An error means that the effect is not over.
     async fn attempt(&self, request: &Request, id: EffectId, call: &Call) -> Result<(), Status> {
         let called = async {
+            if self.entities.upgrade().is_some_and(|entities| entities.are_effects_paused()) {
+                return Err(Status::wait("the store is paused", Duration::ZERO));
+            }
             let until = clock::now() + EFFECT_TIMEOUT_DEFAULT;
             let mut target = self.request_for(request, call.clone(), false, until)?;
             // A key that the action has chosen comes again when its own caller is repeated.
@@ -149,7 +176,7 @@ impl Inner {
 
     /// Returns when the effect has ended, or the outbox has taken it over.
     async fn follow(&self, request: &Request, effect: StartedEffect) {
-        let StartedEffect { call, refusal, permit, mut hold, untried } = effect;
+        let StartedEffect { call, called, refusal, permit, mut hold, untried } = effect;
         let id = EffectId::new(clock::unix_ms().saturating_mul(1_000_000), self.seeds.next_u64());
         let first = async {
             let result = match refusal {
@@ -163,7 +190,9 @@ impl Inner {
         if let Ok(Ok(())) = timeout(ACTION_EFFECT_STORED_AFTER, attempt.clone()).await {
             return;
         }
-        let effect = NewEffect { id, call: stored(&self.registry.live(), request, call.clone()) };
+        let mut effect =
+            NewEffect { id, call: stored(&self.registry.live(), request, call.clone()) };
+        effect.call.called = called.to_vec();
         let mut failures = 0;
         let refusal = loop {
             let Some(entities) = self.entities.upgrade() else {
@@ -186,6 +215,8 @@ impl Inner {
                     let result = attempt.await;
                     if let Some(adopted) = adopted {
                         Box::pin(adopted.attempted(result)).await;
+                    } else if result.is_err() && entities.is_cause_erased_by_other(request) {
+                        self.note_erased(request, &call);
                     }
                     return;
                 }
@@ -220,13 +251,40 @@ impl Inner {
         }
     }
 
+    fn note_erased(&self, request: &Request, call: &Call) {
+        let Call { service, method, .. } = call;
+        let dropped = DroppedWork {
+            work: OwedWork::Effect,
+            reason: DropReason::Erasure,
+            count: 1,
+            owner: &format!("{} -> {service}/{method}", request.service.name),
+        };
+        note_dropped(&self.metrics, dropped);
+        let line = format!(
+            "the effect {service}/{method} is dropped, because the entity for which the call ran was erased\n"
+        );
+        request.add_output("", Some(line));
+    }
+
     fn counted(&self, request: &Request, result: &'static str) {
         let labels = EffectLabels { service: request.service.name.to_arc(), result };
         self.metrics.action_effects.get_or_create(&labels).inc();
     }
 }
 
-fn name_loss(request: &Request, reason: String) {
+/// Names the effects of a call that has failed. Nothing was acknowledged, so the account of work does not have them.
+pub(crate) fn name_unstarted(request: &Request, effects: &[Effect], cause: &str) {
+    if effects.is_empty() {
+        return;
+    }
+    let name = |effect: &Effect| format!("{}/{}", effect.call.service, effect.call.method);
+    let targets: BTreeSet<_> = effects.iter().map(name).collect();
+    let targets = Vec::from_iter(targets).join(", ");
+    let targets = text::clip(&targets, EFFECT_ERROR_BYTES_MAX);
+    name_loss(request, format!("{cause}, so its effects for {targets} are dropped"));
+}
+
+pub(super) fn name_loss(request: &Request, reason: String) {
     let (request_id, path) = (&*request.request_id, &*request.method.path);
     tracing::warn!(request_id, path, reason, "an effect of an action failed");
     request.add_output("", Some(reason + "\n"));

@@ -1,5 +1,7 @@
 //! What follows a command of a replicated entity, whose effects and forwards go the way of an action's.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::action::Actions;
@@ -19,7 +21,7 @@ impl Actions {
     ) -> Result<Bytes, Status> {
         let chain = request.chain.clone().caused_by(Some((&request.address()?, clock::now())));
         let request = &Request { chain, ..request.clone() };
-        self.inner.perform(request, effects).await?;
+        self.inner.perform(request, effects, Arc::default()).await?;
         match answer {
             Answer::Reply(reply) => Ok(reply),
             Answer::None => Ok(Bytes::new()),

@@ -10,6 +10,7 @@ use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::sync::Semaphore;
 
 use crate::action::caller_link::CallerLink;
+use crate::action::unstarted::{CallEffects, DueEffects};
 use crate::action::user_call::UserClaims;
 use crate::action::{Inner, Input, Output};
 use crate::limits;
@@ -17,7 +18,8 @@ use crate::request::Request;
 use stead_common::{Address, Code, Status, clock};
 use stead_registry::Kind;
 use stead_wasm::{
-    Answer, AnswerMetadata, Call, CallerGone, Effect, HostCalls, TaskGauges, take_turn,
+    AnnouncedEffect, Answer, AnswerMetadata, Call, CallerGone, Effect, HostCalls, TaskGauges,
+    take_turn,
 };
 
 /// A sleep of this length is the signal: it ends when the caller has gone. To older hosts it is endless.
@@ -39,11 +41,12 @@ pub(super) struct RunningCall {
     pub(super) input: tokio::sync::Mutex<Option<Input>>,
     pub(super) output: Option<Arc<Output>>,
     pub(super) link: Arc<CallerLink>,
+    pub(super) effects: CallEffects,
 }
 
 impl ActionCalls {
-    pub(super) fn new(call: RunningCall) -> Self {
-        Self { call: Arc::new(call), sending: None, lanes: HashMap::new() }
+    pub(super) fn new(call: Arc<RunningCall>) -> Self {
+        Self { call, sending: None, lanes: HashMap::new() }
     }
 
     /// None unless the call is for an entity.
@@ -53,6 +56,7 @@ impl ActionCalls {
         let key = method.key.as_ref().filter(|_| service.kind != Kind::View)?;
         let address =
             Address { journal: service.journal.clone(), id: key.read(&call.payload).ok()? };
+        self.call.effects.note_call(&address);
         // Before the map grows, it forgets the entities that no call waits for.
         if self.lanes.len() == self.lanes.capacity() {
             self.lanes.retain(|_, lane| Arc::strong_count(lane) > 1);
@@ -72,13 +76,25 @@ impl HostCalls for ActionCalls {
         answer: Answer,
         effects: Vec<Effect>,
     ) -> BoxFuture<'static, Result<Result<(), CallerGone>, String>> {
+        let Some(output) = self.call.output.clone() else {
+            let fault = format!(
+                "{} sent a message of a streamed answer, but does not stream its answer",
+                self.call.request.method.path
+            );
+            return std::future::ready(Err(fault)).boxed();
+        };
+        let effects = self.call.effects.hand_over(effects);
         let turn = take_turn(self.sending.get_or_insert_with(|| Arc::new(Semaphore::new(1))));
         let call = self.call.clone();
         async move {
             let _turn = turn.await;
-            call.send(answer, effects).await
+            call.send(&output, answer, effects).await
         }
         .boxed()
+    }
+
+    fn announce(&mut self, effect: AnnouncedEffect) {
+        self.call.effects.announce(effect);
     }
 
     fn call(&mut self, target: Call) -> BoxFuture<'static, Result<Bytes, Status>> {
@@ -183,16 +199,13 @@ impl RunningCall {
 
     async fn send(
         &self,
+        output: &Output,
         answer: Answer,
-        effects: Vec<Effect>,
+        effects: Option<DueEffects>,
     ) -> Result<Result<(), CallerGone>, String> {
-        let Some(output) = &self.output else {
-            return Err(format!(
-                "{} sent a message of a streamed answer, but does not stream its answer",
-                self.request.method.path
-            ));
-        };
-        if let Err(status) = self.actions.perform(&self.request, effects).await {
+        if let Some(effects) = effects
+            && let Err(status) = effects.perform().await
+        {
             return Ok(Err(self.gone(status)));
         }
         let message = match answer {

@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 
 use crate::action::caller_link::{CallerLink, LastingCall};
 use crate::action::host_calls::{ActionCalls, RunningCall};
+use crate::action::unstarted::CallEffects;
 use crate::action::{Actions, Inner, Input, Output};
 use crate::entity::CrashReport;
 use crate::limiter::LimitPermit;
@@ -151,16 +152,18 @@ impl Inner {
         if input.is_none() || is_handler {
             link.let_finish();
         }
-        let host_calls: Option<Box<dyn HostCalls>> = match instance.waits() {
-            true => Some(Box::new(ActionCalls::new(RunningCall {
+        let shared = instance.waits().then(|| {
+            Arc::new(RunningCall {
                 actions: self.clone(),
                 request: request.clone(),
                 input: input.into(),
                 output: output.clone(),
                 link: link.clone(),
-            }))),
-            false => None,
-        };
+                effects: CallEffects::new(self.clone(), request.clone()),
+            })
+        });
+        let host_calls =
+            shared.clone().map(|call| Box::new(ActionCalls::new(call)) as Box<dyn HostCalls>);
         let service = request.service.name.as_str();
         let mut running = Duration::ZERO;
         let mut permit = request.service.worker_permit().await;
@@ -189,14 +192,31 @@ impl Inner {
         request.add_output("", instance.take_output());
         let Conclusion { answer, effects } = match handled {
             Ok(conclusion) => conclusion,
-            Err(failure) => return Err(instance.explain(self.crashed(&request, "", &failure))),
+            Err(failure) => {
+                let status = instance.explain(self.crashed(&request, "", &failure));
+                drop(instance);
+                drop(place);
+                if let Some(left) = shared.and_then(|call| call.effects.take_left()) {
+                    // The caller learns of the crash, and the log has any loss.
+                    _ = left.perform().await;
+                }
+                return Err(status);
+            }
         };
         let answer = answer.map_err(|rejection| {
             for_visitor(&request, instance.explain(rejection.into()), instance.lacks_grant())
         });
         let has_acted = !effects.is_empty() || instance.has_reached_out();
         place.keep(instance);
-        self.perform(&request, effects).await?;
+        if let Some(call) = shared {
+            let due = call.effects.hand_over(effects);
+            drop(call);
+            if let Some(due) = due {
+                due.perform().await?;
+            }
+        } else if !effects.is_empty() {
+            self.perform(&request, effects, Arc::default()).await?;
+        }
         if let Some(status) = link.broken.lock().clone() {
             return Err(status);
         }

@@ -4,7 +4,9 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 
+use crate::action::name_unstarted;
 use crate::entity::MoveReason;
 use crate::limits::{
     COMMANDS_IN_FLIGHT_MAX, REPLICATED_CONFIRM_MAX, REPLICATED_ENTITY_BYTES_MAX,
@@ -62,8 +64,33 @@ impl Replicated {
             ));
         }
         let address = request.address()?;
-        let handled = self.handled(request, &address, assurance_of(request)?).await?;
-        self.finish(request, handled.answer, handled.effects).await
+        let assurance = assurance_of(request)?;
+        let turn = self.handled(request, &address, assurance).await?;
+        if assurance > Assurance::Local && !turn.result.effects.is_empty() {
+            return self.finish_apart(request.clone(), address, turn, assurance).await;
+        }
+        self.make_sure(request, &address, &turn, assurance).await?;
+        self.finish(request, turn.result.answer, turn.result.effects).await
+    }
+
+    /// The change stays if the caller goes away while it becomes sure, so its effects wait on a task of their own.
+    fn finish_apart(
+        &self,
+        request: Request,
+        address: Address,
+        turn: ReplicaTurn<HandledCommand>,
+        assurance: Assurance,
+    ) -> BoxFuture<'static, Result<Bytes, Status>> {
+        let replicated = self.clone();
+        let permit = self.inner.in_flight.enter();
+        let task = stead_common::spawn(async move {
+            let _permit = permit;
+            replicated.make_sure(&request, &address, &turn, assurance).await?;
+            replicated.finish(&request, turn.result.answer, turn.result.effects).await
+        });
+        Box::pin(async move {
+            task.await.map_err(|_| Status::internal("the host failed after it ran the command"))?
+        })
     }
 
     pub(super) async fn finish(
@@ -83,13 +110,13 @@ impl Replicated {
         }
     }
 
-    /// Has the handler answer, and its changes become sure.
+    /// Has the handler answer.
     async fn handled(
         &self,
         request: &Request,
         address: &Address,
         assurance: Assurance,
-    ) -> Result<HandledCommand, Status> {
+    ) -> Result<ReplicaTurn<HandledCommand>, Status> {
         let mut reads = 0;
         loop {
             let turn = self.handle(request, address, !request.may_only_read()).await?;
@@ -100,9 +127,7 @@ impl Replicated {
                 || reads == REPLICATED_READS_MAX
                 || !Box::pin(self.inner.refresh(address, patience(request))).await?
             {
-                let handled = turn.result?;
-                self.make_sure(request, address, turn.change.as_ref(), assurance).await?;
-                return Ok(handled);
+                return Ok(ReplicaTurn { result: turn.result?, change: turn.change });
             }
         }
     }
@@ -112,9 +137,10 @@ impl Replicated {
         &self,
         request: &Request,
         address: &Address,
-        change: Option<&ReplicaChange>,
+        turn: &ReplicaTurn<HandledCommand>,
         assurance: Assurance,
     ) -> Result<(), Status> {
+        let change = turn.change.as_ref();
         // Read after the change: either the stop finds the change, or this finds the stop.
         let assurance = match change.is_some() && self.inner.stopping.load(Ordering::SeqCst) {
             true => assurance.max(Assurance::Stored),
@@ -125,7 +151,13 @@ impl Replicated {
         if assurance == Assurance::Local || change.is_none() && only_reads() {
             return Ok(());
         }
-        Box::pin(self.inner.assure(address, change, assurance, patience(request))).await
+        let assured =
+            Box::pin(self.inner.assure(address, change, assurance, patience(request))).await;
+        if assured.is_err() {
+            let cause = "the command has not reached its consistency level";
+            name_unstarted(request, &turn.result.effects, cause);
+        }
+        assured
     }
 
     pub(super) async fn handle(

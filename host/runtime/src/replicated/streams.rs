@@ -14,7 +14,7 @@ use crate::action::Output;
 use crate::limits::{CALL_DEADLINE_DEFAULT, REPLICATED_FLUSH_EVERY, STREAM_IDLE_MAX};
 use crate::replicated::Replicated;
 use crate::replicated::assurance::Assurance;
-use crate::replicated::calls::{HandledCommand, assurance_of, patience, stopping};
+use crate::replicated::calls::{HandledCommand, ReplicaTurn, assurance_of, patience, stopping};
 use crate::replicated::open_streams::StreamRoom;
 use crate::request::{AnswerId, Request};
 use stead_common::{Address, Code, Status, clock};
@@ -155,14 +155,13 @@ impl<'a> StreamedCommand<'a> {
         let may_change = turn != StreamTurn::Changed;
         let handled = replicated.handle(&request, &self.address, may_change).await?;
         drop(queued);
-        let HandledCommand { answer, effects, keeps_open } = handled.result?;
-        self.is_open = keeps_open;
+        let handled = ReplicaTurn { result: handled.result?, change: handled.change };
+        self.is_open = handled.result.keeps_open;
         self.seen += u64::from(handled.change.is_some());
         if may_change {
-            replicated
-                .make_sure(&request, &self.address, handled.change.as_ref(), assurance)
-                .await?;
+            replicated.make_sure(&request, &self.address, &handled, assurance).await?;
         }
+        let HandledCommand { answer, effects, .. } = handled.result;
         let has_message = !matches!(answer, Answer::None);
         let message = replicated.finish(&request, answer, effects).await?;
         let id = AnswerId::of(&request.method, &message);

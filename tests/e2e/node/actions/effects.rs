@@ -1,6 +1,7 @@
 //! What the outbox keeps of the effects and results of actions, through kills and erasures.
 
 use serde_json::json;
+use stead_tests::cli::stead;
 use stead_tests::eventually::{becomes, eventually};
 use stead_tests::host::Options;
 use stead_tests::rates::{GUEST, HELD, Provider, STALLED, checkout_state, send, start_checkout};
@@ -34,6 +35,12 @@ async fn erase(host: &Host, entity: &str) -> [u64; 2] {
     ["effects", "deadLetters"].map(|field| {
         erased["entities"][0][field].as_str().map_or(0, |it| it.parse().expect("a number"))
     })
+}
+
+async fn dropped_by_erasures(host: &Host, work: &str) -> u64 {
+    let series = format!("stead_dropped_work_total{{work=\"{work}\",reason=\"erasure\"}} ");
+    let metrics = host.metrics().await;
+    metrics.lines().find_map(|line| line.strip_prefix(&series)?.parse().ok()).unwrap_or(0)
 }
 
 #[tokio::test]
@@ -70,6 +77,7 @@ async fn an_erasure_drops_the_effects_that_actions_have_made_for_the_entity_or_s
     ] {
         assert_eq!(erase(&host, entity).await, dropped, "{entity}");
     }
+    assert_eq!(dropped_by_erasures(&host, "effect").await, 6);
     let stopped = host.kill();
     let found = Command::new("grep").args(["-rq", PERSONAL]).arg(stopped.data()).status().await;
     assert_eq!(found.expect("grep runs").code(), Some(1));
@@ -87,6 +95,54 @@ async fn only_what_an_erasure_itself_has_caused_is_stored_after_it() {
     // One is from the erasing command, and one from the consumer of the deletion.
     dead_letters(&host, 2).await;
     assert_eq!(erase(&host, "shop/refused").await, [0, 0]);
+    // The effect that called the running action, and that action's own.
+    becomes("the dropped effects", 2, async || dropped_by_erasures(&host, "effect").await).await;
+    let logs = host.stead(&["logs"]).await.ok().stdout;
+    assert!(logs.contains("rates.v1.Payments/Free is dropped"), "{logs}");
+}
+
+#[tokio::test]
+async fn a_consumer_that_erases_its_entity_keeps_its_effects() {
+    let (host, _provider) = start().await;
+    for (erased, way) in (1..).zip(["erases", "erases-by-effect"]) {
+        call(&host, "Shops/Note", &format!("refused-{way}"), way, "Free").await;
+        let series = format!("stead_purges_total{{result=\"erased\"}} {erased}");
+        becomes(way, true, async || host.metrics().await.contains(&series)).await;
+        // The other one is from the consumer of the deletion.
+        dead_letters(&host, 2 * erased).await;
+    }
+    assert_eq!(dropped_by_erasures(&host, "effect").await, 0);
+}
+
+#[tokio::test]
+async fn an_erasure_names_the_effects_of_an_action_that_has_called_the_entity() {
+    let (host, _provider) = start().await;
+    call(&host, "Payments/Relay", "refused", "writes", "Free").await;
+    let letter = dead_letters(&host, 1).await.remove(0);
+    call(&host, "Payments/Relay", "refused-other", "writes", "Free").await;
+    dead_letters(&host, 2).await;
+    let erased = host.admin.post("/v1/entities/shop/refused:erase", &json!({})).await.ok();
+    let named = format!(": the dead letter {letter} for rates.v1.Payments/Free;");
+    assert!(erased["beyondReach"].to_string().contains(&named), "{erased}");
+    assert!(dead_letters(&host, 3).await.contains(&letter));
+}
+
+#[tokio::test]
+async fn a_paused_store_keeps_the_effects_of_actions_and_replicated_entities() {
+    let (original, provider) = start().await;
+    let [data, backup, copy] =
+        [original.data(), original.dir().join("backup"), original.dir().join("copy")]
+            .map(|path| path.display().to_string());
+    stead(&["store", "backup", &backup, "--data", &data]).await.ok();
+    stead(&["store", "restore", &backup, "--data", &copy, "--paused"]).await.ok();
+    let host = Options::default().data(copy.as_ref()).start().await;
+    call(&host, "Payments/Relay", "action", "", "Free").await;
+    call(&host, "Boards/Pin", "replicated", "", "Free").await;
+    call(&host, "Payments/Relay", "synchronous", "waits", "Free").await;
+    assert_eq!(provider.ids(""), [""; 0]);
+    stead(&["store", "resume", "--data", &copy]).await.ok();
+    becomes("the effects", 3, async || provider.ids("").len()).await;
+    assert_eq!(provider.ids(""), ["action", "replicated", "synchronous"]);
 }
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! An HTTP handler. The last segment of the path says what it does.
 
 use std::fmt::Write;
+use std::hint::black_box;
+use std::time::Duration;
 
 use stead_sdk::prost::Message;
 use stead_sdk::web::http::{HeaderValue, request::Parts};
@@ -56,6 +58,23 @@ impl Handler for Site {
             }
             "secret" => ctx.secret(&query)?.into(),
             "crash" => panic!("as told"),
+            "effect" => {
+                ctx.effect(KeeperClient::look(Wish { id: query.clone(), ..Wish::default() }));
+                match &*query {
+                    "panic" => panic!("as told"),
+                    "time" => loop {
+                        black_box(&query);
+                    },
+                    "memory" => black_box(vec![1_u8; 1 << 30]).into(),
+                    "size" => {
+                        response = response.header("large", "x".repeat(5 << 20));
+                        "".into()
+                    }
+                    "sleep" => ctx.sleep(Duration::from_secs(3_600)).map(|()| "".into())?,
+                    "stream" => ResponseBody::stream(|_, _| Ok(())),
+                    _ => "".into(),
+                }
+            }
             "outlast" => outlast(ctx, &query).map(|()| "".into())?,
             "outlast-streaming" => ResponseBody::stream(move |ctx, _| outlast(ctx, &query)),
             "call" => call::<First>(ctx, &head, &query, body.bytes()?)?.values.concat().into(),
@@ -81,7 +100,7 @@ fn outlast(ctx: &mut Context<Site>, id: &str) -> Result<(), Rejection> {
     ctx.call(write("before"))?;
     let gone = ctx.signal();
     while !gone.is_finished() {
-        ctx.sleep(std::time::Duration::from_millis(20))?;
+        ctx.sleep(Duration::from_millis(20))?;
     }
     ctx.call(write("after")).map(drop)
 }

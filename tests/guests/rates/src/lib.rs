@@ -58,6 +58,22 @@ impl Payments for Payer {
         if order.tenant == "held" {
             ctx.fetch(format!("{}/held", ctx.setting("PROVIDER")?))?;
         }
+        let shop = Order { id: order.id.clone(), ..Order::default() };
+        let close = ShopsClient::close(Order { method: "Nothing".into(), ..shop.clone() });
+        match order.tenant.as_str() {
+            "writes" => ctx.call(ShopsClient::note(shop))?,
+            "erases" => ctx.call(close)?,
+            "waits" => {
+                ctx.effect_sync(call(order));
+                return ctx.reply(());
+            }
+            "erases-by-effect" => {
+                ctx.effect_sync(call(order));
+                ctx.effect(close);
+                return ctx.reply(());
+            }
+            _ => {}
+        }
         if !order.method.is_empty() {
             ctx.effect(call(order));
         }
@@ -128,7 +144,9 @@ impl Shops for Shop {
 
     fn close(&self, ctx: &mut Context<Self>, order: Order) -> Outcome<Self, ()> {
         ctx.erase();
-        ctx.effect(call(order));
+        if order.method != "Nothing" {
+            ctx.effect(call(order));
+        }
         ctx.reply(())
     }
 }

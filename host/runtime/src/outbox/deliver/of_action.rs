@@ -21,9 +21,18 @@ pub(crate) struct AdoptedEffect {
     has_room: bool,
 }
 
+/// Who has erased the entity for which an action runs, since the action got its data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CauseErasedBy {
+    Nobody,
+    /// The action's effects follow from the erasure.
+    SameRequest,
+    Other,
+}
+
 impl Entities {
     /// Stores an effect of `request`. `is_repeat`: an earlier call may have stored it. Returns none if that is so, or
-    /// if its cause was erased.
+    /// if another request has erased its cause.
     pub(crate) async fn adopt_effect(
         &self,
         request: &Request,
@@ -31,9 +40,12 @@ impl Entities {
         is_repeat: bool,
     ) -> Result<Option<AdoptedEffect>, Status> {
         let outbox = &self.inner.outbox;
-        let (journal, NewEffect { id, call }) = (&outbox.commands.runner.journal, new.clone());
-        if is_cause_erased(outbox, request) {
-            return Ok(None);
+        let journal = &outbox.commands.runner.journal;
+        let NewEffect { id, mut call } = new.clone();
+        match cause_erased_by(outbox, request) {
+            CauseErasedBy::Nobody => {}
+            CauseErasedBy::SameRequest => call.cause = None,
+            CauseErasedBy::Other => return Ok(None),
         }
         let (source, fence) = own_address(outbox, request.service.name.as_str(), id)
             .ok_or_else(|| Status::unavailable("this node has no shard"))?;
@@ -41,7 +53,7 @@ impl Entities {
             return Ok(None);
         }
         let mut write = EntityWrite::new(source.clone(), fence, Seq::ZERO, clock::unix_ms());
-        write.effects.push(new.clone());
+        write.effects.push(NewEffect { id, call: call.clone() });
         let effect = PendingEffect { is_new: false, ..PendingEffect::new(source, fence, id, call) };
         // It is known before it is stored, so that no reading of the shard takes it too.
         let has_room = {
@@ -57,21 +69,32 @@ impl Entities {
         }
         let adopted = AdoptedEffect { outbox: outbox.clone(), effect, has_room };
         // The erasure may have searched the store before this write.
-        if is_cause_erased(outbox, request) {
+        if self.is_cause_erased_by_other(request) {
             adopted.delete().await;
             return Ok(None);
         }
         Ok(Some(adopted))
     }
 
-    /// From now on, the actions that already run for this entity store no effects.
-    pub(crate) fn note_erasure(&self, entity: &Address) {
+    /// From now on, the actions that already run for this entity store no effects, unless they belong to the request
+    /// that has erased it. An operator's erasure has an empty `request_id`.
+    pub(crate) fn note_erasure(&self, entity: &Address, request_id: &str) {
         let outbox = &self.inner.outbox;
+        let hasher = &outbox.erased_hasher;
         let mut erasures = outbox.recent_erasures.lock();
-        if erasures.len() >= RECENT_ERASURES_MAX {
-            erasures.pop_back();
+        erasures.push_front((hasher.hash_one(entity), clock::now()));
+        if !request_id.is_empty() {
+            erasures.push_front((hasher.hash_one((entity, request_id)), clock::now()));
         }
-        erasures.push_front((outbox.erased_hasher.hash_one(entity), clock::now()));
+        erasures.truncate(RECENT_ERASURES_MAX);
+    }
+
+    pub(crate) fn is_cause_erased_by_other(&self, request: &Request) -> bool {
+        cause_erased_by(&self.inner.outbox, request) == CauseErasedBy::Other
+    }
+
+    pub(crate) fn are_effects_paused(&self) -> bool {
+        self.inner.outbox.is_paused()
     }
 }
 
@@ -89,7 +112,7 @@ impl AdoptedEffect {
         }
     }
 
-    /// The loop that deletes other effects rests while the store is paused, but actions do not.
+    /// It does not wait for the loop that deletes other effects, because the row may have erased data.
     async fn delete(self) {
         let Self { outbox, effect, .. } = self;
         let write =
@@ -102,10 +125,20 @@ impl AdoptedEffect {
     }
 }
 
-fn is_cause_erased(outbox: &Outbox, request: &Request) -> bool {
-    let Some((entity, since)) = request.chain.cause() else { return false };
-    let (hash, erasures) = (outbox.erased_hasher.hash_one(entity), outbox.recent_erasures.lock());
-    erasures.iter().take_while(|(_, at)| at > since).any(|(erased, _)| *erased == hash)
+fn cause_erased_by(outbox: &Outbox, request: &Request) -> CauseErasedBy {
+    let Some((entity, since)) = request.chain.cause() else { return CauseErasedBy::Nobody };
+    let hasher = &outbox.erased_hasher;
+    let erasures = outbox.recent_erasures.lock();
+    let is_noted = |hash: u64| {
+        erasures.iter().take_while(|(_, at)| at > since).any(|(erased, _)| *erased == hash)
+    };
+    if !is_noted(hasher.hash_one(entity)) {
+        CauseErasedBy::Nobody
+    } else if is_noted(hasher.hash_one((entity, &*request.request_id))) {
+        CauseErasedBy::SameRequest
+    } else {
+        CauseErasedBy::Other
+    }
 }
 
 /// An address in a shard of this node. There are many, because the effects of one source wait for each other. Their

@@ -1,0 +1,27 @@
+//! The effects of a handler that does not reach its end.
+
+use stead_tests::Host;
+use stead_tests::eventually::becomes;
+
+#[tokio::test]
+async fn an_effect_is_made_once_however_its_handler_ends() {
+    const ENDS: [(&str, u16); 7] = [
+        ("response", 200),
+        ("stream", 200),
+        ("panic", 500),
+        ("time", 500),
+        ("memory", 500),
+        ("size", 500),
+        ("sleep", 504),
+    ];
+    let host = Host::with_guest("interop").await;
+    let writes = async |end| host.events("interop-keeper", end).await.len();
+    for (end, status) in ENDS {
+        let prefix = if end == "sleep" { "/web/brief" } else { "/web" };
+        let response = host.services.get(&format!("{prefix}/effect?{end}")).await;
+        assert_eq!(response.status, status, "{end}: {response:?}");
+        becomes(end, 1, async || writes(end).await).await;
+    }
+    let attempts = async || host.metric("stead_action_effects_total").await;
+    becomes("the attempts", ENDS.len() as f64, attempts).await;
+}
