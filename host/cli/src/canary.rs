@@ -27,8 +27,9 @@ pub fn show(canary: &api::Canary, out: &Printer) {
 
 pub async fn next(port: &AdminPort, out: &Printer) -> Result<(), Failed> {
     let mut admin = AdminConnection::connect(port).await?;
-    let revision =
-        admin.call(AdminApi::take_canary_step, api::TakeCanaryStepRequest {}).await?.revision;
+    let api::DeployResponse { revision, warnings, .. } =
+        admin.call(AdminApi::take_canary_step, api::TakeCanaryStepRequest {}).await?;
+    warnings.iter().for_each(|warning| out.warn(warning));
     if out.is_json() {
         out.json(&json!({ "revision": revision }));
         return Ok(());

@@ -4,6 +4,10 @@
 //!
 //! A canary is an ordinary revision that names further modules and their share. So it reaches other nodes, survives
 //! restarts and is rolled back like every revision.
+//!
+//! The new code may call what its modules add. So added entity types and views are live from the first step on, and
+//! functions reach added actions. Clients, events and calendars reach those only after the last step, because an old action
+//! may still do the same job under another name.
 
 mod evidence;
 
@@ -27,6 +31,8 @@ pub struct Canary {
     pub broken: Vec<String>,
     /// The services that the new modules change, by journal.
     services: HashMap<JournalName, Arc<Service>>,
+    /// All services of the new modules.
+    pub(crate) new_services: Vec<Arc<Service>>,
     /// The outcomes of commands of both shares on this node, since the step began.
     pub evidence: CanaryEvidence,
 }
@@ -60,9 +66,17 @@ impl Canary {
         since_ms: u64,
         broken: Vec<String>,
         services: impl Iterator<Item = Arc<Service>>,
+        new_services: Vec<Arc<Service>>,
     ) -> Self {
         let services = services.map(|service| (service.journal.clone(), service)).collect();
-        Self { rollout, since_ms, broken, services, evidence: CanaryEvidence::default() }
+        Self {
+            rollout,
+            since_ms,
+            broken,
+            services,
+            new_services,
+            evidence: CanaryEvidence::default(),
+        }
     }
 
     /// Whether no entity has other code than before.

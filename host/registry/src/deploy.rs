@@ -7,6 +7,7 @@
 //! 2. `plan.rs` works out the changes, and refuses a revision that would leave existing entities without a module.
 //!    `compatibility.rs` compares the new descriptors with the live ones. `verification.rs` folds the stored journals
 //!    with the new module; in a cluster, each node folds those of its own shards.
+//!    `deploy/stranded.rs` finds the work that loses its target.
 //! 3. `deploy/deployer.rs` stores the revision, and replaces the live one (`live.rs`) as a whole. If another node was
 //!    faster, it tries again on top of that node's revision.
 //! 4. The gateway builds new routes at the next request. An entity in memory finishes its turn and loses its instance,
@@ -18,9 +19,11 @@
 mod checks;
 mod deployer;
 mod endings;
+mod handler_options;
 mod loaded_revision;
 pub mod messages;
 mod retries;
+mod stranded;
 mod topics;
 
 use std::sync::Arc;

@@ -121,6 +121,11 @@ fn incompatible(breaks: &[Break]) -> String {
             "functions would fail for lack of grants:{lines}\ngrant them, or deploy without them with --allow {rules}"
         );
     }
+    if breaks.iter().all(|found| is_of_grants(found) || found.rule == Rule::OptionDropped) {
+        return format!(
+            "each deploy must repeat its options:{lines}\npass them again, or deploy without them with --allow {rules}"
+        );
+    }
     let is_of_reach = |it: &Break| {
         is_of_grants(it) || matches!(it.rule, Rule::AccessLoosened | Rule::RouteRemoved)
     };

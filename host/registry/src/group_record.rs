@@ -1,10 +1,9 @@
 //! Where a consumer group or the rows of a view began, and what they have missed since.
 
-use std::sync::Arc;
-
 use crate::consume::Start;
 use crate::host_record::{HostRecord, RecordKey};
-use crate::modules::LoadedModule;
+use crate::live::Live;
+use crate::removed_targets::RemovedTargets;
 use stead_common::Shard;
 use stead_journal::{GroupPosition, Journal, StoreError};
 
@@ -56,17 +55,18 @@ impl GroupRecord {
 /// deploy, whenever and wherever they take their first step.
 pub(super) async fn begin_groups(
     journal: &Journal,
-    current: Vec<&Arc<LoadedModule>>,
-    next: Vec<&Arc<LoadedModule>>,
+    current: &Live,
+    next: &Live,
 ) -> Result<(), StoreError> {
-    let mut known: Vec<String> = groups(&current).into_iter().map(|(group, _)| group).collect();
-    for (group, start) in groups(&next) {
+    let mut known: Vec<String> = groups(current).into_iter().map(|(group, _)| group).collect();
+    for (group, start) in groups(next) {
         if known.contains(&group) {
             continue;
         }
         let mut positions = journal.feed_ends().await?;
         let is_new = journal.group_positions(&group).await?.is_empty();
         if is_new {
+            RemovedTargets::forget_group(journal, &group).await?;
             GroupRecord::change(journal, &group, |it| *it = GroupRecord::beginning_at(&positions))
                 .await?;
         }
@@ -80,7 +80,7 @@ pub(super) async fn begin_groups(
     Ok(())
 }
 
-fn groups(modules: &[&Arc<LoadedModule>]) -> Vec<(String, Start)> {
-    let consumes = modules.iter().flat_map(|it| &it.services).flat_map(|it| it.consumes());
+fn groups(live: &Live) -> Vec<(String, Start)> {
+    let consumes = live.services.values().flat_map(|service| service.consumes());
     consumes.map(|it| (it.full_group(), it.start)).collect()
 }

@@ -5,12 +5,13 @@
 
 use crate::limits::LIST_PAGE_MAX;
 use stead_common::Message;
-use stead_journal::{Journal, StoreError, VIEW_RECORDS};
+use stead_journal::{Journal, Store, StoreError, VIEW_RECORDS};
 
 #[derive(Clone, Copy, Debug)]
 pub enum RecordKey<'a> {
     Retention,
     BulkRuns,
+    RemovedTargets,
     /// By the full name of its group.
     Subscription(&'a str),
     /// The positions of a subscription, by the same name.
@@ -20,11 +21,19 @@ pub enum RecordKey<'a> {
 }
 
 impl RecordKey<'_> {
+    /// Copies the record into a store that lacks it.
+    pub async fn copy(self, source: &Journal, target: &dyn Store) -> Result<(), StoreError> {
+        let key = self.text();
+        let Some(row) = source.view_row(VIEW_RECORDS, &key).await? else { return Ok(()) };
+        target.swap_view_row(VIEW_RECORDS, &key, None, &row).await.map(drop)
+    }
+
     /// The record of a view has the name of its service, which never begins with a space.
     fn text(self) -> String {
         match self {
             Self::Retention => " retention".into(),
             Self::BulkRuns => " bulk runs".into(),
+            Self::RemovedTargets => " removed targets".into(),
             Self::Subscription(group) => format!(" {group}"),
             Self::Position(group) => format!(" position {group}"),
             Self::Group(group) => format!(" group {group}"),
@@ -35,6 +44,7 @@ impl RecordKey<'_> {
         match self {
             Self::Retention => "stead.RetentionRecord",
             Self::BulkRuns => "stead.BulkRuns",
+            Self::RemovedTargets => "stead.RemovedTargets",
             Self::Subscription(_) => "stead.SubscriptionRecord",
             Self::Position(_) => "stead.PositionRecord",
             Self::Group(_) => "stead.GroupRecord",
@@ -81,6 +91,12 @@ impl<'a, T: prost::Message + Default + Clone + PartialEq> HostRecord<'a, T> {
         let old = self.stored.as_ref();
         Ok(old == Some(&new)
             || journal.swap_view_row(VIEW_RECORDS, &self.key.text(), old, &new).await?)
+    }
+
+    /// Writes the record into another store, which lacks it.
+    pub async fn store_in_copy(&self, target: &dyn Store) -> Result<(), StoreError> {
+        let row = Message::new(self.key.message_type(), self.value.encode_to_vec());
+        target.swap_view_row(VIEW_RECORDS, &self.key.text(), None, &row).await.map(drop)
     }
 
     /// Applies `change` again if another writer was faster.

@@ -24,6 +24,7 @@ mod method_limit;
 mod modules;
 mod needs;
 pub mod plan;
+pub mod removed_targets;
 pub mod rule;
 mod schedule;
 mod schema_history;

@@ -142,6 +142,10 @@ pub const QUERY_READERS_OF_METHOD: usize = 3;
 pub const KEEP_EVENTS_MAX: u64 = 1_000_000_000;
 /// An entity that keeps a number of events is trimmed after half as many new ones, but not more often than after these.
 pub const TRIM_EVERY_EVENTS_MIN: u64 = 10;
+/// A change of the code counts the effects, the dead letters and the timers of removed methods for this long each.
+pub const STRANDED_COUNTED_FOR: Duration = Duration::from_millis(500);
+/// Removed methods and event types whose work waits for them. The oldest are forgotten.
+pub const REMOVED_TARGETS_MAX: usize = 4_096;
 /// A deploy counts the entities that would expire for this long at most.
 pub const EXPIRING_COUNTED_FOR: Duration = Duration::from_secs(3);
 /// Restores and forks know so many changes of an entity's expiry. An older state gets the longest of the older expiries.

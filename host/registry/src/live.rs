@@ -21,6 +21,7 @@ use crate::limits::HISTORY_DEFAULT;
 use crate::message_schema::MessageSchema;
 use crate::method_limit::{DeclaredLimit, MethodLimit};
 use crate::output::OutputLog;
+use crate::removed_targets::{RemovedTargets, WorkTarget};
 use crate::schedule::Schedule;
 use crate::static_folder::StaticFolder;
 use crate::topics::{Publish, Subscribe};
@@ -41,13 +42,15 @@ pub struct Live {
     /// left out could be loaded.
     pub generation: u64,
     pub modules: Vec<Arc<Module>>,
-    /// By full service name.
+    /// By full service name. The entity types and views that a canary adds are among them.
     pub services: BTreeMap<ServiceName, Arc<Service>>,
     /// If a share of the entities has other modules.
     pub canary: Option<Arc<Canary>>,
     /// Modules of this revision that could not be loaded, with the reasons. Their services are left
     /// out.
     pub broken: Vec<(Digest, String)>,
+    /// What this revision and earlier ones have removed. Some of it may be live again.
+    pub removed: Arc<RemovedTargets>,
 }
 
 /// A module with a valid description.
@@ -359,9 +362,37 @@ impl Live {
         self.services.values().filter_map(|it| it.view()).any(|view| view.journal == *journal)
     }
 
+    /// What a function reaches by this name. That includes the actions that a canary adds.
     pub fn method(&self, service: &str, method: &str) -> Option<(&Arc<Service>, &Arc<Method>)> {
-        let service = self.services.get(service)?;
-        Some((service, service.methods.get(method)?))
+        if let Some(service) = self.services.get(service)
+            && let Some(method) = service.methods.get(method)
+        {
+            return Some((service, method));
+        }
+        let added = self.canary_service(service).filter(|added| added.kind == Kind::Action)?;
+        Some((added, added.methods.get(method)?))
+    }
+
+    /// Whether the method was live once, and is not now.
+    pub fn has_removed(&self, service: &str, method: &str) -> bool {
+        self.method(service, method).is_none()
+            && self.removed.has(&WorkTarget::method(service, method))
+    }
+
+    /// Whether only the old or only the new code of a canary has the method, so that a call may not find it.
+    pub fn is_undecided(&self, service: &str, method: &str) -> bool {
+        let Some(new) = self.canary_service(service) else { return false };
+        new.kind != Kind::Action
+            && new.methods.contains_key(method) != self.method(service, method).is_some()
+    }
+
+    /// All services of a canary's new modules.
+    pub fn canary_services(&self) -> impl Iterator<Item = &Arc<Service>> {
+        self.canary.iter().flat_map(|canary| &canary.new_services)
+    }
+
+    fn canary_service(&self, name: &str) -> Option<&Arc<Service>> {
+        self.canary_services().find(|service| service.name.as_str() == name)
     }
 
     /// Each with its name, `package.Service/Method`.
@@ -370,15 +401,18 @@ impl Live {
         methods.filter_map(|it| Some((it.path.trim_start_matches('/'), it.schedule.as_deref()?)))
     }
 
-    /// The limit of a service comes once for each of its methods.
+    /// A limit may come several times.
     pub fn limits(&self) -> impl Iterator<Item = &Arc<DeclaredLimit>> {
-        let methods = self.services.values().flat_map(|service| service.methods.values());
-        methods.filter_map(|it| Some(&it.limit.as_ref()?.declared))
+        let services = self.services.values().chain(self.canary_services());
+        let methods = services.flat_map(move |service| {
+            service.methods.keys().filter_map(move |name| self.method(service.name.as_str(), name))
+        });
+        methods.filter_map(|(_, method)| Some(&method.limit.as_ref()?.declared))
     }
 
     pub fn schedule(&self, name: &str) -> Option<&Schedule> {
         let (service, method) = name.split_once('/')?;
-        self.method(service, method)?.1.schedule.as_deref()
+        self.services.get(service)?.methods.get(method)?.schedule.as_deref()
     }
 
     /// The module that serves a service.

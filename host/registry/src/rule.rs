@@ -70,7 +70,8 @@ rules! {
     /// emit.
     ViewFails = "view-fails",
     /// An entity stops emitting an event that a live consumer handles, and the consumer does not handle its
-    /// replacement. Or a live consumer or view is left with a journal that no entity type writes.
+    /// replacement. Or a live consumer or view is left with a journal that no entity type writes. Or a consumer would
+    /// miss the new events of a canary.
     ConsumerStarved = "consumer-starved",
     /// A subscription to a broker gets another group, and so loses its position.
     GroupChanged = "group-changed",
@@ -79,6 +80,8 @@ rules! {
     GrantMissing = "grant-missing",
     /// The deploy leaves out a grant or a setting of the live module that the new one may still need.
     GrantDropped = "grant-dropped",
+    /// The deploy leaves out a `--handler` option of the live `wasi:http` component.
+    OptionDropped = "option-dropped",
     // Workflows.
     /// The new code adds a step, sleep or `within` at the point where a running workflow waits.
     WorkflowAsksMore = "workflow-asks-more",
@@ -100,11 +103,12 @@ rules! {
 
 impl Rule {
     /// Those that stored data can break at any time. Each step of a canary checks them again.
-    pub const OF_JOURNALS: [Self; 5] = [
+    pub const OF_JOURNALS: [Self; 6] = [
         Self::EventUndecodable,
         Self::SnapshotDiffers,
         Self::ViewFails,
         Self::WorkflowAsksMore,
+        Self::CompensationChanged,
         Self::JournalTrimmed,
     ];
 

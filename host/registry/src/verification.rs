@@ -238,15 +238,11 @@ impl Verifier {
         let mut plan = registry.deploy(DeployRequest { plan: true, ..request.clone() }).await?;
         let warnings = self.check_event_types(&request).await?;
         if let Some(order) = order {
-            let (journal, purpose) = (&self.0.journal, order.purpose);
-            let changes =
-                workflows::check(&registry, journal, &modules, &allowed, scope, purpose).await?;
             let deploy = async move { registry.deploy(request).await };
             plan = match scope {
                 VerifyScope::None => deploy.await?,
                 _ => self.switch(&modules, scope, order, allowed, deploy).await?,
             };
-            plan.warnings.extend(changes);
         }
         plan.warnings.extend(warnings);
         let live = self.0.registry.live();
@@ -267,24 +263,12 @@ impl Verifier {
         let found = records.into_iter().find(|record| record.revision == to_find);
         match found {
             Some(record) if !allowed.is_forced() => {
-                let (modules, scope, journal) =
-                    (&record.modules, VerifyScope::Newest, &self.0.journal);
-                let changes = workflows::check(
-                    registry,
-                    journal,
-                    modules,
-                    &allowed,
-                    scope,
-                    VerifyPurpose::RollBack,
-                )
-                .await?;
                 let (registry, rules) = (registry.clone(), allowed.clone());
                 let roll_back = async move { registry.roll_back(to, rules).await };
                 let order = VerifyOrder { purpose: VerifyPurpose::RollBack, asked_by };
-                let switched = self.switch(modules, scope, order, allowed, roll_back).await;
-                let mut plan = switched.map_err(DeployError::of_rollback)?;
-                plan.warnings.extend(changes);
-                Ok(plan)
+                let switched =
+                    self.switch(&record.modules, VerifyScope::Newest, order, allowed, roll_back);
+                switched.await.map_err(DeployError::of_rollback)
             }
             _ => registry.roll_back(to, allowed).await,
         }
@@ -330,6 +314,9 @@ impl Verifier {
         allowed: Allowed,
         switch: impl Future<Output = Result<DeployPlan, DeployError>> + Send + 'static,
     ) -> Result<DeployPlan, DeployError> {
+        let Inner { registry, journal, .. } = &*self.0;
+        let changes =
+            workflows::check(registry, journal, modules, &allowed, scope, order.purpose).await?;
         // A rollback may end something bad.
         let pace = match order.purpose {
             VerifyPurpose::RollBack => FoldPace::Urgent,
@@ -363,6 +350,7 @@ impl Verifier {
             let switched = match switch.await {
                 Ok(mut plan) => {
                     plan.notes.extend(breaks.iter().map(Break::note));
+                    plan.warnings.extend(changes);
                     match is_rehearsal {
                         true => Ok(plan),
                         false => verifier.check_end(&readers, &ends, &allowed, before, plan).await,

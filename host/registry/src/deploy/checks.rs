@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::deployer::DeployRequest;
 use super::endings;
+use super::handler_options;
 use super::loaded_revision::LoadedRevision;
 use super::topics;
 use crate::compatibility::{self, Rename, Schema, SchemaComparison};
@@ -66,6 +67,7 @@ pub async fn check_deploy(
         }
         for old in replaced.clone() {
             found.modules(old, new);
+            found.breaks.extend(handler_options::dropped(uploads, old, new).await?);
             // The old consumers run until the last step. Rows that an old view gets wrong are rebuilt then.
             for reader in
                 old.services.iter().filter(|it| request.canary.is_some() && it.view().is_none())
@@ -125,9 +127,10 @@ pub async fn check_deploy(
 }
 
 /// Earlier code lacks the methods and the values that were added since. That is what a rollback is for, so it is only
-/// refused if that code would misread or delete what is stored. Returns warnings of opened methods and lost routes.
+/// refused if that code would misread or delete what is stored. Returns warnings of what else a deploy would refuse.
 pub async fn check_rollback(
     journal: &Journal,
+    uploads: &Modules,
     current: &LoadedRevision,
     next: &LoadedRevision,
     allowed: &Allowed,
@@ -139,15 +142,57 @@ pub async fn check_rollback(
         };
         for new in next.loaded().filter(is_successor) {
             found.modules(old, new);
+            found.breaks.extend(handler_options::dropped(uploads, old, new).await?);
         }
     }
+    found.breaks.extend(changed_in_between(journal, uploads, current, next).await?);
     found
         .breaks
         .extend(endings::breaks(journal, current, next.loaded().collect::<Vec<_>>()).await?);
     found.breaks.extend(topics::changed_groups(with_grants(current), with_grants(next)));
-    allowed.check(found.breaks.into_iter().filter(|it| misreads(it.rule)))?;
-    let changed = compatibility::changed_reach(&serving(current), &serving(next));
-    Ok(changed.iter().take(FAULTS_TOLD_MAX).map(Break::to_string).collect())
+    let (misread, mut changed): (Vec<Break>, Vec<Break>) =
+        found.breaks.into_iter().partition(|broken| misreads(broken.rule));
+    let mut warnings: Vec<String> = misread.iter().map(Break::note).collect();
+    allowed.check(misread)?;
+    changed.extend(compatibility::changed_reach(&serving(current), &serving(next)));
+    warnings.extend(changed.iter().map(Break::to_string));
+    warnings.extend(deleted_secrets(journal, next).await?);
+    warnings.sort();
+    warnings.dedup();
+    warnings.truncate(FAULTS_TOLD_MAX);
+    Ok(warnings)
+}
+
+/// The fields that a rollback brings back, and that a revision in between has stored with another type.
+async fn changed_in_between(
+    journal: &Journal,
+    uploads: &Modules,
+    current: &LoadedRevision,
+    next: &LoadedRevision,
+) -> Result<Vec<Break>, DeployError> {
+    let stored = uploads.records().await?;
+    let mut breaks = Vec::new();
+    for new in next.loaded() {
+        if current.loaded().any(|old| old.module.digest == new.module.digest) {
+            continue;
+        }
+        let earlier = schema_history::of(journal, &stored, new).await?;
+        let replaced = current.loaded().filter(|old| new.outline.clash(&old.outline).is_some());
+        let live: Vec<_> = replaced.map(|old| Schema::of(&old.module)).collect();
+        breaks.extend(compatibility::changed_on_return(&earlier, &live, &Schema::of(&new.module)));
+    }
+    Ok(breaks)
+}
+
+async fn deleted_secrets(
+    journal: &Journal,
+    next: &LoadedRevision,
+) -> Result<Vec<String>, DeployError> {
+    let known = journal.secrets().await?;
+    let granted = next.grants.0.values().flat_map(|grants| &grants.secrets);
+    let deleted = granted.filter(|name| known.iter().all(|record| record.name != **name));
+    let warning = |name| format!("the secret {name} is granted, but was deleted; set it again");
+    Ok(deleted.map(warning).collect())
 }
 
 /// The modules whose routes and rules hold. Those of a canary do only after its last step.
@@ -163,6 +208,10 @@ fn with_grants(revision: &LoadedRevision) -> impl Iterator<Item = (&LoadedModule
 fn misreads(rule: Rule) -> bool {
     !matches!(
         rule,
-        Rule::EnumValueRemoved | Rule::MethodRemoved | Rule::MethodStreams | Rule::KeyMoved
+        Rule::EnumValueRemoved
+            | Rule::MethodRemoved
+            | Rule::MethodStreams
+            | Rule::KeyMoved
+            | Rule::OptionDropped
     )
 }

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::checks;
 use super::loaded_revision::{LoadedCanary, LoadedRevision};
 use super::retries::{Retried, Retries};
+use super::stranded::StrandedWork;
 use crate::error::DeployError;
 use crate::group_record::begin_groups;
 use crate::limits::{
@@ -18,6 +19,7 @@ use crate::limits::{
 use crate::live::Live;
 use crate::modules::{LoadedModule, Modules};
 use crate::plan::{self, DeployPlan};
+use crate::removed_targets::RemovedTargets;
 use crate::rule::{Allowed, Break, Rule};
 use crate::schema_history;
 use stead_common::{Digest, Grants, ModuleGrants, Revision, Rollout, RolloutSteps, clock};
@@ -83,6 +85,7 @@ pub struct Deployer {
     current: LoadedRevision,
     /// The live revision as it was stored; none before the first.
     record: Option<RevisionRecord>,
+    removed: Arc<RemovedTargets>,
     retries: Retries,
 }
 
@@ -99,9 +102,10 @@ impl Deployer {
         current.grant();
         let mut retries = Retries::new(modules.clone());
         retries.begin(current.worth_retry());
-        let live = Arc::new(ArcSwap::from_pointee(current.live(revision, 0)));
+        let removed = Arc::new(RemovedTargets::read(&journal).await?);
+        let live = Arc::new(ArcSwap::from_pointee(current.live(revision, 0, removed.clone())));
         let (changed, _) = watch::channel(revision);
-        Ok(Self { live, changed, modules, journal, current, record, retries })
+        Ok(Self { live, changed, modules, journal, current, record, removed, retries })
     }
 
     /// Ends with the last handle.
@@ -149,6 +153,7 @@ impl Deployer {
             None => LoadedRevision::default(),
         };
         next.log_broken();
+        self.removed = Arc::new(RemovedTargets::read(&self.journal).await?);
         if let Some(lost) = self.record.take().filter(|_| is_lost) {
             self.journal.metrics().revisions_lost.inc();
             tracing::error!(
@@ -329,8 +334,10 @@ impl Deployer {
             modules.push(self.current.load_module(&self.modules, digest).await?);
         }
         let next = LoadedRevision::of(modules, record.grants);
-        let warnings = checks::check_rollback(&self.journal, &self.current, &next, allowed).await?;
-        // Entities of the services that a canary adds do not exist yet.
+        let warnings =
+            checks::check_rollback(&self.journal, &self.modules, &self.current, &next, allowed)
+                .await?;
+        // Nothing must keep the host from undoing a canary.
         let allowed = if reason.is_some() { Allowed::ALL } else { allowed.clone() };
         let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
         let note = format!("rollback to revision {}{reason}", record.revision);
@@ -408,12 +415,19 @@ impl Deployer {
     async fn take_over(
         &mut self,
         next: LoadedRevision,
-        planned: DeployPlan,
+        mut planned: DeployPlan,
         only_plan: bool,
         note: String,
     ) -> Result<DeployPlan, DeployError> {
         let revision = planned.revision;
-        if only_plan || revision == self.revision() {
+        if revision == self.revision() {
+            return Ok(planned);
+        }
+        let before = self.live.load_full();
+        let after = next.live(revision, before.generation, self.removed.clone());
+        let stranded = StrandedWork::find(&self.journal, &before, &after).await?;
+        planned.warnings.extend(stranded.warnings.iter().cloned());
+        if only_plan {
             return Ok(planned);
         }
         let stays =
@@ -422,8 +436,9 @@ impl Deployer {
         for old in retired {
             schema_history::keep(&self.journal, old).await?;
         }
-        let (before, after) = (self.current.loaded().collect(), next.loaded().collect());
-        begin_groups(&self.journal, before, after).await?;
+        begin_groups(&self.journal, &before, &after).await?;
+        RemovedTargets::note(&self.journal, &stranded.removed, clock::unix_ms()).await?;
+        self.removed = Arc::new(RemovedTargets::read(&self.journal).await?);
         let record = RevisionRecord {
             revision,
             modules: next.digests(),
@@ -438,6 +453,10 @@ impl Deployer {
             Err(error) => return Err(error.into()),
         }
         self.go_live(next, record);
+        // Nobody reads the response when the host itself steps or undoes a canary.
+        for warning in stranded.warnings {
+            tracing::warn!(%revision, warning, "a revision leaves work without its target");
+        }
         Ok(planned)
     }
 
@@ -452,7 +471,7 @@ impl Deployer {
     fn show(&mut self, next: LoadedRevision, revision: Revision) {
         next.grant();
         let generation = self.live.load().generation + 1;
-        self.live.store(Arc::new(next.live(revision, generation)));
+        self.live.store(Arc::new(next.live(revision, generation, self.removed.clone())));
         let replaced = std::mem::replace(&mut self.current, next);
         for loaded in replaced.in_use() {
             self.modules.remember(Arc::clone(loaded));

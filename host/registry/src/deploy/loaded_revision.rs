@@ -8,10 +8,12 @@ use futures_util::future::join_all;
 use super::retries::Retried;
 use crate::canary::Canary;
 use crate::error::DeployError;
-use crate::live::Live;
+use crate::function_kind::Kind;
+use crate::live::{Live, Service};
 use crate::modules::{LoadedModule, Modules};
 use crate::plan::{self, Outline};
-use stead_common::{Digest, Grants, ModuleGrants, Revision, Rollout};
+use crate::removed_targets::RemovedTargets;
+use stead_common::{Digest, Grants, ModuleGrants, Revision, Rollout, ServiceName};
 use stead_journal::RevisionRecord;
 
 #[derive(Clone, Default)]
@@ -241,19 +243,36 @@ impl LoadedRevision {
         let LoadedCanary { rollout, since_ms, revision } = &**self.canary.as_ref()?;
         let has = |digest| self.loaded().any(|loaded| loaded.module.digest == digest);
         let new = revision.loaded().filter(|loaded| !has(loaded.module.digest));
-        let services = new.flat_map(|loaded| &loaded.services);
-        // Entities of a new service have no old code. They follow at the end.
-        let changed = services.filter(|service| {
+        let services: Vec<Arc<Service>> =
+            new.flat_map(|loaded| &loaded.services).cloned().collect();
+        // Entities of a new service have no old code to compare with.
+        let changed = services.iter().filter(|service| {
             let mut before = self.loaded().flat_map(|loaded| &loaded.services);
             service.kind.folds_journals() && before.any(|old| old.journal == service.journal)
         });
         let broken = revision.broken().map(|(digest, broken)| format!("{digest}: {broken}"));
         let broken = broken.collect();
-        Some(Arc::new(Canary::new(rollout.clone(), *since_ms, broken, changed.cloned())))
+        let canary =
+            Canary::new(rollout.clone(), *since_ms, broken, changed.cloned(), services.clone());
+        Some(Arc::new(canary))
     }
 
-    pub fn live(&self, revision: Revision, generation: u64) -> Live {
+    /// The entity types and views of a canary that take nothing from a service of the old code.
+    fn added_by_canary(&self) -> Vec<&Arc<Service>> {
+        let mut added = Vec::new();
+        for new in self.canary.iter().flat_map(|canary| canary.revision.loaded()) {
+            for service in new.services.iter().filter(|service| service.kind != Kind::Action) {
+                if !self.loaded().any(|old| takes_from(service, &new.outline, &old.outline)) {
+                    added.push(service);
+                }
+            }
+        }
+        added
+    }
+
+    pub fn live(&self, revision: Revision, generation: u64, removed: Arc<RemovedTargets>) -> Live {
         let services = self.loaded().flat_map(|loaded| &loaded.services);
+        let services = services.chain(self.added_by_canary());
         Live {
             revision,
             generation,
@@ -261,8 +280,20 @@ impl LoadedRevision {
             services: services.map(|service| (service.name.clone(), Arc::clone(service))).collect(),
             canary: self.live_canary(),
             broken: self.broken().map(|(digest, broken)| (digest, broken.to_string())).collect(),
+            removed,
         }
     }
+}
+
+/// Whether a service of the module `new` has a name, a journal, a group or a route that `old` has.
+fn takes_from(service: &Service, new: &Outline, old: &Outline) -> bool {
+    let shares = |claims: &[(String, ServiceName)], taken: &[(String, ServiceName)]| {
+        let mut own = claims.iter().filter(|(_, owner)| *owner == service.name);
+        own.any(|(claim, _)| taken.iter().any(|(other, _)| other == claim))
+    };
+    old.types.iter().any(|other| other.service == service.name || other.journal == service.journal)
+        || shares(&new.groups, &old.groups)
+        || shares(&new.routes, &old.routes)
 }
 
 impl From<DeployError> for BrokenModule {

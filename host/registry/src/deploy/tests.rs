@@ -1,3 +1,5 @@
+mod stranded;
+
 use std::path::Path;
 
 use futures_util::future::join_all;
@@ -576,7 +578,7 @@ async fn a_canary_gives_new_code_to_a_share_and_then_to_all() {
     };
     let first = share();
     assert!((150..250).contains(&first.len()), "{}", first.len());
-    assert_eq!(host.services(), ["t.A"], "new services follow at the end");
+    assert_eq!(host.services(), ["t.A", "t.B"], "the new code may call what it adds");
     let other = host.registry.deploy(request(old)).await.unwrap_err();
     assert!(matches!(other, DeployError::CanaryRuns { percent: 20, .. }), "{other}");
 

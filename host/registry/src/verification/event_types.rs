@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::declarations::DeclaredEvents;
-use crate::{Break, Rule, Service};
+use crate::{Break, Rule, Service, Start};
 use stead_common::names;
 
 /// A consumer or a view that misses the events of a type.
@@ -74,9 +74,14 @@ fn journals(service: &Service) -> BTreeSet<String> {
 }
 
 /// Consumers get their new code with the last step of a canary. Until then they skip the events that only the canary's
-/// entities emit, and never come back to them.
+/// entities emit, and never come back to them. Nor does a new group that begins `from: NOW`.
 pub fn check_canary(before: &[Arc<Service>], after: &[Arc<Service>]) -> Vec<Break> {
-    let live: BTreeMap<_, _> = before.iter().flat_map(|service| groups(service)).collect();
+    let mut live: BTreeMap<_, _> = before.iter().flat_map(|service| groups(service)).collect();
+    for consume in after.iter().flat_map(|service| service.consumes()) {
+        if consume.start == Start::Now {
+            live.entry(consume.full_group()).or_default();
+        }
+    }
     let takes = |taken: &[Option<String>], name: &String| {
         taken.iter().any(|it| it.as_ref().is_none_or(|it| it == name))
     };
@@ -84,8 +89,10 @@ pub fn check_canary(before: &[Arc<Service>], after: &[Arc<Service>]) -> Vec<Brea
     for (group, (journal, taken)) in after.iter().flat_map(|service| groups(service)) {
         let emitted =
             |services: &[Arc<Service>]| entity(services, &journal).and_then(DeclaredEvents::of);
+        let is_added = entity(before, &journal).is_none();
+        let old = if is_added { Some(DeclaredEvents::default()) } else { emitted(before) };
         let (Some((_, taken_before)), Some(old), Some(new)) =
-            (live.get(&group), emitted(before), emitted(after))
+            (live.get(&group), old, emitted(after))
         else {
             continue;
         };

@@ -46,19 +46,23 @@ pub async fn check(
         return Ok(Vec::new());
     }
     let live = registry.live();
+    let is_deploy = matches!(purpose, VerifyPurpose::Deploy | VerifyPurpose::Verify);
     let (mut breaks, mut notes) = (Vec::new(), Vec::new());
     for digest in modules {
         let module = registry.module(*digest).await?;
         for new in &module.services {
-            let Some(old) = live.by_journal(&new.journal) else { continue };
+            // The end of a canary takes its workflows from the new code back to the old one.
+            let of_canary = live.canary.as_ref().and_then(|canary| canary.by_journal(&new.journal));
+            let of_canary = of_canary.filter(|service| service.module.digest != *digest);
+            let Some(old) = of_canary.or(live.by_journal(&new.journal)) else { continue };
             if [old.kind, new.kind] != [Kind::Workflow; 2] || old.module.digest == *digest {
                 continue;
             }
             let name = &new.name;
             let (mut dropped, kept) = (declared(journal, old).await, declared(journal, new).await);
             dropped.retain(|marker| !kept.contains(marker));
-            // Code from before a marker is its old way.
-            if !dropped.is_empty() && !matches!(purpose, VerifyPurpose::RollBack) {
+            // Code from before a marker is its old way, and a canary's markers were checked when it began.
+            if !dropped.is_empty() && is_deploy {
                 let census = Census::of(journal, old, scope, VERIFY_NEWEST_MAX).await?;
                 if census.is_cut_short {
                     let what = format!(
@@ -76,8 +80,8 @@ pub async fn check(
                 }
             }
             let mut census = Census::of(journal, new, scope, VERIFY_NEWEST_MAX).await?;
-            // A rollback is urgent, and has no way to check more.
-            if !census.has_all_compensations && !matches!(purpose, VerifyPurpose::RollBack) {
+            // Only a deploy has a way to check more.
+            if !census.has_all_compensations && is_deploy {
                 let what = format!(
                     "{name} has too many running workflows to check in time that their compensations stay the same; \
                      pass `--verify all`"

@@ -23,11 +23,21 @@ pub struct EntityEvents {
     pub begins_life: bool,
     /// An operator gives up those events of a restore or a fork on which the view fails.
     pub skips: bool,
+    /// An earlier attempt at the event `next` has failed.
+    pub has_failed: bool,
 }
 
 impl EntityEvents {
     pub fn new(address: Address, next: Seq, events: Vec<StoredEvent>) -> Self {
-        Self { address, next, events, is_blocked: false, begins_life: false, skips: false }
+        Self {
+            address,
+            next,
+            events,
+            is_blocked: false,
+            begins_life: false,
+            skips: false,
+            has_failed: false,
+        }
     }
 
     pub fn begin_life_at(&mut self, first: Seq) {

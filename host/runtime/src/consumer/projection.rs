@@ -98,7 +98,7 @@ impl Projection<'_> {
     ) -> ConsumeResult {
         let mut result = ConsumeResult::before(&entity, None);
         let deletion = entity.deletion().cloned();
-        let EntityEvents { address, events, next, is_blocked, begins_life, skips } = entity;
+        let EntityEvents { address, events, next, is_blocked, begins_life, skips, .. } = entity;
         let (key, row_type) = (address.id.as_str(), Arc::<str>::from(self.view.row.full_name()));
         let message = stored
             .filter(|_| !begins_life)

@@ -18,12 +18,14 @@ use crate::limits;
 use stead_common::telemetry::{GroupLabels, Metrics};
 use stead_common::{Address, Seq, clock, shrunk};
 use stead_journal::{Checkpoint, FeedEntry, FeedPage, FeedRead, Laggard, ShardChange, ShardWrite};
+use stead_registry::Registry;
 use stead_registry::kind::ending;
 use stead_tables::{FeedMark, RowWrite, TablePosition, TableStep};
 
 #[derive(Clone)]
 pub struct ShardReader {
     pub subscription: Subscription,
+    pub registry: Registry,
     pub outlets: EventOutlets,
     pub stores: GroupStores,
     pub metrics: Metrics,
@@ -263,6 +265,9 @@ impl ShardReader {
             }
             let first = page.events.first().map_or(next, |it| it.seq);
             let mut entity = EntityEvents::new(address, first, page.events);
+            let laggard = step.position.laggards.get(&entity.address);
+            entity.has_failed =
+                first == next && laggard.is_some_and(|laggard| !laggard.error.is_empty());
             if first > next
                 && !gaps::begins_with_tombstone(&self.stores.journal, &entity.address).await?
             {
@@ -300,6 +305,9 @@ impl ShardReader {
         entities: Vec<EntityEvents>,
         is_careful: bool,
     ) -> Result<Vec<ConsumeResult>, StepError> {
+        if !entities.is_empty() && self.subscription.is_outdated(&self.registry.live()) {
+            return Err(StepError::Lost);
+        }
         let events: usize = entities.iter().map(|entity| entity.events.len()).sum();
         let results = target::consume(
             &self.subscription,
@@ -342,6 +350,7 @@ impl ShardReader {
             next: laggard.next.plus(1),
             tries: 1,
             due_ms: 0,
+            error: String::new(),
             ..laggard
         });
         self.store(vec![step]).await

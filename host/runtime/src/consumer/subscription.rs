@@ -8,6 +8,7 @@ use stead_common::broker::BrokerTopic;
 use stead_common::{Digest, JournalName, Message};
 use stead_registry::history;
 use stead_registry::kind::{ending, value};
+use stead_registry::removed_targets::RemovedTargets;
 use stead_registry::{DeployError, Kind, Live, Method, Publish, Registry, Service, Start};
 use stead_tables::ViewTable;
 
@@ -47,6 +48,8 @@ pub struct ConsumerMethods {
     /// Whether that method also gets the tombstones of the host. Code of earlier releases knows deletions only of value
     /// entities, and may fail on a type that it does not know.
     pub any_takes_tombstones: bool,
+    /// Says which methods the group had before.
+    pub removed: Arc<RemovedTargets>,
 }
 
 impl ConsumerMethods {
@@ -146,9 +149,20 @@ impl Subscription {
             EventTarget::View { gets_deletions, .. } => *gets_deletions,
             EventTarget::Topic(_) => true,
         };
+        let removed = |subscription: &Self| match &subscription.target {
+            EventTarget::Action(methods) => Some(methods.removed.clone()),
+            EventTarget::View { .. } | EventTarget::Topic(_) => None,
+        };
         self.journal == other.journal
+            && removed(self) == removed(other)
             && code(self) == code(other)
             && tombstones(self) == tombstones(other)
+    }
+
+    /// Whether a deploy has replaced the consumer. Its old code would pass over the events that only the new one takes.
+    pub fn is_outdated(&self, live: &Live) -> bool {
+        matches!(self.target, EventTarget::Action(_))
+            && live.module_of(self.service.name.as_str()) != Some(self.service.module.digest)
     }
 
     /// The services whose code runs.
@@ -186,6 +200,7 @@ fn consumers(service: &Arc<Service>, live: &Live) -> Vec<Subscription> {
             target: EventTarget::Action(ConsumerMethods::default()),
         });
         let EventTarget::Action(methods) = &mut subscription.target else { continue };
+        methods.removed = live.removed.clone();
         methods.any_takes_tombstones =
             service.module.pool.get_message_by_name(value::DELETED).is_some()
                 || live.by_journal(&subscription.journal).is_some_and(|it| it.kind == Kind::Value);

@@ -47,7 +47,7 @@ pub async fn consume(
         (EventTarget::Action(_) | EventTarget::Topic(_), _) => {
             let read_at = clock::now();
             let calls = futures_util::stream::iter(entities)
-                .map(|it| pass_on(subscription, outlets, it, read_at));
+                .map(|entity| pass_on(subscription, outlets, &stores.journal, entity, read_at));
             calls.buffer_unordered(limits::CONSUMED_AT_ONCE_MAX).try_collect().await
         }
         (EventTarget::View { author, table, gets_deletions }, Some(view)) => {
@@ -160,12 +160,17 @@ async fn project(
 async fn pass_on(
     subscription: &Subscription,
     outlets: &EventOutlets,
+    journal: &Journal,
     entity: EntityEvents,
     read_at: clock::Instant,
 ) -> Result<ConsumeResult, StepError> {
     let mut result = ConsumeResult::before(&entity, None);
     for event in entity.events {
         result.next = event.seq;
+        let has_failed = entity.has_failed && event.seq == entity.next;
+        if let Some(fault) = lost_method(subscription, journal, &event, has_failed).await? {
+            return Ok(ConsumeResult { fault: Some(fault), ..result });
+        }
         match pass_event(subscription, outlets, &result.address, event, read_at).await {
             Ok(()) => (result.next, result.left) = (result.next.plus(1), result.left - 1),
             Err(PassError::Action(status)) => {
@@ -181,6 +186,29 @@ async fn pass_on(
         }
     }
     Ok(result)
+}
+
+/// Why the event must wait, if a change of the code has removed the method that it was stored for.
+async fn lost_method(
+    subscription: &Subscription,
+    journal: &Journal,
+    stored: &StoredEvent,
+    has_failed: bool,
+) -> Result<Option<String>, StoreError> {
+    let EventTarget::Action(methods) = &subscription.target else { return Ok(None) };
+    if methods.any.is_some() || methods.of(&stored.event).is_some() {
+        return Ok(None);
+    }
+    let Some(event) = ending::for_consumers(stored.event.clone()) else { return Ok(None) };
+    let type_name = &*event.type_name;
+    // An event that has failed had a method, also if it was stored while the nodes were switching.
+    let stored_ms = if has_failed { 0 } else { stored.at_ms };
+    if !methods.removed.is_owed(journal, &subscription.group, type_name, stored_ms).await? {
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "the group no longer has a method for {type_name}; deploy one, or skip the event"
+    )))
 }
 
 enum PassError {

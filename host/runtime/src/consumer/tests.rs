@@ -43,6 +43,8 @@ const GROUP: &str = "log/g";
 struct Noting {
     consumed: Mutex<Vec<(String, u64)>>,
     failing: Mutex<HashSet<(String, u64)>>,
+    /// Calls do not end while a test holds it.
+    hold: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Caller for Noting {
@@ -59,7 +61,11 @@ impl Caller for Noting {
                 Ok(Bytes::new())
             }
         };
-        Box::pin(async { result })
+        let hold = self.hold.clone();
+        Box::pin(async move {
+            drop(hold.lock().await);
+            result
+        })
     }
 }
 
@@ -404,4 +410,61 @@ async fn a_group_that_reads_nothing_is_overdue_until_it_has_caught_up() {
     owned_shards.grant(Shard(0), Epoch(1));
     setup.gaps_at_rest(&consumers).await;
     assert_eq!(overdue().await, Duration::ZERO);
+}
+
+/// The group takes `t.R` too.
+fn with_second_method() -> &'static str {
+    let option = r#"option (stead.consume) = { journal: "log", group: "g" };"#;
+    CONSUMER.replace("rpc On", &format!("rpc Too(R) returns (R) {{ {option} }} rpc On")).leak()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blocked_and_unread_events_wait_for_the_method_that_a_rollback_has_removed() {
+    let mut setup = Setup::new().await;
+    setup.deploy(with_second_method()).await;
+    // Both seem to be from after the rollback, but that of `a` has failed before it.
+    for id in ["a", "later"] {
+        let at_ms = clock::unix_ms() + 3_600_000;
+        let mut write = EntityWrite::new(Address::new("log", id), FENCE, Seq::ZERO, at_ms);
+        write.events.push(Message::new("t.R", ""));
+        setup.journal.append(write).wait().await.expect("stored");
+    }
+    setup.block(2, Seq(1), 0).await;
+    for event_type in ["t.Ignored", "t.R", "t.E"] {
+        setup.append("unread", event_type).await;
+    }
+    let plan = setup.registry.roll_back(None, Default::default()).await.expect("rolls back");
+    assert!(plan.warnings.concat().contains("log/g loses its method for t.R"), "{plan:?}");
+    let consumers = setup.start();
+    setup.lags(&consumers, "unread", 2).await;
+    setup.deploy(with_second_method()).await;
+    setup.becomes(&[("a", 1), ("unread", 2), ("unread", 3)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_begins_again_does_not_wait_for_a_removed_method() {
+    let mut setup = Setup::new().await;
+    setup.deploy(with_second_method()).await;
+    setup.append("a", "t.R").await;
+    setup.append("a", "t.E").await;
+    setup.registry.roll_back(None, Default::default()).await.expect("rolls back");
+    let consumers = setup.start();
+    setup.lags(&consumers, "a", 1).await;
+    consumers.reset(GROUP, Start::Beginning, Vec::new()).await.expect("is reset");
+    setup.becomes(&[("a", 2)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_that_outlasts_a_deploy_leaves_later_events_to_the_new_code() {
+    let mut setup = Setup::new().await;
+    setup.append("a", "t.E").await;
+    // The step tries this event again, and reads the feed afterwards.
+    setup.block(2, Seq(1), 0).await;
+    let held = setup.calls.hold.clone().lock_owned().await;
+    let _consumers = setup.start();
+    setup.becomes(&[("a", 1)]).await;
+    setup.deploy(with_second_method()).await;
+    setup.append("b", "t.R").await;
+    drop(held);
+    setup.becomes(&[("a", 1), ("b", 1)]).await;
 }

@@ -40,7 +40,10 @@ async fn a_prefix_belongs_to_one_module_and_to_the_revision() {
         [404, 429],
         "a request waits for no more than its timeout allows"
     );
-    host.stead(&["rollback"]).await.ok();
+    let forgetful = deploy(&host, "1-app.wasm", &["--prefix", "/b"]).await;
+    assert_eq!(forgetful.code, 3, "{forgetful:?}");
+    has(&forgetful.stderr, "--allow option-dropped");
+    has(&host.stead(&["rollback"]).await.ok().stderr, "loses --handler 'limit=");
     let nested = deploy(&host, "other.wasm", &["--prefix", "/a/inner"]).await.ok();
     has(&nested.stderr, "requests under /a/inner no longer reach 1-app");
     assert_eq!(statuses(&host.kill_and_restart().await).await, [200, 404]);

@@ -115,6 +115,23 @@ async fn a_workflow_goes_on_when_the_function_of_its_step_is_deployed() {
 }
 
 #[tokio::test]
+async fn a_step_waits_for_the_function_that_a_rollback_has_removed() {
+    let model = model().await;
+    model.host.deploy(cart::GUEST).await;
+    model.host.stead(&["rollback"]).await.ok();
+    let mut once = step("ada", &[], 0);
+    once["target"] = json!({"service": cart::SERVICE, "method": "GetCart"});
+    start(&model, "flow", &[once, step("b", &[emit("1")], 0)]).await;
+    eventually("the step waits", async || {
+        let logs = model.host.stead(&["logs"]).await.ok().stdout;
+        if logs.contains("GetCart is missing, so its call waits") { Ok(()) } else { Err(logs) }
+    })
+    .await;
+    model.host.deploy(cart::GUEST).await;
+    assert_eq!(ended(&model, "flow").await["state"], "COMPLETED");
+}
+
+#[tokio::test]
 async fn a_workflow_undoes_what_it_did_when_its_step_traps_at_every_try() {
     let model = model().await;
     start(&model, "flow", &[step("a", &[emit("1")], 0), step("b", &[crash()], 2)]).await;

@@ -166,6 +166,10 @@ async fn a_canary_must_not_emit_what_only_the_next_consumer_takes() {
     let actions = host.actions(&consumer(messages, "a", &["E", "F"])).await;
     let both = DeployRequest { modules: vec![entity, actions], ..request(entity) };
     assert_eq!(host.broken_by(as_canary(both)).await, ["consumer-starved"]);
+    let late = consumer(messages, "a", &["E", "F"]).replace(r#""g""#, r#""late", from: NOW"#);
+    let both =
+        DeployRequest { modules: vec![entity, host.actions(&late).await], ..request(entity) };
+    assert_eq!(host.broken_by(as_canary(both)).await, ["consumer-starved"]);
     host.deploy(actions).await.unwrap();
     assert_eq!(host.broken_by(as_canary(request(entity))).await, NONE);
 }

@@ -1,0 +1,238 @@
+//! Finds the work that a change of the live code leaves without its target. Every revision passes through here: that of
+//! a deploy, of a rollback, and of each step or the end of a canary.
+//!
+//! The change is not refused, because an operator may need it at once, and because more work arrives until the switch.
+//! The work waits instead (`removed_targets.rs`), and the operator gets a warning.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::limits::{FAULTS_TOLD_MAX, LIST_PAGE_MAX, STRANDED_COUNTED_FOR};
+use crate::live::Live;
+use crate::removed_targets::WorkTarget;
+use crate::topics::SUBSCRIPTION;
+use stead_common::{Address, Shard, clock};
+use stead_journal::{Journal, StoreError};
+
+pub struct StrandedWork {
+    pub removed: Vec<WorkTarget>,
+    pub warnings: Vec<String>,
+}
+
+/// How much stored work each removed method has.
+#[derive(Default)]
+struct StrandedCalls {
+    counts: BTreeMap<(String, StrandedKind), u64>,
+    is_cut_short: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum StrandedKind {
+    Effect,
+    Step,
+    DeadLetter,
+    Timer,
+}
+
+impl StrandedWork {
+    pub async fn find(journal: &Journal, before: &Live, after: &Live) -> Result<Self, StoreError> {
+        let kept = targets(after);
+        let removed: BTreeSet<WorkTarget> = targets(before).difference(&kept).cloned().collect();
+        let mut warnings = of_groups(&removed, &kept);
+        warnings.extend(of_services(journal, before, after).await?);
+        if removed.iter().any(WorkTarget::is_method) {
+            let mut calls = StrandedCalls::default();
+            calls.count_effects(journal, &removed).await?;
+            calls.count_timers(journal, before, after).await?;
+            warnings.extend(calls.warnings());
+        }
+        if before.canary.is_none() {
+            warnings.extend(of_canary(after));
+        }
+        warnings.truncate(FAULTS_TOLD_MAX);
+        Ok(Self { removed: removed.into_iter().collect(), warnings })
+    }
+}
+
+fn targets(live: &Live) -> BTreeSet<WorkTarget> {
+    let mut targets = BTreeSet::new();
+    for service in live.services.values().chain(live.canary_services()) {
+        for name in service.methods.keys() {
+            targets.insert(WorkTarget::method(service.name.as_str(), name));
+        }
+    }
+    for service in live.services.values() {
+        for consume in service.consumes() {
+            let type_name = consume.event_type.as_deref().unwrap_or(WorkTarget::ANY);
+            targets.insert(WorkTarget::reader(&consume.full_group(), type_name));
+        }
+        for method in service.methods.values() {
+            let Some(subscribe) = method.subscribe() else { continue };
+            let request = method.descriptor.input();
+            let type_name = subscribe.type_of(request.full_name());
+            targets.insert(WorkTarget::reader(&subscribe.full_group(), type_name));
+        }
+    }
+    targets
+}
+
+fn of_groups(removed: &BTreeSet<WorkTarget>, kept: &BTreeSet<WorkTarget>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for WorkTarget { group, name } in removed.iter().filter(|target| !target.is_method()) {
+        if kept.contains(&WorkTarget::reader(group, WorkTarget::ANY)) {
+            continue;
+        }
+        let group_stays = kept.iter().any(|target| target.group == *group);
+        let is_subscription = group.starts_with(SUBSCRIPTION);
+        warnings.push(if group_stays && is_subscription {
+            format!(
+                "{group} loses its method for {name}; such messages that it has not handled yet become dead letters, \
+                 and it ignores later ones"
+            )
+        } else if group_stays {
+            format!(
+                "{group} loses its method for {name}; such events that it has not handled yet block their entities \
+                 until you deploy the method again or skip them, and it ignores later ones"
+            )
+        } else if is_subscription {
+            format!("{group} loses its code; its messages wait for as long as the broker keeps them")
+        } else {
+            format!("{group} loses its code; {EVENTS_WAIT}")
+        });
+    }
+    warnings.dedup();
+    warnings
+}
+
+const EVENTS_WAIT: &str = "its events wait, and are neither purged nor trimmed, until you deploy it again or run \
+    `stead consumers delete`";
+
+async fn of_services(
+    journal: &Journal,
+    before: &Live,
+    after: &Live,
+) -> Result<Vec<String>, StoreError> {
+    let mut warnings = Vec::new();
+    for (name, service) in &before.services {
+        if service.view().is_some() && !after.services.contains_key(name) {
+            warnings.push(format!("the view {name} loses its code; {EVENTS_WAIT}"));
+        }
+        let is_orphaned =
+            service.kind.has_entities() && after.by_journal(&service.journal).is_none();
+        if is_orphaned && journal.count_entities(&service.journal, 1).await? > 0 {
+            warnings.push(format!(
+                "the entities of {name} stay stored, but take no command until you deploy it again"
+            ));
+        }
+    }
+    Ok(warnings)
+}
+
+/// Which calls the new code of a canary makes is not known, so this names all that it cannot make yet.
+fn of_canary(live: &Live) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for service in live.canary_services() {
+        let name = service.name.as_str();
+        let mut late: Vec<&str> = service.methods.keys().map(|method| &**method).collect();
+        late.retain(|method| live.method(name, method).is_none());
+        if !late.is_empty() {
+            warnings.push(format!(
+                "{name} gets {} only with the canary's last step; until then, effects and steps wait, and other calls \
+                 fail; if the new code makes such calls, deploy the methods first",
+                late.join(", ")
+            ));
+        }
+    }
+    warnings
+}
+
+impl StrandedCalls {
+    async fn count_effects(
+        &mut self,
+        journal: &Journal,
+        removed: &BTreeSet<WorkTarget>,
+    ) -> Result<(), StoreError> {
+        let shards: Vec<Shard> = (0..journal.owned_shards().shards()).map(Shard).collect();
+        for are_dead in [false, true] {
+            let until = clock::now() + STRANDED_COUNTED_FOR;
+            let mut last = None;
+            while self.has_time(until) {
+                let page = if are_dead {
+                    journal.dead_letters(last, LIST_PAGE_MAX).await?
+                } else {
+                    journal.outbox(&shards, last, LIST_PAGE_MAX).await?
+                };
+                let Some(end) = page.last() else { break };
+                last = Some(end.id);
+                for row in page {
+                    let kind = if are_dead {
+                        StrandedKind::DeadLetter
+                    } else if row.call.result_to.is_some() {
+                        StrandedKind::Step
+                    } else {
+                        StrandedKind::Effect
+                    };
+                    let target = WorkTarget::method(&row.call.service, &row.call.method);
+                    if removed.contains(&target) {
+                        *self.counts.entry((target.name, kind)).or_default() += 1;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A timer names its journal, so it survives a new name of its service.
+    async fn count_timers(
+        &mut self,
+        journal: &Journal,
+        before: &Live,
+        after: &Live,
+    ) -> Result<(), StoreError> {
+        let until = clock::now() + STRANDED_COUNTED_FOR;
+        let mut last: Option<(Address, String)> = None;
+        while self.has_time(until) {
+            let from = last.as_ref().map(|(address, name)| (address, name.as_str()));
+            let page = journal.list_timers(from, LIST_PAGE_MAX).await?;
+            let Some(end) = page.last() else { break };
+            last = Some((end.address.clone(), end.name.clone()));
+            for row in page {
+                let method = row.timer.method.as_str();
+                let Some(old) = before.of_entity(&row.address) else { continue };
+                let new = after.of_entity(&row.address);
+                let is_kept = new.is_some_and(|new| new.methods.contains_key(method));
+                if old.methods.contains_key(method) && !is_kept {
+                    let target = WorkTarget::method(old.name.as_str(), method);
+                    *self.counts.entry((target.name, StrandedKind::Timer)).or_default() += 1;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn has_time(&mut self, until: clock::Instant) -> bool {
+        let has_time = clock::now() < until;
+        self.is_cut_short |= !has_time;
+        has_time
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for ((method, kind), count) in &self.counts {
+            let fate = match kind {
+                StrandedKind::Effect => "effects that become dead letters unless it comes back",
+                StrandedKind::Step => "steps and compensations that wait until it comes back",
+                StrandedKind::DeadLetter => "dead letters that need it for a retry",
+                StrandedKind::Timer => "timers that are retried until it comes back",
+            };
+            warnings.push(format!("{method} is removed; {fate}: {count}"));
+        }
+        if self.is_cut_short {
+            warnings.push(
+                "there are too many effects or timers to count all that call a removed method; `stead status` \
+                 reports those that fail"
+                    .to_owned(),
+            );
+        }
+        warnings
+    }
+}
