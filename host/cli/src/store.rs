@@ -8,6 +8,7 @@ pub mod erasures;
 mod location;
 mod query_databases;
 mod usage;
+mod without_consumers;
 
 use crate::args::StoreCommand;
 use crate::failed::Failed;

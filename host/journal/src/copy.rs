@@ -22,6 +22,8 @@ use crate::store::{
 };
 use stead_common::{Address, Epoch, Seq, Shard};
 
+pub use side_tables::behind;
+
 /// How much was copied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CopyCounts {

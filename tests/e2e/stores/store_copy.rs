@@ -89,6 +89,8 @@ async fn views_move_with_the_rows_of_trimmed_events_and_their_laggards() {
             (Store::empty(kind), is_elsewhere.then(|| Server::shared().database()));
         let mut flags =
             Vec::from_iter(of_target.iter().map(|url| format!("--to-query-store={url}")));
+        let rebuilding = copy(&site.store, &store, &["--without-consumers".into()]).await;
+        fails(&rebuilding, 3, "--allow journal-trimmed");
         if let Some(url) = &of_source {
             fails(&copy(&site.store, &store, &flags).await, 3, "with --from-query-store");
             flags.push(format!("--from-query-store={url}"));

@@ -162,6 +162,10 @@ pub struct StoreCopyArgs {
     #[arg(long)]
     pub without_consumers: bool,
 
+    /// With `journal-trimmed`, let groups and views start again although they get only the events that were not trimmed.
+    #[arg(long, value_name = "RULE", requires = "without_consumers", value_parser = ["journal-trimmed"])]
+    pub allow: Option<String>,
+
     /// Number of shards of the new cluster; it can never change.
     #[arg(long, value_name = "N", default_value_t = SHARDS_DEFAULT)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=SHARDS_MAX as i64))]

@@ -14,7 +14,7 @@ use crate::output::Printer;
 use crate::store::claimed::ClaimedCluster;
 use crate::store::detach::PAUSED;
 use crate::store::location::{StoreLocation, not_opened, require_database};
-use crate::store::query_databases;
+use crate::store::{query_databases, without_consumers};
 use stead_common::telemetry::Metrics;
 use stead_common::{Epoch, Shard};
 use stead_journal::copy::{self, CopyCounts, CopyError, CopyPhase};
@@ -29,6 +29,7 @@ const NOT_EMPTY: &str =
 /// What is copied.
 struct CopySource<'a> {
     store: &'a dyn Store,
+    journal: &'a Journal,
     database: &'a QueryDatabase,
     /// None without consumers.
     tables: Option<TableTransfer>,
@@ -121,11 +122,15 @@ async fn copy_from(
     out: &Printer,
 ) -> Result<CopyCounts, Failed> {
     let done = async {
-        let tables = match args.without_consumers {
-            true => None,
-            false => Some(tables_of(journal, exists.then_some(&database)).await?),
+        let tables = if args.without_consumers {
+            for warning in without_consumers::check(store, journal, args.allow.is_some()).await? {
+                out.warn(&warning);
+            }
+            None
+        } else {
+            Some(tables_of(journal, exists.then_some(&database)).await?)
         };
-        copy_to(CopySource { store, database: &database, tables }, to, args, out).await
+        copy_to(CopySource { store, journal, database: &database, tables }, to, args, out).await
     };
     let done = done.await;
     database.close().await;
@@ -182,7 +187,7 @@ async fn copy_to(
 }
 
 async fn run(
-    CopySource { store: source, database: source_database, tables }: CopySource<'_>,
+    CopySource { store: source, journal, database: source_database, tables }: CopySource<'_>,
     (target, database): (&dyn Store, &QueryDatabase),
     fence: &dyn Fn(Shard) -> Fence,
     out: &Printer,
@@ -203,6 +208,10 @@ async fn run(
     }
     let tables = async {
         rows = tables.run(source_database, (target, database)).await?;
+        if !consumers {
+            let copied = without_consumers::copy_other_records(journal, target).await;
+            copied.map_err(CopyError::Target)?;
+        }
         Ok(())
     };
     let entities = copy::count_entities(source).await.map_err(unreadable)?;

@@ -204,7 +204,7 @@ impl<F: Fn(Shard) -> Fence> Copy<'_, F> {
 }
 
 /// Why a group has events left to consume, if it has.
-async fn behind(
+pub async fn behind(
     store: &dyn Store,
     group: &str,
     positions: &[GroupPosition],
