@@ -1,5 +1,6 @@
 //! Messages of brokers become commands, and events become messages.
 
+mod erasures;
 mod failures;
 mod faults;
 mod formats;

@@ -13,6 +13,7 @@ use crate::request::Request;
 use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Fence, Repeater, Status};
+use stead_registry::descriptor::{WorkflowRole, workflow_role};
 use stead_registry::kind::ending;
 use stead_wasm::Answer;
 
@@ -104,7 +105,9 @@ pub(crate) fn gets_failures(request: &Request) -> bool {
 
 /// Counts a call as a piece of the work that has caused it.
 pub(crate) fn note_dropped_call(metrics: &Metrics, request: &Request) {
+    let is_signal = workflow_role(&request.method.descriptor) == WorkflowRole::Signal;
     let work = match request.chain.repeater() {
+        Some(Repeater::Effect { .. }) if is_signal => OwedWork::Signal,
         Some(Repeater::Effect { .. }) => OwedWork::Effect,
         Some(Repeater::Event { .. }) => OwedWork::Event,
         Some(Repeater::Message { .. }) => OwedWork::Message,

@@ -1,0 +1,161 @@
+//! Work from before an erasure stores nothing in the erased entity and is not blocked, and endings count what they drop.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
+use stead_common::testing::PATIENCE;
+use stead_tests::Host;
+use stead_tests::cli::stead;
+use stead_tests::endings::{Of, Site, on_both_stores, start};
+use stead_tests::eventually::{becomes, eventually};
+use stead_tests::releases::stores::StoreKind;
+
+async fn has_dropped(host: &Host, work: &str, reason: &str, count: u64) {
+    let series = format!("stead_dropped_work_total{{work=\"{work}\",reason=\"{reason}\"}} ");
+    becomes(&series, Some(count), async || {
+        host.metrics().await.lines().find_map(|line| line.strip_prefix(&series)?.parse().ok())
+    })
+    .await;
+}
+
+async fn erase(site: &Site, of: Of<'_>) {
+    site.act(of, "erase", json!({})).await.ok();
+}
+
+async fn contains_soon(site: &Site, of: Of<'_>, words: &str) {
+    eventually(words, async || {
+        let state = site.run(of, &[]).await;
+        state.contains(words).then_some(()).ok_or(state)
+    })
+    .await;
+}
+
+/// Sends a line of the bulk run 1, which must succeed.
+async fn send_line(site: &Site, line: u64, of: Of<'_>, step: &str) {
+    let Of(service, id) = of;
+    let request = format!("\n{}{id}\x12{}{step}", id.len() as u8 as char, step.len() as u8 as char);
+    let calls = [json!({"id": line.to_string(), "request": STANDARD.encode(request)})];
+    let batch =
+        json!({"service": format!("endings.v1.{service}"), "method": "Run", "calls": calls});
+    let response = site.admin.post("/v1/bulk-runs/1:call", &batch).await.ok();
+    assert_eq!(response["results"][0]["outcome"], "SUCCEEDED", "{response}");
+}
+
+#[tokio::test]
+async fn repeated_work_succeeds_without_storing_and_endings_count_what_they_drop() {
+    on_both_stores(async |kind| {
+        let site = Site::start(kind, &[]).await;
+        endings_count_timers_and_unread_events(&site).await;
+        a_consumer_goes_on(&site).await;
+        a_bulk_run_stores_only_behind_its_own_erasure(&site).await;
+        a_retried_step_keeps_its_time(&site).await;
+    })
+    .await;
+}
+
+async fn endings_count_timers_and_unread_events(site: &Site) {
+    let ids = ["delete", "erase", "expire:1", "deleted", "erased"];
+    for id in ids {
+        site.run(Of("Files", id), &["emit:a", "timer:emit:b"]).await;
+    }
+    for step in &ids[..3] {
+        site.run(Of("Files", step), &[step]).await;
+    }
+    site.delete(Of("Files", "deleted")).await.ok();
+    erase(site, Of("Files", "erased")).await;
+    has_dropped(site, "timer", "deletion", 3).await;
+    has_dropped(site, "timer", "erasure", 2).await;
+
+    let blocked = Of("Letters", "blocked");
+    site.run(blocked, &["emit:a", "emit:b"]).await;
+    erase(site, blocked).await;
+    has_dropped(site, "event", "erasure", 2).await;
+}
+
+/// Each attempt calls the customer with a key and without one, and then fails until the shop is open.
+async fn a_consumer_goes_on(site: &Site) {
+    let [customer, shop] = ["customer", "shop"].map(|id| Of("Ledgers", id));
+    site.run(Of("Letters", "shop"), &["emit:pay-customer", "emit:next;"]).await;
+    contains_soon(site, customer, "tried;tried;").await;
+    erase(site, customer).await;
+    site.run(shop, &["emit:open;"]).await;
+    contains_soon(site, shop, "next;").await;
+    assert_eq!(site.run(customer, &[]).await, "");
+}
+
+async fn a_bulk_run_stores_only_behind_its_own_erasure(site: &Site) {
+    let [gone, reset] = ["gone", "reset"].map(|id| Of("Ledgers", id));
+    let open = async || site.admin.post("/v1/bulk-runs/1:update", &json!({"change": "OPEN"})).await;
+    open().await.ok();
+    for (line, step) in (1..).zip(["emit:old;", "erase", "emit:new;"]) {
+        send_line(site, line, reset, step).await;
+    }
+    assert_eq!(site.run(reset, &[]).await, "new;");
+
+    let board = Of("Boards", "gone");
+    send_line(site, 4, gone, "emit:old;").await;
+    erase(site, gone).await;
+    erase(site, board).await;
+    site.run(gone, &["emit:new;"]).await;
+    open().await.ok();
+    for (line, step) in (4..).zip(["emit:old;", "emit:late;", "need:old;", "erase"]) {
+        send_line(site, line, gone, step).await;
+    }
+    send_line(site, 8, board, "emit:late;").await;
+    assert_eq!(site.run(gone, &[]).await, "new;");
+    has_dropped(site, "bulk_line", "erasure", 4).await;
+}
+
+async fn a_retried_step_keeps_its_time(site: &Site) {
+    let job = Of("Jobs", "paying");
+    let payer = Of("Ledgers", "payer");
+    site.call(job, "Start", &["pay-payer"]).await.ok();
+    becomes("whether the step has failed", true, async || {
+        site.get(job).await.text().contains("it takes nothing")
+    })
+    .await;
+    erase(site, payer).await;
+    site.stead(&["workflows", "retry", "endings.v1.Jobs", job.1]).await.ok();
+    has_dropped(site, "step", "erasure", 1).await;
+    assert_eq!(site.run(payer, &[]).await, "");
+}
+
+#[tokio::test]
+async fn restored_effects_timers_and_steps_bring_nobody_back() {
+    let Site { host, store } = Site::start(StoreKind::Sqlite, &[]).await;
+    host.deploy("together").await;
+    host.terminate(PATIENCE).await;
+    let folder = tempfile::tempdir().expect("a directory");
+    let [data, backup, restored] =
+        [store.data(), &folder.path().join("backup"), &folder.path().join("data")]
+            .map(|path| path.display().to_string());
+    // The pause keeps the work pending until the backup.
+    stead(&["store", "detach", "--data", &data]).await.ok();
+    let site = Site { host: start(store.options()).await, store };
+    let others = [json!({"id": "echo", "word": "private"})];
+    for command in [
+        json!({"id": "sender", "word": "private", "order": "effect"}),
+        json!({"id": "home", "word": "own", "order": "later", "others": others}),
+    ] {
+        site.services.post("/together.v1.Lists/Append", &command).await.ok();
+    }
+    let ledger = Of("Ledgers", "ada");
+    site.call(Of("Jobs", "ada"), "Start", &["emit:first;", "emit:second;"]).await.ok();
+    stead(&["store", "backup", &backup, "--data", &data]).await.ok();
+    erase(&site, ledger).await;
+    site.admin.post("/v1/entities/together.v1.Lists/echo:erase", &json!({})).await.ok();
+    site.host.kill();
+
+    stead(&["store", "restore", &backup, "--data", &restored, "--erasures", &data]).await.ok();
+    let host = start(site.store.options().data(restored.as_ref())).await;
+    let site = Site { host, store: site.store };
+    for (work, count) in [("effect", 1), ("timer", 1), ("step", 2)] {
+        has_dropped(&site, work, "erasure", count).await;
+    }
+    site.call(Of("Errands", "ada"), "Start", &["emit:new;"]).await.ok();
+    becomes("the ledger", "new;".to_owned(), async || site.run(ledger, &[]).await).await;
+    for (id, words) in [("home", "own "), ("echo", "")] {
+        let list = site.services.post("/together.v1.Lists/Get", &json!({ "id": id })).await.ok();
+        assert_eq!(list["text"], words);
+    }
+}
