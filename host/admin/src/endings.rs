@@ -15,7 +15,9 @@ use stead_runtime::request::CallError;
 use stead_runtime::retention::{Erased, log};
 
 /// What no erasure can know of.
-const ELSEWHERE: [&str; 2] = [
+const ELSEWHERE: [&str; 3] = [
+    "the stored effects of actions and HTTP handlers keep their requests, unless they call it or result from it; \
+     `stead dead-letters list` shows those that have failed for good",
     "other entities, and the systems that functions call, keep what they were sent; so do logs, traces and what actions \
      have printed, and brokers keep their messages, as do the dead letters of subscriptions that name no entity",
     "backups keep it until they expire; the erasure log repeats the erasure when one is restored",

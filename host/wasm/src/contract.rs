@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use crate::limits::{TOGETHER_CALL_BYTES_MAX, TOGETHER_CALLS_MAX};
+use crate::tasks::announced::AnnouncedEffect;
 use stead_common::telemetry::Gauge;
 use stead_common::trace::Trace;
 use stead_common::{Code, Message, Status};
@@ -132,7 +133,7 @@ pub struct AnswerMetadata {
 }
 
 /// A call to another function.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
     pub service: String,
     pub method: String,
@@ -141,7 +142,7 @@ pub struct Call {
 }
 
 /// A call that the host makes after the command, at least once.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Effect {
     pub call: Call,
     /// The caller waits for it.
@@ -200,6 +201,9 @@ pub trait HostCalls: Send {
         answer: Answer,
         effects: Vec<Effect>,
     ) -> BoxFuture<'static, Result<Result<(), CallerGone>, String>>;
+
+    /// Takes the copy of an effect that a later message or the conclusion should bring.
+    fn announce(&mut self, _effect: AnnouncedEffect) {}
 
     /// Calls another function; an entity, after the earlier calls to it have ended.
     fn call(&mut self, call: Call) -> BoxFuture<'static, Result<Bytes, Status>>;

@@ -13,7 +13,7 @@ use crate::history;
 use crate::kind::decision::Violation;
 use crate::limits::RETENTION_MAX;
 use crate::{Keep, Lifetime};
-use stead_common::{Address, Message, Seq};
+use stead_common::{Address, CallChain, Message, Seq};
 use stead_journal::{
     EntityWrite, Journal, RetentionTask, StoreError, TaskKey, TaskKind, TaskUpdate,
 };
@@ -138,6 +138,12 @@ pub struct TaskDetail {
     /// Of the purge of an erasure: the origin of the work that has ordered it. Older work stores nothing under the id.
     #[prost(uint64, tag = "15")]
     pub ordered_ms: u64,
+    /// Of an erasure that a command has ordered: the command's request, and the functions that it came through. The
+    /// effects of the actions among them stay.
+    #[prost(string, tag = "30")]
+    pub request_id: String,
+    #[prost(string, repeated, tag = "31")]
+    pub through: Vec<String>,
 }
 
 impl TaskDetail {
@@ -265,6 +271,16 @@ pub fn date_erasure(write: &mut EntityWrite, ordered_ms: u64) {
     let key = purge(write.head());
     write.tasks.retain(|task| task.key != key);
     write.tasks.push(detail.task(key, write.at_ms));
+}
+
+/// Notes in a write that erases where its command came from.
+pub fn name_eraser(write: &mut EntityWrite, request_id: &str, chain: &CallChain) {
+    for task in write.tasks.iter_mut().filter(|task| task.key.kind == TaskKind::Erase) {
+        let mut detail = TaskDetail::of(&task.detail);
+        detail.request_id = request_id.to_owned();
+        detail.through = chain.names().iter().map(|name| name.to_string()).collect();
+        task.detail = detail.encode_to_vec().into();
+    }
 }
 
 /// It is due before all other tasks.

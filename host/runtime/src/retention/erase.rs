@@ -190,17 +190,19 @@ impl Erasing<'_> {
         erased: &mut Erased,
     ) -> Result<(), CallError> {
         let (journal, address) = (&self.stores.journal, &task.address);
-        self.node.iter().for_each(|node| node.entities.note_erasure(address));
+        let detail = TaskDetail::of(&task.detail);
+        self.node.iter().for_each(|node| node.entities.note_erasure(address, &detail.request_id));
         // Later calls are for the id's next life. A replicated entity has none, and may lack a tombstone.
         let erased_ms = match journal.events(address, task.key.seq.max(Seq(1)), 1, 0).await {
             Ok(page) => page.events.first().map_or(u64::MAX, |it| it.at_ms),
             Err(StoreError::Corrupt { .. } | StoreError::Purged { .. }) => u64::MAX,
             Err(error) => return Err(unreadable(error).into()),
         };
-        let (pending, dead_letters) =
-            effects::drop_of_actions(journal, self.node, address, (u64::MAX, erased_ms)).await?;
-        erased.effects += pending;
-        erased.dead_letters += dead_letters;
+        let until = (u64::MAX, erased_ms);
+        let found = effects::drop_of_actions(journal, self.node, address, until, &detail).await?;
+        erased.effects += found.dropped_effects;
+        erased.dead_letters += found.dropped_dead_letters;
+        erased.beyond_reach.extend(found.beyond_reach());
         Ok(())
     }
 

@@ -159,7 +159,8 @@ pub async fn purge_replaced(
     let next_ms = reborn_ms.min(deleted_ms + 1);
     let is_kept = |row: &OutboxRow| row.call.created_ms >= next_ms;
     effects::drop_oldest(journal, node, (fork, fence), 0, is_kept).await?;
-    effects::drop_of_actions(journal, node, fork, (reborn_ms.saturating_sub(1), 0)).await?;
+    let until = (reborn_ms.saturating_sub(1), 0);
+    effects::drop_of_actions(journal, node, fork, until, &TaskDetail::default()).await?;
     if let Some(node) = node {
         node.entities.forget_erased(fork, deleted_ms);
     }

@@ -43,6 +43,7 @@ impl Turn<'_> {
         let lifetime = &self.service.lifetime;
         if erases {
             ending::complete_erasure(&mut write);
+            ending::name_eraser(&mut write, &self.request.request_id, &self.request.chain);
         } else if decision.deletes {
             let purge_after = life::purge_after(Some(lifetime), self.purge_after);
             ending::complete_deletion(&mut write, purge_after);
