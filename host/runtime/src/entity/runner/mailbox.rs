@@ -79,7 +79,18 @@ impl Runner {
     ) -> Option<TurnResult> {
         match task {
             QueuedTask::Command(request) => match self.look_up(guard, request).await {
-                ReceiptLookup::Answered(kept, commit) => Some(from_receipt(kept, commit).into()),
+                ReceiptLookup::Answered(kept, commit) => {
+                    if let Ok(kept) = &kept {
+                        receipts::shared_keys::report(
+                            &self.registry,
+                            &self.crashes.warnings,
+                            request,
+                            &guard.actor.address,
+                            kept.origin,
+                        );
+                    }
+                    Some(from_receipt(kept, commit).into())
+                }
                 ReceiptLookup::New(further_key) => {
                     let role = match self.later_erasure(guard, request).await {
                         Ok(Some(erased_ms)) => TurnRole::BeforeErasure { erased_ms },
