@@ -179,6 +179,8 @@ pub const WORKFLOW_ERROR_BYTES_MAX: usize = 512;
 pub const WORKFLOW_OPEN_STEPS_MAX: usize = 12_000;
 /// Steps that have ended, and acts of operators.
 pub const WORKFLOW_STEPS_SHOWN_MAX: usize = 100;
+/// With more stored calls or more failing workflows, the expiry of every workflow that a step may await is put off.
+pub const PARENTS_READ_MAX: usize = 200_000;
 
 // HTTP handlers.
 pub const PATH_PREFIX_BYTES_MAX: usize = 256;

@@ -106,7 +106,7 @@ pub struct Service {
 pub(crate) enum KindParts {
     EventSourced { publish: Option<Publish> },
     Value { publish: Option<Publish>, history: u32 },
-    Workflow { result: Arc<Method> },
+    Workflow { start: Arc<str>, result: Arc<Method> },
     Replicated { pool: Pool<ReplicatedInstance>, is_durable: bool },
     Action { pool: Pool<ActionInstance>, handler: Option<Arc<HttpHandler>> },
     View { pool: Pool<ViewInstance>, schema: Box<ViewSchema> },
@@ -147,9 +147,14 @@ impl Service {
         !matches!(self.of_kind, KindParts::Replicated { is_durable: false, .. })
     }
 
+    /// Whether this is the START method of a workflow.
+    pub fn is_started_by(&self, method: &Method) -> bool {
+        matches!(&self.of_kind, KindParts::Workflow { start, .. } if *start == method.name)
+    }
+
     /// The method that takes the results of a workflow's effects. Only the host calls it.
     pub fn result(&self) -> Option<&Arc<Method>> {
-        let KindParts::Workflow { result } = &self.of_kind else { return None };
+        let KindParts::Workflow { result, .. } = &self.of_kind else { return None };
         Some(result)
     }
 

@@ -24,7 +24,7 @@ pub(crate) struct Life {
     pub(super) is_erased: bool,
     /// The expiry that this instance has stored.
     pub(super) expiry: Option<Expiry>,
-    /// Of a workflow that was replayed or started.
+    /// Of a workflow. One that was loaded after its end has only its starter here.
     pub(super) workflow: Option<Box<WorkflowProgress>>,
 }
 

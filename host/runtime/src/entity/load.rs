@@ -160,9 +160,10 @@ impl Loader {
             _ => workflow::PresentRun::default(),
         };
         if run.has_ended
-            && let Some(status) =
-                Box::pin(workflow::ended_status(&self.journal, address, until)).await?
+            && let Some((status, progress)) =
+                Box::pin(workflow::ended_run(&self.journal, address, until)).await?
         {
+            loaded.life.workflow = Some(progress);
             match loaded.restore(service, &status).await {
                 Ok(()) => return Ok(LoadedInstance { seq: until, ..loaded }),
                 // Modules of older SDKs need the events.

@@ -14,7 +14,7 @@ use crate::outbox::deliver::deliver;
 use crate::outbox::effect::PendingEffect;
 use crate::outbox::memory::Outbox;
 use crate::request::{LiveRead, Request};
-use stead_common::{Code, Status, backoff, clock};
+use stead_common::{CallChain, Code, Status, backoff, clock};
 use stead_journal::{OutboxRow, StoreError, StoredCall};
 use stead_registry::kind::workflow::{self, StepFate};
 
@@ -36,9 +36,19 @@ pub(super) fn awaits_end(outbox: &Outbox, effect: &PendingEffect) -> bool {
     read_of_end(outbox, &effect.call).is_some()
 }
 
+/// Whether the step only has to wait, although its call has failed. The next owner of a shard repeats the call, perhaps
+/// while the child's shard has no owner yet.
+pub(super) async fn has_started(outbox: &Outbox, effect: &PendingEffect) -> bool {
+    let runner = &outbox.commands.runner;
+    let live = runner.registry.live();
+    awaits_end(outbox, effect)
+        && workflow::has_started_child(&runner.journal, &live, &effect.source, &effect.call).await
+}
+
 /// Takes a step whose workflow has started, and delivers it again when it has its result.
 pub(super) fn wait(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
     let outbox = outbox.clone();
+    effect.places = None;
     outbox.expect_wait(effect.id);
     stead_common::spawn(async move {
         let (owned_shards, fence) = (&outbox.commands.runner.owned_shards, effect.fence);
@@ -66,7 +76,15 @@ async fn end(outbox: &Outbox, effect: &PendingEffect) -> Option<Result<Bytes, St
                 "a deployment has changed the method for which the step waited",
             )));
         };
-        match outbox.commands.links.call(read).await {
+        let PendingEffect { source, call, .. } = effect;
+        let chain = CallChain::default().repeated_by(workflow::work_of_step(source, call));
+        match outbox.commands.links.call(Request { chain, ..read }).await {
+            Err(status) if status.code == Code::NotFound => {
+                let runner = &outbox.commands.runner;
+                let live = runner.registry.live();
+                Box::pin(workflow::note_lost_result(&runner.journal, &live, source, call)).await;
+                return Some(Err(status));
+            }
             Err(status) if status.is_rejection() => return Some(Err(status)),
             Err(Status { code: Code::DeadlineExceeded, .. }) => failures = 1,
             Err(Status {
@@ -90,7 +108,7 @@ async fn unwanted(outbox: &Outbox, effect: &PendingEffect) -> Option<Result<Byte
             Ok(StepFate::Awaited) => {
                 _ = tokio::time::timeout(LIVE_READ_MAX, stops.after(count)).await
             }
-            Ok(StepFate::Abandoned | StepFate::Withdrawn) => {
+            Ok(StepFate::Abandoned | StepFate::Withdrawn | StepFate::Void) => {
                 return Some(Err(Status::new(
                     Code::Cancelled,
                     "the step waits no longer; the other workflow continues",

@@ -1,6 +1,8 @@
 //! One effect: from memory to its target, and on with its result.
 
+mod first_attempt;
 mod of_action;
+mod refusal;
 mod step_result;
 
 use std::panic::AssertUnwindSafe;
@@ -12,14 +14,16 @@ use futures_util::FutureExt;
 
 use crate::limits;
 use crate::outbox::awaited_steps;
+use crate::outbox::clearance::Clearance;
+use crate::outbox::deliver::refusal::RefusedEffect;
 use crate::outbox::effect::PendingEffect;
 use crate::outbox::memory::Outbox;
-use crate::outbox::shard::before;
 use crate::request::{CallError, Request, SentBy};
 use crate::schedules::{ScheduleStep, is_schedule};
+use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::trace::SpanKind;
 use stead_common::{Address, CallChain, Code, Repeater, Status, Verdict, clock, text};
-use stead_journal::{AttemptError, FailureKind, ShardChange, ShardWrite, StoreError, StoredCall};
+use stead_journal::{AttemptError, FailureKind, ShardChange, ShardWrite, StoredCall};
 use stead_registry::kind::call::{ACTIONS_JOURNAL, IdempotencyKey, KEY_OF};
 use stead_registry::kind::workflow;
 use stead_registry::output::OutputEntry;
@@ -65,32 +69,42 @@ pub(super) async fn deliver(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
 }
 
 async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
-    if outbox.drop_if_cancelled(&effect) {
-        return;
-    }
-    if effect.call.is_about_others() {
-        match Box::pin(is_stored(outbox, &effect)).await {
-            Ok(true) => {}
-            Ok(false) => return outbox.forget([effect.to_ref()]),
-            Err(_) => return outbox.start_in(effect, limits::OUTBOX_RETRY_AFTER),
-        }
-    }
     let is_called = effect.result.is_none();
-    if outbox.end_if_withdrawn(&mut effect).await.is_err() {
-        return outbox.start_in(effect, limits::OUTBOX_RETRY_AFTER);
+    match outbox.clearance(&effect).await {
+        Ok(Clearance::Granted) => {}
+        Ok(Clearance::Withdrawn(status)) => {
+            effect.result = Some(Err(status));
+            effect.is_withdrawn = true;
+        }
+        Ok(Clearance::Erased) => return outbox.forget([effect.to_ref()]),
+        Ok(Clearance::NotNow) => return outbox.release([effect.to_ref()]),
+        Ok(Clearance::Behind) => return outbox.wait_in_line(effect),
+        Err(_) => return outbox.start_in(effect, limits::OUTBOX_RETRY_AFTER),
     }
+    let is_before_start = effect.places.as_mut().is_some_and(|places| places.begin_attempt());
     let tried = match effect.result.take() {
         Some(result) => Tried::Ended(result),
         None => call(outbox, &effect).await,
     };
-    effect.permit = None;
+    if let Some(permit) = effect.permit.take()
+        && let Tried::Failed(status) = &tried
+    {
+        permit.failed(status);
+    }
     if outbox.drop_if_cancelled(&effect) {
         return;
     }
+    let mut dropped = None;
     let result = match tried {
         // The broker no longer has it, so only an operator may drop it.
         Tried::Ended(Err(status)) if is_message(&effect) => {
             return failed(outbox, effect, status).await;
+        }
+        Tried::Ended(Err(status)) if is_before_start && status.code == Code::NotFound => {
+            if let Some(places) = &mut effect.places {
+                places.await_start();
+            }
+            return outbox.wait_in_line(effect);
         }
         Tried::Ended(Ok(_)) if is_called && awaited_steps::awaits_end(outbox, &effect) => {
             return awaited_steps::wait(outbox, effect);
@@ -100,19 +114,52 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
             let live = runner.registry.live();
             Box::pin(workflow::after_rejection(&runner.journal, &live, source, call, status)).await
         }
+        Tried::Ended(Err(status)) if is_called => {
+            let runner = &outbox.commands.runner;
+            let live = runner.registry.live();
+            match Box::pin(refusal::judge(&runner.journal, &live, &effect.call, &status)).await {
+                RefusedEffect::Rejected => {}
+                RefusedEffect::Dropped(work, reason) => dropped = Some((work, reason)),
+                RefusedEffect::Failed(status) => return failed(outbox, effect, status).await,
+            }
+            Err(status)
+        }
         Tried::Ended(result) => result,
         Tried::Failed(status) if status.is_wait() => {
             return outbox.postpone(effect, status.retry_after().unwrap_or_default());
+        }
+        Tried::Failed(_) if Box::pin(awaited_steps::has_started(outbox, &effect)).await => {
+            return awaited_steps::wait(outbox, effect);
         }
         // A workflow learns of each failure: it decides about another try.
         Tried::Failed(status) if effect.call.result_to.is_some() => Err(status),
         Tried::Failed(status) => return failed(outbox, effect, status).await,
         Tried::NotOurs => return outbox.release([effect.to_ref()]),
     };
+    effect.places = None;
+    finish(outbox, effect, result, dropped).await;
+}
+
+/// Ends an effect that has its result.
+async fn finish(
+    outbox: &Arc<Outbox>,
+    mut effect: PendingEffect,
+    result: Result<Bytes, Status>,
+    dropped: Option<(OwedWork, DropReason)>,
+) {
     // The turn may run on this task, and its panic would leave the later effects of the lane waiting for ever.
     let handed = AssertUnwindSafe(hand_back(outbox, &effect, &result)).catch_unwind().await;
     match handed.unwrap_or_else(|_| Tried::Failed(Status::internal("the host panicked"))) {
-        Tried::Ended(_) => ended(outbox, &effect, result.err().as_ref()),
+        Tried::Ended(_) => {
+            match (&result, dropped) {
+                (Err(status), Some((work, reason))) => {
+                    report_drop(outbox, &effect, status, work, reason)
+                }
+                _ => report_end(outbox, &effect, result.as_ref().err()),
+            }
+            outbox.delivered.lock().push(effect.to_ref());
+            outbox.signals.delivered.notify_one();
+        }
         Tried::Failed(status) => {
             Box::pin(step_result::keep(outbox, &mut effect, &result)).await;
             effect.result = Some(result);
@@ -120,13 +167,6 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
         }
         Tried::NotOurs => outbox.release([effect.to_ref()]),
     }
-}
-
-/// An erasure at another node deletes the row without telling this one.
-async fn is_stored(outbox: &Outbox, effect: &PendingEffect) -> Result<bool, StoreError> {
-    let journal = &outbox.commands.runner.journal;
-    let rows = journal.outbox(&[effect.fence.shard], before(effect.id), 1).await?;
-    Ok(rows.first().is_some_and(|row| row.id == effect.id))
 }
 
 fn is_message(effect: &PendingEffect) -> bool {
@@ -146,9 +186,6 @@ fn cause_of(effect: &PendingEffect) -> Option<&Address> {
 }
 
 async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
-    if outbox.is_stopped() || !outbox.commands.serves(effect.fence) {
-        return Tried::NotOurs;
-    }
     if is_message(effect) {
         let caller = outbox.commands.links.wait().await.message_caller.clone();
         return Tried::of(caller.call_again(effect.source.id.to_arc(), &effect.call).await);
@@ -227,8 +264,9 @@ async fn hand_back(
     let Some(service) = live.by_journal(&effect.source.journal) else {
         return Tried::Failed(Status::unimplemented("the workflow is no longer deployed"));
     };
-    // The service may have become an entity of another kind.
-    let Some(method) = service.result() else { return over };
+    let Some(method) = service.result() else {
+        return Tried::Failed(Status::unimplemented("its journal no longer belongs to a workflow"));
+    };
     let payload = step_result::payload(&live, effect, token, result);
     let mut request = Request {
         idempotency_key: Some(IdempotencyKey::of_result(effect.id)),
@@ -244,24 +282,24 @@ async fn hand_back(
     match outbox.commands.deliver(&request, &effect.source).await {
         Ok(_) => over,
         Err(CallError::NotHere) => Tried::NotOurs,
-        Err(CallError::Status(status)) if status.verdict() != Verdict::Final => {
-            let reason = format!("its result could not be given back: {}", status.message);
-            Tried::Failed(Status { message: reason, ..status })
+        // A receipt says that the workflow had the result before it was erased or restored.
+        Err(CallError::Status(status))
+            if status.is_rejection() && status.code == Code::FailedPrecondition =>
+        {
+            over
         }
         Err(CallError::Status(status)) => {
-            tracing::warn!(
-                source = %effect.source, effect = %effect.id, %status,
-                request_id = effect.call.request_id, "a workflow rejected the result of an effect"
-            );
-            over
+            let reason = format!("its result could not be given back: {}", status.message);
+            Tried::Failed(Status { message: reason, ..status })
         }
     }
 }
 
-fn ended(outbox: &Outbox, effect: &PendingEffect, error: Option<&Status>) {
+fn report_end(outbox: &Outbox, effect: &PendingEffect, error: Option<&Status>) {
     let StoredCall { service, method, request_id, .. } = &effect.call;
     match error {
         None => outbox.count("delivered"),
+        Some(_) if effect.is_withdrawn => outbox.count("dropped"),
         Some(status) if status.verdict() == Verdict::Final => {
             tracing::warn!(
                 source = %effect.source, effect = %effect.id, service, method, %status, request_id,
@@ -279,8 +317,22 @@ fn ended(outbox: &Outbox, effect: &PendingEffect, error: Option<&Status>) {
             outbox.count("failed");
         }
     }
-    outbox.delivered.lock().push(effect.to_ref());
-    outbox.signals.delivered.notify_one();
+}
+
+fn report_drop(
+    outbox: &Outbox,
+    effect: &PendingEffect,
+    status: &Status,
+    work: OwedWork,
+    reason: DropReason,
+) {
+    let dropped = DroppedWork { work, reason, count: 1, owner: &effect.call.service };
+    account::note_dropped(&outbox.commands.runner.metrics, dropped);
+    outbox.count("dropped");
+    // The error names its entity.
+    if reason != DropReason::Erasure {
+        show(outbox, effect, "can no longer take the effect, which is dropped", status);
+    }
 }
 
 /// Has `stead logs` show what the target did, because no caller learns of it.

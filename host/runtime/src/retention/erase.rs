@@ -29,6 +29,7 @@ use stead_journal::{
 use stead_registry::Kind;
 use stead_registry::kind::ending::{self, TaskDetail};
 use stead_registry::kind::lives::Lives;
+use stead_registry::kind::workflow;
 use stead_tables::{TableError, ViewTable};
 
 /// What an erasure has removed.
@@ -75,7 +76,10 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
         ending::complete_erasure(&mut write);
         EndedTimers::read(journal, &mut write).await?;
         timers = u64::from(write.dropped_timers);
+        // Damaged events must not keep a workflow from being erased.
+        let undone = workflow::undone_by_erasure(journal, address).await.unwrap_or_default();
         held.store(write).await?;
+        undone.note(journal.metrics(), address.journal.as_str());
     }
     tracing::warn!(target: OPERATOR, %address, "an operator erased an entity");
     match finish_here(node, address).await {

@@ -14,6 +14,7 @@ use crate::retention::outcome::{BROKEN, RetentionNode, TaskBatch, addresses, wit
 use stead_common::{Address, clock};
 use stead_journal::{Journal, RetentionTask, StoreError, StoredEvent, TaskKey, TaskKind};
 use stead_registry::kind::ending::{self, NEVER_MS, Reason};
+use stead_registry::kind::workflow;
 use stead_registry::{Kind, Live};
 
 fn is_workflow(live: &Live, address: &Address) -> bool {
@@ -135,6 +136,11 @@ async fn idle_ones(
         } else {
             idle.push((task, newest));
         }
+    }
+    let expired = idle.iter().map(|(task, newest)| (task.address.clone(), newest.at_ms)).collect();
+    let needed = workflow::needed_children(&node.journal, &live, expired).await?;
+    for (task, _) in idle.extract_if(.., |(task, _)| needed.contains(&task.address)) {
+        batch.wait(task, "other workflows may still need their results");
     }
     Ok(idle)
 }

@@ -112,8 +112,9 @@ impl Runner {
         }
         if live.service.kind == Kind::Workflow
             && let Ok(Answer::Reply(reply)) = &mut answer
+            && let Err(refusal) = self.workflow_replied(guard, live, request, reply)
         {
-            self.workflow_replied(guard, live, request, reply);
+            answer = Err(refusal);
         }
         live.answer(answer)
     }
