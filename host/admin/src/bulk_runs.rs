@@ -11,6 +11,13 @@ use stead_common::{Status, clock, text};
 use stead_runtime::receipt_sweep::{BulkRuns, OpenBulkRun};
 
 impl Admin {
+    /// In milliseconds since 1970. 0 if it is not known.
+    pub async fn start_of_bulk_run(&self, run: u64) -> Result<u64, Status> {
+        let record = BulkRuns::read(&self.journal, clock::receipts_ms()).await;
+        let runs = record.map_err(from_store)?.value;
+        Ok(runs.open.iter().find(|open| open.run == run).map_or(0, |open| open.began_ms))
+    }
+
     pub(crate) async fn update_bulk_run(
         &self,
         request: api::UpdateBulkRunRequest,
@@ -58,6 +65,8 @@ impl Admin {
 }
 
 fn open(runs: &mut BulkRuns, run: u64, task: u64, description: &str) -> Result<(), Status> {
+    let continued = runs.open.iter().find(|open| open.run == run);
+    let began_ms = continued.map_or_else(clock::unix_ms, |open| open.began_ms);
     runs.open.retain(|it| it.run != run && it.task != task);
     if runs.open.len() >= BULK_RUNS_MAX {
         return Err(Status::failed_precondition(format!(
@@ -69,6 +78,6 @@ fn open(runs: &mut BulkRuns, run: u64, task: u64, description: &str) -> Result<(
         runs.store = run;
     }
     let until_ms = clock::unix_ms() + BULK_RUN_KEPT.as_millis() as u64;
-    runs.open.push(OpenBulkRun { run, task, description: description.into(), until_ms });
+    runs.open.push(OpenBulkRun { run, task, description: description.into(), until_ms, began_ms });
     Ok(())
 }

@@ -16,6 +16,8 @@ pub struct CallChain {
     names: Vec<Arc<str>>,
     /// Shared, because requests are moved often and most have none.
     repeater: Option<Arc<Repeater>>,
+    /// 0 for new work, such as a client's call.
+    origin_ms: u64,
     /// Only actions use it. They run where they are called, so it is not sent to other nodes.
     cause: Option<Arc<(Address, Instant)>>,
 }
@@ -38,6 +40,7 @@ impl CallChain {
             hops: self.hops.saturating_add(1),
             names,
             repeater: self.repeater.clone(),
+            origin_ms: self.origin_ms,
             cause: self.cause.clone(),
         };
         chain.bound(CALL_HOPS_MAX as usize + 1);
@@ -60,6 +63,16 @@ impl CallChain {
 
     pub fn cause(&self) -> Option<&(Address, Instant)> {
         self.cause.as_deref()
+    }
+
+    /// Says when the work arose that has begun the chain. It stores nothing in an entity that was erased later.
+    pub fn with_origin(self, origin_ms: u64) -> Self {
+        Self { origin_ms, ..self }
+    }
+
+    #[inline]
+    pub fn origin_ms(&self) -> Option<u64> {
+        (self.origin_ms > 0).then_some(self.origin_ms)
     }
 
     pub fn hops(&self) -> u32 {

@@ -67,9 +67,11 @@ pub struct StoredCall {
     pub request_id: String,
     /// Milliseconds since 1970.
     pub created_ms: u64,
+    /// When the work arose that has led to this call, unless that was a client's call.
+    pub origin_ms: Option<u64>,
     /// The entity for which an action has made the effect. Its erasure drops the effect.
     pub cause: Option<Arc<Address>>,
-    /// The entity that an action's effect calls. Its erasure drops the effect too.
+    /// The entity that an action's effect or a broker's message calls. Its erasure drops the effect too.
     pub target: Option<Arc<Address>>,
     /// Entities that the action had called. The effect may be for somebody else, so their erasure only reports it.
     pub called: Vec<Address>,
@@ -148,6 +150,11 @@ pub trait OutboxStore {
 }
 
 impl StoredCall {
+    /// The time that is compared with the erasure of its target.
+    pub fn time_of_origin(&self) -> u64 {
+        self.origin_ms.unwrap_or(self.created_ms)
+    }
+
     /// Whether the erasure of an entity in any shard may delete the effect.
     pub fn is_about_others(&self) -> bool {
         self.cause.is_some() || self.target.is_some()
@@ -186,6 +193,7 @@ impl StoredCall {
             result_to: self.result_to.clone(),
             request_id: self.request_id.clone(),
             created_ms: self.created_ms,
+            origin_ms: self.origin_ms,
             cause: self.cause.as_deref().map(AddressRecord::from),
             target: self.target.as_deref().map(AddressRecord::from),
             called: self.called.iter().map(AddressRecord::from).collect(),
@@ -210,6 +218,7 @@ impl StoredCall {
             result_to: record.result_to,
             request_id: record.request_id,
             created_ms: record.created_ms,
+            origin_ms: record.origin_ms,
             cause: record.cause.map(address).map(Arc::new),
             target: record.target.map(address).map(Arc::new),
             called: record.called.into_iter().map(address).collect(),
@@ -252,6 +261,8 @@ struct StoredCallRecord {
     result: Option<Bytes>,
     #[prost(message, repeated, tag = "20")]
     called: Vec<AddressRecord>,
+    #[prost(uint64, optional, tag = "21")]
+    origin_ms: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -310,6 +321,7 @@ mod tests {
                 result_to: has_token.then(|| texts[2].clone()),
                 request_id: texts[3].clone(),
                 created_ms: times.1,
+                origin_ms: has_token.then_some(times.0),
                 cause: has_token.then(|| Address::new(&*texts[0], &*texts[1]).into()),
                 target: has_token.then(|| Address::new(&*texts[2], &*texts[3]).into()),
                 called: vec![Address::new(&*texts[1], &*texts[2])],

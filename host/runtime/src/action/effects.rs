@@ -312,6 +312,7 @@ fn stored(live: &Live, request: &Request, mut call: Call) -> StoredCall {
         through: chain.names().iter().map(|name| name.to_string()).collect(),
         request_id: request.request_id.to_string(),
         created_ms: clock::unix_ms(),
+        origin_ms: chain.origin_ms(),
         cause: chain.cause().map(|(entity, _)| Arc::new(entity.clone())),
         target: target(live, &call),
         ..to_stored(call)

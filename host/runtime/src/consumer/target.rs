@@ -317,7 +317,9 @@ fn request(
     Request {
         metadata,
         idempotency_key: Some(format!("{group}/{}/{seq}", address.id).into()),
-        chain: CallChain::default().repeated_by(Some(Repeater::event(group, address, seq, at_ms))),
+        chain: CallChain::default()
+            .repeated_by(Some(Repeater::event(group, address, seq, at_ms)))
+            .with_origin(at_ms),
         deadline: clock::now() + limits::CONSUME_CALL_MAX,
         request_id: format!("{group}-{seq}").into(),
         ..Request::new(service.clone(), method.clone(), payload)

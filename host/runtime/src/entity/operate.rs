@@ -7,10 +7,13 @@ use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::outbox;
 use crate::request::CallError;
 use crate::schedules::{ScheduleOrder, ScheduleStatus, ScheduleStep, schedule_address};
+use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, Status};
 use stead_journal::{EffectId, OutboxRow, ShardChange, ShardWrite, TimerRow};
-use stead_registry::Schedule;
+use stead_registry::descriptor::{WorkflowRole, workflow_role};
+use stead_registry::kind::workflow::{StepFate, step_fate};
+use stead_registry::{SUBSCRIPTIONS_JOURNAL, Schedule};
 
 pub use workflows::WorkflowEnd;
 
@@ -85,12 +88,39 @@ impl Entities {
     /// [`retry_effect`](Self::retry_effect).
     pub async fn drop_effect(&self, id: EffectId) -> Result<(), CallError> {
         let (row, fence) = self.dead_letter(id).await?;
+        let work = self.owed_work(&row).await?;
         self.change(fence, ShardChange::EffectDone(vec![id])).await?;
+        if let Some(work) = work {
+            let dropped = DroppedWork {
+                work,
+                reason: DropReason::Operator,
+                count: 1,
+                owner: row.source.journal.as_str(),
+            };
+            note_dropped(self.journal().metrics(), dropped);
+        }
         tracing::warn!(
             target: OPERATOR, source = %row.source, effect = %id, service = row.call.service, method = row.call.method,
             request_id = row.call.request_id, "an operator dropped an effect"
         );
         Ok(())
+    }
+
+    /// None for a step that its workflow has given up, and so has counted.
+    async fn owed_work(&self, row: &OutboxRow) -> Result<Option<OwedWork>, Status> {
+        if row.source.journal.as_str() == SUBSCRIPTIONS_JOURNAL {
+            return Ok(Some(OwedWork::Message));
+        }
+        if row.call.result_to.is_some() {
+            let fate =
+                step_fate(self.journal(), &row.source, &row.call).await.map_err(unreadable)?;
+            return Ok((fate != StepFate::Void).then_some(OwedWork::Step));
+        }
+        let live = self.inner.commands.runner.registry.live();
+        let target = live.method(&row.call.service, &row.call.method);
+        let is_signal = target
+            .is_some_and(|(_, method)| workflow_role(&method.descriptor) == WorkflowRole::Signal);
+        Ok(Some(if is_signal { OwedWork::Signal } else { OwedWork::Effect }))
     }
 
     async fn dead_letter(&self, id: EffectId) -> Result<(OutboxRow, Fence), CallError> {
@@ -109,7 +139,7 @@ impl Entities {
         written.map_err(unconfirmed)
     }
 
-    pub(super) fn journal(&self) -> &stead_journal::Journal {
+    pub(crate) fn journal(&self) -> &stead_journal::Journal {
         &self.inner.commands.runner.journal
     }
 }

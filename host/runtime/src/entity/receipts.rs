@@ -172,7 +172,15 @@ pub(super) fn issue(
 /// The answer that a receipt has for a command with its key. None if it is another caller's.
 fn answer(request: &Request, receipt: &Receipt) -> Option<Result<KeptAnswer, CallError>> {
     if receipt.is_blank() {
-        return Some(Err(erased()));
+        if request.chain.repeater().is_none() {
+            return Some(Err(erased()));
+        }
+        // The host would repeat the work for ever, or keep its data in a dead letter.
+        return Some(Ok(KeptAnswer {
+            answer: Answer::None,
+            is_atomic: false,
+            origin: receipt.origin,
+        }));
     }
     let Some(owner) = KeyOwner::of(request) else {
         return Some(answer_of_same_caller(request, receipt, receipt.reply.clone()));

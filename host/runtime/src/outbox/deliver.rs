@@ -232,6 +232,7 @@ async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
         trace: effect.trace(),
         chain: CallChain::of(hops, through)
             .repeated_by(Some(repeater))
+            .with_origin(effect.call.time_of_origin())
             .caused_by(cause.zip(Some(now))),
         ..request
     };
@@ -274,6 +275,8 @@ async fn hand_back(
         request_id: effect.call.request_id.as_str().into(),
         trace: effect.trace(),
         sent_by: SentBy::Effect(effect.id, effect.fence),
+        // After a restore, the steps that follow are repeated too.
+        chain: CallChain::default().with_origin(effect.call.time_of_origin()),
         fresh: effect.is_untried().then_some(effect.fence),
         ..Request::new(service.clone(), method.clone(), payload)
     };

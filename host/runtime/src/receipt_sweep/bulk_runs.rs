@@ -23,6 +23,9 @@ pub struct OpenBulkRun {
     /// On the clock of receipts.
     #[prost(uint64, tag = "4")]
     pub until_ms: u64,
+    /// Its lines store nothing in entities that were erased since. 0 if an older node has written the record.
+    #[prost(uint64, tag = "5")]
+    pub began_ms: u64,
 }
 
 impl BulkRuns {

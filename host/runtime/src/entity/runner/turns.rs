@@ -68,6 +68,9 @@ impl Runner {
         if self.must_run_again(&guard.actor, &live, request, &outcome) {
             return None;
         }
+        if let Some(answer) = self.apply_origin(&live, request, &mut outcome, role) {
+            return Some(answer.into());
+        }
         if let Some(canary) = &live.canary {
             // The first command after loading is slower than the others.
             let took = (live.turns > 1).then_some(took);
