@@ -605,6 +605,7 @@ mod tests {
             modules: Vec::new(),
             services: Default::default(),
             broken: Vec::new(),
+            removed: Default::default(),
         }
     }
 

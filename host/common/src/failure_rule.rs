@@ -45,11 +45,21 @@ fn has_sdk_fault(message: &str, beginning: &str) -> bool {
     message.split(beginning).skip(1).any(|rest| beginning != UNREADABLE_REPLY || is_method(rest))
 }
 
+/// An SDK says `SERVICE has no method METHOD` if the entity has other code than the call was made for, as during a canary
+/// or just after a rollback.
+fn is_missing_method(code: Code, message: &str) -> bool {
+    if code != Code::Unimplemented {
+        return false;
+    }
+    let Some((service, method)) = message.split_once(" has no method ") else { return false };
+    !service.contains(' ') && !method.contains([' ', '.'])
+}
+
 impl Status {
     /// The error that a function has returned.
     pub fn of_function(code: Code, message: String, details: Vec<Message>) -> Self {
-        let is_passed_on =
-            SDK_FAULTS.iter().any(|it| it.0 == code && has_sdk_fault(&message, it.1));
+        let is_passed_on = is_missing_method(code, &message)
+            || SDK_FAULTS.iter().any(|it| it.0 == code && has_sdk_fault(&message, it.1));
         let origin = if is_passed_on { FailureOrigin::PassedOn } else { FailureOrigin::Rejection };
         Self { details, origin, ..Self::new(code, message) }
     }
@@ -139,6 +149,13 @@ mod tests {
             assert!(rejection.with_retry_after(Duration::ZERO).may_pass());
             assert_eq!(Status::new(code, "").verdict() == Verdict::Final, code == Code::NotFound);
         }
+    }
+
+    #[test]
+    fn a_method_that_the_code_lacks_has_rejected_nothing() {
+        let of = |text: &str| Status::of_function(Code::Unimplemented, text.into(), Vec::new());
+        assert_eq!(of("shop.Cart has no method Clear").verdict(), Verdict::Retry);
+        assert_eq!(of("the customer has no method of payment").verdict(), Verdict::Final);
     }
 
     #[test]

@@ -171,8 +171,9 @@ fn routes_of(live: &Live) -> Routes {
         })
     });
     let mut routes = Routes::new(endpoints.chain(HostServices::endpoints()));
+    let mut services = live.services.values().chain(live.canary_services());
     routes.with_answer_metadata =
-        live.modules.iter().any(|module| module.component.sets_answer_metadata());
+        services.any(|service| service.module.component.sets_answer_metadata());
     routes.with_views = live.services.values().any(|service| service.kind == Kind::View);
     for fault in routes.faults() {
         tracing::warn!(revision = %live.revision, "not served by HTTP template: {fault}");

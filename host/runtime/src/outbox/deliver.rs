@@ -1,6 +1,7 @@
 //! One effect: from memory to its target, and on with its result.
 
 mod first_attempt;
+mod missing_target;
 mod of_action;
 mod refusal;
 mod step_result;
@@ -130,6 +131,12 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
         }
         Tried::Failed(_) if Box::pin(awaited_steps::has_started(outbox, &effect)).await => {
             return awaited_steps::wait(outbox, effect);
+        }
+        Tried::Failed(status) if missing_target::must_wait(outbox, &effect.call, &status) => {
+            if !effect.has_waited {
+                show(outbox, &effect, "is missing, so its call waits for a deploy", &status);
+            }
+            return missing_target::wait(outbox, effect);
         }
         // A workflow learns of each failure: it decides about another try.
         Tried::Failed(status) if effect.call.result_to.is_some() => Err(status),

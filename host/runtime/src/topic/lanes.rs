@@ -18,6 +18,8 @@ use crate::topic::message::ReceivedMessage;
 use crate::topic::progress::ReadingProgress;
 use stead_common::broker::{Delivery, DeliveryTicket, TopicEvent, TopicLog};
 use stead_common::{Code, Fence, LogThrottle, Status, clock};
+use stead_registry::TOMBSTONE;
+use stead_registry::removed_targets::WorkTarget;
 
 pub struct MessageLanes<'a> {
     handler: &'a MessageHandler,
@@ -112,7 +114,7 @@ impl<'a> MessageLanes<'a> {
                     None => true,
                     Some(event) => {
                         let Some(delivery) = progress.admit(event) else { continue };
-                        if delivery.data.is_none() && delivery.fault.is_none() && self.subscribers().skip_tombstones() {
+                        if delivery.data.is_none() && delivery.fault.is_none() && self.ignores_tombstones() {
                             self.handler.publisher.count(self.group, "skipped");
                             progress.finish(delivery.ticket);
                             continue;
@@ -142,6 +144,18 @@ impl<'a> MessageLanes<'a> {
             Some(Ok(kept)) => ticket.offset < kept.end,
             _ => true,
         }
+    }
+
+    fn ignores_tombstones(&self) -> bool {
+        self.subscribers().skip_tombstones()
+            && !self.handler.registry.live().removed.has(&WorkTarget::reader(self.group, TOMBSTONE))
+    }
+
+    /// Whether a change of the code has removed the message's method since it was published.
+    async fn has_lost_method(&self, kind: &str, at_ms: u64) -> Result<bool, Status> {
+        let removed = self.handler.registry.live().removed.clone();
+        let is_owed = removed.is_owed(&self.handler.journal, self.group, kind, at_ms).await;
+        is_owed.map_err(|error| Status::unavailable(error.to_string()))
     }
 
     fn is_owner(&self) -> bool {
@@ -235,8 +249,16 @@ impl<'a> MessageLanes<'a> {
             }
         }
         let subscribers = self.subscribers();
+        let had_method = matches!(queued.read.1, Ok(Some(_)));
         if queued.read.0 != subscribers.generation {
             queued.read = (subscribers.generation, subscribers.request(&queued.message));
+        }
+        if matches!(queued.read.1, Ok(None)) {
+            let kind = queued.message.content.header("ce-type").unwrap_or_default();
+            if had_method || self.has_lost_method(kind, queued.at_ms).await? {
+                let reason = "the subscription no longer has a method for the type of the message";
+                queued.read.1 = Err(Status::failed_precondition(reason));
+            }
         }
         let called = match queued.read.1.clone() {
             Ok(Some(request)) => self.handler.call(self.group, &queued.message, request).await,

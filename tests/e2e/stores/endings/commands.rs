@@ -145,7 +145,9 @@ async fn a_copy_of_a_store_has_its_deleted_trimmed_and_expiring_entities() {
         let store = Store::empty(kind);
         let (from, to) = (site.store.location(), store.location());
         let copy = ["store", "copy", "--from", &from, "--to", &to, "--shards=4"];
-        stead(&[&copy[..], &["--without-consumers"]].concat()).await.ok();
+        stead(&[&copy[..], &["--without-consumers", "--allow=journal-trimmed"]].concat())
+            .await
+            .ok();
         site = Site { host: start(store.options()).await, store };
 
         assert_eq!(site.run(trimmed, &[]).await, state);
