@@ -233,7 +233,7 @@ async fn a_deploy_keeps_the_markers_and_compensations_that_running_workflows_nee
     let upload = node.registry.upload(EVERY_KIND, bytes.into()).await.unwrap();
     let (registry, journal) = (node.registry.clone(), node.journal.clone());
     let verifier = Verifier::new(registry, journal, Default::default(), node.metrics.clone(), None);
-    let deploy = async |allow_breaks| {
+    let deploy = async |allow_breaks, canary| {
         let request = DeployRequest {
             modules: vec![upload.record.digest],
             plan: false,
@@ -242,20 +242,22 @@ async fn a_deploy_keeps_the_markers_and_compensations_that_running_workflows_nee
             allow: Default::default(),
             allow_each: Default::default(),
             allow_breaks,
-            canary: None,
+            canary,
         };
         verifier.deploy(request, VerifyScope::All, String::new()).await
     };
-    let refused = deploy(Vec::new()).await.map(drop).unwrap_err().to_string();
+    let refused = deploy(Vec::new(), None).await.map(drop).unwrap_err().to_string();
     for part in ["\"first-change\"", "(marker-needed)", "\"step 0\"", "(compensation-changed)"] {
         assert!(refused.contains(part), "{refused}");
     }
-    assert!(deploy(vec![Rule::MarkerNeeded, Rule::CompensationChanged]).await.is_ok());
 
     let roll_back = |rules| verifier.roll_back(None, Allowed::new(rules, false), String::new());
-    let refused = roll_back(Vec::new()).await.map(drop).unwrap_err().to_string();
-    assert!(refused.contains("(compensation-changed)"), "{refused}");
-    assert!(roll_back(vec![Rule::CompensationChanged]).await.is_ok());
+    for canary in [None, stead_common::RolloutSteps::new(vec![99], None).ok()] {
+        assert!(deploy(vec![Rule::MarkerNeeded, Rule::CompensationChanged], canary).await.is_ok());
+        let refused = roll_back(Vec::new()).await.map(drop).unwrap_err().to_string();
+        assert!(refused.contains("(compensation-changed)"), "{refused}");
+        assert!(roll_back(vec![Rule::CompensationChanged]).await.is_ok());
+    }
 }
 
 #[tokio::test]

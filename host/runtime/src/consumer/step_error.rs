@@ -4,7 +4,7 @@ use stead_journal::StoreError;
 use stead_tables::TableError;
 
 pub enum StepError {
-    /// The stored position is another one than expected: read it again.
+    /// The stored position is another one than expected, or the code has changed: read the position again.
     Lost,
     /// A database or a broker does not answer.
     Away(String),
