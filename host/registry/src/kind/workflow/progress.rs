@@ -125,6 +125,9 @@ impl WorkflowProgress {
         for (seq, event) in (write.after.0 + 1..).zip(&write.events) {
             self.note(Seq(seq), write.at_ms, event);
         }
+        for effect in &mut write.effects {
+            self.date_retry(&mut effect.call);
+        }
         write.workflow = self.row(write.head());
         write.ends_timers |= self.has_set_timers && self.news.end.is_some();
         std::mem::take(&mut self.news)
@@ -203,6 +206,17 @@ impl WorkflowProgress {
             compensations.len() + self.undoable.len(),
         );
         undone
+    }
+
+    /// A retry is no new work, so it must not fill an entity that was erased after the first attempt.
+    fn date_retry(&self, call: &mut StoredCall) {
+        if let Some((_, step)) = step_of(call)
+            && let Some(step) = self.open.get(&step).filter(|step| step.attempts > 1)
+            && let Some(start) = &step.start_time
+        {
+            let start_ms = start.seconds as u64 * 1_000 + start.nanos as u64 / 1_000_000;
+            call.origin_ms = Some(start_ms.min(call.time_of_origin()));
+        }
     }
 
     /// The compensation, or else the oldest of the steps that do worst.
