@@ -67,11 +67,21 @@ pub(super) fn wait(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
     });
 }
 
+/// The step waits for such a method to come back, as any other step does.
+fn is_removed(outbox: &Outbox, call: &StoredCall) -> bool {
+    outbox.commands.runner.registry.live().has_removed(&call.service, &call.method)
+}
+
 /// None if the node stops.
 async fn end(outbox: &Outbox, effect: &PendingEffect) -> Option<Result<Bytes, Status>> {
     let mut failures = 0;
     while !outbox.is_stopped() {
         let Some(read) = read_of_end(outbox, &effect.call) else {
+            if is_removed(outbox, &effect.call) {
+                failures += 1;
+                tokio::time::sleep(backoff(failures, EFFECT_BACKOFF_MIN, EFFECT_BACKOFF_MAX)).await;
+                continue;
+            }
             return Some(Err(Status::unavailable(
                 "a deployment has changed the method for which the step waited",
             )));
@@ -91,6 +101,7 @@ async fn end(outbox: &Outbox, effect: &PendingEffect) -> Option<Result<Bytes, St
                 code: Code::Unknown | Code::Unavailable | Code::ResourceExhausted | Code::Aborted,
                 ..
             }) => failures += 1,
+            Err(_) if is_removed(outbox, &effect.call) => failures += 1,
             result => return Some(result),
         }
         tokio::time::sleep(backoff(failures, EFFECT_BACKOFF_MIN, EFFECT_BACKOFF_MAX)).await;
