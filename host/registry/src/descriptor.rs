@@ -88,6 +88,28 @@ pub fn start_of_workflow(service: &ServiceDescriptor) -> Option<MethodDescriptor
     service.methods().find(starts).or_else(|| unary.next())
 }
 
+/// What a method of a workflow's service does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WorkflowRole {
+    Start,
+    Signal,
+    Query,
+    Cancel,
+}
+
+pub fn workflow_role(method: &MethodDescriptor) -> WorkflowRole {
+    const SIGNAL: u64 = 2;
+    if has_option(method, WORKFLOW_ROLE_OPTION, SIGNAL) {
+        WorkflowRole::Signal
+    } else if is_workflow_cancel(method) {
+        WorkflowRole::Cancel
+    } else if start_of_workflow(method.parent_service()).as_ref() == Some(method) {
+        WorkflowRole::Start
+    } else {
+        WorkflowRole::Query
+    }
+}
+
 /// Whether the method has the `(stead.workflow_role)` QUERY.
 pub fn is_workflow_query(method: &MethodDescriptor) -> bool {
     const QUERY: u64 = 3;

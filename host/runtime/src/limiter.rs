@@ -16,7 +16,8 @@
 //!
 //! A call of a consumer, a subscription or a bulk run that a limit defers uses up no attempt. A timer's call fails
 //! instead, and the timer is retried. A retry that gets the stored response of its idempotency key does not count
-//! against `rate` or `concurrency`, and neither does the evaluation of a live method.
+//! against `rate` or `concurrency`, and neither does the evaluation of a live method. A retry whose forward runs a
+//! function again does count.
 
 mod queues;
 mod record;
@@ -32,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::driver::{DrivenWork, DueWork, WorkDriver};
 use crate::limiter::queues::{CallerTurn, LimitGate};
-use crate::limiter::record::millis;
+use crate::limiter::record::{booking_for, millis};
 use crate::limiter::rounds::{LimitRounds, LimitSweep};
 use crate::limits::{LIMIT_REPEATED_WAIT_MAX, LIMIT_RETRY_MAX, LIMIT_RETRY_MIN, LIMIT_WAIT_MAX};
 use crate::request::{Request, SentBy};
@@ -55,7 +56,7 @@ pub struct MethodLimiter {
     /// Random. A node that starts again must not take the calls of its earlier process for its own.
     process: u64,
     gates: Mutex<HashMap<Arc<str>, DrivenGate>>,
-    turns: mpsc::UnboundedSender<EffectTurn>,
+    pub(crate) turns: mpsc::UnboundedSender<EffectTurn>,
     closed: CancellationToken,
     _sweep: DrivenWork,
 }
@@ -108,6 +109,25 @@ impl MethodLimiter {
 
     /// Waits until a call may begin, or says when to come again. No permit is needed if a deploy has removed the limit.
     pub(crate) async fn admit(&self, request: &Request) -> Result<Option<LimitPermit>, Status> {
+        let permit = self.acquire(request, None).await?;
+        Ok(permit.inspect(LimitPermit::begin))
+    }
+
+    /// The same for so many calls of an atomic command, all or none. They run one after the other, so they take one place
+    /// of a concurrency. Until the permit has [begun](LimitPermit::begin), dropping it gives them back.
+    pub(crate) async fn book(
+        &self,
+        request: &Request,
+        calls: u64,
+    ) -> Result<Option<LimitPermit>, Status> {
+        self.acquire(request, Some(calls)).await
+    }
+
+    async fn acquire(
+        &self,
+        request: &Request,
+        together: Option<u64>,
+    ) -> Result<Option<LimitPermit>, Status> {
         let _span = request.span(SpanKind::Internal, "wait for the limit of ");
         let began = clock::now();
         loop {
@@ -127,14 +147,13 @@ impl MethodLimiter {
             let most = if is_repeated { LIMIT_REPEATED_WAIT_MAX } else { LIMIT_WAIT_MAX };
             let until = began + most.min(request.deadline.saturating_duration_since(began) / 2);
             let gate = self.gate(&limit.declared);
-            let waiting = turn(&gate, limit, request, is_repeated && sender.is_some(), until);
+            let booking = together.map_or(0, |calls| booking_for(&limit.declared, calls));
+            let waiting =
+                turn(&gate, limit, request, booking, is_repeated && sender.is_some(), until);
             let free_ms = match self.closed.run_until_cancelled(waiting).await {
                 None => return Err(Status::unavailable("the node is stopping; a retry is safe")),
                 Some(None) => continue,
-                Some(Some(Ok(permit))) => {
-                    permit.begin();
-                    return Ok(Some(permit));
-                }
+                Some(Some(Ok(permit))) => return Ok(Some(permit)),
                 Some(Some(Err(free_ms))) => free_ms,
             };
             let (declared, name) = (&limit.declared, &limit.declared.name);
@@ -234,6 +253,7 @@ async fn turn(
     gate: &Arc<LimitGate>,
     limit: &MethodLimit,
     request: &Request,
+    booking: u64,
     is_stored_forward: bool,
     until: Instant,
 ) -> Option<CallerTurn> {
@@ -242,7 +262,8 @@ async fn turn(
     let (Ok(_bytes), Ok(_forward)) = (bytes, forward) else { return Some(Err(0)) };
     // No period passes while the caller of a test host waits.
     let patience = if clock::stands_still() { Duration::ZERO } else { until - clock::now() };
-    match gate.add_caller(limit.key(&request.payload), clock::unix_ms() + millis(patience)) {
+    match gate.add_caller(limit.key(&request.payload), booking, clock::unix_ms() + millis(patience))
+    {
         Ok((_ticket, turn)) => {
             tokio::time::timeout_at(until, turn).await.map_or(Some(Err(0)), Result::ok)
         }

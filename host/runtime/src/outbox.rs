@@ -11,6 +11,7 @@
 
 mod awaited_steps;
 mod backlog;
+mod clearance;
 mod deliver;
 mod delivered;
 mod effect;
@@ -20,6 +21,7 @@ mod memory;
 mod resume;
 mod shard;
 mod waiting;
+mod workflow_lines;
 
 use std::sync::Arc;
 
@@ -121,6 +123,7 @@ pub(crate) fn revive(outbox: &Arc<Outbox>, row: OutboxRow, fence: Fence) {
         return;
     }
     let mut effect = PendingEffect::read(row, fence);
+    effect.was_dead_letter = true;
     // An operator begins a new chain, or one that was too long could never continue.
     effect.call.hops = effect.call.hops.min(1);
     let mut state = outbox.state.lock();

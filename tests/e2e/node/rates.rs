@@ -1,5 +1,7 @@
 //! The declared rates and concurrency of methods.
 
+mod waits;
+
 use std::process::Stdio;
 
 use futures_util::future::join_all;

@@ -61,33 +61,98 @@ pub(super) fn resolve(
 
 /// The calls that a command may make, by limit and value of its field. They count once, however often it runs.
 #[derive(Default)]
-pub(super) struct AdmittedCalls(BTreeMap<LimitKey, (usize, Option<LimitPermit>)>);
+pub(super) struct AdmittedCalls(BTreeMap<LimitKey, AdmittedShare>);
+
+/// What a command has of one limit.
+#[derive(Default)]
+struct AdmittedShare {
+    /// Calls that count, because an attempt has begun them.
+    counted: u64,
+    /// Further calls, which the permit would give back.
+    booked: u64,
+    permit: Option<LimitPermit>,
+}
+
+/// The number of calls for each limit, and the first of them. Sorted, so that two commands do not wait for each other's
+/// permits.
+type NeededCalls<'a> = BTreeMap<LimitKey, (u64, &'a ParticipantCall)>;
 
 impl AdmittedCalls {
-    /// The future may be dropped, and the next one continues.
-    pub(super) async fn count(
+    /// Gets the permits of all calls, or of none. The future may be dropped, and the next one continues.
+    pub(super) async fn book(
         &mut self,
         limiter: &MethodLimiter,
+        command: &Request,
         calls: &[ParticipantCall],
     ) -> Result<(), CallError> {
-        // Sorted, so that two commands do not wait for each other's permits.
-        let mut needed = BTreeMap::new();
-        for call in calls {
-            if let Some(limit) = &call.request.method.limit {
-                let key = limit.key(&call.request.payload);
-                needed.entry(key).or_insert((0, call)).0 += 1;
+        let needed = needed(calls);
+        check_fit(command, &needed)?;
+        // The home's last turn may have named other calls than the turn before.
+        for (key, share) in &mut self.0 {
+            let calls = needed.get(key).map_or(0, |(calls, _)| *calls);
+            if share.booked != calls.saturating_sub(share.counted) {
+                share.booked = 0;
+                share.permit = None;
             }
         }
-        for (key, (needed, call)) in needed {
-            let (counted, permit) = self.0.entry(key).or_default();
-            while *counted < needed {
-                // The calls run one after the other, so they take one place of a limit on concurrency.
-                *permit = None;
-                let admitted = Box::pin(limiter.admit(&call.request)).await;
-                *permit = admitted.map_err(|status| named(&call.address, status))?;
-                *counted += 1;
+        for (key, (calls, call)) in needed {
+            let share = self.0.entry(key).or_default();
+            let missing = calls.saturating_sub(share.counted + share.booked);
+            if missing == 0 {
+                continue;
+            }
+            match Box::pin(limiter.book(&call.request, missing)).await {
+                Ok(permit) => {
+                    share.permit = permit;
+                    share.booked = missing;
+                }
+                Err(status) => {
+                    self.0.clear();
+                    return Err(named(&call.address, status));
+                }
             }
         }
         Ok(())
     }
+
+    /// From now on the booked calls count, whatever comes of them.
+    pub(super) fn begin(&mut self) {
+        for share in self.0.values_mut() {
+            share.counted += std::mem::take(&mut share.booked);
+            if let Some(permit) = &share.permit {
+                permit.begin();
+            }
+        }
+    }
+}
+
+fn needed(calls: &[ParticipantCall]) -> NeededCalls<'_> {
+    let mut needed = NeededCalls::new();
+    for call in calls {
+        if let Some(limit) = &call.request.method.limit {
+            needed.entry(limit.key(&call.request.payload)).or_insert((0, call)).0 += 1;
+        }
+    }
+    needed
+}
+
+/// Refuses a command for which no wait could make room.
+fn check_fit(command: &Request, needed: &NeededCalls<'_>) -> Result<(), CallError> {
+    let own_key = command.method.limit.as_ref().map(|limit| limit.key(&command.payload));
+    for (key, (calls, call)) in needed {
+        let Some(limit) = &call.request.method.limit else { continue };
+        let limit = &limit.declared;
+        let is_own = own_key == Some(*key);
+        let calls = calls + u64::from(is_own);
+        let exceeds_rate = limit.rates.iter().any(|rate| calls > u64::from(rate.calls));
+        let waits_for_itself = is_own && limit.concurrency == Some(1);
+        if exceeds_rate || waits_for_itself {
+            let sentence = format!(
+                "the command needs {calls} calls of {} together, which can never fit its limit ({limit}); split the command, or raise the limit",
+                limit.name
+            );
+            return Err(named(&call.address, not_allowed(sentence)));
+        }
+    }
+    Ok(())
 }

@@ -216,7 +216,7 @@ impl Coordinator {
     async fn run_again(&mut self, attempt: &mut AtomicAttempt) -> Result<HomeTurn, AttemptEnd> {
         let commands = &self.node.commands;
         self.node.warm(&self.home);
-        self.counted.count(&commands.limiter, &self.calls).await?;
+        self.counted.book(&commands.limiter, &self.request, &self.calls).await?;
         if self.early_locks.len() + self.calls.len() > limits::ATOMIC_EARLY_LOCKS_MAX {
             self.early_locks.clear();
         }
@@ -258,8 +258,9 @@ impl Coordinator {
             .keep_due_runs(&mut turn.lock.guard, write, sent_by)
             .await
             .map_err(AttemptEnd::Failed)?;
-        let counted = timeout(patience, self.counted.count(&commands.limiter, &self.calls));
-        counted.await.map_err(|_| AttemptEnd::GaveWay)??;
+        let booked = self.counted.book(&commands.limiter, &self.request, &self.calls);
+        timeout(patience, booked).await.map_err(|_| AttemptEnd::GaveWay)??;
+        self.counted.begin();
 
         let locks: BTreeSet<_> = self.calls.iter().map(|call| call.address.clone()).collect();
         let mut plan = attempt.plan(&locks, &self.calls)?;

@@ -7,7 +7,9 @@ mod offer;
 
 mod response;
 
-mod forward;
+pub(crate) mod forward;
+
+pub(crate) mod repetition;
 
 use std::sync::Arc;
 

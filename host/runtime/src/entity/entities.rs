@@ -18,7 +18,6 @@ use crate::entity::links::NodeLinks;
 use crate::entity::load::Loader;
 use crate::entity::memory::MemoryBudget;
 use crate::entity::parts::EntityParts;
-use crate::entity::receipts::{self, ReceiptLookup};
 use crate::entity::remembered::{RememberedAnswer, RememberedAnswers};
 use crate::entity::residents::{self, Residents};
 use crate::entity::{EntitiesConfig, HotEntity};
@@ -30,7 +29,7 @@ use stead_common::telemetry::Metrics;
 use stead_common::{
     Address, Code, FairPermits, JournalName, PoolSizes, Revision, clock, spawn_essential,
 };
-use stead_journal::{ChangeWatchers, EntityFilter, Journal, StoreError};
+use stead_journal::{ChangeWatchers, EntityFilter, Journal};
 use stead_registry::{Method, Registry, Service};
 
 /// Cheap to clone.
@@ -129,16 +128,6 @@ impl Entities {
 
     pub(crate) fn atomic(&self) -> &Arc<AtomicNode> {
         &self.inner.parts.atomic
-    }
-
-    /// Whether the store has a receipt for the command, which would therefore not run. Any node can tell.
-    pub(crate) async fn has_receipt(
-        &self,
-        request: &Request,
-        address: &Address,
-    ) -> Result<bool, StoreError> {
-        let stored = Some((&self.inner.commands.runner.journal, address));
-        Ok(matches!(receipts::look_up(request, None, stored).await?, ReceiptLookup::Answered(..)))
     }
 
     /// Keeps methods within their declared rates and concurrency.

@@ -12,7 +12,7 @@ use crate::limits::{
     LIMIT_CALLERS_BYTES_MAX, LIMIT_CALLERS_MAX, LIMIT_CALLERS_PER_VALUE_MAX,
     LIMIT_EFFECTS_AT_ONCE_MAX, LIMIT_FORWARDS_MAX,
 };
-use stead_common::clock;
+use stead_common::{Status, clock};
 use stead_journal::EffectId;
 use stead_registry::LimitKey;
 
@@ -50,6 +50,9 @@ struct ValueQueue {
     running: u64,
     /// Calls whose end the store does not know yet.
     ended: u64,
+    /// The bookings of the running calls, and of the ended ones.
+    booked: u64,
+    booked_ended: u64,
     free_ms: u64,
     look_ms: Option<u64>,
     is_ready: bool,
@@ -58,6 +61,7 @@ struct ValueQueue {
 }
 
 struct QueuedCaller {
+    booking: u64,
     since_ms: u64,
     until_ms: u64,
     answer: oneshot::Sender<CallerTurn>,
@@ -72,11 +76,12 @@ pub(super) enum GrantedTurn {
     Effect(EffectId, LimitPermit),
 }
 
-/// The right to make one call, which has ended when this is dropped.
+/// The right to make one call, or those of one atomic command. They have ended when this is dropped.
 pub struct LimitPermit {
     gate: Arc<LimitGate>,
     key: LimitKey,
     is_of_effect: bool,
+    booking: u64,
     has_begun: AtomicBool,
 }
 
@@ -121,6 +126,7 @@ impl LimitGate {
     pub(super) fn add_caller(
         self: &Arc<Self>,
         key: LimitKey,
+        booking: u64,
         until_ms: u64,
     ) -> Result<(LimitTicket, oneshot::Receiver<CallerTurn>), u64> {
         let queues = &mut *self.queues.lock();
@@ -135,7 +141,7 @@ impl LimitGate {
         let (answer, turn) = oneshot::channel();
         queues.callers += 1;
         queues.callers_seen += 1;
-        let caller = QueuedCaller { since_ms: clock::unix_ms(), until_ms, answer };
+        let caller = QueuedCaller { booking, since_ms: clock::unix_ms(), until_ms, answer };
         queues.by_key.entry(key).or_default().callers.insert(queues.callers_seen, caller);
         queues.look_by(key, free_ms);
         self.changed.notify_one();
@@ -150,20 +156,25 @@ impl LimitGate {
         demand: LimitDemand,
         decision: LimitDecision,
     ) -> Vec<GrantedTurn> {
-        let LimitDecision { granted, free_ms, mut look_ms } = decision;
+        let LimitDecision { granted, free_ms, fits_ms, mut look_ms } = decision;
+        let booking = demand.booking;
         let permit = |is_of_effect| LimitPermit {
             gate: self.clone(),
             key,
             is_of_effect,
+            booking,
             has_begun: false.into(),
         };
         let queues = &mut *self.queues.lock();
         (queues.asking, queues.is_store_away) = (None, false);
         let queue = queues.by_key.entry(key).or_default();
         (queue.ended, queue.free_ms) = (queue.ended - demand.ended, free_ms);
+        queue.booked_ended -= demand.booked_ended;
         let mut turns = Vec::new();
         for _ in 0..granted {
-            if (queue.prefers_effect || queue.callers.is_empty())
+            let suits_caller = queue.first_booking() == Some(booking);
+            if booking == 0
+                && (queue.prefers_effect || !suits_caller)
                 && queues.running_effects < LIMIT_EFFECTS_AT_ONCE_MAX
                 && let Some((id, _)) = queue.effects.pop_first()
             {
@@ -171,7 +182,7 @@ impl LimitGate {
                 queues.running_effects += 1;
                 queue.prefers_effect = false;
                 turns.push(GrantedTurn::Effect(id, permit(true)));
-            } else if let Some((_, caller)) = queue.callers.pop_first() {
+            } else if suits_caller && let Some((_, caller)) = queue.callers.pop_first() {
                 queues.callers -= 1;
                 queue.prefers_effect = true;
                 turns.push(GrantedTurn::Caller(caller.answer, Ok(permit(false))));
@@ -182,11 +193,22 @@ impl LimitGate {
         }
         queue.running += turns.len() as u64;
         queues.running += turns.len() as u64;
-        let late = queue.callers.iter().filter(|(_, it)| it.until_ms < queue.free_ms);
-        let late: Vec<u64> = late.map(|(number, _)| *number).collect();
-        queues.callers -= late.len();
-        let late = late.iter().filter_map(|number| queue.callers.remove(number));
-        turns.extend(late.map(|it| GrantedTurn::Caller(it.answer, Err(free_ms))));
+        queue.booked += turns.len() as u64 * booking;
+        let has_given_back = (turns.len() as u64) < granted;
+        let turn_ms =
+            |caller: &QueuedCaller| if caller.booking == booking { fits_ms } else { free_ms };
+        let is_late = |_: &u64, caller: &mut QueuedCaller| {
+            !has_given_back && caller.until_ms < turn_ms(caller)
+        };
+        for (_, caller) in queue.callers.extract_if(.., is_late) {
+            queues.callers -= 1;
+            // Those behind it may need less.
+            if caller.booking > 0 {
+                look_ms = 0;
+            }
+            let turn = Err(turn_ms(&caller));
+            turns.push(GrantedTurn::Caller(caller.answer, turn));
+        }
         // The limit may have room for those that were not asked for.
         if granted == demand.wanted && !queue.callers.is_empty() {
             look_ms = 0;
@@ -249,9 +271,8 @@ impl LimitQueues {
             }
             // One busy value must leave room for those that are ready.
             let room = if of_ready || self.ready.is_empty() { room } else { 0 };
-            let wanted = queue.callers.len() as u64 + room.min(queue.effects.len() as u64);
             self.asking = Some(key);
-            return Some((key, LimitDemand { running: queue.running, ended: queue.ended, wanted }));
+            return Some((key, queue.demand(room)));
         }
     }
 
@@ -290,8 +311,15 @@ impl LimitQueues {
         let mut effects = Vec::with_capacity(self.effects);
         self.by_key.retain(|_, queue| {
             effects.extend(queue.effects.keys());
-            let (running, ended) = (queue.running, queue.ended);
-            *queue = ValueQueue { running, ended, look_ms: Some(0), ..ValueQueue::default() };
+            let ValueQueue { running, ended, booked, booked_ended, .. } = *queue;
+            *queue = ValueQueue {
+                running,
+                ended,
+                booked,
+                booked_ended,
+                look_ms: Some(0),
+                ..ValueQueue::default()
+            };
             queue.is_active()
         });
         self.looks = self.by_key.keys().map(|key| (0, *key)).collect();
@@ -301,15 +329,45 @@ impl LimitQueues {
 }
 
 impl ValueQueue {
+    /// One round asks for permits with equal bookings, in the order of the queue. So single calls cannot starve a command
+    /// that needs several.
+    fn demand(&self, room_for_effects: u64) -> LimitDemand {
+        let effects = room_for_effects.min(self.effects.len() as u64);
+        let first = self.first_booking().unwrap_or_default();
+        let callers =
+            self.callers.values().take_while(|caller| caller.booking == first).count() as u64;
+        let Self { running, ended, booked, booked_ended, .. } = *self;
+        let held = LimitDemand { running, ended, booked, booked_ended, ..LimitDemand::default() };
+        if first == 0 {
+            LimitDemand { wanted: callers + effects, ..held }
+        } else if self.prefers_effect && effects > 0 {
+            LimitDemand { wanted: 1, ..held }
+        } else {
+            LimitDemand { wanted: callers, booking: first, ..held }
+        }
+    }
+
+    fn first_booking(&self) -> Option<u64> {
+        self.callers.values().next().map(|caller| caller.booking)
+    }
+
     fn is_active(&self) -> bool {
         self.running + self.ended > 0 || !self.callers.is_empty()
     }
 }
 
 impl LimitPermit {
-    /// From now on the call counts against the rates, whatever comes of it.
+    /// From now on the call counts against the rates.
     pub fn begin(&self) {
         self.has_begun.store(true, Ordering::Relaxed);
+    }
+
+    /// A call that another limit has sent away before it changed anything does not count. It comes again, and would
+    /// otherwise use up this limit while it waits for the other.
+    pub fn failed(&self, status: &Status) {
+        if status.is_wait() && !status.follows_change {
+            self.has_begun.store(false, Ordering::Relaxed);
+        }
     }
 }
 
@@ -320,9 +378,12 @@ impl Drop for LimitPermit {
         queues.running_effects -= u64::from(self.is_of_effect);
         if let Some(queue) = queues.by_key.get_mut(&self.key) {
             queue.running -= 1;
-            match *self.has_begun.get_mut() {
-                true => queue.ended += 1,
-                false => queue.free_ms = 0,
+            queue.booked -= self.booking;
+            if *self.has_begun.get_mut() {
+                queue.ended += 1;
+                queue.booked_ended += self.booking;
+            } else {
+                queue.free_ms = 0;
             }
         }
         queues.look_by(self.key, 0);
@@ -336,7 +397,12 @@ impl Drop for LimitTicket {
         let Some(queue) = queues.by_key.get_mut(&self.key) else { return };
         match &self.holder {
             TicketHolder::Caller(number) => {
-                queues.callers -= usize::from(queue.callers.remove(number).is_some())
+                let caller = queue.callers.remove(number);
+                queues.callers -= usize::from(caller.is_some());
+                // Those behind it may need less.
+                if caller.is_some_and(|caller| caller.booking > 0) {
+                    queues.look_by(self.key, 0);
+                }
             }
             TicketHolder::Effect(id) => {
                 queues.effects -= usize::from(queue.effects.remove(id).is_some())

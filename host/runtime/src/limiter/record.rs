@@ -2,6 +2,10 @@
 //!
 //! After a deploy has changed a limit, earlier calls still count if the method's name, the period and the field `by`
 //! stay the same.
+//!
+//! The permit of an atomic command may have a *booking*: calls that count against the rates, but not against the
+//! concurrency. They count while the permit is held, and afterwards only if it was used. So they can be given back, even
+//! with `from_start`.
 
 use std::time::Duration;
 
@@ -47,6 +51,8 @@ struct ProcessCalls {
     /// The process counts as dead if it has not written again by then.
     #[prost(uint64, tag = "4")]
     until_ms: u64,
+    #[prost(uint64, tag = "5")]
+    booked: u64,
 }
 
 /// The calls of one process. If a write with an unknown outcome is repeated, calls count twice at worst.
@@ -56,6 +62,12 @@ pub(super) struct LimitDemand {
     /// Since its last write.
     pub(super) ended: u64,
     pub(super) wanted: u64,
+    /// The bookings of the running permits.
+    pub(super) booked: u64,
+    /// The bookings of the ended permits.
+    pub(super) booked_ended: u64,
+    /// The booking of each wanted permit.
+    pub(super) booking: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -63,12 +75,24 @@ pub(super) struct LimitDecision {
     pub(super) granted: u64,
     /// The rates allow no further call before this time.
     pub(super) free_ms: u64,
+    /// The same for a permit with the wanted booking.
+    pub(super) fits_ms: u64,
     /// When to ask again, unless a call of this process comes or ends before.
     pub(super) look_ms: u64,
 }
 
 pub(super) const fn millis(duration: Duration) -> u64 {
     duration.as_millis() as u64
+}
+
+/// The booking of a permit for so many calls. Without `from_start`, the permit itself stands for one.
+pub(super) fn booking_for(limit: &DeclaredLimit, calls: u64) -> u64 {
+    calls.saturating_sub(u64::from(!limit.from_start))
+}
+
+/// The reverse of [`booking_for`].
+fn calls_of_permit(limit: &DeclaredLimit, booking: u64) -> u64 {
+    (booking + u64::from(!limit.from_start)).max(1)
 }
 
 impl LimitRecord {
@@ -89,23 +113,31 @@ impl LimitRecord {
             dead.iter().for_each(|it| self.count(limit, it.calls, it.until_ms.min(now)));
             self.count(limit, demand.ended, now);
         }
+        for calls in &dead {
+            self.count(limit, calls.booked, calls.until_ms.min(now));
+        }
+        self.count(limit, demand.booked_ended, now);
         self.counted.retain(|it| it.until_ms > now);
 
         let others = self.running.iter().filter(|it| it.process != process);
+        let booked_by_others: u64 = others.clone().map(|calls| calls.booked).sum();
         let others: u64 = others.map(|it| it.calls).sum();
         let ahead = self.waiting.iter().take_while(|it| it.process != process);
         let ahead = ahead.filter(|it| it.since_ms + millis(LIMIT_TURN_AFTER) <= now);
         let reserved: u64 = ahead.map(|it| it.calls).sum();
-        let room = self.room(limit, others + demand.running);
+        let calls_each = calls_of_permit(limit, demand.booking);
+        let room =
+            self.room(limit, others + demand.running, booked_by_others + demand.booked, calls_each);
         let granted = room.saturating_sub(reserved).min(demand.wanted);
-        if limit.from_start {
+        if limit.from_start && demand.booking == 0 {
             self.count(limit, granted, now);
         }
         let running = demand.running + granted;
-        let mut look_ms = self.note_running(process, running, now);
-        let uncounted = if limit.from_start { 0 } else { others + running };
-        let free_ms = limit.rates.iter().map(|rate| self.free_ms(*rate, uncounted, now));
-        let free_ms = free_ms.max().unwrap_or_default();
+        let booked = demand.booked + granted * demand.booking;
+        let mut look_ms = self.note_running(process, running, booked, now);
+        let uncounted = uncounted(limit, others + running, booked_by_others + booked);
+        let free_ms = self.fits_ms(limit, uncounted, 1, now);
+        let fits_ms = self.fits_ms(limit, uncounted, calls_each, now);
 
         let left = demand.wanted - granted;
         if granted > 0 || left == 0 {
@@ -114,24 +146,24 @@ impl LimitRecord {
         if left > 0 {
             let own = self.waiting.iter().find(|it| it.process == process);
             let waited = own.map_or(0, |it| now.saturating_sub(it.since_ms));
-            look_ms = look_ms.min(match (free_ms > now, others + reserved > 0) {
-                (true, false) => free_ms,
+            look_ms = look_ms.min(match (fits_ms > now, others + reserved > 0) {
+                (true, false) => fits_ms,
                 // Another node may give back a permit that it has not used.
-                (true, true) => free_ms.min(now + millis(LIMIT_RETRY_MAX)),
+                (true, true) => fits_ms.min(now + millis(LIMIT_RETRY_MAX)),
                 (false, true) => {
                     now + (waited / 8).clamp(millis(LIMIT_POLL_MIN), millis(LIMIT_POLL_MAX))
                 }
                 (false, false) => u64::MAX,
             });
             if !is_alone {
-                self.note_waiting(process, left, now, look_ms);
+                self.note_waiting(process, left * calls_each, now, look_ms);
             }
         }
         let longest = limit.rates.iter().map(|rate| rate.period_ms).max().unwrap_or_default();
         let ends = self.counted.iter().map(|it| it.until_ms);
         let ends = ends.chain(self.running.iter().map(|it| it.until_ms + longest));
         self.expires_ms = ends.max().unwrap_or_default();
-        LimitDecision { granted, free_ms, look_ms }
+        LimitDecision { granted, free_ms, fits_ms, look_ms }
     }
 
     /// What was written while the clock was ahead must not block calls until that time comes again.
@@ -168,15 +200,22 @@ impl LimitRecord {
         self.counted.iter().filter(move |it| it.period_ms == rate.period_ms)
     }
 
-    /// How many calls may begin beside those that run.
-    fn room(&self, limit: &DeclaredLimit, running: u64) -> u64 {
-        let uncounted = if limit.from_start { 0 } else { running };
+    /// How many permits for `calls_each` calls fit beside those that run.
+    fn room(&self, limit: &DeclaredLimit, running: u64, booked: u64, calls_each: u64) -> u64 {
+        let uncounted = uncounted(limit, running, booked);
         let of_rates = limit.rates.iter().map(|rate| {
             let counted: u64 = self.counted_for(*rate).map(|it| it.calls).sum();
-            u64::from(rate.calls).saturating_sub(counted + uncounted)
+            u64::from(rate.calls).saturating_sub(counted + uncounted) / calls_each
         });
         let at_once = limit.concurrency.map(|most| u64::from(most).saturating_sub(running));
         of_rates.chain(at_once).min().unwrap_or(u64::MAX)
+    }
+
+    /// When all rates have room for so many calls together.
+    fn fits_ms(&self, limit: &DeclaredLimit, uncounted: u64, calls: u64, now: u64) -> u64 {
+        let of_rates =
+            limit.rates.iter().map(|rate| self.free_ms(*rate, uncounted + calls - 1, now));
+        of_rates.max().unwrap_or_default()
     }
 
     /// 0 if the rate has room.
@@ -194,8 +233,11 @@ impl LimitRecord {
     }
 
     /// Returns when the lease must be renewed.
-    fn note_running(&mut self, process: u64, calls: u64, now: u64) -> u64 {
-        let own = self.running.iter().find(|it| it.process == process && it.calls == calls);
+    fn note_running(&mut self, process: u64, calls: u64, booked: u64, now: u64) -> u64 {
+        let own = self
+            .running
+            .iter()
+            .find(|own| own.process == process && own.calls == calls && own.booked == booked);
         let renewal = own.map_or(0, |it| it.since_ms + millis(LIMIT_LEASE_RENEWED_EVERY));
         if renewal > now {
             return renewal;
@@ -205,7 +247,7 @@ impl LimitRecord {
             return u64::MAX;
         }
         let until_ms = now + millis(LIMIT_LEASE);
-        self.running.push(ProcessCalls { process, calls, since_ms: now, until_ms });
+        self.running.push(ProcessCalls { process, calls, since_ms: now, until_ms, booked });
         now + millis(LIMIT_LEASE_RENEWED_EVERY)
     }
 
@@ -218,9 +260,20 @@ impl LimitRecord {
         match self.waiting.iter_mut().find(|it| it.process == process) {
             Some(own) if own.until_ms >= look_ms + millis(LIMIT_POLL_MAX) => {}
             Some(own) => (own.calls, own.until_ms) = (calls, until_ms),
-            None => self.waiting.push(ProcessCalls { process, calls, since_ms: now, until_ms }),
+            None => self.waiting.push(ProcessCalls {
+                process,
+                calls,
+                since_ms: now,
+                until_ms,
+                booked: 0,
+            }),
         }
     }
+}
+
+/// The calls that count against the rates, although their periods have not begun.
+fn uncounted(limit: &DeclaredLimit, running: u64, booked: u64) -> u64 {
+    if limit.from_start { booked } else { running + booked }
 }
 
 #[cfg(test)]
@@ -249,7 +302,7 @@ mod tests {
                 for (process, look_ms, ends, served) in &mut nodes {
                     let ended = ends.extract_if(.., |end| *end <= now).count() as u64;
                     if ended > 0 || *look_ms <= now {
-                        let demand = LimitDemand { running: ends.len() as u64, ended, wanted: 9 };
+                        let demand = LimitDemand { running: ends.len() as u64, ended, ..wants(9) };
                         let decision = record.decide(&limit, (*process, false), demand, now);
                         (*look_ms, *served) = (decision.look_ms, *served + decision.granted);
                         for _ in 0..decision.granted {
@@ -283,6 +336,28 @@ mod tests {
         assert_eq!(record.decide(&limit, (2, false), wants(9), lease - 1).granted, 0);
         let later = record.decide(&limit, (2, false), wants(9), lease + 5);
         assert_eq!((later.granted, later.free_ms), (1, lease + DAY_MS));
+    }
+
+    #[test]
+    fn booked_calls_fit_together_take_one_place_and_count_only_if_they_were_used() {
+        for from_start in [false, true] {
+            let limit = DeclaredLimit { from_start, ..limit(&[(5, DAY_MS)], Some(2)) };
+            let booking = booking_for(&limit, 3);
+            let threes = LimitDemand { booking, ..wants(2) };
+            let mut record = LimitRecord::default();
+            let first = record.decide(&limit, (1, false), threes, 0);
+            assert_eq!((first.granted, first.free_ms, first.fits_ms), (1, 0, DAY_MS));
+
+            let granted = |asker, demand| record.clone().decide(&limit, asker, demand, 1).granted;
+            assert_eq!(granted((2, false), threes), 0);
+            assert_eq!(granted((2, false), wants(9)), 1);
+            assert_eq!(granted((2, true), threes), 0, "a dead node may have used them");
+            assert_eq!(granted((1, false), threes), 1, "they were given back");
+            assert_eq!(
+                granted((1, false), LimitDemand { ended: 1, booked_ended: booking, ..threes }),
+                0
+            );
+        }
     }
 
     #[test]

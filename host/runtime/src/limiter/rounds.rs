@@ -22,6 +22,8 @@ pub enum EffectTurn {
     Granted(EffectId, LimitPermit),
     /// The limit or the clock has changed, so these must queue again.
     Dismissed(Vec<EffectId>),
+    /// This call of a workflow may be the first in its line now.
+    Next(EffectId),
 }
 
 /// Serves the queues of one limit. It has one statement in flight, which leaves the store's connections to others.

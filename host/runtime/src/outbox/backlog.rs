@@ -11,6 +11,7 @@ use crate::driver::{
 use crate::limits;
 use crate::limits::{DEAD_LETTERS_COUNTED_MAX, WORK_MEASURED_EVERY};
 use crate::outbox::awaited_steps::is_at_rest;
+use crate::outbox::effect::WaitingEffect;
 use crate::outbox::lanes::retry_now;
 use crate::outbox::memory::Outbox;
 use crate::outbox::shard::before;
@@ -57,7 +58,13 @@ impl WorkBacklog for EffectBacklog {
                 }
                 let mut rows = Vec::new();
                 for row in page {
-                    let waits = self.0.state.lock().waiting.contains_key(&row.id);
+                    let waits = self
+                        .0
+                        .state
+                        .lock()
+                        .waiting
+                        .get(&row.id)
+                        .is_some_and(WaitingEffect::is_held);
                     if !waits && !is_at_rest(&self.0, &row).await? {
                         rows.push(row);
                     }

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::limiter::{LimitPermit, LimitTicket};
 use crate::limits;
+use crate::outbox::workflow_lines::LinePlaces;
 use stead_common::trace::Trace;
 use stead_common::{Address, Code, FailureOrigin, Fence, Status, clock};
 use stead_journal::{Commit, EffectId, OutboxRow, StoredCall};
@@ -36,6 +37,9 @@ pub(super) struct PendingEffect {
     pub(super) has_waited: bool,
     /// Its result is from the host, which has left out the call.
     pub(super) is_withdrawn: bool,
+    pub(super) was_dead_letter: bool,
+    /// Only a call of a workflow has them, until the workflow has responded.
+    pub(super) places: Option<Box<LinePlaces>>,
 }
 
 pub(super) struct OfferedResult {
@@ -43,14 +47,15 @@ pub(super) struct OfferedResult {
     pub(super) is_stored: bool,
 }
 
-/// An effect that waits for a limit. The store has the rest of it.
+/// An effect that waits for a limit, or for an earlier call of the same workflow. The store has the rest of it.
 pub(super) struct WaitingEffect {
     pub(super) fence: Fence,
     pub(super) bytes: usize,
     pub(super) tries: u32,
     pub(super) is_new: bool,
     pub(super) waiting_command: Option<oneshot::Sender<()>>,
-    pub(super) _ticket: LimitTicket,
+    pub(super) ticket: Option<LimitTicket>,
+    pub(super) places: Option<Box<LinePlaces>>,
 }
 
 /// The effects of one command.
@@ -84,6 +89,8 @@ impl PendingEffect {
             permit,
             has_waited,
             is_withdrawn: false,
+            was_dead_letter: false,
+            places: None,
         }
     }
 
@@ -104,6 +111,11 @@ impl PendingEffect {
         self.is_new && self.tries == 0
     }
 
+    /// Whether an earlier call for the same workflow must come first.
+    pub(super) fn is_behind(&self) -> bool {
+        self.places.as_ref().is_some_and(|places| places.is_behind())
+    }
+
     /// Below the turn that asked for the effect, or linked to it if that is some time ago.
     pub(super) fn trace(&self) -> Trace {
         let trace = Trace::named_in(&self.call.metadata);
@@ -118,6 +130,13 @@ impl PendingEffect {
     pub(super) fn own_key(&self) -> Option<&str> {
         let own = self.call.metadata.iter().find(|(name, _)| name == KEY);
         own.map(|(_, key)| key.as_str())
+    }
+}
+
+impl WaitingEffect {
+    /// False once it is on its way back into memory.
+    pub(super) fn is_held(&self) -> bool {
+        self.ticket.is_some() || self.places.as_ref().is_some_and(|places| places.is_behind())
     }
 }
 

@@ -6,6 +6,8 @@
 //!
 //! Effects for a method with a limit have no lane. They begin in the order of the limit's queue.
 //!
+//! The calls for a workflow keep their order in these two cases as well: see `workflow_lines`.
+//!
 //! The effects of a command that another function waits for, and that waits itself, are outside of
 //! this order: otherwise two commands could wait for each other.
 
@@ -85,6 +87,7 @@ async fn start_batch(outbox: Arc<Outbox>, batch: EffectBatch) {
                 let _ = waited.await;
             }
         } else if is_nested {
+            outbox.join_line(&mut effect);
             deliver(&outbox, effect).await;
         } else {
             start(&outbox, effect);
@@ -102,10 +105,11 @@ fn has_limit(outbox: &Outbox, call: &StoredCall) -> bool {
 }
 
 /// Puts an effect behind those of its source for the same target.
-pub(super) fn start(outbox: &Arc<Outbox>, effect: PendingEffect) {
+pub(super) fn start(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
     if outbox.is_stopped() {
         return;
     }
+    outbox.join_line(&mut effect);
     let live = outbox.commands.runner.registry.live();
     let method = live.method(&effect.call.service, &effect.call.method);
     // The payload of a broker's message is no request yet.
@@ -113,6 +117,9 @@ pub(super) fn start(outbox: &Arc<Outbox>, effect: PendingEffect) {
         && effect.result.is_none()
         && effect.source.journal.as_str() != SUBSCRIPTIONS_JOURNAL
     {
+        if effect.is_behind() {
+            return outbox.wait_in_line(effect);
+        }
         return outbox.wait_for_limit(effect, limit);
     }
     let Some(target) = target(method, &effect.call) else {

@@ -213,7 +213,8 @@ fn add(outbox: &Arc<Outbox>, state: &mut State, row: OutboxRow, epoch: Epoch) {
     // Any other time beyond the longest backoff is from a clock that was ahead.
     let is_asked_for = row.error.kind == stead_journal::FailureKind::RetryAfter;
     let longest = if is_asked_for { limits::RETRY_AFTER_MAX } else { limits::EFFECT_BACKOFF_MAX };
-    let effect = PendingEffect::read(row, fence);
+    let mut effect = PendingEffect::read(row, fence);
+    outbox.join_line(&mut effect);
     state.remember(&effect);
     if wait.is_zero() {
         return enqueue(outbox, state, EffectBatch::of(effect));

@@ -14,6 +14,7 @@ use crate::limiter::MethodLimiter;
 use crate::limits;
 use crate::outbox::effect::{EffectBatch, EffectRef, PendingEffect, WaitingEffect};
 use crate::outbox::shard::{ShardEffects, ShardLoading};
+use crate::outbox::workflow_lines::WorkflowLines;
 use crate::schedules::Schedules;
 use stead_common::clock::Instant;
 use stead_common::telemetry::{Metrics, ResultLabels};
@@ -26,6 +27,9 @@ pub(crate) struct Outbox {
     pub(crate) limiter: Arc<MethodLimiter>,
     /// Bounds the effects that come back into memory after a wait for a limit.
     pub(super) resumed_bytes: Semaphore,
+    /// Bounds the reads of those that come back without a permit.
+    pub(super) rereads: Semaphore,
+    pub(super) workflow_lines: Arc<WorkflowLines>,
     pub(super) state: Mutex<State>,
     /// Delivered effects that the store still has.
     pub(super) delivered: Mutex<Vec<EffectRef>>,
@@ -73,7 +77,7 @@ pub(super) struct State {
     bytes: usize,
     /// By the time of the next try.
     pub(super) retries: BTreeMap<(Instant, EffectId), PendingEffect>,
-    /// Effects that wait for a limit. They are not among the known ones.
+    /// Effects that wait for a limit, or in a workflow's line. They are not among the known ones.
     pub(super) waiting: BTreeMap<EffectId, WaitingEffect>,
     /// Known effects that wait or have waited on purpose, so their age shows no fault.
     pub(super) expected: BTreeSet<EffectId>,
@@ -105,6 +109,8 @@ impl Outbox {
             metrics: commands.runner.metrics.clone(),
             withdrawn_ms: (0..commands.runner.owned_shards.shards()).map(|_| 0.into()).collect(),
             limiter: commands.limiter.clone(),
+            workflow_lines: Arc::new(WorkflowLines::new(commands.limiter.turns.clone())),
+            rereads: Semaphore::new(limits::WAITING_EFFECTS_READ_AT_ONCE_MAX),
             commands,
             schedules,
             resumed_bytes: Semaphore::new(limits::LIMIT_EFFECTS_BYTES_MAX),
@@ -180,9 +186,13 @@ impl Outbox {
         self.forget(waiting);
     }
 
+    pub(super) fn is_cancelled(&self, effect: &PendingEffect) -> bool {
+        self.state.lock().cancelled.contains(&effect.id)
+    }
+
     /// Forgets the effect if it was cancelled.
     pub(super) fn drop_if_cancelled(&self, effect: &PendingEffect) -> bool {
-        let is_cancelled = self.state.lock().cancelled.contains(&effect.id);
+        let is_cancelled = self.is_cancelled(effect);
         if is_cancelled {
             self.forget([effect.to_ref()]);
         }

@@ -1,4 +1,4 @@
-//! Brings effects back from the store that have waited for a limit.
+//! Brings effects back from the store that have waited for a limit, or in a workflow's line.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use tokio::sync::mpsc;
 
 use crate::driver::{NextStep, ShardWork, StopStage, WorkError, WorkKind, WorkStep};
 use crate::limiter::{EffectTurn, LimitPermit};
-use crate::limits::{LIMIT_EFFECTS_BYTES_MAX, STEPS_WITHDRAWN_AT_ONCE_MAX};
+use crate::limits::{LIMIT_EFFECTS_BYTES_MAX, OUTBOX_RETRY_AFTER, STEPS_WITHDRAWN_AT_ONCE_MAX};
 use crate::outbox::deliver::deliver;
 use crate::outbox::effect::{PendingEffect, WaitingEffect};
-use crate::outbox::lanes::retry_now;
+use crate::outbox::lanes::{retry_now, start};
 use crate::outbox::memory::Outbox;
 use crate::outbox::shard::before;
 use stead_common::Address;
@@ -31,7 +31,10 @@ impl ShardWork for EffectTurns {
                 EffectTurn::Granted(id, permit) => {
                     stead_common::spawn(resume(self.outbox.clone(), id, Some(permit)));
                 }
-                EffectTurn::Dismissed(ids) => self.outbox.release_waiting(&ids),
+                EffectTurn::Dismissed(ids) => self.outbox.requeue(&ids),
+                EffectTurn::Next(id) => {
+                    stead_common::spawn(start_again(self.outbox.clone(), id));
+                }
             }
         }
         Ok(NextStep::WhenWoken)
@@ -39,32 +42,44 @@ impl ShardWork for EffectTurns {
 }
 
 async fn resume(outbox: Arc<Outbox>, id: EffectId, permit: Option<LimitPermit>) {
-    let found = outbox.state.lock().waiting.get(&id).map(|it| (it.fence, it.bytes));
-    // The actions of a node that stops would refuse it, and that would be an attempt.
-    let Some((fence, bytes)) = found.filter(|_| !outbox.limiter.is_closed()) else { return };
+    let Some(bytes) = outbox.state.lock().waiting.get(&id).map(|waiting| waiting.bytes) else {
+        return;
+    };
     let _room = outbox.resumed_bytes.acquire_many(bytes.min(LIMIT_EFFECTS_BYTES_MAX) as u32).await;
-    // The loader reads it again, and reports a store that keeps failing.
-    let Ok(mut rows) = outbox.commands.runner.journal.outbox(&[fence.shard], before(id), 1).await
-    else {
-        return outbox.release_waiting(&[id]);
+    if let Some(mut effect) = read_back(&outbox, id).await {
+        effect.permit = permit.map(Box::new);
+        deliver(&outbox, effect).await;
+    }
+}
+
+async fn start_again(outbox: Arc<Outbox>, id: EffectId) {
+    let _read = outbox.rereads.acquire().await;
+    if let Some(effect) = read_back(&outbox, id).await {
+        start(&outbox, effect);
+    }
+}
+
+async fn read_back(outbox: &Outbox, id: EffectId) -> Option<PendingEffect> {
+    // The actions of a node that stops would refuse it, and that would be an attempt.
+    if outbox.limiter.is_closed() {
+        return None;
+    }
+    let shard = outbox.state.lock().waiting.get(&id)?.fence.shard;
+    let Ok(mut rows) = outbox.commands.runner.journal.outbox(&[shard], before(id), 1).await else {
+        tokio::time::sleep(OUTBOX_RETRY_AFTER).await;
+        outbox.requeue(&[id]);
+        return None;
     };
-    let effect = {
-        let mut state = outbox.state.lock();
-        let (Some(waiting), Some(row)) =
-            (state.waiting.remove(&id), rows.pop_if(|row| row.id == id))
-        else {
-            return;
-        };
-        let WaitingEffect { fence, tries, is_new, waiting_command, .. } = waiting;
-        let (permit, read) = (permit.map(Box::new), PendingEffect::read(row, fence));
-        let effect =
-            PendingEffect { tries, is_new, waiting_command, permit, has_waited: true, ..read };
-        state.remember(&effect);
-        state.expected.insert(id);
-        outbox.count_known(&state);
-        effect
-    };
-    deliver(&outbox, effect).await;
+    let mut state = outbox.state.lock();
+    let WaitingEffect { fence, tries, is_new, waiting_command, ticket, places, .. } =
+        state.waiting.remove(&id)?;
+    let read = PendingEffect::read(rows.pop_if(|row| row.id == id)?, fence);
+    let has_waited = ticket.is_some();
+    let effect = PendingEffect { tries, is_new, waiting_command, places, has_waited, ..read };
+    state.remember(&effect);
+    state.expected.insert(id);
+    outbox.count_known(&state);
+    Some(effect)
 }
 
 /// Ends the wait of the steps that a workflow no longer wants. If this fails, each ends when its turn comes.

@@ -1,20 +1,58 @@
-//! Effects that wait for the declared limit of their target. That is no attempt.
+//! Effects that wait for the declared limit of their target, or for an earlier call of the same workflow. That is no
+//! attempt.
 //!
 //! Only their ids stay in memory, outside of the lanes and of their type's share. So they delay no other effect.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::limits::{EFFECT_BACKOFF_MAX, WAITING_EFFECTS_MAX};
 use crate::outbox::effect::{PendingEffect, WaitingEffect};
 use crate::outbox::memory::Outbox;
-use stead_common::{Code, FailureOrigin, Shard, Status, clock, has_share, jittered};
-use stead_journal::{EffectId, ShardChange, ShardWrite, StoreError, StoredCall};
-use stead_registry::MethodLimit;
-use stead_registry::kind::workflow;
+use crate::outbox::workflow_lines::WorkflowCall;
+use stead_common::{clock, has_share, jittered};
+use stead_journal::{EffectId, ShardChange, ShardWrite};
+use stead_registry::kind::call::ACTIONS_JOURNAL;
+use stead_registry::{MethodLimit, SUBSCRIPTIONS_JOURNAL};
 
 impl Outbox {
+    /// Gives a call of a workflow its place behind the earlier ones, unless it has one.
+    pub(super) fn join_line(&self, effect: &mut PendingEffect) {
+        let journal = effect.source.journal.as_str();
+        if effect.places.is_some() || effect.result.is_some() || journal == SUBSCRIPTIONS_JOURNAL {
+            return;
+        }
+        let live = self.commands.runner.registry.live();
+        let call = &effect.call;
+        if let Some(call) = WorkflowCall::of(&live, &call.service, &call.method, &call.payload) {
+            let sender = (journal != ACTIONS_JOURNAL).then_some(&effect.source);
+            effect.places = Some(Box::new(self.workflow_lines.join(sender, &call, effect.id)));
+        }
+    }
+
     pub(super) fn wait_for_limit(&self, effect: PendingEffect, limit: &MethodLimit) {
+        self.wait(effect, Some(limit));
+    }
+
+    pub(super) fn wait_in_line(&self, effect: PendingEffect) {
+        self.wait(effect, None);
+    }
+
+    /// Has waiting effects queue again. The calls of workflows keep their places meanwhile.
+    pub(super) fn requeue(&self, ids: &[EffectId]) {
+        let mut others = Vec::new();
+        for &id in ids {
+            match self.state.lock().waiting.get_mut(&id) {
+                Some(waiting) if waiting.places.is_some() => {
+                    waiting.ticket = None;
+                    self.workflow_lines.wake(id);
+                }
+                Some(_) | None => others.push(id),
+            }
+        }
+        self.release_waiting(&others);
+    }
+
+    fn wait(&self, effect: PendingEffect, limit: Option<&MethodLimit>) {
         if self.drop_if_cancelled(&effect) {
             return;
         }
@@ -23,20 +61,27 @@ impl Outbox {
             drop(state);
             return self.release([effect.to_ref()]);
         }
-        if !has_share(state.waiting.len(), self.limiter.queued(limit), WAITING_EFFECTS_MAX) {
+        let queued = limit.map_or(state.waiting.len(), |limit| self.limiter.queued(limit));
+        if !has_share(state.waiting.len(), queued, WAITING_EFFECTS_MAX) {
             // From now on other effects may be held up, so this one can be overdue.
             state.expected.remove(&effect.id);
             drop(state);
             return self.start_in(effect, EFFECT_BACKOFF_MAX);
         }
         state.remove(&effect.to_ref());
-        let PendingEffect { fence, id, call, tries, is_new, waiting_command, .. } = effect;
+        let PendingEffect { fence, id, call, tries, is_new, waiting_command, places, .. } = effect;
         // The ticket of an earlier epoch would take the new one's place with it.
         state.waiting.remove(&id);
-        let (bytes, _ticket) = (call.size(), self.limiter.queue(limit, id, &call));
-        state
-            .waiting
-            .insert(id, WaitingEffect { fence, bytes, tries, is_new, waiting_command, _ticket });
+        let ticket = limit.map(|limit| self.limiter.queue(limit, id, &call));
+        if ticket.is_none()
+            && let Some(places) = &places
+        {
+            places.wake_when_first();
+        }
+        let bytes = call.size();
+        let waiting =
+            WaitingEffect { fence, bytes, tries, is_new, waiting_command, ticket, places };
+        state.waiting.insert(id, waiting);
         self.count_known(&state);
     }
 
@@ -85,51 +130,5 @@ impl Outbox {
         }
         self.state.lock().retries.insert((clock::now() + wait, effect.id), effect);
         self.signals.retry.notify_one();
-    }
-
-    pub(super) fn note_withdrawal(&self, shard: Shard) {
-        if let Some(at_ms) = self.withdrawn_ms.get(shard.0 as usize) {
-            at_ms.fetch_max(clock::unix_ms(), Ordering::SeqCst);
-        }
-    }
-
-    fn may_be_withdrawn(&self, effect: &PendingEffect) -> bool {
-        if effect.is_untried() {
-            let at_ms = self.withdrawn_ms.get(effect.fence.shard.0 as usize);
-            return effect.has_waited
-                || at_ms.is_none_or(|it| it.load(Ordering::SeqCst) >= effect.call.created_ms);
-        }
-        // The attempt may have begun. Only its repetition tells whether an entity has something to undo.
-        let live = self.commands.runner.registry.live();
-        let StoredCall { service, method, .. } = &effect.call;
-        let is_entity =
-            live.services.get(service.as_str()).is_some_and(|it| it.kind.folds_journals());
-        // An entity without a limit has run, and then its forward had to wait.
-        !is_entity
-            || effect.has_waited
-                && live.method(service, method).is_none_or(|it| it.1.limit.is_none())
-    }
-
-    /// Gives a step its result without a call, if its workflow was cancelled while it waited.
-    pub(super) async fn end_if_withdrawn(
-        &self,
-        effect: &mut PendingEffect,
-    ) -> Result<(), StoreError> {
-        let journal = &self.commands.runner.journal;
-        if effect.result.is_none()
-            && effect.call.result_to.is_some()
-            && self.may_be_withdrawn(effect)
-            && Box::pin(workflow::is_withdrawn(journal, &effect.source, &effect.call)).await?
-        {
-            let reason = match effect.is_untried() {
-                true => "the workflow was stopped before this attempt began",
-                false => "the workflow was stopped; this attempt may have been made",
-            };
-            let mut status = Status::new(Code::Cancelled, reason);
-            status.origin = FailureOrigin::Rejection;
-            status.follows_change = !effect.is_untried();
-            (effect.result, effect.permit, effect.is_withdrawn) = (Some(Err(status)), None, true);
-        }
-        Ok(())
     }
 }

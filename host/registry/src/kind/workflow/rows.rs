@@ -25,8 +25,10 @@ pub enum StepFate {
     Awaited,
     /// It is still called, but the code waits for it no longer.
     Abandoned,
-    /// It must not begin.
+    /// It must not begin. If it has begun, its result tells whether there is something to undo.
     Withdrawn,
+    /// It must not be called, not even again: it was skipped, or its workflow undoes nothing any more.
+    Void,
 }
 
 pub(super) fn detail(row: &WorkflowRow) -> WorkflowDetail {
@@ -87,8 +89,9 @@ pub async fn step_fate(
     let detail = detail(&row);
     Ok(match row.state {
         WorkflowState::Completed => StepFate::Abandoned,
-        state if state.has_ended() => StepFate::Withdrawn,
+        state if state.has_ended() => StepFate::Void,
         _ if run < detail.shown.run => StepFate::Abandoned,
+        _ if (detail.stopped_at_step..detail.skipped_below).contains(&step) => StepFate::Void,
         _ if step >= detail.stopped_at_step => StepFate::Awaited,
         _ if detail.is_cancelled => StepFate::Withdrawn,
         // After a failure, a compensation may still need the step's response.
@@ -101,7 +104,7 @@ pub async fn is_withdrawn(
     source: &Address,
     call: &StoredCall,
 ) -> Result<bool, StoreError> {
-    Ok(step_fate(journal, source, call).await? == StepFate::Withdrawn)
+    Ok(matches!(step_fate(journal, source, call).await?, StepFate::Withdrawn | StepFate::Void))
 }
 
 /// The request id of a schedule's run. It travels with all that the run calls, also through the outbox and older nodes.

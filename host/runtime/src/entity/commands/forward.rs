@@ -1,5 +1,7 @@
 //! The end of a command that waits for other functions: its synchronous effects, and its forward.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
@@ -9,10 +11,10 @@ use crate::entity::key_owner::KeyOwner;
 use crate::request::{CallError, Request};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::ResultLabels;
-use stead_common::{Address, Code, FailureOrigin, Status};
-use stead_registry::descriptor::has_no_side_effects;
+use stead_common::{Address, Code, FailureOrigin, Repeater, Status};
+use stead_registry::descriptor::{WorkflowRole, has_no_side_effects, workflow_role};
 use stead_registry::kind::call::{IdempotencyKey, KEY};
-use stead_registry::{Kind, Live};
+use stead_registry::{Kind, Live, Method};
 use stead_wasm::{Answer, AnswerMetadata, Call};
 
 impl Commands {
@@ -61,7 +63,7 @@ impl Commands {
                 if result.is_err() && ignores_keys && !has_no_side_effects(&method.descriptor) {
                     mark_failed_forward(request);
                 }
-                result
+                result.map_err(|status| early_signal(request, &method, status))
             }
             Err(_) => {
                 tracing::error!(
@@ -93,6 +95,18 @@ async fn tried_once(effects: Vec<oneshot::Receiver<()>>, deadline: Instant) -> R
     Ok(())
 }
 
+/// An effect that is forwarded as a signal must be retried, because the workflow's START may still be on its way.
+pub(crate) fn early_signal(request: &Request, target: &Method, status: Status) -> Status {
+    let is_of_effect = matches!(request.chain.repeater(), Some(Repeater::Effect { .. }));
+    if is_of_effect
+        && status.code == Code::NotFound
+        && workflow_role(&target.descriptor) == WorkflowRole::Signal
+    {
+        return status.with_retry_after(Duration::ZERO);
+    }
+    status
+}
+
 /// Tells the client that a retry would run the target again, although the command has a key.
 fn mark_failed_forward(request: &Request) {
     let headers = vec![("stead-error".to_owned(), "forward".to_owned())];
@@ -101,7 +115,7 @@ fn mark_failed_forward(request: &Request) {
 
 /// The call that answers a command in its entity's place, with the caller's metadata and deadline.
 /// A command that is sent again with its key reaches the target again with the same key.
-fn forwarded(
+pub(super) fn forwarded(
     live: &Live,
     call: Call,
     request: &Request,
