@@ -1,7 +1,7 @@
 //! Events that a consumer or a view cannot take, and groups whose service comes and goes.
 
 use serde_json::{Value, json};
-use stead_tests::eventually::eventually;
+use stead_tests::eventually::{becomes, eventually};
 use stead_tests::model::{self, BESIDE_EVERY_KIND, EVENT_SOURCED, Model};
 use stead_tests::{Host, files};
 
@@ -48,6 +48,12 @@ async fn a_guest_that_traps_over_an_event_holds_up_that_entity_alone() {
     row_becomes(&model.host, "good", "ab").await;
     let group = consumer(&model.host, "tck-model/tck").await;
     assert_eq!(group["laggards"].as_array().map(Vec::len), Some(1), "{group}");
+
+    // A reset gives up the failing event, and the one behind it.
+    let behind = async || consumer(&model.host, "tck-model/tck").await["behind"].clone();
+    becomes("the unread events", json!(0), behind).await;
+    model.host.stead(&["consumers", "reset", "tck-model/tck", "--from", "now", "--yes"]).await.ok();
+    assert_eq!(model.host.metric("stead_dropped_work_total").await, 2.0);
 }
 
 #[tokio::test]
