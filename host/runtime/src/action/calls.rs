@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::action::Inner;
+use crate::entity::commands::forward::early_signal;
 use crate::entity::key_owner::KeyOwner;
 use crate::limits;
 use crate::request::{KnownWrites, Request, WRITE_TOKEN, WriteToken};
@@ -18,9 +19,13 @@ impl Inner {
         call: Call,
         has_acted: bool,
     ) -> Result<Bytes, Status> {
-        let result = if self.registry.live().method(&call.service, &call.method).is_some() {
+        let live = self.registry.live();
+        let target = live.method(&call.service, &call.method).map(|(_, method)| method.clone());
+        drop(live);
+        let result = if let Some(target) = target {
             async { self.send(self.request_for(request, call, true, request.deadline)?).await }
                 .await
+                .map_err(|status| early_signal(request, &target, status))
         } else {
             let path = &request.method.path;
             let route = format!("{path} -> /{}/{}", call.service, call.method);

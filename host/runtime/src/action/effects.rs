@@ -5,7 +5,7 @@
 //!
 //! A stored effect lies in a shard of the node that ran the action. It names the entities whose erasure deletes it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,9 @@ use stead_wasm::{Call, Effect};
 
 /// The response waits while one exists, and fails with what one sends.
 type ResponseHold = mpsc::Sender<Status>;
+
+/// For each workflow, a receiver that ends when the action's last effect for it has ended, or is with the outbox.
+type LastEffects = HashMap<Address, oneshot::Receiver<()>>;
 
 struct StartedEffect {
     call: Call,
@@ -81,8 +84,9 @@ impl Inner {
         // On a task of its own, so that a caller that goes away takes no effect with it.
         stead_common::spawn(async move {
             let _guest = guest;
+            let mut last = LastEffects::new();
             for effect in effects {
-                actions.start(&shared, effect, called.clone(), &hold).await;
+                actions.start(&shared, effect, called.clone(), &hold, &mut last).await;
             }
         });
         losses
@@ -94,8 +98,13 @@ impl Inner {
         effect: Effect,
         called: Arc<[Address]>,
         hold: &ResponseHold,
+        last: &mut LastEffects,
     ) {
         let Effect { call, synchronous } = effect;
+        let workflow =
+            self.entities.upgrade().and_then(|entities| entities.workflow_called_by(&call));
+        let (unfinished, finished) = oneshot::channel();
+        let earlier = workflow.and_then(|workflow| last.insert(workflow, finished));
         let permits = self.started_effects.clone();
         let (permit, refusal) = if synchronous {
             (permits.try_acquire_owned().ok(), None)
@@ -124,7 +133,11 @@ impl Inner {
         let (actions, request, guest) = (self.clone(), request.clone(), self.in_flight.enter());
         let task = stead_common::spawn(async move {
             let _guest = guest;
+            if let Some(earlier) = earlier {
+                let _ = earlier.await;
+            }
             actions.follow(&request, effect).await;
+            drop(unfinished);
         });
         if !has_room {
             let _ = task.await;
@@ -146,6 +159,9 @@ impl Inner {
             if self.entities.upgrade().is_some_and(|entities| entities.are_effects_paused()) {
                 return Err(Status::wait("the store is paused", Duration::ZERO));
             }
+            if let Some(entities) = self.entities.upgrade() {
+                entities.check_effect_order(call)?;
+            }
             let until = clock::now() + EFFECT_TIMEOUT_DEFAULT;
             let mut target = self.request_for(request, call.clone(), false, until)?;
             // A key that the action has chosen comes again when its own caller is repeated.
@@ -163,6 +179,10 @@ impl Inner {
             self.counted(request, "ok");
             return Ok(());
         };
+        let status = match self.entities.upgrade() {
+            Some(entities) => entities.failure_of_first_attempt(call, status),
+            None => status,
+        };
         self.counted(request, if status.is_wait() { "waits" } else { status.code.name() });
         if status.verdict() != Verdict::Final {
             return Err(status);
@@ -177,7 +197,11 @@ impl Inner {
     /// Returns when the effect has ended, or the outbox has taken it over.
     async fn follow(&self, request: &Request, effect: StartedEffect) {
         let StartedEffect { call, called, refusal, permit, mut hold, untried } = effect;
-        let id = EffectId::new(clock::unix_ms().saturating_mul(1_000_000), self.seeds.next_u64());
+        // The calls of a workflow leave in the order of their ids. A node that stops stores none.
+        let id = match self.entities.upgrade() {
+            Some(entities) => entities.next_effect_id(),
+            None => EffectId::new(0, self.seeds.next_u64()),
+        };
         let first = async {
             let result = match refusal {
                 Some(status) => Err(status),

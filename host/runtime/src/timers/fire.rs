@@ -47,11 +47,15 @@ pub(super) async fn fire(
         match is_schedule(&timer.address) {
             true => schedules.take(&timer.address, ScheduleStep::Due(timer.clone())).await,
             false => {
-                let _permit = match &limited {
+                let permit = match &limited {
                     Some(service) => Box::pin(permit(commands, service, &timer)).await?,
                     None => None,
                 };
-                commands.fire(&timer, deadline).await
+                let fired = commands.fire(&timer, deadline).await;
+                if let (Some(permit), Err(CallError::Status(status))) = (permit, &fired) {
+                    permit.failed(status);
+                }
+                fired
             }
         }
     };

@@ -1,5 +1,6 @@
 //! Actions with declared rates and concurrency, and their callers.
 
+mod parties;
 mod routes;
 
 #[allow(dead_code)]
@@ -20,9 +21,10 @@ mod google {
 
 use std::time::Duration;
 
+use parties::{Dinner, Herald, Party};
 use rates::v1::{
-    Article, Articles, Boards, Checkouts, Order, Pages, Payments, PaymentsClient, Shops,
-    ShopsClient,
+    Article, Articles, Boards, Checkouts, Dinners, Heralds, Order, Pages, Parties, Payments,
+    PaymentsClient, Shops, ShopsClient,
 };
 use routes::Site;
 use stead_sdk::replicated::Flag;
@@ -190,4 +192,7 @@ stead_sdk::export! {
     value Article: Articles, journal = "article";
     action Site: Pages;
     workflow Checkout: Checkouts, journal = "checkout";
+    Party: Parties, journal = "party";
+    action Herald: Heralds;
+    workflow Dinner: Dinners, journal = "dinner";
 }

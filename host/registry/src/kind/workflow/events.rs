@@ -44,9 +44,9 @@ pub fn is_terminated(event: &Message) -> bool {
     name(event) == "Terminated"
 }
 
-/// Whether the write withdraws the steps that have not begun.
+/// Whether the write withdraws steps that have not begun.
 pub fn stops_steps(write: &EntityWrite) -> bool {
-    let stops = |event| matches!(name(event), "Cancelled" | "Terminated");
+    let stops = |event| matches!(name(event), "Cancelled" | "Terminated" | "Skipped");
     write.workflow.is_some() && write.events.iter().any(stops)
 }
 

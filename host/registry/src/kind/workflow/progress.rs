@@ -46,6 +46,9 @@ pub(super) struct WorkflowDetail {
     pub is_cancelled: bool,
     #[prost(bool, tag = "5")]
     pub may_compensate: bool,
+    /// Compensations run one at a time, so those below this number are skipped or done.
+    #[prost(uint32, tag = "6")]
+    pub skipped_below: u32,
     #[prost(message, optional, tag = "10")]
     pub starter: Option<Starter>,
     /// Every step that is paused or retried has the name of the shown one. Earlier releases do not say so.
@@ -282,6 +285,7 @@ impl WorkflowProgress {
             }
             "Skipped" => {
                 let v1::Skipped { step, reason, .. } = read(event, kind).unwrap_or_default();
+                self.detail.skipped_below = step.saturating_add(1);
                 self.act(kind, &reason);
                 self.news.undone.add(OwedWork::Compensation, DropReason::Operator, 1);
                 if let Some(step) = self.open.remove(&step) {

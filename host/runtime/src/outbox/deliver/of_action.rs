@@ -8,6 +8,7 @@ use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits::{ACTION_EFFECT_SOURCES_MIN, RECENT_ERASURES_MAX};
 use crate::outbox::deliver::failed;
 use crate::outbox::effect::PendingEffect;
+use crate::outbox::lanes;
 use crate::outbox::memory::Outbox;
 use crate::request::Request;
 use stead_common::{Address, Fence, Seq, Status, clock};
@@ -54,7 +55,9 @@ impl Entities {
         }
         let mut write = EntityWrite::new(source.clone(), fence, Seq::ZERO, clock::unix_ms());
         write.effects.push(NewEffect { id, call: call.clone() });
-        let effect = PendingEffect { is_new: false, ..PendingEffect::new(source, fence, id, call) };
+        let mut effect =
+            PendingEffect { is_new: false, ..PendingEffect::new(source, fence, id, call) };
+        outbox.join_line(&mut effect);
         // It is known before it is stored, so that no reading of the shard takes it too.
         let has_room = {
             let mut state = outbox.state.lock();
@@ -105,6 +108,10 @@ impl AdoptedEffect {
         let Self { outbox, effect, has_room } = self;
         if outbox.drop_if_cancelled(&effect) {
             return;
+        }
+        // If it were released, it would lose its place in its workflow's line.
+        if has_room && status.is_wait() && effect.places.is_some() && !outbox.is_paused() {
+            return lanes::start(&outbox, effect);
         }
         match has_room && !status.is_wait() && !outbox.is_paused() {
             true => failed(&outbox, effect, status).await,
