@@ -19,9 +19,10 @@ pub const RUST_GUESTS: &str = "rust-guests";
 /// Among the needs of a suite: a host that carries the built TypeScript SDK, for `stead new`.
 pub const HOST_WITH_SDK: &str = "host-with-sdk";
 /// No default suite uses these. They are built if a suite names them, or when a test asks.
-const RARE_GUESTS: [&str; 12] = [
+const RARE_GUESTS: [&str; 13] = [
     "calendars",
     "cart-totals",
+    "crossing",
     "jobs",
     "lots",
     "lots-without-view",

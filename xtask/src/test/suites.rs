@@ -143,6 +143,13 @@ pub const SUITES: &[Suite] = &[
         ..CI
     },
     Suite {
+        name: "crossing",
+        about: "each kind of work, in each state, with each act of an operator",
+        tests: &["crossing::"],
+        needs: &["postgresql", "faketime", "crossing", "nats"],
+        ..CI
+    },
+    Suite {
         name: "brokers",
         about: "NATS and Apache Kafka; needs Java and Maven",
         tests: &["e2e::brokers::", "e2e::releases::subjects::recorded_subscriptions"],
