@@ -6,11 +6,13 @@ use std::path::Path;
 use anyhow::Context;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Id};
+use tokio::runtime::{Builder, Runtime};
 
 use crate::RunNode;
 use crate::args::ServeArgs;
 use crate::failed::Failed;
 use crate::token_signer::TokenSigner;
+use stead_common::clock::skipping;
 use stead_common::config::{Config, Overrides};
 use stead_common::log;
 use stead_journal::OpenError;
@@ -27,11 +29,7 @@ pub fn run(args: ServeArgs, typed: &ArgMatches, run_node: RunNode) -> Result<(),
     if let Some(file) = token_secret {
         accept_dev_tokens(&mut config, &file)?;
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("stead")
-        .build()
-        .context("cannot start threads")?;
+    let runtime = runtime()?;
     let ended = runtime.block_on(run_node(config, None));
     // Does not wait for guests in the middle of a turn.
     runtime.shutdown_background();
@@ -44,6 +42,14 @@ pub fn run(args: ServeArgs, typed: &ArgMatches, run_node: RunNode) -> Result<(),
         std::process::exit(ended.map_or_else(|failed| i32::from(failed.exit.number()), |()| 0));
     }
     ended
+}
+
+fn runtime() -> anyhow::Result<Runtime> {
+    if let Some(runtime) = skipping::runtime().context("the test's clock cannot start")? {
+        return Ok(runtime);
+    }
+    let runtime = Builder::new_multi_thread().enable_all().thread_name("stead").build();
+    runtime.context("cannot start threads")
 }
 
 /// The file exists only if its tokens count. That tells `stead dev` and `stead token` whether the host has other keys.

@@ -6,6 +6,7 @@
 //! Timestamps and due times use [`unix_ms`]. Whatever deletes by age uses [`confirmed_ms`], which waits until a jump or
 //! an outage has lasted. Receipts use [`receipts_ms`], which leaves out the time in which no node ran.
 
+pub mod skipping;
 mod steering;
 
 use std::future::poll_fn;
@@ -117,7 +118,7 @@ impl StandingClock {
 /// Nanoseconds since 1970-01-01T00:00:00Z, always by the machine's clock.
 pub fn unix_nanos() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
+    u64::try_from(since.as_nanos()).unwrap_or(u64::MAX).saturating_add(skipping::skipped_nanos())
 }
 
 /// Monotonic time for leases. It goes on while the machine is suspended;
@@ -156,7 +157,8 @@ impl std::ops::Add<Duration> for BootTime {
 }
 
 pub fn boot_time() -> BootTime {
-    BootTime { nanos: nanos(crate::os::system().boot_clock()) }
+    let since_boot = nanos(crate::os::system().boot_clock());
+    BootTime { nanos: since_boot.saturating_add(skipping::skipped_nanos()) }
 }
 
 /// The processor time that this thread has had.
