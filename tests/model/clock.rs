@@ -1,6 +1,8 @@
 //! Bounds on the time that has passed for the store.
 
-use std::time::Instant;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 pub const HOUR_MS: u64 = 3_600_000;
 pub const DAY_MS: u64 = 24 * HOUR_MS;
@@ -22,19 +24,41 @@ pub struct Moment {
     most_ms: u64,
 }
 
-pub struct Clock {
+/// The time of a run, with what the test clock has skipped, but without outages. Its clones show the same.
+#[derive(Clone)]
+pub struct Stopwatch {
     began: Instant,
+    skipped_ms: Arc<AtomicU64>,
+}
+
+impl Stopwatch {
+    pub fn elapsed(&self) -> Duration {
+        self.began.elapsed() + Duration::from_millis(self.skipped_ms())
+    }
+
+    pub fn skipped_ms(&self) -> u64 {
+        self.skipped_ms.load(Ordering::Acquire)
+    }
+
+    pub fn skip(&self, ms: u64) {
+        self.skipped_ms.fetch_add(ms, Ordering::AcqRel);
+    }
+}
+
+pub struct Clock {
+    pub stopwatch: Stopwatch,
     skipped: Moment,
 }
 
 impl Clock {
     pub fn start() -> Self {
-        Self { began: Instant::now(), skipped: Moment::default() }
+        let stopwatch = Stopwatch { began: Instant::now(), skipped_ms: Arc::default() };
+        Self { stopwatch, skipped: Moment::default() }
     }
 
     pub fn now(&self) -> Moment {
-        let real = self.began.elapsed().as_millis() as u64;
-        Moment { least_ms: real + self.skipped.least_ms, most_ms: real + self.skipped.most_ms }
+        let ran = self.stopwatch.elapsed().as_millis() as u64;
+        Moment { least_ms: ran + self.skipped.least_ms, most_ms: ran + self.skipped.most_ms }
     }
 
     /// The store must count the first time, and may count the second.

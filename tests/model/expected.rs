@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stead_common::account::DropReason;
 use stead_tests::together::deals::Deal;
 
 use crate::clock::{Clock, DAY_MS, Moment};
@@ -124,6 +125,15 @@ pub enum Duty {
     MustNot,
 }
 
+/// Whose work a call is, which says under which kinds the account has it.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub enum Sender {
+    #[default]
+    Function,
+    Workflow,
+    Broker,
+}
+
 /// A call that should reach the sink.
 #[derive(Clone, Default)]
 pub struct Call {
@@ -138,9 +148,21 @@ pub struct Call {
     pub delay_ms: u64,
     /// The sink forwards it to the witness.
     pub is_witnessed: bool,
+    pub sender: Sender,
+    /// The reasons that the history gives to drop it.
+    pub reasons: BTreeSet<DropReason>,
+    /// It must either arrive, or be reported as dropped.
+    pub is_accountable: bool,
 }
 
 impl Call {
+    /// An act has dropped the call, unless it had arrived.
+    pub fn drop_for(&mut self, reason: DropReason) {
+        self.is_accountable |= self.duty == Duty::Must;
+        self.reasons.insert(reason);
+        self.excuse();
+    }
+
     pub fn excuse(&mut self) {
         if self.duty == Duty::Must {
             self.duty = Duty::May;
@@ -174,6 +196,10 @@ pub struct Expected {
     pub calls: BTreeMap<String, Call>,
     pub receipts: Vec<Receipt>,
     pub deals: Vec<Deal>,
+    /// The caller who has started each purchase.
+    pub buyers: BTreeMap<String, String>,
+    /// Some work has a target that only the newer code has.
+    pub needs_newer_code: bool,
     /// The variants of the guest that are live, and that a canary has.
     pub code: String,
     pub canary: Option<String>,
@@ -204,11 +230,19 @@ impl Expected {
         self.calls_of(name).filter(|call| call.delay_ms > 0).for_each(|call| call.cancel(clock));
     }
 
+    pub fn drop_timers(&mut self, name: &str, reason: DropReason, clock: &Clock) {
+        self.calls_of(name).filter(|call| call.delay_ms > 0).for_each(|call| call.drop_for(reason));
+        self.cancel_timers(name, clock);
+    }
+
     /// An expiry drops the timers that are due after it.
     pub fn excuse_late_timers(&mut self, name: &str) {
         let entity = self.entity(name);
         let expiry_ms = entity.expiry_ms(name, entity.has_newer_code);
-        self.calls_of(name).filter(|call| call.delay_ms >= expiry_ms).for_each(Call::excuse);
+        for call in self.calls_of(name).filter(|call| call.delay_ms >= expiry_ms) {
+            call.reasons.insert(DropReason::Deletion);
+            call.excuse();
+        }
     }
 
     pub fn void_receipts(&mut self, name: &str) {
@@ -218,8 +252,8 @@ impl Expected {
 
     /// Erases an entity and its forks. Returns their names and marks.
     pub fn erase(&mut self, name: &str, step: u32, clock: &Clock) -> Vec<(String, Vec<String>)> {
+        self.calls_of(name).for_each(|call| call.drop_for(DropReason::Erasure));
         self.cancel_timers(name, clock);
-        self.calls_of(name).for_each(Call::excuse);
         self.void_receipts(name);
         let entity = self.entity(name);
         let mut old = std::mem::take(entity);
@@ -244,7 +278,7 @@ impl Expected {
                 fork.is_doubtful |= fork.was_restored;
                 for call in self.calls_of(&other).filter(|call| marks.contains(&call.mark)) {
                     call.is_erased = true;
-                    call.excuse();
+                    call.drop_for(DropReason::Erasure);
                 }
                 self.void_receipts(&other);
             }

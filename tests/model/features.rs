@@ -1,20 +1,26 @@
 //! The operations and invariants, by feature.
 
+mod account;
 mod atomic;
 mod backups;
 mod bulk;
+mod callers;
 mod calls;
 mod commands;
 mod consumers;
+mod copies;
 pub mod deploys;
 mod endings;
 mod failures;
 mod faults;
 mod feed;
+mod members;
 mod rates;
 mod repairs;
 mod streams;
 mod subscriptions;
+mod talks;
+mod targets;
 mod views;
 mod web;
 mod workflows;
@@ -41,6 +47,12 @@ pub const FEATURES: &[Feature] = &[
     repairs::FEATURE,
     deploys::FEATURE,
     web::FEATURE,
+    talks::FEATURE,
+    callers::FEATURE,
+    targets::FEATURE,
+    members::FEATURE,
+    copies::FEATURE,
+    account::FEATURE,
 ];
 
 pub fn operations() -> impl Iterator<Item = &'static Operation> {

@@ -6,13 +6,13 @@ use crate::features::operations;
 use crate::generator::generate;
 use crate::run::check;
 
-const SQLITE: &[u64] = &[12, 13, 159];
-const POSTGRES: &[u64] = &[2, 169];
+const SQLITE: &[u64] = &[100, 141, 169];
+const POSTGRES: &[u64] = &[79, 193];
 const SHRINK_MINUTES: u64 = 2;
 
 fn check_all(store: StoreKind, seeds: &[u64]) {
     for seed in seeds {
-        check(store, &format!("seed-{seed}"), &generate(*seed), SHRINK_MINUTES);
+        check(store, &format!("seed-{seed}"), &generate(store, *seed), SHRINK_MINUTES);
     }
 }
 
@@ -29,12 +29,16 @@ fn postgres() {
 #[test]
 fn the_seeds_contain_every_operation() {
     for name in operations().map(|operation| operation.name) {
-        let has_it = |seed: &u64| generate(*seed).steps.iter().any(|step| step.operation == name);
+        let has_it = |store, seed: &u64| {
+            generate(store, *seed).steps.iter().any(|step| step.operation == name)
+        };
+        let on_sqlite = |seed: &u64| has_it(StoreKind::Sqlite, seed);
+        let on_postgres = |seed: &u64| has_it(StoreKind::Postgres, seed);
         let needs_cluster = ["join", "leave"].contains(&name);
         assert!(
-            POSTGRES.iter().any(has_it) || !needs_cluster && SQLITE.iter().any(has_it),
+            POSTGRES.iter().any(on_postgres) || !needs_cluster && SQLITE.iter().any(on_sqlite),
             "no fixed seed has `{name}`; these do: {:?}",
-            (0..50).filter(has_it).collect::<Vec<_>>()
+            (0..50).filter(on_postgres).collect::<Vec<_>>()
         );
     }
 }

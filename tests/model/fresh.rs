@@ -6,7 +6,7 @@ use stead_tests::releases::stores::StoreKind;
 
 use crate::generator::generate;
 use crate::history::History;
-use crate::run::{check, number_from};
+use crate::run::{check, number_from, speed};
 
 fn hunt(store: StoreKind) {
     if let Some(file) = std::env::var_os("STEAD_MODEL_HISTORY") {
@@ -17,8 +17,13 @@ fn hunt(store: StoreKind) {
     let now = || SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as u64;
     let mut seed = number_from("STEAD_TEST_SEED").unwrap_or_else(now);
     let end = Instant::now() + Duration::from_mins(number_from("STEAD_MODEL_MINUTES").unwrap_or(1));
+    let start = Instant::now();
+    let mut operations = 0;
     loop {
-        check(store, &format!("seed-{seed}"), &generate(seed), 8);
+        let history = generate(store, seed);
+        check(store, &format!("seed-{seed}"), &history, 8);
+        operations += history.steps.len();
+        println!("so far {}", speed(operations, start.elapsed()));
         if Instant::now() >= end {
             return;
         }

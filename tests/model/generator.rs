@@ -1,6 +1,7 @@
 //! Makes a history from a seed, by swarm testing: each part of a history uses only some operations
 //! and entity types, so that these meet often.
 
+use stead_tests::releases::stores::StoreKind;
 use stead_tests::rng::Rng;
 
 use crate::expected::KINDS;
@@ -12,6 +13,8 @@ const PARTS: usize = 4;
 const STEPS_OF_PART: usize = 25;
 const STRANDS: usize = 8;
 const STEPS_OF_STRAND: usize = 12;
+/// A single node needs the real clock for jumps, so only the seeds that are multiples of this keep them.
+const JUMPS_EVERY: u64 = 10;
 const SETTINGS: [(&str, &str); 3] = [
     ("STEAD_TEST_SMALL_LIMITS", "1 1 0"),
     ("STEAD_PURGE_AFTER", "0s 2s 1h"),
@@ -27,7 +30,7 @@ fn word<'a>(rng: &mut Rng, words: &'a str) -> &'a str {
     choose(rng, words.split(' '))
 }
 
-pub fn generate(seed: u64) -> History {
+pub fn generate(store: StoreKind, seed: u64) -> History {
     let rng = &mut Rng::new(seed);
     let settings = SETTINGS.map(|(name, values)| (name.into(), word(rng, values).into())).into();
     let mut history = History { settings, steps: Vec::new() };
@@ -36,6 +39,9 @@ pub fn generate(seed: u64) -> History {
     }
     for strand in 1..=STRANDS {
         weave_strand(rng, strand, &mut history.steps);
+    }
+    if store == StoreKind::Sqlite && !seed.is_multiple_of(JUMPS_EVERY) {
+        history.steps.retain(|step| !["jump", "mend-clocks"].contains(&step.operation.as_str()));
     }
     history.steps.iter_mut().zip(1..).for_each(|(step, number)| step.number = number);
     history
@@ -131,7 +137,7 @@ fn weave_strand(rng: &mut Rng, strand: usize, steps: &mut Vec<Step>) {
 
 #[test]
 fn a_printed_history_is_read_back() {
-    for history in (0..100).map(generate) {
+    for history in (0..100).map(|seed| generate(StoreKind::Postgres, seed)) {
         assert_eq!(History::parse(&history.to_string()), Ok(history));
     }
 }

@@ -11,5 +11,7 @@ mod history;
 mod nodes;
 mod operation;
 mod run;
+mod test_clock;
+mod tokens;
 mod witness;
 mod world;

@@ -1,5 +1,8 @@
 //! The processes of one run: nodes, their store, and their clocks.
 
+mod waiting;
+
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -8,6 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use http_body_util::Full;
 use serde_json::Value;
+use stead_common::clock::skipping;
 use stead_common::testing::PATIENCE;
 use stead_test_postgres::Server;
 use stead_tests::cluster::{KEY, write_clock};
@@ -19,6 +23,8 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
 use crate::clock::Clock;
+use crate::test_clock::TestClock;
+use crate::tokens::{SECRET, USUAL_CALLER, bearer};
 
 #[derive(Clone)]
 pub struct Request {
@@ -27,11 +33,13 @@ pub struct Request {
     pub path: String,
     pub body: Value,
     pub key: Option<String>,
+    /// None for the usual one.
+    pub caller: Option<String>,
 }
 
 impl Request {
     pub fn new(method: &'static str, path: &str, body: Value) -> Self {
-        Self { method, path: path.into(), body, key: None }
+        Self { method, path: path.into(), body, key: None, caller: None }
     }
 
     /// Calls a method of the guest, such as `Sinks/Get`.
@@ -93,6 +101,10 @@ pub struct Nodes {
     /// A single node has started at a time that it cannot confirm while the test waits.
     pub is_time_unconfirmed: bool,
     pub runtime: Runtime,
+    /// The metrics that each process has shown last, by its id.
+    pub metrics: BTreeMap<u32, String>,
+    pub has_test_clock: bool,
+    test_clock: Option<TestClock>,
     settings: Vec<(String, String)>,
     /// The clock of a single node jumps in this history.
     has_jumps: bool,
@@ -119,8 +131,12 @@ impl Nodes {
             let url = server.url("postgres");
             (server, url)
         });
+        let is_real = std::env::var("STEAD_MODEL_CLOCK").is_ok_and(|clock| clock == "real");
         let mut nodes = Self {
             all: Vec::new(),
+            metrics: BTreeMap::new(),
+            has_test_clock: postgres.is_none() && !has_jumps && !is_real,
+            test_clock: None,
             has_jumps: has_jumps && postgres.is_none(),
             postgres,
             clock: Clock::start(),
@@ -134,6 +150,9 @@ impl Nodes {
             log: logs.join("nodes.log"),
             turn: 0.into(),
         };
+        let secret = nodes.new_path();
+        std::fs::write(&secret, SECRET).expect("the secret is written");
+        nodes.settings.push(("STEAD_JWT_KEYS".into(), format!("secret:{}", secret.display())));
         nodes.add(0);
         nodes
     }
@@ -150,7 +169,8 @@ impl Nodes {
     /// Adds a line to the log that all nodes write.
     pub fn note(&self, text: &str) {
         let mut log = File::options().create(true).append(true).open(&self.log).expect("a log");
-        log.write_all(format!("MODEL {text}\n").as_bytes()).expect("the log is written");
+        let line = format!("MODEL {:.2?} {text}\n", self.elapsed());
+        log.write_all(line.as_bytes()).expect("the log is written");
     }
 
     pub fn log(&self) -> String {
@@ -165,14 +185,25 @@ impl Nodes {
 
     /// Sets the clock in `file`, and returns the variables of a process that follows it.
     fn faketime(&self, file: &Path, skew_ms: i64) -> Vec<(&'static str, String)> {
-        write_clock(file, (self.outages_ms + skew_ms) / 1_000);
-        vec![
+        let mut all = vec![
             ("LD_PRELOAD", files::faketime()),
-            ("FAKETIME_TIMESTAMP_FILE", file.display().to_string()),
             ("FAKETIME_CACHE_DURATION", "1".into()),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1".into()),
             ("NO_FAKE_STAT", "1".into()),
-        ]
+        ];
+        if self.has_test_clock {
+            // The node adds later skips itself, so it must not follow a file.
+            all.push(("FAKETIME", format!("+{:.3}", self.ahead_ms() as f64 / 1_000.0)));
+        } else {
+            write_clock(file, (self.outages_ms + skew_ms) / 1_000);
+            all.push(("FAKETIME_TIMESTAMP_FILE", file.display().to_string()));
+        }
+        all
+    }
+
+    /// How far a right clock is ahead of the machine's.
+    fn ahead_ms(&self) -> u64 {
+        self.outages_ms as u64 + self.clock.stopwatch.skipped_ms()
     }
 
     fn environment(&self, node: &Node) -> Vec<(&str, String)> {
@@ -195,14 +226,35 @@ impl Nodes {
             self.is_time_unconfirmed = true;
         }
         for index in 0..self.all.len() {
-            let node = &self.all[index];
-            if node.host.is_none() {
-                let mut options = Options::default().data(&node.data).log(&self.log);
-                for (name, value) in self.environment(node) {
-                    options = options.env(name, &value);
-                }
-                self.all[index].host = Some(self.runtime.block_on(options.start()));
+            if self.all[index].host.is_none() {
+                self.start_node(index);
             }
+        }
+    }
+
+    fn start_node(&mut self, index: usize) {
+        let socket = self.new_path();
+        let node = &self.all[index];
+        let mut options = Options::default().data(&node.data).log(&self.log);
+        for (name, value) in self.environment(node) {
+            options = options.env(name, &value);
+        }
+        if self.has_test_clock {
+            options = options.env(skipping::VARIABLE, &socket.display().to_string());
+        }
+        let mut host = self.runtime.block_on(options.start());
+        host.services = host.services.with_header("authorization", &bearer(USUAL_CALLER));
+        if self.has_test_clock {
+            let stopwatch = self.clock.stopwatch.clone();
+            self.test_clock = Some(TestClock::connect(&socket, host.pid(), stopwatch));
+        }
+        self.all[index].host = Some(host);
+    }
+
+    /// Call it before a node stops, since its counters end with it.
+    pub fn read_metrics(&mut self) {
+        for host in self.all.iter().filter_map(|node| node.host.as_ref()) {
+            self.metrics.insert(host.pid(), self.runtime.block_on(host.metrics()));
         }
     }
 
@@ -211,12 +263,13 @@ impl Nodes {
         let node = &mut self.all[node];
         assert!(node.host.as_mut().is_some_and(Host::running), "a node has ended by itself");
         match node.host.take_if(|_| how == "term") {
-            Some(host) => drop(self.runtime.block_on(host.terminate(PATIENCE))),
+            Some(host) => drop(self.finish(host.terminate(PATIENCE))),
             None => node.kill(),
         }
     }
 
     pub fn stop_all(&mut self, how: &str) {
+        self.read_metrics();
         (0..self.all.len()).for_each(|node| self.stop(node, how));
     }
 
@@ -233,7 +286,7 @@ impl Nodes {
     /// What a right clock shows.
     pub fn unix_ms(&self) -> u64 {
         SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as u64
-            + self.outages_ms as u64
+            + self.ahead_ms()
     }
 
     pub fn set_skew(&mut self, node: usize, ms: i64) {
@@ -274,7 +327,11 @@ impl Nodes {
             head = head.header("idempotency-key", key);
         }
         let body = if request.body.is_null() { String::new() } else { request.body.to_string() };
-        let (client, request) = (client.clone(), head.body(Full::from(body)).expect("a request"));
+        let client = match &request.caller {
+            Some(caller) => client.with_header("authorization", &bearer(caller)),
+            None => client.clone(),
+        };
+        let request = head.body(Full::from(body)).expect("a request");
         self.runtime.spawn(async move {
             let answer = tokio::time::timeout(PATIENCE, client.try_send(request)).await;
             let Ok(Ok(answer)) = answer else { return Response::default() };
@@ -286,7 +343,7 @@ impl Nodes {
     }
 
     pub fn attempt(&self, request: &Request) -> Response {
-        self.runtime.block_on(self.launch(request)).expect("the client does not panic")
+        self.finish(self.launch(request)).expect("the client does not panic")
     }
 
     /// Repeats a request until it succeeds or is refused.
@@ -308,7 +365,7 @@ impl Nodes {
                 return Response { is_repeated, ..response };
             }
             is_repeated = true;
-            std::thread::sleep(Duration::from_millis(100) + start.elapsed() / 10);
+            self.wait(Duration::from_millis(100) + start.elapsed() / 10);
         }
     }
 

@@ -1,5 +1,7 @@
 //! Runs a history, checks the invariants at rest, and reports a failure.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -14,6 +16,7 @@ use crate::history::History;
 use crate::world::{Violation, World};
 
 const SHOWN_OF_AN_INVARIANT: usize = 6;
+const SHOWN_TIMES: usize = 10;
 /// Most runs that shrink a history wait until their time is up.
 const SHRINKING_PATIENCE: Duration = Duration::from_secs(15);
 
@@ -29,7 +32,8 @@ pub fn check(store: StoreKind, name: &str, history: &History, shrink_minutes: u6
     let patience = number_from("STEAD_MODEL_PATIENCE").map_or(PATIENCE, Duration::from_secs);
     let start = Instant::now();
     let violations = run(store, history, &dir, patience, None);
-    println!("{name}: {} violations in {:.0?}", violations.len(), start.elapsed());
+    let speed = speed(history.steps.len(), start.elapsed());
+    println!("{name}: {} violations, {speed}", violations.len());
     let Some(first) = violations.first() else {
         return std::fs::remove_dir_all(dir).expect("the logs are removed");
     };
@@ -60,6 +64,35 @@ pub fn check(store: StoreKind, name: &str, history: &History, shrink_minutes: u6
     panic!("{name} fails. Run it again with STEAD_MODEL_HISTORY={}\n{text}", file.display());
 }
 
+pub fn speed(operations: usize, time: Duration) -> String {
+    let per_minute = operations as f64 * 60.0 / time.as_secs_f64();
+    format!("{operations} operations in {time:.0?}, {per_minute:.0} a minute")
+}
+
+/// The real time that each operation has taken in a run.
+struct Timesheet<'a> {
+    spent: BTreeMap<&'a str, Duration>,
+    last: Instant,
+}
+
+impl<'a> Timesheet<'a> {
+    /// Books the time since the last booking.
+    fn book(&mut self, name: &'a str) {
+        *self.spent.entry(name).or_default() += self.last.elapsed();
+        self.last = Instant::now();
+    }
+
+    fn longest(&self) -> String {
+        let mut all: Vec<_> = self.spent.iter().collect();
+        all.sort_by_key(|(_, time)| Reverse(**time));
+        let shown = all.iter().take(SHOWN_TIMES);
+        shown
+            .map(|(name, time)| format!("{name} {:.1}s", time.as_secs_f64()))
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+}
+
 /// As comments of a history.
 fn report(violations: &[Violation]) -> String {
     let mut lines = Vec::new();
@@ -87,6 +120,7 @@ fn run(
     let _ = std::fs::remove_dir_all(dir);
     std::fs::create_dir_all(dir).expect("a directory for logs");
     std::fs::write(dir.join("history.txt"), history.to_string()).expect("the history is saved");
+    let mut times = Timesheet { spent: BTreeMap::new(), last: Instant::now() };
     let has_jumps = history.steps.iter().any(|step| step.operation == "jump");
     let Some(mut world) = World::new(store, &history.settings, has_jumps, dir, patience) else {
         return Vec::new();
@@ -94,12 +128,14 @@ fn run(
     let ended = catch_unwind(AssertUnwindSafe(|| {
         world.nodes.start();
         deploys::deploy(&mut world, &["first"]);
-        let start = Instant::now();
+        times.book("the start");
+        let start = world.nodes.elapsed();
         for step in &history.steps {
             world.step = step.number;
             world.nodes.note(&format!("step {step}"));
             let arguments: Vec<_> = step.arguments.iter().map(String::as_str).collect();
             (operation(&step.operation).expect("it was parsed").run)(&mut world, &arguments);
+            times.book(&step.operation);
             if has_violated(&world, sought) {
                 return;
             }
@@ -108,7 +144,7 @@ fn run(
         world.nodes.note("at rest");
         FEATURES.iter().for_each(|feature| (feature.calm)(&mut world));
         // A backoff that doubles can be as long as the history.
-        let mut patience = patience + start.elapsed();
+        let mut patience = patience + (world.nodes.elapsed() - start);
         // An outage makes a retry due at once, so its backoff doubles while no real time passes.
         let has_outages = history.steps.iter().any(|step| step.operation == "outage");
         if has_outages && sought.is_none() {
@@ -116,6 +152,7 @@ fn run(
         }
         // What held at first must still hold once everything has arrived, and after a deploy.
         let is_at_rest = await_invariants(&mut world, patience, sought);
+        times.book("coming to rest");
         if has_violated(&world, sought) {
             return;
         }
@@ -123,6 +160,7 @@ fn run(
         if is_at_rest {
             await_invariants(&mut world, patience, sought);
         }
+        times.book("the last deploy and check");
     }));
     if let Err(panic) = ended {
         let text = panic.downcast_ref::<String>().map_or("see the panic above", String::as_str);
@@ -130,6 +168,8 @@ fn run(
     }
     let (known, all) = (world.expected.known().count(), world.expected.entities.len());
     println!("{known} of {all} entities were checked to the end");
+    let clock = if world.nodes.has_test_clock { "test" } else { "real" };
+    println!("{:.0?} passed on the {clock} clock: {}", world.nodes.elapsed(), times.longest());
     world.violations
 }
 
@@ -137,9 +177,12 @@ fn await_invariants(world: &mut World, patience: Duration, sought: Option<&str>)
     let all = FEATURES.iter().flat_map(|feature| feature.invariants);
     let mut open: Vec<_> = all.map(|invariant| (invariant, Vec::new())).collect();
     let is_awaited = open.iter().any(|it| Some(it.0.name) == sought);
-    let start = Instant::now();
+    let start = world.nodes.elapsed();
+    let real_start = Instant::now();
     loop {
-        let is_last = start.elapsed() > patience;
+        let waited = world.nodes.elapsed() - start;
+        // No skip hurries the broker, or a busy machine.
+        let is_last = waited > patience && real_start.elapsed() > world.patience;
         world.notice_expiries();
         open.retain_mut(|(invariant, faults)| {
             *faults = (invariant.check)(world);
@@ -154,7 +197,14 @@ fn await_invariants(world: &mut World, patience: Duration, sought: Option<&str>)
             break;
         }
         world.nodes.note(&format!("waiting, since {:.200}", open[0].1[0]));
-        std::thread::sleep(Duration::from_millis(300) + start.elapsed() / 5);
+        if waited > patience {
+            std::thread::sleep(Duration::from_secs(1));
+        } else if world.nodes.has_test_clock {
+            // Here a check costs more than a wait.
+            world.nodes.wait(Duration::from_secs(3) + waited / 2);
+        } else {
+            world.nodes.wait(Duration::from_millis(300) + waited / 5);
+        }
     }
     for (invariant, faults) in &open {
         faults.iter().for_each(|text| world.violate(invariant.name, text));

@@ -1,12 +1,14 @@
 //! An HTTP server to which the guest's consumers and the target of its effects report. It is
 //! outside the store, so no erasure or restore changes what it has seen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+
+use crate::clock::Stopwatch;
 
 /// The words that a reader got for each entity, in order.
 pub type Received = BTreeMap<String, Vec<String>>;
@@ -25,7 +27,9 @@ pub struct Testimony {
     pub consumers: Gate,
     pub target: Gate,
     /// When the method with a declared rate has called.
-    pub paced: Vec<Instant>,
+    pub paced: Vec<Duration>,
+    /// How often each word has come, also in vain.
+    attempts: BTreeMap<String, usize>,
     /// By reader.
     pub received: BTreeMap<String, Received>,
     /// The word of each refused event, by reader, id and number.
@@ -50,15 +54,16 @@ impl Testimony {
 #[derive(Clone)]
 pub struct Witness {
     pub origin: String,
+    stopwatch: Stopwatch,
     testimony: Arc<Mutex<Testimony>>,
 }
 
 impl Witness {
     /// It ends with the runtime.
-    pub async fn start() -> Self {
+    pub async fn start(stopwatch: Stopwatch) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let origin = format!("http://{}", listener.local_addr().expect("an address"));
-        let witness = Self { origin, testimony: Arc::default() };
+        let witness = Self { origin, stopwatch, testimony: Arc::default() };
         let server = witness.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -76,6 +81,15 @@ impl Witness {
         self.testimony().received.get(reader).cloned().unwrap_or_default()
     }
 
+    pub fn attempts(&self, word: &str) -> usize {
+        self.testimony().attempts.get(word).copied().unwrap_or_default()
+    }
+
+    /// All words that a reader has got.
+    pub fn words(&self, reader: &str) -> BTreeSet<String> {
+        self.received(reader).into_values().flatten().collect()
+    }
+
     async fn serve(self, stream: TcpStream) -> Option<()> {
         let mut lines = BufReader::new(stream).lines();
         loop {
@@ -84,8 +98,9 @@ impl Witness {
             let path = line.strip_prefix("GET /")?.split(' ').next()?;
             let [reader, id, seq, word] = path.split(',').collect::<Vec<_>>().try_into().ok()?;
             if reader == "paced" {
-                self.testimony().paced.push(Instant::now());
+                self.testimony().paced.push(self.stopwatch.elapsed());
             }
+            *self.testimony().attempts.entry(word.into()).or_default() += 1;
             let is_open = self.testimony().gate(reader) == Gate::Open;
             if is_open {
                 self.testimony().receive(reader, id, word);
@@ -93,7 +108,7 @@ impl Witness {
                 let event = (reader.into(), id.into(), seq.parse().unwrap_or_default());
                 self.testimony().refused.insert(event, word.into());
                 while self.testimony().gate(reader) == Gate::Stalling {
-                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    tokio::time::sleep(Duration::from_millis(20)).await;
                 }
             }
             let status = if is_open { "200 OK" } else { "503 Service Unavailable" };

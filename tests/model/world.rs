@@ -1,6 +1,6 @@
 //! One run: the real system beside its model, and the commands that change both.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use crate::nodes::{Nodes, Request, Response, items, number, words};
 use crate::witness::{Received, Witness};
 
 pub const STATES: &str = "a state is the fold of its life";
+pub const TOPICS: [&str; 4] = ["ledger", "note", "tokens", "members"];
 
 #[derive(Clone)]
 pub struct Violation {
@@ -53,6 +54,11 @@ pub struct World {
     pub witness: Witness,
     pub expected: Expected,
     pub backup: Option<Backup>,
+    /// The calls that the store had before each restore of a backup.
+    pub undone_calls: Vec<Call>,
+    /// How many events an operator has certainly skipped.
+    pub skipped_events: u64,
+    pub sink_at_pause: BTreeSet<String>,
     pub feed: FeedReader,
     /// The entity of each erased mark.
     pub erased: BTreeMap<String, String>,
@@ -76,14 +82,18 @@ impl World {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
-        let broker = runtime.block_on(NatsServer::start(&["ledger", "note", "tokens"]))?;
+        let broker = runtime.block_on(NatsServer::start(&TOPICS))?;
         let mut settings = settings.to_vec();
         settings.push(("STEAD_BROKERS".into(), format!("nats://{}", broker.address)));
+        let nodes = Nodes::new(runtime, store, settings, has_jumps, logs);
         Some(Self {
             broker,
             is_broker_away: false,
-            witness: runtime.block_on(Witness::start()),
-            nodes: Nodes::new(runtime, store, settings, has_jumps, logs),
+            witness: nodes.runtime.block_on(Witness::start(nodes.clock.stopwatch.clone())),
+            nodes,
+            undone_calls: Vec::new(),
+            skipped_events: 0,
+            sink_at_pause: BTreeSet::new(),
             expected: Expected::default(),
             backup: None,
             feed: FeedReader::default(),
@@ -131,7 +141,18 @@ impl World {
     }
 
     pub fn allow_call(&mut self, token: &str) {
-        self.expected.calls.get_mut(token).expect("it was expected").duty = Duty::May;
+        self.call(token).duty = Duty::May;
+    }
+
+    pub fn call(&mut self, token: &str) -> &mut Call {
+        self.expected.calls.get_mut(token).expect("it was expected")
+    }
+
+    /// Calls a method of the guest until it has succeeded once.
+    pub fn call_once(&self, method: &str, body: Value) {
+        let key = Some(format!("step-{}", self.step));
+        let response = self.nodes.send(&Request { key, ..Request::call(method, body) });
+        assert!(response.is_ok(), "{method} gets {}", response.body);
     }
 
     pub fn prepare(&mut self, name: &str, marks: Vec<String>, orders: &[String]) -> Command {

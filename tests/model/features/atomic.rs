@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use stead_common::account::DropReason;
 use stead_tests::rng::Rng;
 use stead_tests::together::deals::{Deal, Trade};
 use stead_tests::together::{REJECTED, path};
@@ -73,7 +74,7 @@ fn together(world: &mut World, arguments: &[&str]) {
         "delete" => {
             world.complete(command);
             world.expected.entity(other).end_life(world.step, at);
-            world.expected.cancel_timers(other, &world.nodes.clock);
+            world.expected.drop_timers(other, DropReason::Deletion, &world.nodes.clock);
         }
         _ => {
             world.complete(command);
@@ -93,6 +94,9 @@ fn trade(world: &mut World, arguments: &[&str]) {
         key: Some(deal.token.clone()),
         ..Request::new("POST", &path(deal.method), deal.body.clone())
     };
+    if arguments[0] != "calm" {
+        world.nodes.read_metrics();
+    }
     let mut attempts = Vec::new();
     for (index, trade) in (0..DEALS_AT_ONCE).zip(Trade::ALL.into_iter().cycle()) {
         let deal = trade.deal(format!("deal{index}-{}", world.step), &mut rng);
@@ -102,10 +106,10 @@ fn trade(world: &mut World, arguments: &[&str]) {
         while !attempts.iter().any(|(attempt, _)| attempt.is_finished()) {
             std::thread::sleep(Duration::from_millis(1));
         }
-        super::faults::restart(world, arguments[0]);
+        super::faults::restart_at_once(world, arguments[0]);
     }
     for (attempt, mut deal) in attempts {
-        let first = world.nodes.runtime.block_on(attempt).expect("the client does not panic");
+        let first = world.nodes.finish(attempt).expect("the client does not panic");
         let is_repeated = first.is_transient();
         let response = if is_repeated { world.nodes.send(&request(&deal)) } else { first };
         if !response.is_ok() && response.body["code"] != REJECTED {

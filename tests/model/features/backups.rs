@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::calls::sink;
 use crate::nodes::{Nodes, output};
 use crate::operation::{Feature, Operation};
 use crate::world::{Backup, World};
@@ -12,7 +13,7 @@ pub const FEATURE: Feature = Feature {
             name: "backup",
             weight: 2,
             arguments: &[],
-            then: "erase write mend-clocks",
+            then: "erase write mend-clocks enrol",
             run: backup,
         },
         Operation {
@@ -22,7 +23,13 @@ pub const FEATURE: Feature = Feature {
             then: "write",
             run: restore,
         },
-        Operation { name: "pause", weight: 1, arguments: &[], then: "write delete", run: pause },
+        Operation {
+            name: "pause",
+            weight: 1,
+            arguments: &[],
+            then: "write delete effect-of-action",
+            run: pause,
+        },
         Operation {
             name: "resume",
             weight: 2,
@@ -69,6 +76,7 @@ fn restore(world: &mut World, _: &[&str]) {
         }
     }
     erased.iter().for_each(|name| world.note_erasure(name));
+    world.undone_calls.extend(lost.calls.into_values());
     world.feed.may_be_refused = true;
     world.nodes.start();
 }
@@ -102,10 +110,20 @@ fn pause(world: &mut World, _: &[&str]) {
     output(&mut world.nodes.stead(&["store", "detach"]));
     (world.expected.is_paused, world.feed.may_be_refused) = (true, true);
     world.nodes.start();
+    world.sink_at_pause = sink(world, "tokens");
 }
 
 fn resume(world: &mut World) {
     if std::mem::take(&mut world.expected.is_paused) {
+        for token in sink(world, "tokens") {
+            // A client's command still forwards.
+            if !world.sink_at_pause.contains(&token) && !token.starts_with("forward") {
+                world.violate(
+                    "a paused store sends nothing",
+                    &format!("{token} has reached the sink"),
+                );
+            }
+        }
         output(&mut world.nodes.stead(&["store", "resume"]));
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
+use stead_common::account::DropReason;
 
 use crate::clock::{HOUR_MS, milliseconds};
-use crate::expected::{Call, Duty, NEVER_MS};
+use crate::expected::{Call, Duty, NEVER_MS, Sender};
 use crate::nodes::{Request, text, words};
 use crate::operation::Argument::{Entity, OneOf};
 use crate::operation::{Feature, Invariant, Operation};
@@ -129,7 +130,7 @@ fn start_job(world: &mut World, arguments: &[&str]) {
     let (id, delay_ms) = (arguments[0], milliseconds(arguments[1]) as u64);
     let is_free = world.nodes.send(&Request::call("Jobs/Get", json!({"id": id}))).status == 404;
     let duty = if is_free { Duty::Must } else { Duty::May };
-    let call = Call { duty, ..witnessed(&format!("job/{id}")) };
+    let call = Call { duty, sender: Sender::Workflow, ..witnessed(&format!("job/{id}")) };
     let first = world.expect_call("job-first", call.clone());
     let second = world.expect_call("job-second", Call { delay_ms, ..call });
     if delay_ms >= HOUR_MS {
@@ -143,7 +144,18 @@ fn start_job(world: &mut World, arguments: &[&str]) {
 fn end_job(world: &mut World, arguments: &[&str]) {
     let (name, verb) = (format!("job/{}", arguments[0]), arguments[1]);
     world.nodes.post(&format!("/v1/entities/{name}:{verb}"), json!({}));
-    world.expected.calls_of(&name).for_each(Call::excuse);
+    let reason = match verb {
+        "cancel" => DropReason::Cancellation,
+        "terminate" => DropReason::Operator,
+        _ => DropReason::Erasure,
+    };
+    for call in world.expected.calls_of(&name) {
+        // The step after the sleep is not owed before the code has reached it.
+        if call.delay_ms > 0 {
+            call.excuse();
+        }
+        call.drop_for(reason);
+    }
     if let Some(backup) = world.backup.as_mut().filter(|_| verb == "erase") {
         backup.expected.calls_of(&name).for_each(Call::excuse);
     }
@@ -180,7 +192,7 @@ pub fn sink(world: &mut World, id: &str) -> BTreeSet<String> {
 fn delivered(world: &mut World) -> Vec<String> {
     retry_dead_letters(world);
     let applied = sink(world, "tokens");
-    let told: Vec<_> = world.witness.received("target").into_values().flatten().collect();
+    let told = world.witness.words("target");
     let mut faults = Vec::new();
     for (token, call) in world.expected.calls.clone() {
         let (Call { owner, made_at, delay_ms, duty, .. }, clock) = (&call, &world.nodes.clock);
@@ -190,7 +202,10 @@ fn delivered(world: &mut World) -> Vec<String> {
         let is_allowed = *duty != Duty::MustNot && clock.may_have_passed(*made_at, *delay_ms);
         let is_owed = *duty == Duty::Must && clock.is_due(*made_at, *delay_ms);
         if applied.contains(&token) && !is_allowed {
-            world.violate("no timer fires early or once cancelled", &format!("{token} has fired"));
+            world.violate(
+                "no call is made early, or once cancelled or skipped",
+                &format!("{token} was made"),
+            );
         } else if is_owed && !applied.contains(&token) {
             faults.push(format!("{token} has not reached the sink"));
         } else if is_owed && call.is_witnessed && !told.contains(&token) {

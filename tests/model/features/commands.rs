@@ -92,8 +92,8 @@ fn passivate(world: &mut World, arguments: &[&str]) {
 }
 
 /// Gives background work time. No expectation depends on how far that gets.
-fn wait(_: &mut World, arguments: &[&str]) {
-    std::thread::sleep(Duration::from_millis(milliseconds(arguments[0]) as u64));
+pub fn wait(world: &mut World, arguments: &[&str]) {
+    world.nodes.wait(Duration::from_millis(milliseconds(arguments[0]) as u64));
 }
 
 fn stored_states(world: &mut World) -> Vec<String> {

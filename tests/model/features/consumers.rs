@@ -46,16 +46,18 @@ pub const FEATURE: Feature = Feature {
         ("hold-consumers", "skip"),
         ("stop-broker", "start-broker"),
     ],
-    calm: |world| {
-        free(world);
-        start_broker(world);
-    },
+    calm,
     invariants: &[
         Invariant { name: "consumers get each event in order", check: consumed },
         Invariant { name: "topics get each event in order", check: published },
         Invariant { name: "no group is stuck or has a gap", check: up_to_date },
     ],
 };
+
+pub fn calm(world: &mut World) {
+    free(world);
+    start_broker(world);
+}
 
 fn hold(world: &mut World, arguments: &[&str]) {
     let gate = if arguments[0] == "stall" { Gate::Stalling } else { Gate::Refusing };
@@ -79,6 +81,7 @@ fn skip(world: &mut World, _: &[&str]) {
             let Some(word) = world.witness.testimony().refused(group, id, seq) else { continue };
             let body = json!({"group": group, "entityId": id, "seq": seq});
             let response = world.nodes.post("/v1/consumers:skipEvent", body);
+            world.skipped_events += u64::from(response.is_ok());
             if response.is_ok() || response.is_repeated {
                 world.witness.testimony().receive(group, id, &word);
             }
@@ -134,7 +137,7 @@ fn published(world: &mut World) -> Vec<String> {
     faults
 }
 
-fn up_to_date(world: &mut World) -> Vec<String> {
+pub fn up_to_date(world: &mut World) -> Vec<String> {
     super::views::skip_poison(world, &[]);
     let is_late = |group: &&Value| {
         let has_work = number(&group["behind"]) > 0 || !items(&group["laggards"]).is_empty();

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `first` | it lacks the group `ledger/late` |
 //! | `same1` to `same3` | only in their digests |
-//! | `newer` | events have one more field, cards expire later, and a view has another version |
+//! | `newer` | events have one more field, cards expire later, a view has another version, and there are more `targets` |
 //! | `bare` | it lacks the consumers and three views |
 
 use std::fs::File;
@@ -18,7 +18,7 @@ use stead_tests::{files, together};
 use crate::nodes::{Request, items, text};
 use crate::operation::Argument::OneOf;
 use crate::operation::{Feature, Operation};
-use crate::world::World;
+use crate::world::{TOPICS, World};
 
 const DEPLOYS: &str = "compatible code deploys";
 /// The differences between the variants break these rules, and poison breaks the last.
@@ -103,7 +103,7 @@ fn upload(world: &mut World, variant: &str) -> String {
 fn request(world: &mut World, variant: &str, canary: Value) {
     let origin = &world.witness.origin;
     let mut allow = vec![format!("http={origin}"), format!("setting=WITNESS={origin}")];
-    allow.extend(["ledger", "note", "tokens"].map(|topic| format!("topic={topic}")));
+    allow.extend(TOPICS.map(|topic| format!("topic={topic}")));
     allow.extend(allowed(world).iter().map(|rule| format!("change={rule}")));
     let mut modules = vec![upload(world, variant)];
     // The first revision has it, so that no rollback takes it away.
@@ -165,7 +165,7 @@ fn deploy_quickly(world: &mut World, _: &[&str]) {
     }
 }
 
-fn canary(world: &mut World, arguments: &[&str]) {
+pub fn canary(world: &mut World, arguments: &[&str]) {
     if world.expected.code != arguments[0] {
         request(world, arguments[0], json!({"percents": [arguments[1], 100]}));
     }
@@ -188,7 +188,10 @@ fn rollback(world: &mut World, _: &[&str]) {
 fn calm(world: &mut World) {
     promote(world);
     let expected = &world.expected;
-    if expected.known().any(|it| it.0.starts_with("log/") && it.1.life.newer_events > 0) {
+    let has_newer_events = expected
+        .known()
+        .any(|(name, entity)| name.starts_with("log/") && entity.life.newer_events > 0);
+    if has_newer_events || expected.needs_newer_code {
         deploy(world, &["newer"]);
     } else if expected.code == "bare" || expected.code == "first" && expected.late_since.is_some() {
         deploy(world, &["same1"]);

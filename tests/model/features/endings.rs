@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use stead_common::account::DropReason;
 use stead_tests::endings::marks::bytes_below;
 
 use crate::clock::{AWAITED_MS, milliseconds};
@@ -60,7 +61,7 @@ fn delete(world: &mut World, arguments: &[&str]) {
         }
     }
     world.expected.entity(name).end_life(world.step, at);
-    world.expected.cancel_timers(name, &world.nodes.clock);
+    world.expected.drop_timers(name, DropReason::Deletion, &world.nodes.clock);
 }
 
 fn expire(world: &mut World, arguments: &[&str]) {

@@ -75,7 +75,12 @@ pub const FEATURE: Feature = Feature {
     invariants: &[Invariant { name: "the log reports no damage", check: quiet_log }],
 };
 
-pub fn restart(world: &mut World, how: &str) {
+fn restart(world: &mut World, how: &str) {
+    world.nodes.read_metrics();
+    restart_at_once(world, how);
+}
+
+pub fn restart_at_once(world: &mut World, how: &str) {
     world.nodes.stop(world.step as usize % world.nodes.all.len(), how);
     world.nodes.start();
 }
@@ -85,9 +90,10 @@ fn kill_during(world: &mut World, arguments: &[&str]) {
     let call = Call { owner: arguments[0].into(), is_witnessed: true, ..Call::default() };
     let orders = [format!("effect {}", world.expect_call("effect", call))];
     let command = world.prepare(arguments[0], vec![world.mark(0)], &orders);
+    world.nodes.read_metrics();
     let attempt = world.nodes.launch(&command.request);
     std::thread::sleep(Duration::from_millis(milliseconds(arguments[1]) as u64));
-    restart(world, "kill");
+    restart_at_once(world, "kill");
     world.complete(command);
     world.nodes.runtime.block_on(attempt).expect("the client does not panic");
 }
@@ -108,6 +114,7 @@ fn join(world: &mut World, arguments: &[&str]) {
 
 fn leave(world: &mut World, arguments: &[&str]) {
     if world.nodes.all.len() > 1 {
+        world.nodes.read_metrics();
         world.nodes.stop(0, arguments[0]);
         world.nodes.all.remove(0);
     }

@@ -31,20 +31,16 @@ pub const FEATURE: Feature = Feature {
 fn read(world: &mut World) {
     let (feed, admin) = (&mut world.feed, &world.nodes.host().admin);
     let path = format!("/v1/feed?from={}", feed.position.as_deref().unwrap_or("beginning"));
-    let is_refused = world.nodes.runtime.block_on(async {
-        let mut lines = admin.lines(&path, &[]).await;
-        let mut is_refused = lines.status.is_client_error();
-        while let Ok(Some(line)) =
-            tokio::time::timeout(SILENCE * (1 + feed.misses), lines.next()).await
-        {
-            if let Some(data) = line.strip_prefix("data:") {
-                let message: Value = serde_json::from_str(data).unwrap_or_default();
-                is_refused |= message["code"] == "out_of_range";
-                receive(feed, &message);
-            }
+    let mut lines = world.nodes.finish(admin.lines(&path, &[]));
+    let mut is_refused = lines.status.is_client_error();
+    let silence = SILENCE * (1 + feed.misses);
+    while let Some(Some(line)) = world.nodes.finish_within(silence, lines.next()) {
+        if let Some(data) = line.strip_prefix("data:") {
+            let message: Value = serde_json::from_str(data).unwrap_or_default();
+            is_refused |= message["code"] == "out_of_range";
+            receive(feed, &message);
         }
-        is_refused
-    });
+    }
     if is_refused {
         feed.position = None;
         if !feed.may_be_refused {

@@ -1,9 +1,10 @@
 //! The position of a subscription: a broker that loses it, and operators who move it.
 
 use serde_json::{Value, json};
+use stead_common::account::DropReason;
 use stead_tests::nats::STREAM;
 
-use crate::expected::{Call, Duty};
+use crate::expected::{Call, Duty, Sender};
 use crate::nodes::{Request, text, words};
 use crate::operation::Argument::OneOf;
 use crate::operation::{Feature, Invariant, Operation};
@@ -82,7 +83,10 @@ fn skip(world: &mut World) {
     publish(world, duty);
     move_to(world, "to", &json!("END"));
     for token in published(world) {
-        world.expected.calls.entry(token).or_default().excuse();
+        let call = world.expected.calls.entry(token).or_default();
+        call.sender = Sender::Broker;
+        call.is_accountable = true;
+        call.drop_for(DropReason::Operator);
     }
 }
 

@@ -63,8 +63,7 @@ pub fn read_fresh(world: &mut World, name: &str, mark: &str) {
         return;
     }
     let asked = world.nodes.launch(&Request::call(&format!("{view}/GetFresh"), json!({"id": id})));
-    let waited = async { tokio::time::timeout(Duration::from_secs(1), asked).await };
-    let Ok(Ok(row)) = world.nodes.runtime.block_on(waited) else { return };
+    let Some(Ok(row)) = world.nodes.finish_within(Duration::from_secs(1), asked) else { return };
     // The other views are not always deployed.
     let is_absent = row.status == 404 && ["log", "card"].contains(&kind.journal);
     let is_stale = row.is_ok() && !text(&row.body["newest"]).contains(mark);

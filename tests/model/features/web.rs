@@ -2,14 +2,14 @@
 
 use std::io::Write;
 use std::net::TcpStream;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use stead_registry::static_folder::{PackedFile, section};
-use stead_tests::eventually::back_off;
 
 use super::calls::sink;
 use crate::nodes::text;
 use crate::operation::{Feature, Invariant};
+use crate::tokens::{USUAL_CALLER, bearer};
 use crate::world::World;
 
 const FILES: &str = "static files are those of the live revision";
@@ -33,7 +33,8 @@ pub fn leave_between_writes(world: &mut World) {
     let address = world.nodes.host().services.address();
     let mut client = TcpStream::connect(address).expect("the node listens");
     let head = format!(
-        "host: {address}\r\ncontent-type: application/json\r\ncontent-length: {}",
+        "host: {address}\r\nauthorization: {}\r\ncontent-type: application/json\r\ncontent-length: {}",
+        bearer(USUAL_CALLER),
         body.len()
     );
     write!(client, "POST {path} HTTP/1.1\r\n{head}\r\n\r\n{body}").expect("the node reads");
@@ -54,7 +55,7 @@ fn arrives(world: &mut World, id: &str, token: &str) -> bool {
         if start.elapsed() > world.patience {
             return false;
         }
-        world.nodes.runtime.block_on(back_off(start));
+        world.nodes.wait(Duration::from_millis(100));
     }
     true
 }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use stead_common::account::DropReason;
 
-use crate::expected::Call;
+use crate::expected::{Call, Sender};
 use crate::nodes::{Request, number, text};
 use crate::operation::Argument::OneOf;
 use crate::operation::{Feature, Invariant, Operation};
@@ -38,7 +39,10 @@ pub const FEATURE: Feature = Feature {
 
 fn start_saga(world: &mut World, arguments: &[&str]) {
     world.witness.testimony().target = Gate::Refusing;
-    let id = world.expect_call("saga", Call { is_witnessed: true, ..Call::default() });
+    let id = world.expect_call(
+        "saga",
+        Call { is_witnessed: true, sender: Sender::Workflow, ..Call::default() },
+    );
     let start = Request::call("Sagas/Start", json!({"id": id, "way": arguments[0]}));
     world.nodes.send(&Request { key: Some(id), ..start });
 }
@@ -60,7 +64,9 @@ fn act(world: &mut World, arguments: &[&str]) {
             .iter()
             .any(|it| it["json"]["reason"] == reason || it["json"]["message"] == reason);
         if !["retry", "resume"].contains(&verb) && (is_stored || response.is_transient()) {
-            world.allow_call(id);
+            let reason =
+                if verb == "cancel" { DropReason::Cancellation } else { DropReason::Operator };
+            world.call(id).drop_for(reason);
         }
         // One that is being undone accepts a cancellation, and ignores it.
         if response.is_ok() && !is_stored && verb != "cancel" {
@@ -97,7 +103,7 @@ fn list_agrees(world: &mut World) -> Vec<String> {
     let name = |it: &Value| format!("{}/{}", text(&it["journal"]), text(&it["id"]));
     let rows = world.nodes.list("/v1/workflows?pageSize=1000", "workflows");
     let listed: BTreeMap<_, _> = rows.iter().map(|it| (name(it), text(&it["state"]))).collect();
-    let entities = ["job", "saga"].map(|of| {
+    let entities = ["job", "saga", "talk", "listener", "child"].map(|of| {
         world.nodes.list(&format!("/v1/entities?entityType={of}&pageSize=1000"), "entities")
     });
     let folded = |it: &Value| Some((name(it), state_of(&world.stored_events(&name(it)))?));

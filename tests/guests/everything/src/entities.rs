@@ -5,10 +5,12 @@ use std::time::Duration;
 use stead_sdk::durable_stream::Stream;
 use stead_sdk::{Call, Context, Ctx, EventSourced, Events, Outcome, Rejection, Value, Workflow};
 
+use crate::api::{AddedClient, Booking, Desks, DesksClient, ListenersClient, TalksClient};
 use crate::api::{Cards, Files, Jobs, Ledgers, Logs, Notes, Sinks, Traces};
 use crate::api::{CardsClient, FilesClient, LedgersClient, LogsClient, NotesClient, TracesClient};
 use crate::api::{Command, Found, Key, Marks, PacedClient, Plan, SinksClient, TargetClient, Token};
 use crate::crowd::crowd;
+use crate::talks::plan_of;
 use crate::variant::is;
 
 /// Calls the service that handles the command.
@@ -53,6 +55,25 @@ fn obey<E: 'static>(
                 token: token.into(),
                 is_witnessed: true,
             })),
+            ("crawl", rest) => {
+                let (id, token) = first_word(rest);
+                let token = Token { id: id.into(), token: token.into(), is_witnessed: false };
+                ctx.effect(PacedClient::crawl(token));
+            }
+            ("book", rest) => {
+                let (show, token) = first_word(rest);
+                let booking =
+                    Booking { id: token.into(), token: token.into(), seats: 2, show: show.into() };
+                ctx.effect(DesksClient::book(booking));
+            }
+            ("added", token) => {
+                let token = Token { id: String::new(), token: token.into(), is_witnessed: true };
+                ctx.effect(AddedClient::pass(token));
+            }
+            ("signal", token) => {
+                ctx.effect(ListenersClient::start(plan_of(token, "listen")));
+                ctx.effect(ListenersClient::hear(Key { id: token.into() }));
+            }
             ("cause", token) => ctx.effect(TargetClient::cause(Token {
                 id: command.marks.clone(),
                 token: token.into(),
@@ -178,6 +199,31 @@ impl Sinks for Page {
 
     fn get(&self, ctx: &mut Context<Self>, _: Key) -> Outcome<Self, Found> {
         ctx.reply(Found { marks: self.0.marks.clone(), ..Found::default() })
+    }
+}
+
+impl Desks for Page {
+    fn book(&self, ctx: &mut Context<Self>, booking: Booking) -> Outcome<Self, Found> {
+        emit(ctx, &booking.token, 0);
+        for seat in 0..booking.seats {
+            ctx.together(DesksClient::hold(Booking {
+                id: format!("seat{seat}"),
+                ..booking.clone()
+            }));
+        }
+        ctx.effect(put(&booking.token, true));
+        ctx.reply(Found::default())
+    }
+
+    fn hold(&self, ctx: &mut Context<Self>, booking: Booking) -> Outcome<Self, Found> {
+        emit(ctx, &booking.token, 0);
+        ctx.reply(Found::default())
+    }
+
+    fn call_back(&self, ctx: &mut Context<Self>, key: Key) -> Outcome<Self, Found> {
+        emit(ctx, &key.id, 0);
+        ctx.effect(TalksClient::hear(key));
+        ctx.reply(Found::default())
     }
 }
 

@@ -2,8 +2,10 @@
 
 mod crowd;
 mod entities;
+mod members;
 mod readers;
 mod sagas;
+mod talks;
 mod variant;
 
 #[allow(dead_code)]
@@ -19,6 +21,7 @@ use entities::{Job, Note, Page};
 use readers::{Fold, KeepingFold, Reporter};
 use stead_sdk::EntityType;
 use stead_sdk::web::HandlerType;
+use talks::Talk;
 use variant::is;
 
 /// Not made by `export!`, since the variants differ in their services.
@@ -40,6 +43,12 @@ impl stead_sdk::__private::Module for Module {
             EntityType::value(Cards::<Note>(), "card").expire_after(idle),
             EntityType::workflow(Jobs::<Job>(), "job").retention(Duration::from_secs(1)),
             EntityType::workflow(api::Sagas::<sagas::Saga>(), "saga"),
+            EntityType::workflow(api::Talks::<Talk>(), "talk"),
+            EntityType::workflow(api::Listeners::<Talk>(), "listener"),
+            EntityType::workflow(api::Children::<Talk>(), "child")
+                .retention(Duration::from_secs(1)),
+            EntityType::event_sourced(api::Desks::<Page>(), "desk"),
+            EntityType::event_sourced(api::Members::<members::Member>(), "member"),
             EntityType::event_sourced(Sinks::<Page>(), "sink").share(8),
             EntityType::action(Target::<Reporter>()),
             EntityType::action(api::Paced::<Reporter>()),
@@ -57,6 +66,12 @@ impl stead_sdk::__private::Module for Module {
         }
         if !is("bare") && !is("first") {
             types.push(EntityType::action(LateReader::<Reporter>()));
+        }
+        if is("newer") {
+            types.push(EntityType::action(api::NewerClub::<Reporter>()));
+            types.push(EntityType::action(api::Added::<Reporter>()));
+        } else if !is("bare") {
+            types.push(EntityType::action(api::Club::<Reporter>()));
         }
         types
     }

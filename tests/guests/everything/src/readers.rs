@@ -4,8 +4,8 @@ use stead_sdk::web::{Handler, Request, Responded, Response};
 use stead_sdk::{Action, Change, Context, Deleted, Deletion, Events, HttpRequest, Outcome};
 use stead_sdk::{Call, Code, Rejection, View, reject};
 
+use crate::api::{Added, Key, SinksClient};
 use crate::api::{Found, LateReader, Marks, Paced, Readers, Row, Target, TargetClient, Token};
-use crate::api::{Key, SinksClient};
 use crate::entities::{Event, put};
 
 fn last(event: &Marks) -> &str {
@@ -23,7 +23,7 @@ fn origin(ctx: &Context<Reporter>) -> String {
     format!("{},{}", of("ce-subject"), of("ce-sequence"))
 }
 
-fn tell(ctx: &mut Context<Reporter>, reader: &str, word: &str) -> Result<(), Rejection> {
+pub fn tell(ctx: &mut Context<Reporter>, reader: &str, word: &str) -> Result<(), Rejection> {
     let url = format!("{}/{reader},{},{word}", ctx.setting("WITNESS")?, origin(ctx));
     // The error of a request may name its URL, and the host stores errors.
     if !ctx.fetch(HttpRequest::get(url)).is_ok_and(|response| response.is_ok()) {
@@ -107,13 +107,24 @@ impl Paced for Reporter {
         tell(ctx, "paced", &token)?;
         ctx.forward(put(&token, false).with_idempotency_key(&token))
     }
+
+    fn crawl(&self, ctx: &mut Context<Self>, Token { token, .. }: Token) -> Outcome<Self, Found> {
+        tell(ctx, "target", &token)?;
+        ctx.forward(put(&token, false).with_idempotency_key(&token))
+    }
+}
+
+impl Added for Reporter {
+    fn pass(&self, ctx: &mut Context<Self>, token: Token) -> Outcome<Self, Found> {
+        ctx.forward(put(&token.token, token.is_witnessed).with_idempotency_key(&token.token))
+    }
 }
 
 impl Readers for Reporter {
     fn ledger(&self, ctx: &mut Context<Self>, event: Marks) -> Outcome<Self, ()> {
         // The first mark of a step also causes a call, with the key that the manual advises.
         if let Some(step) = event.marks.strip_prefix("mk").and_then(|it| it.strip_suffix("x0z")) {
-            let key = origin(ctx);
+            let key = ctx.command_id().to_owned();
             ctx.call(put(&format!("consumed{step}"), false).with_idempotency_key(&key))?;
         }
         report(ctx, "ledger/reader", last(&event))
