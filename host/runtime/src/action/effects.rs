@@ -156,10 +156,10 @@ impl Inner {
     /// An attempt, with the key that the outbox gives the later ones. An error means that the effect is not over.
     async fn attempt(&self, request: &Request, id: EffectId, call: &Call) -> Result<(), Status> {
         let called = async {
-            if self.entities.upgrade().is_some_and(|entities| entities.are_effects_paused()) {
-                return Err(Status::wait("the store is paused", Duration::ZERO));
-            }
             if let Some(entities) = self.entities.upgrade() {
+                if entities.are_effects_paused() {
+                    return Err(Status::wait("the store is paused", Duration::ZERO));
+                }
                 entities.check_effect_order(call)?;
             }
             let until = clock::now() + EFFECT_TIMEOUT_DEFAULT;
