@@ -30,6 +30,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::driver::{DrivenWork, WorkDriver, WorkKind};
 use crate::entity::follow_up::FollowUp;
 use crate::limiter::EffectTurn;
+use crate::limits::WAITING_EFFECTS_MAX;
 use crate::outbox::effect::{EffectBatch, PendingEffect};
 use crate::outbox::shard::ShardLoading;
 use stead_common::Fence;
@@ -94,6 +95,10 @@ pub(crate) fn take(
     if shard.is_leaving || outbox.is_paused() || (!has_room || skips) && receivers.is_empty() {
         let loading = shard.loading.get_or_insert_with(|| ShardLoading::from(first));
         loading.skip(first, journal, Some(commit.clone()));
+        if outbox.is_paused() && state.untried_steps.len() < WAITING_EFFECTS_MAX {
+            let steps = effects.iter().filter(|effect| effect.call.result_to.is_some());
+            state.untried_steps.extend(steps.map(|step| (step.id, fence.epoch)));
+        }
         drop(state);
         outbox.signals.load.notify_one();
         return receivers;

@@ -22,7 +22,7 @@ pub enum EffectTurn {
     Granted(EffectId, LimitPermit),
     /// The limit or the clock has changed, so these must queue again.
     Dismissed(Vec<EffectId>),
-    /// This call of a workflow may be the first in its line now.
+    /// This effect starts again: it is the first in its workflow's line, or must queue again.
     Next(EffectId),
 }
 

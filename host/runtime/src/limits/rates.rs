@@ -43,7 +43,7 @@ pub const LIMIT_EFFECTS_AT_ONCE_MAX: u64 = 256;
 pub const LIMIT_EFFECTS_BYTES_MAX: usize = 32 * MIB;
 /// Effects that wait for limits, of which a node keeps only the ids. Further ones count as effects in memory.
 pub const WAITING_EFFECTS_MAX: usize = 400_000;
-/// Waiting calls of workflows that a node reads from the store at the same time.
+/// Waiting effects that a node reads from the store at the same time, in order to start them again.
 pub const WAITING_EFFECTS_READ_AT_ONCE_MAX: usize = 16;
 /// The steps of a cancelled workflow that stop waiting at once. Further ones end when their turn comes.
 pub const STEPS_WITHDRAWN_AT_ONCE_MAX: usize = 4_096;

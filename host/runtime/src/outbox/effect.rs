@@ -51,6 +51,7 @@ pub(super) struct OfferedResult {
 pub(super) struct WaitingEffect {
     pub(super) fence: Fence,
     pub(super) bytes: usize,
+    pub(super) is_step: bool,
     pub(super) tries: u32,
     pub(super) is_new: bool,
     pub(super) waiting_command: Option<oneshot::Sender<()>>,

@@ -214,6 +214,7 @@ fn add(outbox: &Arc<Outbox>, state: &mut State, row: OutboxRow, epoch: Epoch) {
     let is_asked_for = row.error.kind == stead_journal::FailureKind::RetryAfter;
     let longest = if is_asked_for { limits::RETRY_AFTER_MAX } else { limits::EFFECT_BACKOFF_MAX };
     let mut effect = PendingEffect::read(row, fence);
+    effect.is_new = state.untried_steps.remove(&(effect.id, epoch));
     outbox.join_line(&mut effect);
     state.remember(&effect);
     if wait.is_zero() {

@@ -81,6 +81,8 @@ pub(super) struct State {
     pub(super) waiting: BTreeMap<EffectId, WaitingEffect>,
     /// Known effects that wait or have waited on purpose, so their age shows no fault.
     pub(super) expected: BTreeSet<EffectId>,
+    /// Steps that were stored during a pause. Nobody has called them, so a cancellation can withdraw them.
+    pub(super) untried_steps: HashSet<(EffectId, Epoch)>,
 }
 
 #[derive(Clone, Copy, Default)]

@@ -37,12 +37,13 @@ impl Outbox {
         self.wait(effect, None);
     }
 
-    /// Has waiting effects queue again. The calls of workflows keep their places meanwhile.
+    /// Has waiting effects queue again. The calls of workflows keep their places meanwhile, and steps stay
+    /// known as untried.
     pub(super) fn requeue(&self, ids: &[EffectId]) {
         let mut others = Vec::new();
         for &id in ids {
             match self.state.lock().waiting.get_mut(&id) {
-                Some(waiting) if waiting.places.is_some() => {
+                Some(waiting) if waiting.places.is_some() || waiting.is_step => {
                     waiting.ticket = None;
                     self.workflow_lines.wake(id);
                 }
@@ -79,8 +80,9 @@ impl Outbox {
             places.wake_when_first();
         }
         let bytes = call.size();
+        let is_step = call.result_to.is_some();
         let waiting =
-            WaitingEffect { fence, bytes, tries, is_new, waiting_command, ticket, places };
+            WaitingEffect { fence, bytes, is_step, tries, is_new, waiting_command, ticket, places };
         state.waiting.insert(id, waiting);
         self.count_known(&state);
     }
