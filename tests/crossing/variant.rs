@@ -55,3 +55,8 @@ pub async fn compile_all() {
         variant.upload(&host).await;
     }
 }
+
+#[tokio::test]
+async fn the_host_takes_every_variant() {
+    compile_all().await;
+}
