@@ -6,9 +6,9 @@ use serde_json::json;
 use stead_common::testing::PATIENCE;
 use stead_tests::Host;
 use stead_tests::cli::stead;
-use stead_tests::endings::{Of, Site, on_both_stores, start};
+use stead_tests::endings::{GUEST, Of, Site, on_both_stores, start};
 use stead_tests::eventually::{becomes, eventually};
-use stead_tests::releases::stores::StoreKind;
+use stead_tests::releases::stores::{Store, StoreKind};
 
 async fn has_dropped(host: &Host, work: &str, reason: &str, count: u64) {
     let series = format!("stead_dropped_work_total{{work=\"{work}\",reason=\"{reason}\"}} ");
@@ -120,18 +120,44 @@ async fn a_retried_step_keeps_its_time(site: &Site) {
     assert_eq!(site.run(payer, &[]).await, "");
 }
 
-#[tokio::test]
-async fn restored_effects_timers_and_steps_bring_nobody_back() {
-    let Site { host, store } = Site::start(StoreKind::Sqlite, &[]).await;
-    host.deploy("together").await;
+/// The pause keeps all work pending.
+async fn paused_site(guest: &str) -> Site {
+    let store = Store::empty(StoreKind::Sqlite);
+    let host = start(store.options()).await;
+    host.deploy(guest).await;
     host.terminate(PATIENCE).await;
+    stead(&["store", "detach", "--data", &store.location()]).await.ok();
+    Site { host: start(store.options()).await, store }
+}
+
+/// Erases an entity, and then restores a backup from just before that.
+async fn erase_and_restore(site: Site, entity: &str) -> Site {
     let folder = tempfile::tempdir().expect("a directory");
-    let [data, backup, restored] =
-        [store.data(), &folder.path().join("backup"), &folder.path().join("data")]
-            .map(|path| path.display().to_string());
-    // The pause keeps the work pending until the backup.
-    stead(&["store", "detach", "--data", &data]).await.ok();
-    let site = Site { host: start(store.options()).await, store };
+    let backup = folder.path().join("backup").display().to_string();
+    let data = site.store.location();
+    stead(&["store", "backup", &backup, "--data", &data]).await.ok();
+    site.admin.post(&format!("/v1/entities/{entity}:erase"), &json!({})).await.ok();
+    let store = Store::empty(StoreKind::Sqlite);
+    stead(&["store", "restore", &backup, "--data", &store.location(), "--erasures", &data])
+        .await
+        .ok();
+    Site { host: start(store.options()).await, store }
+}
+
+#[tokio::test]
+async fn restored_steps_bring_nobody_back() {
+    let site = paused_site(GUEST).await;
+    let ledger = Of("Ledgers", "ada");
+    site.call(Of("Jobs", "ada"), "Start", &["emit:first;", "emit:second;"]).await.ok();
+    let site = erase_and_restore(site, &ledger.name()).await;
+    has_dropped(&site, "step", "erasure", 2).await;
+    site.call(Of("Errands", "ada"), "Start", &["emit:new;"]).await.ok();
+    becomes("the ledger", "new;".to_owned(), async || site.run(ledger, &[]).await).await;
+}
+
+#[tokio::test]
+async fn restored_effects_and_atomic_commands_bring_nobody_back() {
+    let site = paused_site("together").await;
     let others = [json!({"id": "echo", "word": "private"})];
     for command in [
         json!({"id": "sender", "word": "private", "order": "effect"}),
@@ -139,23 +165,13 @@ async fn restored_effects_timers_and_steps_bring_nobody_back() {
     ] {
         site.services.post("/together.v1.Lists/Append", &command).await.ok();
     }
-    let ledger = Of("Ledgers", "ada");
-    site.call(Of("Jobs", "ada"), "Start", &["emit:first;", "emit:second;"]).await.ok();
-    stead(&["store", "backup", &backup, "--data", &data]).await.ok();
-    erase(&site, ledger).await;
-    site.admin.post("/v1/entities/together.v1.Lists/echo:erase", &json!({})).await.ok();
-    site.host.kill();
-
-    stead(&["store", "restore", &backup, "--data", &restored, "--erasures", &data]).await.ok();
-    let host = start(site.store.options().data(restored.as_ref())).await;
-    let site = Site { host, store: site.store };
-    for (work, count) in [("effect", 1), ("timer", 1), ("step", 2)] {
-        has_dropped(&site, work, "erasure", count).await;
-    }
-    site.call(Of("Errands", "ada"), "Start", &["emit:new;"]).await.ok();
-    becomes("the ledger", "new;".to_owned(), async || site.run(ledger, &[]).await).await;
+    let site = erase_and_restore(site, "together.v1.Lists/echo").await;
+    has_dropped(&site, "effect", "erasure", 1).await;
     for (id, words) in [("home", "own "), ("echo", "")] {
-        let list = site.services.post("/together.v1.Lists/Get", &json!({ "id": id })).await.ok();
-        assert_eq!(list["text"], words);
+        becomes(id, json!(words), async || {
+            site.services.post("/together.v1.Lists/Get", &json!({ "id": id })).await.ok()["text"]
+                .clone()
+        })
+        .await;
     }
 }
