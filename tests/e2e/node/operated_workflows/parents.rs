@@ -23,7 +23,7 @@ async fn a_child_outlasts_its_retention_while_its_parent_waits_for_another() {
     call(&host, "Rounds/Start", json!({"id": "slow", "orders": ["signal"]})).await;
     start(&host, "a", &["spawn quick", "await slow", "await quick"]).await;
     becomes("the expiry waits", true, async || {
-        host.stead(&["store", "usage"]).await.ok().stdout.contains("may still need their results")
+        host.stead(&["store", "usage"]).await.ok().stderr.contains("may still need their results")
     })
     .await;
     let host = &host.kill_and_restart().await;
@@ -35,7 +35,7 @@ async fn a_child_outlasts_its_retention_while_its_parent_waits_for_another() {
 #[tokio::test]
 async fn a_parent_learns_that_its_child_was_erased() {
     let host = &Host::with_guest(GUEST).await;
-    start(host, "a", &["child b", "pass charge", "signal"]).await;
+    start(host, "a", &["child b", "pass charge", "sleep"]).await;
     becomes("the child's step", json!("SUCCEEDED"), async || {
         host.admin.get("/v1/workflows/child/b").await.json()["steps"][0]["state"].clone()
     })
