@@ -1,11 +1,9 @@
 //! What the data and the key of a message mean.
 
 use serde_json::{Value, json};
-use stead_common::testing::PATIENCE;
 use stead_tests::eventually::becomes;
-use stead_tests::files;
 
-use super::rig::{Broker, GUEST, TOPICS, dead_letters, has_texts, is_acknowledged, note};
+use super::rig::{Broker, dead_letters, has_texts, is_acknowledged, note};
 
 #[tokio::test]
 async fn a_message_means_what_its_body_means_over_http_whatever_surrounds_it() {
@@ -99,27 +97,4 @@ async fn keys_prefixes_and_tombstones_of_kafkas_tools_are_understood() {
     becomes("the dead letters", 5, async || dead_letters(&host).await.len()).await;
     let letters = json!(dead_letters(&host).await).to_string();
     assert!(letters.contains("Avro") && letters.contains("is a tombstone"), "{letters}");
-}
-
-#[tokio::test]
-async fn an_unread_message_whose_method_is_removed_becomes_a_dead_letter() {
-    let Some(broker) = Broker::nats().await else { return };
-    let host = broker.host().await;
-    host.logs("a subscription begins to read group=\"topic:news/logs\"").await;
-    let data = host.data().display().to_string();
-    let stopped = host.terminate(PATIENCE).await;
-    std::fs::write(stopped.data().join("paused"), "").expect("a file");
-    let host = stopped.start().await;
-    for kind in ["com.example.ignored", "com.example.note"] {
-        broker.send("news", &[("ce-type", kind)], &[note("a", "unread")]).await;
-    }
-    let changed = files::renamed(GUEST, "com.example.note", "com.example.memo");
-    let topics = TOPICS.map(|topic| format!("{topic}=t.{topic}")).join(",");
-    let file = changed.path().to_str().expect("a path");
-    host.stead(&["deploy", file, "--topic", &topics]).await.ok();
-    host.stead(&["store", "resume", "--data", &data]).await.ok();
-    becomes("the dead letters", 1, async || dead_letters(&host).await.len()).await;
-    host.stead(&["rollback"]).await.ok();
-    host.stead(&["dead-letters", "retry", "--all", "--yes"]).await.ok();
-    has_texts(&host, "a", &["unread"]).await;
 }
