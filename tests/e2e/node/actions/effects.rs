@@ -128,6 +128,16 @@ async fn an_erasure_names_the_effects_of_an_action_that_has_called_the_entity() 
 }
 
 #[tokio::test]
+async fn the_announced_effects_of_an_action_that_crashes_are_named_and_do_not_start() {
+    let (host, provider) = start().await;
+    let order = json!({"id": "ada", "tenant": "announces"});
+    host.services.post("/rates.v1.Payments/Relay", &order).await.refused(500, "internal");
+    let logs = host.stead(&["logs"]).await.ok().stdout;
+    assert!(logs.contains("its effects for rates.v1.Payments/Free are dropped"), "{logs}");
+    assert_eq!(provider.ids(""), [""; 0]);
+}
+
+#[tokio::test]
 async fn a_paused_store_keeps_the_effects_of_actions_and_replicated_entities() {
     let (original, provider) = start().await;
     let [data, backup, copy] =

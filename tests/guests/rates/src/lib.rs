@@ -65,6 +65,12 @@ impl Payments for Payer {
         match order.tenant.as_str() {
             "writes" => ctx.call(ShopsClient::note(shop))?,
             "erases" => ctx.call(close)?,
+            // As an action in TypeScript or Python announces an effect.
+            "announces" => {
+                let announcement = "Effect/rates.v1.Payments/Free";
+                let _task = ctx.start_call(Call::<()>::new("stead.Host", announcement, &order));
+                panic!("after an effect");
+            }
             "waits" => {
                 ctx.effect_sync(call(order));
                 return ctx.reply(());
