@@ -76,6 +76,10 @@ pub async fn run(node: &RetentionNode, address: &Address) -> Result<Erased, Call
         ending::complete_erasure(&mut write);
         EndedTimers::read(journal, &mut write).await?;
         timers = u64::from(write.dropped_timers);
+        if journal.workflow(address).await.is_ok_and(|row| row.is_some()) {
+            // The timers of a workflow are its waits, such as the backoff of a step that is counted itself.
+            write.dropped_timers = 0;
+        }
         // Damaged events must not keep a workflow from being erased.
         let undone = workflow::undone_by_erasure(journal, address).await.unwrap_or_default();
         held.store(write).await?;
