@@ -19,8 +19,8 @@ use stead_common::failure_rule::retry_pause;
 use stead_common::telemetry::ResultLabels;
 use stead_common::{Fence, Status, clock};
 use stead_journal::{AttemptError, DueTimer, ShardChange, ShardWrite};
-use stead_registry::Service;
 use stead_registry::kind::timer::has_run;
+use stead_registry::{Kind, Service};
 
 pub(super) async fn fire(
     commands: &Commands,
@@ -36,7 +36,7 @@ pub(super) async fn fire(
         return again(queue, timer, failures + 1);
     }
     let service = registry.live().by_journal(&timer.address.journal).cloned();
-    let limited = service.filter(|it| it.methods.values().any(|it| it.limit.is_some()));
+    let limited = service.filter(|service| has_limited_timers(service));
     // Until this entry's run or failure is stored, another entry of the timer would use up a permit in vain.
     let claim = limited.as_ref().map(|_| TimerClaim::take(queue, &timer));
     if matches!(claim, Some(None)) {
@@ -72,6 +72,11 @@ pub(super) async fn fire(
             failed(commands, queue, fence, timer, failures, &status).await;
         }
     }
+}
+
+/// The timers of a workflow name its START method, but they start nothing.
+fn has_limited_timers(service: &Service) -> bool {
+    service.kind != Kind::Workflow && service.methods.values().any(|method| method.limit.is_some())
 }
 
 /// Counts the timer against the limit of its method. At the limit it fails, because only then does its entity's expiry
