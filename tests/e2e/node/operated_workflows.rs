@@ -227,9 +227,9 @@ async fn a_cancellation_compensates_a_step_whose_result_is_a_dead_letter() {
 async fn a_workflow_that_cannot_be_loaded_is_listed_as_crashed_until_it_continues() {
     let host = &stead_tests::host::Options::default().argument("--effect-tries=1").start().await;
     host.deploy(GUEST).await;
-    start(host, "a", &["pass first", "child b", "sleep"]).await;
+    start(host, "a", &["child b", "sleep"]).await;
     lists(host, "", "a:running b:running").await;
-    let changed = files::renamed(GUEST, "Pass", "Walk");
+    let changed = files::renamed(GUEST, "Execute", "Perform");
     host.stead(&["deploy", changed.path().to_str().expect("a path"), "--force", "--verify=none"])
         .await
         .ok();
