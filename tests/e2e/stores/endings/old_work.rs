@@ -126,7 +126,7 @@ async fn paused_site(guest: &str) -> Site {
     let host = start(store.options()).await;
     host.deploy(guest).await;
     host.terminate(PATIENCE).await;
-    stead(&["store", "detach", "--data", &store.location()]).await.ok();
+    stead(&["store", "detach", "--data", &store.data().display().to_string()]).await.ok();
     Site { host: start(store.options()).await, store }
 }
 
@@ -134,13 +134,21 @@ async fn paused_site(guest: &str) -> Site {
 async fn erase_and_restore(site: Site, entity: &str) -> Site {
     let folder = tempfile::tempdir().expect("a directory");
     let backup = folder.path().join("backup").display().to_string();
-    let data = site.store.location();
+    let data = site.store.data().display().to_string();
     stead(&["store", "backup", &backup, "--data", &data]).await.ok();
     site.admin.post(&format!("/v1/entities/{entity}:erase"), &json!({})).await.ok();
     let store = Store::empty(StoreKind::Sqlite);
-    stead(&["store", "restore", &backup, "--data", &store.location(), "--erasures", &data])
-        .await
-        .ok();
+    stead(&[
+        "store",
+        "restore",
+        &backup,
+        "--data",
+        &store.data().display().to_string(),
+        "--erasures",
+        &data,
+    ])
+    .await
+    .ok();
     Site { host: start(store.options()).await, store }
 }
 
