@@ -116,10 +116,7 @@ async fn waits_for_rate(rig: &Rig, cell: Cell) -> bool {
     let sample = match cell.work {
         Work::Step | Work::Compensation => return has_step(rig, cell, "WAITING").await,
         Work::Event => return rig.failing_event(cell).await.is_some(),
-        Work::Timer => {
-            let entity = rig.get(&format!("entities/{}", cell.target())).await;
-            return number(&entity["timers"][0]["tries"]) > 0;
-        }
+        Work::Timer => return has_failed_timer(rig, cell).await,
         Work::EntityEffect
         | Work::ActionEffect
         | Work::EffectAfterErasure
@@ -143,12 +140,9 @@ async fn is_held_back(rig: &Rig, cell: Cell) -> bool {
             let entity = rig.get(&format!("entities/{}", cell.source())).await;
             number(&entity["effects"][0]["tries"]) > 0
         }
-        Work::ActionEffect
-        | Work::EffectAfterErasure
-        | Work::Timer
-        | Work::Message
-        | Work::BulkLine => {
-            let path = format!("/v1/output?newest=1&entityId={}", cell.id(cell.witness()));
+        Work::Timer => has_failed_timer(rig, cell).await,
+        Work::ActionEffect | Work::EffectAfterErasure | Work::Message | Work::BulkLine => {
+            let path = format!("/v1/output?newest=10&entityId={}", cell.id(cell.witness()));
             rig.host().admin.get(&path).await.text().contains("held back")
         }
     }
@@ -211,6 +205,11 @@ fn publish(rig: &Rig, kind: &str, piece: &Value) {
 async fn has_step(rig: &Rig, cell: Cell, state: &str) -> bool {
     let workflow = rig.get(&format!("workflows/{}", cell.source())).await;
     items(&workflow["steps"]).iter().any(|step| step["state"] == state)
+}
+
+async fn has_failed_timer(rig: &Rig, cell: Cell) -> bool {
+    let entity = rig.get(&format!("entities/{}", cell.target())).await;
+    number(&entity["timers"][0]["tries"]) > 0
 }
 
 async fn has_field(rig: &Rig, path: &str, pointer: &str, wanted: &str) {

@@ -1,5 +1,7 @@
 //! How each cell ends. No match here has a wildcard, so a new kind, state or act does not compile without its row.
 
+use std::ops::RangeInclusive;
+
 use stead_common::account::DropReason::{self, Cancellation, Deletion, Erasure, Operator};
 use stead_common::account::OwedWork;
 
@@ -232,10 +234,27 @@ fn after_termination(work: Work, state: State) -> End {
     }
 }
 
-/// The metric's label for a dropped piece. If the parent lets go of its child, it gives up a step.
-pub fn counted_as(cell: Cell) -> OwedWork {
-    let is_child_gone = cell.act.erases_target() || cell.act == Act::DeleteTarget;
-    if cell.work == ChildResult && !is_child_gone { OwedWork::Step } else { cell.work.owed() }
+/// The metric's label for a dropped piece.
+pub fn counted_as(Cell { act, work, .. }: Cell) -> OwedWork {
+    let is_child_abandoned =
+        work == ChildResult && !act.erases_target() && act != Act::DeleteTarget;
+    // A target cannot tell a compensation from a step.
+    let is_dropped_by_target = work == Compensation && act.erases_target();
+    if is_child_abandoned || is_dropped_by_target { OwedWork::Step } else { work.owed() }
+}
+
+/// How often the metric counts a dropped piece. docs/build/failures.md names the exceptions.
+pub fn times_counted(Cell { act, work, state }: Cell) -> RangeInclusive<u64> {
+    let is_deleted_with_target = matches!(work, ActionEffect | EffectAfterErasure | Timer)
+        || work == Message && state == Dead;
+    let may_be_on_its_way = matches!(state, InBackoff | HalfDone);
+    if is_deleted_with_target && act == Act::RestoreErased {
+        0..=1
+    } else if is_deleted_with_target && act == Act::EraseTarget && may_be_on_its_way {
+        1..=2
+    } else {
+        1..=1
+    }
 }
 
 /// The further work that keeps a piece in its state. An act may drop that too.
@@ -244,7 +263,6 @@ pub fn obstacles(Cell { work, state, .. }: Cell) -> &'static [OwedWork] {
         Compensation if state == Blocked => &[OwedWork::Compensation, OwedWork::Compensation],
         Compensation => &[OwedWork::Compensation],
         Signal if state == Blocked => &[OwedWork::Effect],
-        ChildResult if state == Blocked => &[OwedWork::Timer],
         Event if state == Blocked => &[OwedWork::Event],
         Message if state == Blocked => &[OwedWork::Message],
         BulkLine if state == Blocked => &[OwedWork::BulkLine],

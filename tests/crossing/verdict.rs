@@ -154,8 +154,11 @@ pub fn wrong_counts(counted: &DroppedCounts, cells: &[Cell], failed: &[Cell]) ->
         let mut most = 0;
         for &cell in cells {
             if table::counted_as(cell) == work && last_end(cell) == End::Dropped(reason) {
-                least += u64::from(!failed.contains(&cell));
-                most += 1;
+                let times = table::times_counted(cell);
+                if !failed.contains(&cell) {
+                    least += *times.start();
+                }
+                most += *times.end();
             }
         }
         if cells.iter().any(|cell| last_end(*cell) == End::Dropped(reason)) {
