@@ -69,6 +69,8 @@ pub struct WorkflowProgress {
     open: BTreeMap<u32, WorkflowStep>,
     /// The steps that a failure would undo, and whose compensations have not begun.
     undoable: BTreeSet<u32>,
+    /// When the first compensation began. The others have been owed since then.
+    undoing_since_ms: Option<u64>,
     news: WorkflowNews,
     /// The last steps that have ended, and the last acts. Only a progress that was read has them.
     past: Option<(VecDeque<WorkflowStep>, VecDeque<WorkflowAct>)>,
@@ -212,7 +214,11 @@ impl WorkflowProgress {
     }
 
     /// A retry is no new work, so it must not fill an entity that was erased after the first attempt.
+    /// Neither is a compensation that has waited for another one.
     fn date_retry(&self, call: &mut StoredCall) {
+        if let Some(since_ms) = self.undoing_since_ms {
+            call.origin_ms = Some(since_ms.min(call.time_of_origin()));
+        }
         if let Some((_, step)) = step_of(call)
             && let Some(step) = self.open.get(&step).filter(|step| step.attempts > 1)
             && let Some(start) = &step.start_time
@@ -331,6 +337,7 @@ impl WorkflowProgress {
         } else if self.open.len() < WORKFLOW_OPEN_STEPS_MAX {
             if event.compensation {
                 self.undoable.pop_last();
+                self.undoing_since_ms.get_or_insert(at_ms);
             } else if event.undo_checksum != 0 && self.undoable.len() < WORKFLOW_OPEN_STEPS_MAX {
                 self.undoable.insert(event.step);
             }

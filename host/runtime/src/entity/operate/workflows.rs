@@ -90,7 +90,8 @@ impl Entities {
             }
             Err(error) => return Err(explained(error, &request)),
         }
-        if end == WorkflowEnd::Terminate {
+        let listed = self.journal().workflow(address).await.unwrap_or_default();
+        if end == WorkflowEnd::Terminate || listed.is_some_and(|row| row.state.has_ended()) {
             // Nothing takes these results any more. One that stays does no harm, and the end is stored.
             let effects = self.effects_of(address, LIST_PAGE_MAX).await.unwrap_or_default();
             for result in effects {
