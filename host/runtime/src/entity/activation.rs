@@ -128,7 +128,7 @@ impl Activator {
             receipts,
             share,
         });
-        if actor.take_large_state() || live.instance.uses_reserve() {
+        if actor.take_large_state() {
             live.next_snapshot += limits::LARGE_STATE_REST;
             // The checks of the state take snapshots too.
             live.instance.set_trail(None);

@@ -26,7 +26,7 @@ pub(super) struct LoadReserve {
     growth: HashMap<Arc<str>, usize>,
     /// The size of a value entity's state.
     state_bytes: usize,
-    /// A command that stored nothing has used the reserve. Events could fill what it has freed without any growth.
+    /// A command that added nothing has used the reserve, so the size of the memory no longer tells that of the state.
     has_gaps: bool,
 }
 
@@ -157,12 +157,13 @@ impl Instance {
     ) -> Result<R, Failure> {
         let Some(mut reserve) = self.reserve.take() else { return Err(Failure::spent()) };
         let declared = reserve.declared;
+        let bytes_before = self.memory_bytes();
         self.set_limits(reserve.extended);
         let result = run(self, &mut reserve);
         self.set_limits(declared);
         self.reserve = Some(reserve);
-        if self.uses_reserve() {
-            // A twin has no reserve, so it could not hold this state.
+        if self.uses_reserve() && self.memory_bytes() > bytes_before {
+            // A twin has no reserve, so it could not follow.
             self.set_trail(None);
         }
         // Errors name the limits that the user has set.
@@ -199,7 +200,13 @@ impl LoadReserve {
         let fills = match outcome.map(|outcome| &outcome.state_change) {
             Some(StateChange::Delete) => false,
             Some(StateChange::Update(state)) => {
-                state.size() > std::mem::replace(&mut self.state_bytes, state.size())
+                let is_larger =
+                    state.size() > std::mem::replace(&mut self.state_bytes, state.size());
+                if is_larger && self.has_gaps {
+                    return Err(Failure::Crowded);
+                }
+                self.has_gaps = bytes > bytes_max;
+                is_larger
             }
             Some(StateChange::None) | None if events.is_empty() => {
                 self.has_gaps |= grown_bytes > 0 && bytes > bytes_max;
