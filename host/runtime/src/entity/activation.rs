@@ -17,7 +17,7 @@ use crate::request::CallError;
 use stead_common::clock::Instant;
 use stead_common::telemetry::{CrashLabels, Metrics, TypeLabels};
 use stead_common::trace::{SpanKind, Trace};
-use stead_common::{FairPermit, Fence, JournalName, Status, backoff, clock};
+use stead_common::{FailureOrigin, FairPermit, Fence, JournalName, Status, backoff, clock};
 use stead_journal::{EntityWrite, OwnedShards, StoreError, WorkflowRow, WorkflowState};
 use stead_registry::canary::TurnEnd;
 use stead_registry::{Kind, Registry, Service};
@@ -101,6 +101,8 @@ impl Activator {
         drop(permit);
         if loaded.life.is_erased {
             let erased = Box::pin(endings::erased(&self.loader.journal, &actor.address)).await;
+            // After a restore, the node finishes many erasures at its start. Stored work must not fail for that.
+            let erased = erased.map_err(|status| status.with_origin(FailureOrigin::Wait));
             erased.map_err(|status| passing(guard, status.into()))?;
         }
         if service.kind == Kind::Workflow && loaded.replayed > 0 {

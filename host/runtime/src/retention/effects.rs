@@ -15,6 +15,7 @@ use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::{Address, Fence, Seq};
 use stead_journal::{Journal, OutboxRow, ShardChange, ShardWrite, StoredCall};
 use stead_proto::admin::v1::WorkflowStep;
+use stead_registry::descriptor::{WorkflowRole, workflow_role};
 use stead_registry::kind::call::{ACTIONS_JOURNAL, IdempotencyKey};
 use stead_registry::kind::ending::TaskDetail;
 use stead_registry::kind::workflow::WorkflowProgress;
@@ -52,7 +53,7 @@ pub async fn drop_oldest(
         let change = ShardChange::EffectDone(ids.clone());
         journal.shard_write(ShardWrite { fence, change }).wait().await.map_err(unconfirmed)?;
         node.iter().for_each(|node| node.entities.cancel_effects(fence, &ids));
-        note_erased(journal, address, &rows, compensation.as_ref());
+        note_erased(journal, node, address, &rows, compensation.as_ref());
         all += ids.len() as u64;
         dead_letters += rows.iter().filter(|row| row.is_dead_letter).count() as u64;
     }
@@ -84,7 +85,7 @@ pub async fn drop_of_actions(
                 erase(journal, node, &row).await?;
                 // The effect that has ordered the erasure is done.
                 if *IdempotencyKey::of_effect(row.id) != *erasure.kept_receipt {
-                    note_erased(journal, entity, std::slice::from_ref(&row), None);
+                    note_erased(journal, node, entity, std::slice::from_ref(&row), None);
                     found.add_dropped(&row);
                 }
             } else if call.called.contains(entity) {
@@ -159,8 +160,15 @@ async fn last_compensation(journal: &Journal, workflow: &Address) -> Option<Work
     steps.into_iter().rfind(|step| step.compensation)
 }
 
+fn is_signal(node: &RetentionNode, call: &StoredCall) -> bool {
+    let live = node.registry.live();
+    let target = live.method(&call.service, &call.method);
+    target.is_some_and(|(_, method)| workflow_role(&method.descriptor) == WorkflowRole::Signal)
+}
+
 fn note_erased(
     journal: &Journal,
+    node: Option<&RetentionNode>,
     entity: &Address,
     rows: &[OutboxRow],
     compensation: Option<&WorkflowStep>,
@@ -169,7 +177,9 @@ fn note_erased(
     for OutboxRow { call, .. } in rows {
         let is_its_call =
             |step: &WorkflowStep| step.service == call.service && step.method == call.method;
-        let work = if call.result_to.is_none() {
+        let work = if call.result_to.is_none() && node.is_some_and(|node| is_signal(node, call)) {
+            OwedWork::Signal
+        } else if call.result_to.is_none() {
             OwedWork::Effect
         } else if compensation.is_some_and(is_its_call) {
             OwedWork::Compensation
