@@ -224,8 +224,11 @@ impl Rig {
         }
     }
 
+    /// Each has its own folder, because a new run opens the progress files beside it.
     pub fn bulk_file(&self, cell: Cell) -> String {
-        self.path(&format!("{cell}.jsonl"))
+        let folder = self.path(&cell.to_string());
+        std::fs::create_dir_all(&folder).expect("a directory");
+        format!("{folder}/{cell}.jsonl")
     }
 
     fn bulk_command(&self, cell: Cell, attempts: u32) -> Command {
