@@ -238,9 +238,7 @@ fn after_termination(work: Work, state: State) -> End {
 pub fn counted_as(Cell { act, work, .. }: Cell) -> OwedWork {
     let is_child_abandoned =
         work == ChildResult && !act.erases_target() && act != Act::DeleteTarget;
-    // A target cannot tell a compensation from a step.
-    let is_dropped_by_target = work == Compensation && act.erases_target();
-    if is_child_abandoned || is_dropped_by_target { OwedWork::Step } else { work.owed() }
+    if is_child_abandoned { OwedWork::Step } else { work.owed() }
 }
 
 /// How often the metric counts a dropped piece. docs/build/failures.md names the exceptions.

@@ -117,7 +117,10 @@ async fn check_source(rig: &Rig, cell: Cell, end: End) -> anyhow::Result<()> {
         Work::Step | Work::ChildResult => {
             let shown = rig.get(&format!("workflows/{}", cell.source())).await;
             let state = &shown["workflow"]["state"];
-            let is_right = if matches!(end, End::Dropped(..)) {
+            let is_dropped = matches!(end, End::Dropped(..));
+            let is_right = if is_dropped && cell.work == Work::Step && cell.act.erases_target() {
+                *state == "FAILED"
+            } else if is_dropped {
                 *state != "RETRYING" && *state != "PAUSED"
             } else {
                 *state == "COMPLETED"

@@ -18,6 +18,7 @@ pub struct CallChain {
     repeater: Option<Arc<Repeater>>,
     /// 0 for new work, such as a client's call.
     origin_ms: u64,
+    is_compensation: bool,
     /// Only actions use it. They run where they are called, so it is not sent to other nodes.
     cause: Option<Arc<(Address, Instant)>>,
 }
@@ -41,6 +42,7 @@ impl CallChain {
             names,
             repeater: self.repeater.clone(),
             origin_ms: self.origin_ms,
+            is_compensation: self.is_compensation,
             cause: self.cause.clone(),
         };
         chain.bound(CALL_HOPS_MAX as usize + 1);
@@ -73,6 +75,15 @@ impl CallChain {
     #[inline]
     pub fn origin_ms(&self) -> Option<u64> {
         (self.origin_ms > 0).then_some(self.origin_ms)
+    }
+
+    /// Says whether the step that has begun the chain undoes another one.
+    pub fn compensating(self, is_compensation: bool) -> Self {
+        Self { is_compensation, ..self }
+    }
+
+    pub fn is_compensation(&self) -> bool {
+        self.is_compensation
     }
 
     pub fn hops(&self) -> u32 {

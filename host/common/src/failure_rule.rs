@@ -36,6 +36,9 @@ pub const SDK_FAULTS: [(Code, &str); 6] = [
     (Code::ResourceExhausted, "1000 signals wait for the workflow "),
 ];
 
+/// Only these words tell the rejection apart once it has come through an action or another node.
+const OVERTAKEN_BY_ERASURE: &str = "its entity was erased after the work behind the call arose";
+
 /// `SERVICE/METHOD` follows.
 const UNREADABLE_REPLY: &str = "the reply of ";
 
@@ -67,6 +70,19 @@ impl Status {
     /// The method has not run, and its limit has room after this time.
     pub fn wait(message: impl Into<String>, after: Duration) -> Self {
         Self::resource_exhausted(message).with_retry_after(after).with_origin(FailureOrigin::Wait)
+    }
+
+    /// The rejection of a call that is older than the erasure of its entity. Logs keep it, so it has no id.
+    pub fn overtaken_by_erasure(path: &str) -> Self {
+        let message = format!(
+            "{path} has stored nothing, because {OVERTAKEN_BY_ERASURE}; only new work can use that id again"
+        );
+        Self::failed_precondition(message).with_origin(FailureOrigin::Rejection)
+    }
+
+    /// No retry can succeed, and the entity's node has counted the work as dropped.
+    pub fn is_overtaken_by_erasure(&self) -> bool {
+        self.code == Code::FailedPrecondition && self.message.contains(OVERTAKEN_BY_ERASURE)
     }
 
     pub fn verdict(&self) -> Verdict {

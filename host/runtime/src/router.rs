@@ -317,6 +317,7 @@ impl Clustered {
             module: module.map(|digest| Bytes::copy_from_slice(&digest.0)),
             from_function: request.sent_by != SentBy::Client,
             origin_ms: request.chain.origin_ms().unwrap_or_default(),
+            is_compensation: request.chain.is_compensation(),
             functions: request.chain.hops(),
             function_names: request.chain.names().iter().map(|name| (**name).into()).collect(),
             has_timeout: request.has_timeout,

@@ -69,6 +69,8 @@ pub struct StoredCall {
     pub created_ms: u64,
     /// When the work arose that has led to this call, unless that was a client's call.
     pub origin_ms: Option<u64>,
+    /// It undoes a workflow's step. Earlier releases do not say so.
+    pub is_compensation: bool,
     /// The entity for which an action has made the effect. Its erasure drops the effect.
     pub cause: Option<Arc<Address>>,
     /// The entity that an action's effect or a broker's message calls. Its erasure drops the effect too.
@@ -194,6 +196,7 @@ impl StoredCall {
             request_id: self.request_id.clone(),
             created_ms: self.created_ms,
             origin_ms: self.origin_ms,
+            is_compensation: self.is_compensation,
             cause: self.cause.as_deref().map(AddressRecord::from),
             target: self.target.as_deref().map(AddressRecord::from),
             called: self.called.iter().map(AddressRecord::from).collect(),
@@ -219,6 +222,7 @@ impl StoredCall {
             request_id: record.request_id,
             created_ms: record.created_ms,
             origin_ms: record.origin_ms,
+            is_compensation: record.is_compensation,
             cause: record.cause.map(address).map(Arc::new),
             target: record.target.map(address).map(Arc::new),
             called: record.called.into_iter().map(address).collect(),
@@ -263,6 +267,8 @@ struct StoredCallRecord {
     called: Vec<AddressRecord>,
     #[prost(uint64, optional, tag = "21")]
     origin_ms: Option<u64>,
+    #[prost(bool, tag = "25")]
+    is_compensation: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -326,6 +332,7 @@ mod tests {
                 target: has_token.then(|| Address::new(&*texts[2], &*texts[3]).into()),
                 called: vec![Address::new(&*texts[1], &*texts[2])],
                 outlives_erasure: has_token,
+                is_compensation: has_token,
                 result: has_token.then(Bytes::new),
             };
             prop_assert_eq!(StoredCall::decode(call.encode().into()), Some(call));

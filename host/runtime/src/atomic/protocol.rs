@@ -64,6 +64,7 @@ pub(crate) trait AtomicPeers: Send + Sync {
 /// Every error of an atomic command names the entity that it comes from.
 pub(super) fn named(entity: &Address, error: impl Into<CallError>) -> CallError {
     match error.into() {
+        CallError::Status(status) if status.is_overtaken_by_erasure() => status.into(),
         CallError::Status(status) => {
             Status { message: format!("{entity}: {}", status.message), ..status }.into()
         }

@@ -172,7 +172,8 @@ async fn pass_on(
             return Ok(ConsumeResult { fault: Some(fault), ..result });
         }
         match pass_event(subscription, outlets, &result.address, event, read_at).await {
-            Ok(()) => (result.next, result.left) = (result.next.plus(1), result.left - 1),
+            Ok(()) => {}
+            Err(PassError::Action(status)) if status.is_overtaken_by_erasure() => {}
             Err(PassError::Action(status)) => {
                 let (fault, retry_after) = (Some(status.to_string()), status.retry_after());
                 return Ok(ConsumeResult { fault, retry_after, ..result });
@@ -184,6 +185,8 @@ async fn pass_on(
                 return Err(StepError::Away(reason));
             }
         }
+        result.next = result.next.plus(1);
+        result.left -= 1;
     }
     Ok(result)
 }

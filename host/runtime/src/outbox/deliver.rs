@@ -239,12 +239,17 @@ async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
         trace: effect.trace(),
         chain: CallChain::of(hops, through)
             .repeated_by(Some(repeater))
+            .compensating(effect.call.is_compensation)
             .with_origin(effect.call.time_of_origin())
             .caused_by(cause.zip(Some(now))),
         ..request
     };
     let reply = tokio::time::timeout_at(deadline, outbox.commands.links.call(request)).await;
     match reply {
+        // Its workflow would retry it for ever.
+        Ok(Err(status)) if effect.call.is_compensation && status.is_overtaken_by_erasure() => {
+            Tried::Ended(Ok(Bytes::new()))
+        }
         Ok(result) => Tried::of(result),
         Err(_) => Tried::Failed(Status::deadline_exceeded("the function did not answer in time")),
     }

@@ -180,6 +180,7 @@ impl Clustered {
             consistency: messages::consistency_of(call.consistency),
             chain: CallChain::of(call.functions, call.function_names)
                 .repeated_by(Repeater::decode(&call.repeater))
+                .compensating(call.is_compensation)
                 .with_origin(call.origin_ms),
             has_timeout: call.has_timeout,
             answer_metadata: call.takes_metadata.then(Arc::default),

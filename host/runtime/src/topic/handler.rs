@@ -176,6 +176,10 @@ impl MessageHandler {
         let entity = method.publish().and_then(|_| request.address().ok());
         let reply = self.caller.call(request).await;
         span.answered(&reply);
+        // A dead letter would keep the erased data.
+        if reply.as_ref().is_err_and(Status::is_overtaken_by_erasure) {
+            return Ok(());
+        }
         let reply = reply?;
         let Some(publish) = method.publish().filter(|_| !reply.is_empty()) else {
             return Ok(());

@@ -46,6 +46,7 @@ async fn repeated_work_succeeds_without_storing_and_endings_count_what_they_drop
     on_both_stores(async |kind| {
         let site = Site::start(kind, &[]).await;
         endings_count_timers_and_unread_events(&site).await;
+        a_consumers_atomic_command_is_absent(&site).await;
         a_consumer_goes_on(&site).await;
         a_bulk_run_stores_only_behind_its_own_erasure(&site).await;
         a_retried_step_keeps_its_time(&site).await;
@@ -70,6 +71,18 @@ async fn endings_count_timers_and_unread_events(site: &Site) {
     site.run(blocked, &["emit:a", "emit:b"]).await;
     erase(site, blocked).await;
     has_dropped(site, "event", "erasure", 2).await;
+}
+
+async fn a_consumers_atomic_command_is_absent(site: &Site) {
+    let [guest, club] = ["guest", "club"].map(|id| Of("Ledgers", id));
+    site.run(Of("Letters", "club"), &["emit:with:guest", "emit:next;"]).await;
+    site.run(guest, &["emit:old;"]).await;
+    erase(site, guest).await;
+    site.run(guest, &["emit:new;"]).await;
+    site.run(club, &["emit:open;"]).await;
+    contains_soon(site, club, "next;").await;
+    assert_eq!(site.run(club, &[]).await, "open;next;");
+    assert_eq!(site.run(guest, &[]).await, "new;");
 }
 
 /// Each attempt calls the customer with a key and without one, and then fails until the shop is open.
@@ -158,7 +171,11 @@ async fn restored_steps_bring_nobody_back() {
     let ledger = Of("Ledgers", "ada");
     site.call(Of("Jobs", "ada"), "Start", &["emit:first;", "emit:second;"]).await.ok();
     let site = erase_and_restore(site, &ledger.name()).await;
-    has_dropped(&site, "step", "erasure", 2).await;
+    becomes("the job's state", json!("FAILED"), async || {
+        site.admin.get("/v1/workflows/job/ada").await.ok()["workflow"]["state"].clone()
+    })
+    .await;
+    has_dropped(&site, "step", "erasure", 1).await;
     site.call(Of("Errands", "ada"), "Start", &["emit:new;"]).await.ok();
     becomes("the ledger", "new;".to_owned(), async || site.run(ledger, &[]).await).await;
 }
@@ -175,8 +192,9 @@ async fn restored_effects_and_atomic_commands_bring_nobody_back() {
     }
     let site = erase_and_restore(site, "together.v1.Lists/echo").await;
     has_dropped(&site, "effect", "erasure", 1).await;
-    for (id, words) in [("home", "own "), ("echo", "")] {
-        becomes(id, json!(words), async || {
+    has_dropped(&site, "timer", "erasure", 1).await;
+    for id in ["home", "echo"] {
+        becomes(id, json!(""), async || {
             site.services.post("/together.v1.Lists/Get", &json!({ "id": id })).await.ok()["text"]
                 .clone()
         })

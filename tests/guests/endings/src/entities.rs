@@ -44,6 +44,10 @@ impl Page {
                 ("expire", ms) => ctx.expire_after(milliseconds(ms)),
                 ("need", value) if self.0.contains(value) => {}
                 ("need", value) => reject!(FailedPrecondition, "the state lacks {value}"),
+                ("with", id) => {
+                    let request = Steps { id: id.into(), steps: vec!["emit:joined;".into()] };
+                    ctx.together(LedgersClient::run(request));
+                }
                 ("refused-effect", value) => ctx.effect(SinkClient::refuse(text(value))),
                 ("held-effect", value) => ctx.effect(SinkClient::hold(text(value))),
                 ("timer", value) => {

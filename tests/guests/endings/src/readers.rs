@@ -40,7 +40,10 @@ fn pay(ctx: &mut Context<Clerk>, text: &str) -> Result<(), stead_sdk::Rejection>
 
 fn copy_to_ledger(ctx: &mut Context<Clerk>, text: &str) -> Outcome<Clerk, ()> {
     let id = ctx.metadata().get("ce-subject").unwrap_or_default().to_owned();
-    let steps = vec!["need:open;".into(), format!("emit:{text}")];
+    let mut steps = vec!["need:open;".into(), format!("emit:{text}")];
+    if text.starts_with("with:") {
+        steps.push(text.into());
+    }
     ctx.call(LedgersClient::run(Steps { id, steps }))?;
     ctx.reply(())
 }

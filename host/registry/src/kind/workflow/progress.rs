@@ -132,6 +132,8 @@ impl WorkflowProgress {
         }
         for effect in &mut write.effects {
             self.date_retry(&mut effect.call);
+            let step = step_of(&effect.call).and_then(|(_, step)| self.open.get(&step));
+            effect.call.is_compensation = step.is_some_and(|step| step.compensation);
         }
         write.workflow = self.row(write.head());
         write.ends_timers |= self.has_set_timers && self.news.end.is_some();

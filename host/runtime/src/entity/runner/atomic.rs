@@ -86,14 +86,19 @@ impl Runner {
         let guard = &mut lock.guard;
         guard.release();
         if let TurnResult::Ready(pending) = result {
+            let is_rejected =
+                matches!(&pending.answer, Err(CallError::Status(status)) if status.is_rejection());
+            // The code's own rejection would block a consumer, or keep the data in a dead letter.
+            if is_rejected && erased_ms.is_some() {
+                return Err(self.drop_overtaken(request));
+            }
             return Ok((pending.answer?, None, Trace::default()));
         }
         let held = guard.held.take().ok_or_else(|| Status::internal("a held write is missing"))?;
         if erased_ms.is_some() {
-            // The other entities change as if the command had run just before the erasure.
+            // The instance has applied the change.
             guard.live = None;
-            note_dropped_call(&self.metrics, request);
-            return Ok((Answer::None, None, Trace::default()));
+            return Err(self.drop_overtaken(request));
         }
         lock.is_ahead = true;
         let HeldChange { mut change, trace, .. } = *held;
@@ -101,6 +106,12 @@ impl Runner {
             live.seq = change.write.head();
         }
         Ok((std::mem::replace(&mut change.answer, Answer::None), Some(change), trace))
+    }
+
+    /// A participant that was erased after the command's origin stores nothing, so no other entity may.
+    fn drop_overtaken(&self, request: &Request) -> CallError {
+        note_dropped_call(&self.metrics, request);
+        Status::overtaken_by_erasure(&request.method.path).into()
     }
 
     /// After an error the lock has ended.

@@ -1,7 +1,8 @@
 //! Work that is older than the erasure of the entity that it calls stores nothing there.
 //!
-//! Its sender gets a success without a response, as if the call had run just before the erasure. The command still has
-//! its turn, because only that shows whether it merely reads.
+//! A step and an atomic command are rejected, because other changes depend on theirs. Any other sender gets a success
+//! without a response, as if the call had run just before the erasure. The command still has its turn, because only that
+//! shows whether it merely reads.
 
 use crate::entity::actor::TurnGuard;
 use crate::entity::answer::PendingAnswer;
@@ -57,7 +58,7 @@ impl Runner {
         if let TurnRole::BeforeErasure { erased_ms } = role {
             if is_dropped(live, request, outcome) {
                 note_dropped_call(&self.metrics, request);
-                return Some(live.answer(Ok(Answer::None)));
+                return Some(live.answer(answer_for_dropped(request, outcome)));
             }
             // Erasing again must not let older work in.
             origin_ms = erased_ms;
@@ -91,11 +92,24 @@ fn is_dropped(live: &LiveInstance, request: &Request, outcome: &TurnOutcome) -> 
     }
 }
 
+fn answer_for_dropped(request: &Request, outcome: &TurnOutcome) -> Result<Answer, Status> {
+    let TurnOutcome::Changed(change) = outcome else { return Ok(Answer::None) };
+    let is_step = matches!(request.chain.repeater(), Some(Repeater::Step { .. }))
+        && !request.chain.is_compensation();
+    // What an older step wants to erase is gone.
+    if change.atomic.is_some() || is_step && !change.erases {
+        return Err(Status::overtaken_by_erasure(&request.method.path));
+    }
+    Ok(Answer::None)
+}
+
 /// Whether older work learns that the erased entity refuses it. A workflow must not take a refused payment for a made
 /// one, and a call without a key may be a read. Other work would only be blocked, or keep its data in a dead letter.
 pub(crate) fn gets_failures(request: &Request) -> bool {
     match request.chain.repeater() {
-        Some(Repeater::Step { .. }) => true,
+        Some(Repeater::Step { .. }) => {
+            !request.chain.is_compensation() || request.idempotency_key.is_none()
+        }
         Some(Repeater::Message { .. }) => false,
         Some(Repeater::Effect { .. } | Repeater::Event { .. } | Repeater::Bulk { .. }) | None => {
             request.idempotency_key.is_none()
@@ -111,6 +125,7 @@ pub(crate) fn note_dropped_call(metrics: &Metrics, request: &Request) {
         Some(Repeater::Effect { .. }) => OwedWork::Effect,
         Some(Repeater::Event { .. }) => OwedWork::Event,
         Some(Repeater::Message { .. }) => OwedWork::Message,
+        Some(Repeater::Step { .. }) if request.chain.is_compensation() => OwedWork::Compensation,
         Some(Repeater::Step { .. }) => OwedWork::Step,
         Some(Repeater::Bulk { .. }) => OwedWork::BulkLine,
         // Only a timer has an origin but no repeater.
