@@ -3,9 +3,13 @@
 //! Live code alone does not tell an event that a group ignores from one whose method a rollback has taken away, or a
 //! misspelt step from one whose method is gone. So each change of the code notes what it removes, before its revision is
 //! stored. An entry counts only while the live code lacks its target, so a change that fails does no harm.
+//!
+//! A node stores events with the old code until it switches, so each node notes the removal again with its own time.
 
+use crate::group_record::FEED_START;
 use crate::host_record::{HostRecord, RecordKey};
-use crate::limits::REMOVED_TARGETS_MAX;
+use crate::limits::{REMOVAL_DATED_BY_BYTES, REMOVAL_DATED_BY_EVENTS, REMOVED_TARGETS_MAX};
+use stead_common::{Revision, clock};
 use stead_journal::{Journal, StoreError};
 
 /// Something that stored work is addressed to.
@@ -27,11 +31,34 @@ pub struct RemovedTargets {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct TargetRemoval {
+pub struct TargetRemoval {
     #[prost(message, required, tag = "1")]
-    target: WorkTarget,
+    pub target: WorkTarget,
+    /// Events up to this time were stored for the method.
     #[prost(uint64, tag = "2")]
-    at_ms: u64,
+    pub at_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+}
+
+/// The present time, or that of a recent event if another node's clock is ahead or the clock has gone back.
+pub(crate) async fn time_of_removal(
+    journal: &Journal,
+    targets: &[WorkTarget],
+) -> Result<u64, StoreError> {
+    let mut at_ms = clock::unix_ms();
+    if targets.iter().all(WorkTarget::is_method) {
+        return Ok(at_ms);
+    }
+    for end in journal.feed_ends().await? {
+        let from = end.offset.saturating_sub(REMOVAL_DATED_BY_EVENTS as u64).max(FEED_START);
+        let page =
+            journal.feed(end.shard, from, REMOVAL_DATED_BY_EVENTS, REMOVAL_DATED_BY_BYTES).await?;
+        for entry in page.entries {
+            at_ms = at_ms.max(entry.at_ms);
+        }
+    }
+    Ok(at_ms)
 }
 
 impl WorkTarget {
@@ -44,6 +71,10 @@ impl WorkTarget {
 
     pub fn reader(group: &str, type_name: &str) -> Self {
         Self { group: group.to_owned(), name: type_name.to_owned() }
+    }
+
+    pub fn takes(&self, type_name: &str) -> bool {
+        self.name == type_name || self.name == Self::ANY
     }
 
     pub fn is_method(&self) -> bool {
@@ -59,17 +90,35 @@ impl RemovedTargets {
     pub(crate) async fn note(
         journal: &Journal,
         targets: &[WorkTarget],
+        revision: Revision,
         at_ms: u64,
     ) -> Result<(), StoreError> {
-        let add = |record: &mut Self| {
-            record.removals.retain(|removal| !targets.contains(&removal.target));
-            for target in targets {
-                record.removals.push(TargetRemoval { target: target.clone(), at_ms });
-            }
-            let excess = record.removals.len().saturating_sub(REMOVED_TARGETS_MAX);
-            record.removals.drain(..excess);
-        };
+        if targets.is_empty() {
+            return Ok(());
+        }
+        let add = |record: &mut Self| record.add(targets, revision, at_ms);
         HostRecord::change(journal, RecordKey::RemovedTargets, add).await
+    }
+
+    /// Never makes a removal earlier.
+    pub(crate) fn add(&mut self, targets: &[WorkTarget], revision: Revision, at_ms: u64) {
+        for target in targets {
+            let mut removal = TargetRemoval { target: target.clone(), at_ms, revision: revision.0 };
+            if let Some(index) = self.removals.iter().position(|known| known.target == *target) {
+                let known = self.removals.remove(index);
+                removal.at_ms = removal.at_ms.max(known.at_ms);
+                removal.revision = removal.revision.max(known.revision);
+            }
+            self.removals.push(removal);
+        }
+        let excess = self.removals.len().saturating_sub(REMOVED_TARGETS_MAX);
+        self.removals.drain(..excess);
+    }
+
+    /// What a group has lost up to this revision.
+    pub fn of_group(&self, group: &str, live: Revision) -> Vec<&TargetRemoval> {
+        let own = self.removals.iter().filter(|removal| removal.target.group == group);
+        own.filter(|removal| removal.revision <= live.0).collect()
     }
 
     /// A group that begins again is owed only what its live methods take.
@@ -88,7 +137,7 @@ impl RemovedTargets {
         self.removals.iter().any(|removal| removal.target == *target)
     }
 
-    /// Whether the group has lost a method for an event or a message since that was stored.
+    /// Whether the group has lost a method for an event since that was stored.
     pub async fn is_owed(
         &self,
         journal: &Journal,
@@ -99,14 +148,12 @@ impl RemovedTargets {
         if !self.had_reader(group, type_name, stored_ms) {
             return Ok(false);
         }
-        // An operator may have reset the group since this record was read.
-        Ok(Self::read(journal).await?.had_reader(group, type_name, stored_ms))
+        // An operator may have reset the group since this record was read. The store may not have this node's time yet.
+        Ok(Self::read(journal).await?.had_reader(group, type_name, 0))
     }
 
     fn had_reader(&self, group: &str, type_name: &str, stored_ms: u64) -> bool {
         let mut later = self.removals.iter().filter(|removal| stored_ms <= removal.at_ms);
-        later.any(|TargetRemoval { target, .. }| {
-            target.group == group && (target.name == type_name || target.name == WorkTarget::ANY)
-        })
+        later.any(|removal| removal.target.group == group && removal.target.takes(type_name))
     }
 }

@@ -22,6 +22,7 @@ mod progress;
 mod publisher;
 mod reading;
 pub(crate) mod record;
+mod removals;
 pub(crate) mod start;
 mod status;
 
@@ -127,7 +128,7 @@ impl ShardWork for LiveSubscriptions {
     const KIND: WorkKind = WorkKind::Topics;
     const STOPS: StopStage = StopStage::BeforeHandOver;
 
-    /// Other code needs no new reading, because each message looks for its method.
+    /// Each message looks for its method, so other code needs a new reading only if it removes one.
     async fn step(&mut self, _: &WorkStep) -> Result<NextStep, WorkError> {
         let wanted = TopicGroup::all(&self.handler.registry.live());
         self.running.retain(|name, (group, _)| wanted.get(name) == Some(&*group));

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::checks;
 use super::loaded_revision::{LoadedCanary, LoadedRevision};
 use super::retries::{Retried, Retries};
-use super::stranded::StrandedWork;
+use super::stranded::{StrandedWork, removed_between};
 use crate::error::DeployError;
 use crate::group_record::begin_groups;
 use crate::limits::{
@@ -19,7 +19,7 @@ use crate::limits::{
 use crate::live::Live;
 use crate::modules::{LoadedModule, Modules};
 use crate::plan::{self, DeployPlan};
-use crate::removed_targets::RemovedTargets;
+use crate::removed_targets::{RemovedTargets, time_of_removal};
 use crate::rule::{Allowed, Break, Rule};
 use crate::schema_history;
 use stead_common::{Digest, Grants, ModuleGrants, Revision, Rollout, RolloutSteps, clock};
@@ -162,7 +162,7 @@ impl Deployer {
             );
         }
         match newest {
-            Some(record) => self.go_live(next, record),
+            Some(record) => self.go_live(next, record).await,
             None => {
                 self.show(next, Revision::default());
                 self.retries.begin(self.current.worth_retry());
@@ -425,7 +425,10 @@ impl Deployer {
         }
         let before = self.live.load_full();
         let after = next.live(revision, before.generation, self.removed.clone());
-        let stranded = StrandedWork::find(&self.journal, &before, &after).await?;
+        let mut stranded = StrandedWork::find(&self.journal, &before, &after).await?;
+        if !only_plan {
+            stranded.warn_of_older_nodes(&self.journal).await?;
+        }
         planned.warnings.extend(stranded.warnings.iter().cloned());
         if only_plan {
             return Ok(planned);
@@ -437,7 +440,8 @@ impl Deployer {
             schema_history::keep(&self.journal, old).await?;
         }
         begin_groups(&self.journal, &before, &after).await?;
-        RemovedTargets::note(&self.journal, &stranded.removed, clock::unix_ms()).await?;
+        let removed_ms = time_of_removal(&self.journal, &stranded.removed).await?;
+        RemovedTargets::note(&self.journal, &stranded.removed, revision, removed_ms).await?;
         self.removed = Arc::new(RemovedTargets::read(&self.journal).await?);
         let record = RevisionRecord {
             revision,
@@ -452,7 +456,7 @@ impl Deployer {
             Err(StoreError::Conflict { .. }) => return Err(DeployError::Overtaken(revision)),
             Err(error) => return Err(error.into()),
         }
-        self.go_live(next, record);
+        self.go_live(next, record).await;
         // Nobody reads the response when the host itself steps or undoes a canary.
         for warning in stranded.warnings {
             tracing::warn!(%revision, warning, "a revision leaves work without its target");
@@ -460,12 +464,21 @@ impl Deployer {
         Ok(planned)
     }
 
-    fn go_live(&mut self, next: LoadedRevision, record: RevisionRecord) {
+    async fn go_live(&mut self, next: LoadedRevision, record: RevisionRecord) {
         let (revision, note) = (record.revision, record.note.as_str());
+        let before = self.live.load_full();
+        let after = next.live(revision, before.generation, self.removed.clone());
+        let removed = removed_between(&before, &after);
+        let switched_ms = clock::unix_ms();
+        Arc::make_mut(&mut self.removed).add(&removed, revision, switched_ms);
         self.show(next, revision);
         self.retries.begin(self.current.worth_retry());
         tracing::info!(%revision, note, "a revision took effect");
         self.record = Some(record);
+        let noted = RemovedTargets::note(&self.journal, &removed, revision, switched_ms).await;
+        if let Err(error) = noted {
+            tracing::warn!(%revision, %error, "the time at which this node lost methods is not stored");
+        }
     }
 
     fn show(&mut self, next: LoadedRevision, revision: Revision) {

@@ -11,7 +11,7 @@ use crate::live::Live;
 use crate::removed_targets::WorkTarget;
 use crate::topics::SUBSCRIPTION;
 use stead_common::{Address, Shard, clock};
-use stead_journal::{Journal, StoreError};
+use stead_journal::{Journal, NodeLevel, StoreError};
 
 pub struct StrandedWork {
     pub removed: Vec<WorkTarget>,
@@ -51,6 +51,30 @@ impl StrandedWork {
         warnings.truncate(FAULTS_TOLD_MAX);
         Ok(Self { removed: removed.into_iter().collect(), warnings })
     }
+
+    /// Older nodes know no removals. If none is a member, none can join from now on, so a mere plan must not call this.
+    pub async fn warn_of_older_nodes(&mut self, journal: &Journal) -> Result<(), StoreError> {
+        if self.removed.is_empty() {
+            return Ok(());
+        }
+        let older = journal.require_level(NodeLevel::REMOVED_TARGETS).await?;
+        if !older.is_empty() {
+            self.warnings.push(format!(
+                "nodes of an older release ({}) skip the events and messages of removed methods, and fail their \
+                 steps; if such work is left, deploy the methods again until all nodes are updated",
+                older.join(", ")
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// What a node loses when it switches. A module that it cannot load is not removed, so then the answer is empty.
+pub fn removed_between(before: &Live, after: &Live) -> Vec<WorkTarget> {
+    if !after.broken.is_empty() {
+        return Vec::new();
+    }
+    targets(before).difference(&targets(after)).cloned().collect()
 }
 
 fn targets(live: &Live) -> BTreeSet<WorkTarget> {

@@ -422,7 +422,9 @@ fn with_second_method() -> &'static str {
 async fn blocked_and_unread_events_wait_for_the_method_that_a_rollback_has_removed() {
     let mut setup = Setup::new().await;
     setup.deploy(with_second_method()).await;
-    // Both seem to be from after the rollback, but that of `a` has failed before it.
+    let plan = setup.registry.roll_back(None, Default::default()).await.expect("rolls back");
+    assert!(plan.warnings.concat().contains("log/g loses its method for t.R"), "{plan:?}");
+    // Both are from after the rollback, but that of `a` has failed on a node that still had the method.
     for id in ["a", "later"] {
         let at_ms = clock::unix_ms() + 3_600_000;
         let mut write = EntityWrite::new(Address::new("log", id), FENCE, Seq::ZERO, at_ms);
@@ -433,12 +435,23 @@ async fn blocked_and_unread_events_wait_for_the_method_that_a_rollback_has_remov
     for event_type in ["t.Ignored", "t.R", "t.E"] {
         setup.append("unread", event_type).await;
     }
-    let plan = setup.registry.roll_back(None, Default::default()).await.expect("rolls back");
-    assert!(plan.warnings.concat().contains("log/g loses its method for t.R"), "{plan:?}");
     let consumers = setup.start();
     setup.lags(&consumers, "unread", 2).await;
     setup.deploy(with_second_method()).await;
     setup.becomes(&[("a", 1), ("unread", 2), ("unread", 3)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unread_event_waits_for_its_removed_method_although_the_clock_has_gone_back() {
+    let setup = Setup::new().await;
+    setup.deploy(with_second_method()).await;
+    let at_ms = clock::unix_ms() + 3_600_000;
+    let mut write = EntityWrite::new(Address::new("log", "a"), FENCE, Seq::ZERO, at_ms);
+    write.events.push(Message::new("t.R", ""));
+    setup.journal.append(write).wait().await.expect("stored");
+    setup.registry.roll_back(None, Default::default()).await.expect("rolls back");
+    let consumers = setup.start();
+    setup.lags(&consumers, "a", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,6 +16,7 @@ use crate::topic::framing::KeyReading;
 use crate::topic::handler::{MessageHandler, Subscribers};
 use crate::topic::message::ReceivedMessage;
 use crate::topic::progress::ReadingProgress;
+use crate::topic::removals::{UnreadAtRemoval, was_unread};
 use stead_common::broker::{Delivery, DeliveryTicket, TopicEvent, TopicLog};
 use stead_common::{Code, Fence, LogThrottle, Status, clock};
 use stead_registry::TOMBSTONE;
@@ -28,6 +29,7 @@ pub struct MessageLanes<'a> {
     keys: KeyReading,
     /// The log at the start. Only a message that it had then can come again, or be a dead letter.
     log: &'a TopicLog,
+    unread: &'a [UnreadAtRemoval],
     had_dead_letters: bool,
     calls: Semaphore,
     subscribers: Mutex<Arc<Subscribers>>,
@@ -56,6 +58,7 @@ impl<'a> MessageLanes<'a> {
         (group, fence): (&'a Arc<str>, Fence),
         keys: KeyReading,
         log: &'a TopicLog,
+        unread: &'a [UnreadAtRemoval],
         had_dead_letters: bool,
         fault: &'a Mutex<Option<String>>,
     ) -> Self {
@@ -69,6 +72,7 @@ impl<'a> MessageLanes<'a> {
             fence,
             keys,
             log,
+            unread,
             had_dead_letters,
             calls,
             subscribers,
@@ -152,10 +156,12 @@ impl<'a> MessageLanes<'a> {
     }
 
     /// Whether a change of the code has removed the message's method since it was published.
-    async fn has_lost_method(&self, kind: &str, at_ms: u64) -> Result<bool, Status> {
-        let removed = self.handler.registry.live().removed.clone();
-        let is_owed = removed.is_owed(&self.handler.journal, self.group, kind, at_ms).await;
-        is_owed.map_err(|error| Status::unavailable(error.to_string()))
+    fn has_lost_method(&self, kind: &str, ticket: DeliveryTicket, at_ms: u64) -> bool {
+        let live = self.handler.registry.live();
+        let removals = live.removed.of_group(self.group, live.revision);
+        removals.into_iter().any(|removal| {
+            removal.target.takes(kind) && was_unread(self.unread, removal, self.log, ticket, at_ms)
+        })
     }
 
     fn is_owner(&self) -> bool {
@@ -255,7 +261,7 @@ impl<'a> MessageLanes<'a> {
         }
         if matches!(queued.read.1, Ok(None)) {
             let kind = queued.message.content.header("ce-type").unwrap_or_default();
-            if had_method || self.has_lost_method(kind, queued.at_ms).await? {
+            if had_method || self.has_lost_method(kind, queued.ticket, queued.at_ms) {
                 let reason = "the subscription no longer has a method for the type of the message";
                 queued.read.1 = Err(Status::failed_precondition(reason));
             }

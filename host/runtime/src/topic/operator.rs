@@ -9,7 +9,6 @@ use stead_common::account::DropReason;
 use stead_common::broker::PartitionOffsets;
 use stead_common::config::BrokerKind;
 use stead_common::{Status, clock};
-use stead_registry::removed_targets::RemovedTargets;
 
 #[derive(Debug)]
 pub enum MoveTarget {
@@ -73,10 +72,6 @@ impl Topics {
                 break PositionMove { from: last.next, to: next };
             }
         };
-        let goes_back = offsets_between(&moved.to, &moved.from) > 0;
-        if goes_back {
-            RemovedTargets::forget_group(journal, name).await.map_err(unavailable)?;
-        }
         let begin =
             |record: &mut SubscriptionRecord| *record = SubscriptionRecord::of(&topic, &log);
         SubscriptionRecord::change(journal, name, begin).await.map_err(unavailable)?;

@@ -1,6 +1,6 @@
 //! The loops of one subscription on this node. It reads while the node owns the subscription's shard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -20,6 +20,7 @@ use crate::topic::lanes::MessageLanes;
 use crate::topic::progress::ReadingProgress;
 use crate::topic::publisher::ungranted;
 use crate::topic::record::{PositionRecord, SubscriptionRecord};
+use crate::topic::removals::{self, UnreadAtRemoval};
 use crate::topic::start::ReadingStart;
 use stead_common::broker::{BrokerTopic, TopicLog, TopicReader, TopicReading};
 use stead_common::telemetry::GroupLabels;
@@ -36,6 +37,8 @@ pub struct TopicGroup {
     /// The journal that it feeds, or else its service.
     target: String,
     start: Start,
+    /// The revisions that have removed one of its methods.
+    removed_by: BTreeSet<u64>,
     /// The error says that it is not granted.
     pub topic: Result<BrokerTopic, String>,
 }
@@ -50,9 +53,11 @@ impl TopicGroup {
                 let topic = service.module.topic(&topic).ok_or_else(|| ungranted(&topic));
                 let journal = Some(service.journal.as_str()).filter(|it| !it.is_empty());
                 let target = journal.unwrap_or(service.name.as_str()).to_owned();
+                let removed_by = removals::revisions(live, &name);
+                let service = service.name.clone();
                 all.insert(
                     name.clone(),
-                    Self { name, service: service.name.clone(), group, target, start, topic },
+                    Self { name, service, group, target, start, removed_by, topic },
                 );
             }
         }
@@ -95,6 +100,7 @@ struct OpenedReading {
     progress: Arc<ReadingProgress>,
     log: TopicLog,
     keys: KeyReading,
+    unread: Vec<UnreadAtRemoval>,
 }
 
 pub fn start(
@@ -166,7 +172,9 @@ impl GroupReading {
             opened = Box::pin(self.open()) => opened?,
         };
         *self.fault.lock() = None;
-        let Some(OpenedReading { reader, progress, log, keys }) = opened else { return Ok(()) };
+        let Some(OpenedReading { reader, progress, log, keys, unread }) = opened else {
+            return Ok(());
+        };
         let dead_letters = journal.outbox_of(&subscription_address(name), 1).await;
         let had_dead_letters = !dead_letters.map_err(|it| it.to_string())?.is_empty();
         *self.progress.lock() = Arc::downgrade(&progress);
@@ -200,6 +208,7 @@ impl GroupReading {
             (name, fence),
             keys,
             &log,
+            &unread,
             had_dead_letters,
             &self.retried,
         );
@@ -228,6 +237,8 @@ impl GroupReading {
         if !journal.owned_shards().lease_holds() {
             return Err("the node has no lease".to_owned());
         }
+        removals::note(&mut record.value.removals, &self.group.removed_by, &position.next, &log);
+        let unread = record.value.removals.clone();
         record.value.put(position.clone());
         record.value.turn += 1;
         if !record.store(journal).await.map_err(of_store)? {
@@ -254,7 +265,8 @@ impl GroupReading {
             reader.window(),
         );
         let stored = progress.store(journal).await.map_err(of_store)?;
-        Ok(stored.map(|_| OpenedReading { reader, progress: Arc::new(progress), log, keys }))
+        let progress = Arc::new(progress);
+        Ok(stored.map(|_| OpenedReading { reader, progress, log, keys, unread }))
     }
 
     /// Another subscription with the same group may read one of these subjects now.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::limits::SUBSCRIPTION_POSITIONS_MAX;
+use crate::topic::removals::UnreadAtRemoval;
 use stead_common::broker::{BrokerTopic, PartitionOffsets, TopicLog};
 use stead_journal::{Journal, StoreError};
 use stead_registry::host_record::{HostRecord, RecordKey};
@@ -43,6 +44,8 @@ pub struct PositionRecord {
     /// The offsets in those gaps. Older nodes do not count them.
     #[prost(uint64, tag = "6")]
     pub gap_offsets: u64,
+    #[prost(message, repeated, tag = "7")]
+    pub removals: Vec<UnreadAtRemoval>,
 }
 
 /// How far a subscription has read one topic or subject in one log.

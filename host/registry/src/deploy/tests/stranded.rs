@@ -53,6 +53,21 @@ async fn a_rollback_counts_the_work_of_removed_methods_and_every_node_remembers_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_notes_a_removal_when_it_switches_even_if_an_older_release_has_deployed() {
+    let mut host = Host::start().await;
+    host.deploy(host.upload(&[("t.A", "a")]).await).await.unwrap();
+    let mut rollback = host.journal.newest_revision().await.unwrap().unwrap();
+    let newer = upload(&host, component(&describe(with_more(), &[("t.A", "a")]))).await;
+    host.deploy(newer).await.unwrap();
+    rollback.revision = Revision(3);
+    host.journal.put_revision(&rollback).await.unwrap();
+    host.registry.follow().await.unwrap();
+    assert!(host.registry.live().has_removed("t.A", "More"));
+    host.restart().await;
+    assert!(host.registry.live().has_removed("t.A", "More"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_canary_can_call_what_it_adds_and_its_end_says_what_is_left() {
     let host = Host::start().await;
     let actions =
