@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::action::Inner;
-use crate::entity::commands::forward::early_signal;
+use crate::entity::commands::forward::failed_forward;
 use crate::entity::key_owner::KeyOwner;
 use crate::limits;
 use crate::request::{KnownWrites, Request, WRITE_TOKEN, WriteToken};
@@ -25,7 +25,7 @@ impl Inner {
         let result = if let Some(target) = target {
             async { self.send(self.request_for(request, call, true, request.deadline)?).await }
                 .await
-                .map_err(|status| early_signal(request, &target, status))
+                .map_err(|status| failed_forward(&self.metrics, request, &target, status))
         } else {
             let path = &request.method.path;
             let route = format!("{path} -> /{}/{}", call.service, call.method);

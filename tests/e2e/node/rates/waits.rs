@@ -74,9 +74,22 @@ async fn a_signal_that_no_workflow_takes_is_a_dead_letter_or_counts_as_dropped()
     host.admin.post("/v1/entities/dinner/late:terminate", &json!({})).await.ok();
     toast().await;
     dropped_signals(&host, "cancellation", 2).await;
+    tell(&host, "Parties", "ada", "late", "PassOn").await;
+    tell(&host, "Heralds", "", "late", "PassOn").await;
+    dropped_signals(&host, "cancellation", 4).await;
     host.admin.post("/v1/entities/dinner/late:erase", &json!({})).await.ok();
     toast().await;
     dropped_signals(&host, "erasure", 2).await;
+}
+
+#[tokio::test]
+async fn a_cancellation_that_comes_before_the_start_is_a_dead_letter() {
+    let (host, _provider) = start().await;
+    tell(&host, "Parties", "ada", "early", "Abort").await;
+    tell(&host, "Heralds", "", "early", "Abort").await;
+    for letter in dead_letters(&host, 2).await {
+        assert!(letter.to_string().contains("no workflow to cancel"), "{letter}");
+    }
 }
 
 #[tokio::test]

@@ -4,17 +4,18 @@ use stead_sdk::{Action, Call, Code, Context, Ctx, EventSourced, Outcome, Rejecti
 
 use crate::Event;
 use crate::rates::v1::{
-    Dinners, DinnersClient, Heralds, Order, Parties, PartiesClient, PaymentsClient,
+    CheckoutsClient, Dinners, DinnersClient, Heralds, Order, Parties, PartiesClient, PaymentsClient,
 };
 
 fn order_of(id: impl Into<String>) -> Order {
     Order { id: id.into(), ..Order::default() }
 }
 
-/// A number is a toast, and any other word starts the dinner.
+/// A number is a toast, `PassOn` is a forwarded one, and any other word starts the dinner.
 fn dinner_call(dinner: &str, word: &str) -> Call<()> {
     match word.parse() {
         Ok(count) => DinnersClient::toast(Order { count, ..order_of(dinner) }),
+        Err(_) if word == "PassOn" => PartiesClient::pass_on(order_of(dinner)),
         Err(_) => DinnersClient::start(order_of(dinner)),
     }
 }
@@ -52,6 +53,10 @@ impl Parties for Party {
         self.invite(ctx, order)
     }
 
+    fn pass_on(&self, ctx: &mut Context<Self>, order: Order) -> Outcome<Self, ()> {
+        ctx.forward(DinnersClient::toast(order))
+    }
+
     fn announce(&self, ctx: &mut Context<Self>, order: Order) -> Outcome<Self, ()> {
         ctx.emit(order.clone());
         ctx.forward(PaymentsClient::free(order))
@@ -64,6 +69,8 @@ impl Parties for Party {
                     count: order.count,
                     ..order_of(&order.tenant)
                 }));
+            } else if word == "Abort" {
+                ctx.effect(CheckoutsClient::abort(order_of(&order.tenant)));
             } else {
                 ctx.effect(dinner_call(&order.tenant, word));
             }
@@ -80,7 +87,11 @@ impl Action for Herald {}
 impl Heralds for Herald {
     fn tell(&self, ctx: &mut Context<Self>, order: Order) -> Outcome<Self, ()> {
         for word in order.method.split(' ') {
-            ctx.effect(dinner_call(&order.tenant, word));
+            if word == "Abort" {
+                ctx.effect(CheckoutsClient::abort(order_of(&order.tenant)));
+            } else {
+                ctx.effect(dinner_call(&order.tenant, word));
+            }
         }
         ctx.reply(())
     }

@@ -8,9 +8,10 @@ use tokio::sync::oneshot;
 use crate::entity::answer::AfterCommit;
 use crate::entity::commands::Commands;
 use crate::entity::key_owner::KeyOwner;
-use crate::request::{CallError, Request};
+use crate::request::{CallError, Request, SentBy};
+use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::clock::{self, Instant};
-use stead_common::telemetry::ResultLabels;
+use stead_common::telemetry::{Metrics, ResultLabels};
 use stead_common::{Address, Code, FailureOrigin, Repeater, Status};
 use stead_registry::descriptor::{WorkflowRole, has_no_side_effects, workflow_role};
 use stead_registry::kind::call::{IdempotencyKey, KEY};
@@ -63,7 +64,9 @@ impl Commands {
                 if result.is_err() && ignores_keys && !has_no_side_effects(&method.descriptor) {
                     mark_failed_forward(request);
                 }
-                result.map_err(|status| early_signal(request, &method, status))
+                result.map_err(|status| {
+                    failed_forward(&self.runner.metrics, request, &method, status)
+                })
             }
             Err(_) => {
                 tracing::error!(
@@ -95,16 +98,43 @@ async fn tried_once(effects: Vec<oneshot::Receiver<()>>, deadline: Instant) -> R
     Ok(())
 }
 
-/// An effect that is forwarded as a signal must be retried, because the workflow's START may still be on its way.
-pub(crate) fn early_signal(request: &Request, target: &Method, status: Status) -> Status {
+/// No code reads the result of an effect or a timer, so a workflow must not refuse its forward unnoticed.
+pub(crate) fn failed_forward(
+    metrics: &Metrics,
+    request: &Request,
+    target: &Method,
+    status: Status,
+) -> Status {
     let is_of_effect = matches!(request.chain.repeater(), Some(Repeater::Effect { .. }));
-    if is_of_effect
-        && status.code == Code::NotFound
-        && workflow_role(&target.descriptor) == WorkflowRole::Signal
-    {
-        return status.with_retry_after(Duration::ZERO);
+    let is_of_timer = matches!(request.sent_by, SentBy::Timer(_));
+    if !is_of_effect && !is_of_timer {
+        return status;
     }
-    status
+    match (workflow_role(&target.descriptor), status.code) {
+        // The START may still be on its way.
+        (WorkflowRole::Signal, Code::NotFound) if is_of_effect => {
+            status.with_retry_after(Duration::ZERO)
+        }
+        (WorkflowRole::Cancel, Code::NotFound) if is_of_effect => early_cancel(),
+        (WorkflowRole::Signal, Code::FailedPrecondition) if status.is_rejection() => {
+            let dropped = DroppedWork {
+                work: OwedWork::Signal,
+                reason: DropReason::Cancellation,
+                count: 1,
+                owner: &target.path,
+            };
+            note_dropped(metrics, dropped);
+            status
+        }
+        _ => status,
+    }
+}
+
+/// Makes an effect a dead letter at once. The START may be on its way, but a retry could cancel a later workflow.
+pub(crate) fn early_cancel() -> Status {
+    Status::failed_precondition(
+        "there was no workflow to cancel; retry the call if its START has come since, or else drop it",
+    )
 }
 
 /// Tells the client that a retry would run the target again, although the command has a key.

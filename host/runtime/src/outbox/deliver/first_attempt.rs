@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::entity::commands::forward::early_cancel;
 use crate::entity::entities::Entities;
 use crate::outbox::deliver::refusal::is_target_deleted;
 use crate::outbox::workflow_lines::WorkflowCall;
@@ -37,6 +38,7 @@ impl Entities {
         let is_without_code = match self.workflow_call(call).map(|call| call.role) {
             Some(WorkflowRole::Signal) => true,
             Some(WorkflowRole::Start) => status.code != Code::AlreadyExists,
+            Some(WorkflowRole::Cancel) if status.code == Code::NotFound => return early_cancel(),
             Some(WorkflowRole::Query | WorkflowRole::Cancel) => false,
             None => is_target_deleted(
                 &self.inner.commands.runner.registry.live(),

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use crate::entity::commands::forward::early_cancel;
 use crate::entity::store_errors::unreadable;
 use crate::outbox::workflow_lines::WorkflowCall;
 use stead_common::account::{DropReason, OwedWork};
@@ -48,9 +49,16 @@ pub(super) async fn judge(
         (WorkflowRole::Signal, Code::FailedPrecondition) => {
             RefusedEffect::Dropped(OwedWork::Signal, DropReason::Cancellation)
         }
-        // The START may wait at another node. But a retry could cancel a workflow that was started later.
-        (WorkflowRole::Cancel, Code::NotFound) if has_limited_start(live, call) => {
-            RefusedEffect::Failed(status.clone())
+        (WorkflowRole::Cancel, Code::NotFound) => {
+            let start_may_wait = has_limited_start(live, call);
+            match signal_without_workflow(journal, &target.workflow, start_may_wait, status).await {
+                RefusedEffect::Dropped(_, reason) => {
+                    RefusedEffect::Dropped(OwedWork::Effect, reason)
+                }
+                RefusedEffect::Rejected | RefusedEffect::Failed(_) => {
+                    RefusedEffect::Failed(early_cancel())
+                }
+            }
         }
         // The request is too large, or cannot be decoded.
         (
