@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::consume::Start;
 use crate::limits::{FAULTS_TOLD_MAX, LIST_PAGE_MAX, STRANDED_COUNTED_FOR};
 use crate::live::Live;
 use crate::removed_targets::WorkTarget;
@@ -47,6 +48,7 @@ impl StrandedWork {
         }
         if before.canary.is_none() {
             warnings.extend(of_canary(after));
+            warnings.extend(of_late_groups(after, &kept));
         }
         warnings.truncate(FAULTS_TOLD_MAX);
         Ok(Self { removed: removed.into_iter().collect(), warnings })
@@ -163,6 +165,22 @@ fn of_canary(live: &Live) -> Vec<String> {
                 "{name} gets {} only with the canary's last step; until then, effects and steps wait, and other calls \
                  fail; if the new code makes such calls, deploy the methods first",
                 late.join(", ")
+            ));
+        }
+    }
+    warnings
+}
+
+/// They cannot begin earlier: after an undone canary, their positions would hold up purges and trims.
+fn of_late_groups(live: &Live, kept: &BTreeSet<WorkTarget>) -> BTreeSet<String> {
+    let mut warnings = BTreeSet::new();
+    for consume in live.canary_services().flat_map(|service| service.consumes()) {
+        let group = consume.full_group();
+        let is_live = kept.iter().any(|target| target.group == group);
+        if consume.start == Start::Now && !is_live {
+            warnings.insert(format!(
+                "{group} begins only with the canary's last step, and `from: NOW` leaves out the events until then; \
+                 if it needs them, deploy it first"
             ));
         }
     }

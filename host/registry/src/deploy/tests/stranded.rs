@@ -1,5 +1,6 @@
 //! Work and calls that a change of the code leaves without their target.
 
+use stead_common::broker::BrokerTopic;
 use stead_journal::{EffectId, NewEffect, StoredCall, StoredTimer, TimerUpdate};
 
 use super::*;
@@ -96,6 +97,20 @@ async fn a_canary_can_call_what_it_adds_and_its_end_says_what_is_left() {
     let plan = host.registry.roll_back(None, Allowed::default()).await.unwrap();
     warns(&plan, "the entities of t.B stay stored");
     assert!(host.registry.live().has_removed("t.C", "More"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_canary_warns_that_publishing_from_now_begins_with_its_last_step() {
+    let host = Host::start().await;
+    host.deploy(host.upload(&[("t.A", "a")]).await).await.unwrap();
+    let publishing = "service A { option (stead.service_publish) = {topic: 'out', from: NOW};";
+    let source = SERVICES.replace("service A {", publishing).leak();
+    let mut canary = request(upload(&host, component(&describe(source, &[("t.A", "a")]))).await);
+    canary.canary = RolloutSteps::new(vec![20], None).ok();
+    let topic = BrokerTopic { connection: "default".into(), name: "out".into() };
+    canary.allow.topics.insert("out".into(), topic);
+    let plan = host.registry.deploy(canary).await.unwrap();
+    warns(&plan, "a/publish:out begins only with the canary's last step");
 }
 
 #[tokio::test(flavor = "multi_thread")]
