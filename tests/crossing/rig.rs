@@ -102,14 +102,19 @@ impl Rig {
         // The next process has other ports.
         self.interrupt_bulk_runs().await;
         let metrics = self.host().metrics().await;
+        self.host.take().expect("the host runs").terminate(PATIENCE).await;
+        // A host still works while it stops, and only its log tells what it drops then.
+        let log = std::fs::read_to_string(self.path("log")).expect("the log is read");
+        let (_, while_stopping) = log.rsplit_once("SIGTERM: stopping").unwrap_or_default();
         for work in OwedWork::ALL {
             for reason in DropReason::ALL {
                 let labels = format!("work=\"{}\",reason=\"{}\"", work.name(), reason.name());
                 let count = sum(&metrics, &format!("stead_dropped_work_total{{{labels}}}"));
-                *self.dropped.entry((work, reason)).or_default() += count;
+                let fields = labels.replace(',', " ");
+                let late = while_stopping.matches(fields.as_str()).count() as u64;
+                *self.dropped.entry((work, reason)).or_default() += count + late;
             }
         }
-        self.host.take().expect("the host runs").terminate(PATIENCE).await;
     }
 
     /// Ends every wait, also those that the host times with its monotonic clock.

@@ -112,6 +112,10 @@ impl Trial<'_> {
         if matches!(self.act, Act::Rollback | Act::Undeploy) {
             self.run_without_targets().await;
         } else {
+            // Their backoff is a timer, which the outbox does not show.
+            let mut compensations = self.sound_cells();
+            compensations.retain(|cell| cell.work == Work::Compensation);
+            self.await_ends(compensations, verdict::first_end).await;
             verdict::await_rest(&self.rig).await;
         }
         self.rig.restart_later().await;
@@ -145,7 +149,7 @@ impl Trial<'_> {
     }
 
     async fn judge(&mut self) {
-        self.await_ends(verdict::first_end).await;
+        self.await_ends(self.sound_cells(), verdict::first_end).await;
         for cell in self.sound_cells() {
             if matches!(verdict::first_end(cell), End::DeadLetter(..)) {
                 self.rig.settle_dead_letters(cell, "retry").await;
@@ -162,16 +166,16 @@ impl Trial<'_> {
                     .push(format!("the host of {}: work stays in {part}", self.cells[0]));
             }
         }
-        self.await_ends(verdict::last_end).await;
+        self.await_ends(self.sound_cells(), verdict::last_end).await;
         self.rig.stop().await;
         self.faults.wrong_counts =
             verdict::wrong_counts(&self.rig.dropped, &self.cells, &self.failed);
     }
 
-    async fn await_ends(&mut self, end_of: fn(Cell) -> End) {
+    async fn await_ends(&mut self, cells: Vec<Cell>, end_of: fn(Cell) -> End) {
         let start = Instant::now();
         let mut letters = self.rig.dead_letters().await;
-        for cell in self.sound_cells() {
+        for cell in cells {
             let mut ended = verdict::check_end(&self.rig, cell, end_of(cell), &letters).await;
             while ended.is_err() && start.elapsed() < verdict::patience() {
                 back_off(start).await;
