@@ -36,6 +36,7 @@ use crate::outbox::shard::ShardLoading;
 use stead_common::Fence;
 use stead_journal::{Commit, NewEffect, OutboxRow};
 
+pub(crate) use deliver::of_action::Adoption;
 pub(crate) use lanes::retry_now;
 pub(crate) use memory::Outbox;
 

@@ -139,7 +139,7 @@ pub struct TaskDetail {
     #[prost(uint64, tag = "15")]
     pub ordered_ms: u64,
     /// Of an erasure that a command has ordered: the command's request, and the functions that it came through. The
-    /// effects of the actions among them stay.
+    /// effects of the actions among them stay. Its purge has them too, for the actions that still run on other nodes.
     #[prost(string, tag = "30")]
     pub request_id: String,
     #[prost(string, repeated, tag = "31")]
@@ -262,20 +262,22 @@ pub fn complete_erasure(write: &mut EntityWrite) {
 
 /// Sets the purge of a write that erases, with the time at which the erasure was ordered.
 pub fn date_erasure(write: &mut EntityWrite, ordered_ms: u64) {
+    let key = purge(write.head());
+    let earlier = write.tasks.iter().find(|task| task.key == key);
     let detail = TaskDetail {
         kept_effects: write.effects.iter().map(|effect| effect.id.0.to_vec()).collect(),
         deleted_ms: write.at_ms,
         ordered_ms: ordered_ms.min(write.at_ms),
-        ..TaskDetail::default()
+        ..earlier.map(|task| TaskDetail::of(&task.detail)).unwrap_or_default()
     };
-    let key = purge(write.head());
     write.tasks.retain(|task| task.key != key);
     write.tasks.push(detail.task(key, write.at_ms));
 }
 
 /// Notes in a write that erases where its command came from.
 pub fn name_eraser(write: &mut EntityWrite, request_id: &str, chain: &CallChain) {
-    for task in write.tasks.iter_mut().filter(|task| task.key.kind == TaskKind::Erase) {
+    let kinds = [TaskKind::Erase, TaskKind::Purge];
+    for task in write.tasks.iter_mut().filter(|task| kinds.contains(&task.key.kind)) {
         let mut detail = TaskDetail::of(&task.detail);
         detail.request_id = request_id.to_owned();
         detail.through = chain.names().iter().map(|name| name.to_string()).collect();

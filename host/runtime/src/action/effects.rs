@@ -21,6 +21,7 @@ use crate::limits::{
     ACTION_EFFECT_STORED_AFTER, EFFECT_BACKOFF_MAX, EFFECT_BACKOFF_MIN, EFFECT_ERROR_BYTES_MAX,
     EFFECT_TIMEOUT_DEFAULT,
 };
+use crate::outbox::Adoption;
 use crate::request::{Consistency, Request};
 use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::telemetry::EffectLabels;
@@ -234,13 +235,15 @@ impl Inner {
                 never = meanwhile => match never {},
             };
             let refusal = match kept {
-                Ok(adopted) => {
+                Ok(adoption) => {
                     drop(hold);
                     let result = attempt.await;
-                    if let Some(adopted) = adopted {
-                        Box::pin(adopted.attempted(result)).await;
-                    } else if result.is_err() && entities.is_cause_erased_by_other(request) {
-                        self.note_erased(request, &call);
+                    match adoption {
+                        Adoption::Stored(adopted) => Box::pin(adopted.attempted(result)).await,
+                        Adoption::CauseErased if result.is_err() => {
+                            self.note_erased(request, &call);
+                        }
+                        Adoption::CauseErased | Adoption::StoredBefore => {}
                     }
                     return;
                 }

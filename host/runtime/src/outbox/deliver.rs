@@ -2,7 +2,7 @@
 
 mod first_attempt;
 mod missing_target;
-mod of_action;
+pub(super) mod of_action;
 mod refusal;
 mod step_result;
 

@@ -13,8 +13,17 @@ use sha2::{Digest as _, Sha256};
 
 use crate::limits::{ERASURES_NOTED_MAX, ERASURES_REREAD_FOR, IDEMPOTENCY_KEPT, LIST_PAGE_MAX};
 use stead_common::{Address, Fence, clock};
-use stead_journal::{Erasure, Journal, StoreError};
+use stead_journal::{Erasure, Journal, StoreError, TaskKind};
 use stead_registry::kind::ending::{self, TaskDetail};
+
+/// Who has erased the entity for which an action runs, since the action got its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CauseErasedBy {
+    Nobody,
+    /// The action's effects follow from the erasure.
+    SameRequest,
+    Other,
+}
 
 /// What this node has in memory of the erasure log.
 #[derive(Default)]
@@ -143,6 +152,31 @@ pub(crate) async fn is_erased_after(
     Ok(origin_ms < time_of_erasure(journal, address, logged_ms).await?)
 }
 
+/// Asks the store for an erasure, by any node, that is unfinished or has ended after `since_ms`.
+pub(crate) async fn eraser_since(
+    journal: &Journal,
+    address: &Address,
+    since_ms: u64,
+    request_id: &str,
+) -> Result<CauseErasedBy, StoreError> {
+    // An erasure is logged before its task ends, so this order misses none.
+    let mut tasks = journal.tasks_of(address).await?;
+    let is_unfinished = tasks.iter().any(|task| {
+        task.key.kind == TaskKind::Erase && TaskDetail::of(&task.detail).erased_source.is_empty()
+    });
+    if !is_unfinished {
+        let end = LogEnd::read(journal, since_ms).await?;
+        if end.logged_after(address, since_ms).is_none() {
+            return Ok(CauseErasedBy::Nobody);
+        }
+        // The whole erasure may have happened since the first reading.
+        tasks = journal.tasks_of(address).await?;
+    }
+    let is_same = !request_id.is_empty()
+        && tasks.iter().any(|task| TaskDetail::of(&task.detail).request_id == request_id);
+    Ok(if is_same { CauseErasedBy::SameRequest } else { CauseErasedBy::Other })
+}
+
 /// The log has the time at which an erasure ended. But in a backlog, the work behind the order to erase is for the id's
 /// next life. So the time of that order counts, for as long as receipts stop the work that has run in between.
 async fn time_of_erasure(
@@ -170,9 +204,40 @@ pub(crate) fn hash(salt: &[u8; 16], address: &Address) -> [u8; 32] {
 mod tests {
     use super::*;
     use stead_common::telemetry::Metrics;
-    use stead_common::{Epoch, Shard};
-    use stead_journal::OwnedShards;
+    use stead_common::{CallChain, Epoch, Seq, Shard};
     use stead_journal::memory::MemoryStore;
+    use stead_journal::{EntityWrite, OwnedShards, TaskOutcome};
+
+    #[tokio::test]
+    async fn the_store_names_the_eraser_during_an_erasure_and_after_it() {
+        let journal =
+            Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
+        let address = Address::new("j", "ada");
+        let ask = async |since_ms: u64, request_id: &str| {
+            eraser_since(&journal, &address, since_ms, request_id).await.unwrap()
+        };
+        assert_eq!(ask(500, "other").await, CauseErasedBy::Nobody);
+
+        let shard = journal.owned_shards().shard_of(&address);
+        let fence = Fence { shard, epoch: journal.owned_shards().epoch(shard).unwrap() };
+        let mut write = EntityWrite::new(address.clone(), fence, Seq::ZERO, 1_000);
+        ending::complete_erasure(&mut write);
+        ending::name_eraser(&mut write, "eraser", &CallChain::default());
+        ending::date_erasure(&mut write, 100);
+        journal.append(write).wait().await.unwrap();
+        assert_eq!(ask(500, "other").await, CauseErasedBy::Other);
+        assert_eq!(ask(500, "eraser").await, CauseErasedBy::SameRequest);
+
+        let salt = [1; 16];
+        let entry = Erasure { at_ms: 2_000, hash: hash(&salt, &address), salt, life: None };
+        journal.add_erasure(&entry).await.unwrap();
+        let tasks = journal.tasks_of(&address).await.unwrap();
+        let task = tasks.into_iter().find(|task| task.key.kind == TaskKind::Erase).unwrap();
+        journal.end_tasks(&[TaskOutcome { task, again: None }]).await.unwrap();
+        assert_eq!(ask(500, "other").await, CauseErasedBy::Other);
+        assert_eq!(ask(500, "eraser").await, CauseErasedBy::SameRequest);
+        assert_eq!(ask(2_000, "other").await, CauseErasedBy::Nobody);
+    }
 
     #[tokio::test]
     async fn the_log_is_read_again_for_older_work_and_under_a_new_fence() {

@@ -3,6 +3,7 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
+use crate::entity::endings::erasures::{CauseErasedBy, eraser_since};
 use crate::entity::entities::Entities;
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits::{ACTION_EFFECT_SOURCES_MIN, RECENT_ERASURES_MAX};
@@ -22,37 +23,42 @@ pub(crate) struct AdoptedEffect {
     has_room: bool,
 }
 
-/// Who has erased the entity for which an action runs, since the action got its data.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum CauseErasedBy {
-    Nobody,
-    /// The action's effects follow from the erasure.
-    SameRequest,
-    Other,
+/// What has become of an effect that was to be stored.
+pub(crate) enum Adoption {
+    Stored(Box<AdoptedEffect>),
+    /// An earlier call has stored it, so the outbox delivers it.
+    StoredBefore,
+    /// Another request has erased the entity for which the action runs.
+    CauseErased,
 }
 
 impl Entities {
-    /// Stores an effect of `request`. `is_repeat`: an earlier call may have stored it. Returns none if that is so, or
-    /// if another request has erased its cause.
+    /// Stores an effect of `request`. `is_repeat`: an earlier call may have stored it.
     pub(crate) async fn adopt_effect(
         &self,
         request: &Request,
         new: &NewEffect,
         is_repeat: bool,
-    ) -> Result<Option<AdoptedEffect>, Status> {
+    ) -> Result<Adoption, Status> {
         let outbox = &self.inner.outbox;
         let journal = &outbox.commands.runner.journal;
         let NewEffect { id, mut call } = new.clone();
-        match cause_erased_by(outbox, request) {
+        let earlier = if is_repeat { journal.effect(id).await.map_err(unreadable)? } else { None };
+        match cause_erased_by(outbox, request).await? {
             CauseErasedBy::Nobody => {}
             CauseErasedBy::SameRequest => call.cause = None,
-            CauseErasedBy::Other => return Ok(None),
+            CauseErasedBy::Other => {
+                if let Some(row) = earlier {
+                    journal.erase_effect(row.shard, id).await.map_err(unreadable)?;
+                }
+                return Ok(Adoption::CauseErased);
+            }
+        }
+        if earlier.is_some() {
+            return Ok(Adoption::StoredBefore);
         }
         let (source, fence) = own_address(outbox, request.service.name.as_str(), id)
             .ok_or_else(|| Status::unavailable("this node has no shard"))?;
-        if is_repeat && journal.effect(id).await.map_err(unreadable)?.is_some() {
-            return Ok(None);
-        }
         let mut write = EntityWrite::new(source.clone(), fence, Seq::ZERO, clock::unix_ms());
         write.effects.push(NewEffect { id, call: call.clone() });
         let mut effect =
@@ -72,11 +78,19 @@ impl Entities {
         }
         let adopted = AdoptedEffect { outbox: outbox.clone(), effect, has_room };
         // The erasure may have searched the store before this write.
-        if self.is_cause_erased_by_other(request) {
-            adopted.delete().await;
-            return Ok(None);
+        match cause_erased_by(outbox, request).await {
+            Ok(CauseErasedBy::Nobody | CauseErasedBy::SameRequest) => {
+                Ok(Adoption::Stored(Box::new(adopted)))
+            }
+            Ok(CauseErasedBy::Other) => {
+                adopted.delete().await;
+                Ok(Adoption::CauseErased)
+            }
+            Err(status) => {
+                outbox.release([adopted.effect.to_ref()]);
+                Err(status)
+            }
         }
-        Ok(Some(adopted))
     }
 
     /// From now on, the actions that already run for this entity store no effects, unless they belong to the request
@@ -90,10 +104,6 @@ impl Entities {
             erasures.push_front((hasher.hash_one((entity, request_id)), clock::now()));
         }
         erasures.truncate(RECENT_ERASURES_MAX);
-    }
-
-    pub(crate) fn is_cause_erased_by_other(&self, request: &Request) -> bool {
-        cause_erased_by(&self.inner.outbox, request) == CauseErasedBy::Other
     }
 
     pub(crate) fn are_effects_paused(&self) -> bool {
@@ -132,7 +142,20 @@ impl AdoptedEffect {
     }
 }
 
-fn cause_erased_by(outbox: &Outbox, request: &Request) -> CauseErasedBy {
+async fn cause_erased_by(outbox: &Outbox, request: &Request) -> Result<CauseErasedBy, Status> {
+    let Some((entity, since)) = request.chain.cause() else { return Ok(CauseErasedBy::Nobody) };
+    let journal = &outbox.commands.runner.journal;
+    let here = cause_erased_here_by(outbox, request);
+    if here != CauseErasedBy::Nobody || journal.owned_shards().is_alone() {
+        return Ok(here);
+    }
+    // Even a shard that this node holds now may have been elsewhere meanwhile.
+    let age = clock::now() - *since;
+    let since_ms = clock::unix_ms().saturating_sub(age.as_millis() as u64);
+    eraser_since(journal, entity, since_ms, &request.request_id).await.map_err(unreadable)
+}
+
+fn cause_erased_here_by(outbox: &Outbox, request: &Request) -> CauseErasedBy {
     let Some((entity, since)) = request.chain.cause() else { return CauseErasedBy::Nobody };
     let hasher = &outbox.erased_hasher;
     let erasures = outbox.recent_erasures.lock();
