@@ -78,7 +78,7 @@ pub use pool::{Pool, PoolError, PoolPermit, Pooled, PooledInstance};
 pub use pool_budget::PoolBudget;
 pub use replicated::ReplicatedInstance;
 pub use resident::counts_touched_pages;
-pub use sdk::needs_newer_host;
+pub use sdk::{lacks_announcements, needs_newer_host};
 pub use shared::SharedInstance;
 pub use slow_services::{CallStart, SlowServices, WorkerPermit};
 pub use tasks::announced::AnnouncedEffect;

@@ -41,6 +41,12 @@ pub fn needs_newer_host(sdk: &str, does: &str) -> Option<String> {
     })
 }
 
+/// Whether it is one of our SDKs from before handlers announced their effects to the host.
+pub fn lacks_announcements(sdk: &str) -> bool {
+    let Some((name, version)) = sdk.split_once('/') else { return false };
+    name.starts_with(OURS) && numbers(version) < numbers("0.3.0")
+}
+
 /// None if it is no version.
 fn numbers(version: &str) -> Option<Vec<u32>> {
     let release = version.split(['-', '+']).next()?;

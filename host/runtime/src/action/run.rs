@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 
 use crate::action::caller_link::{CallerLink, LastingCall};
 use crate::action::host_calls::{ActionCalls, RunningCall};
-use crate::action::unstarted::CallEffects;
+use crate::action::unstarted::{CallEffects, UnannouncedEffects};
 use crate::action::{Actions, Inner, Input, Output};
 use crate::entity::CrashReport;
 use crate::limiter::LimitPermit;
@@ -167,6 +167,7 @@ impl Inner {
         let service = request.service.name.as_str();
         let mut running = Duration::ZERO;
         let mut permit = request.service.worker_permit().await;
+        let unannounced = UnannouncedEffects::of(&request);
         let handled = {
             let mut call = pin!(instance.handle(service, &command, host_calls));
             // While the guest waits, nobody polls.
@@ -203,6 +204,7 @@ impl Inner {
                 return Err(status);
             }
         };
+        unannounced.concluded();
         let answer = answer.map_err(|rejection| {
             for_visitor(&request, instance.explain(rejection.into()), instance.lacks_grant())
         });

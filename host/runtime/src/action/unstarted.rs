@@ -16,7 +16,7 @@ use crate::limits::ACTION_EFFECT_ENTITIES_MAX;
 use crate::request::Request;
 use stead_common::{Address, InFlightPermit, Status};
 use stead_wasm::limits::EFFECTS_PER_COMMAND_MAX;
-use stead_wasm::{AnnouncedEffect, Effect};
+use stead_wasm::{AnnouncedEffect, Effect, lacks_announcements};
 
 /// The effects that the guest of one call has announced, and has not handed over.
 pub(super) struct CallEffects {
@@ -41,6 +41,34 @@ pub(super) struct DueEffects {
     effects: Vec<Effect>,
     called: Arc<[Address]>,
     _in_flight: InFlightPermit,
+}
+
+/// Warns if a handler that announces no effects ends without its conclusion, because the host cannot start them.
+pub(super) struct UnannouncedEffects<'a> {
+    /// None for an action, and after the conclusion.
+    request: Option<&'a Request>,
+}
+
+impl<'a> UnannouncedEffects<'a> {
+    pub(super) fn of(request: &'a Request) -> Self {
+        Self { request: request.service.handler().is_some().then_some(request) }
+    }
+
+    pub(super) fn concluded(mut self) {
+        self.request.take();
+    }
+}
+
+impl Drop for UnannouncedEffects<'_> {
+    fn drop(&mut self) {
+        if let Some(request) = self.request
+            && lacks_announcements(&request.service.module.sdk)
+        {
+            let text = "the handler has not reached its end, so effects that it had added may be lost; build its \
+                        module again with the SDK of 0.3.0 or later, and the host starts such effects\n";
+            request.add_output("", Some(text.to_owned()));
+        }
+    }
 }
 
 impl CallEffects {
