@@ -168,6 +168,15 @@ async fn an_operator_finds_workflows_and_brings_each_to_its_end() {
 }
 
 #[tokio::test]
+async fn the_log_says_that_an_erasure_may_have_dropped_signals() {
+    let host = &Host::with_guest(GUEST).await;
+    start(host, "a", &["sleep"]).await;
+    call(host, "Sagas/Nudge", json!({"id": "a"})).await;
+    host.admin.post("/v1/entities/saga/a:erase", &json!({})).await.ok();
+    host.logs("an erased workflow may have had unread signals").await;
+}
+
+#[tokio::test]
 async fn a_workflow_is_found_at_each_of_its_paused_steps() {
     let host = &Host::with_guest(GUEST).await;
     set_gate(host, "mail", true).await;

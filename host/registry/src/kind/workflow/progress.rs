@@ -64,6 +64,7 @@ pub struct WorkflowProgress {
     started_ms: u64,
     next_step: u32,
     has_set_timers: bool,
+    has_got_signals: bool,
     /// The first event with signals for a run that has not started yet.
     carried_from: Option<Seq>,
     open: BTreeMap<u32, WorkflowStep>,
@@ -206,6 +207,7 @@ impl WorkflowProgress {
             .failing_steps()
             .filter(|step| step.state() == StepState::Paused || step.next_attempt_time.is_some())
             .partition(|step| step.compensation);
+        undone.may_erase_signals = self.has_got_signals;
         undone.add(OwedWork::Step, DropReason::Erasure, steps.len());
         undone.add(
             OwedWork::Compensation,
@@ -238,6 +240,7 @@ impl WorkflowProgress {
     fn note(&mut self, seq: Seq, at_ms: u64, event: &Message) {
         self.detail.shown.change_time = Some(timestamp(at_ms));
         let kind = name(event);
+        self.has_got_signals |= matches!(kind, "Signalled" | "SignalsCarried");
         match kind {
             "SignalsCarried" => _ = self.carried_from.get_or_insert(seq),
             "Continued" => {

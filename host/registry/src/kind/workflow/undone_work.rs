@@ -6,12 +6,16 @@ use stead_proto::workflow::v1::{Dropped, DroppedKind};
 
 /// Work that is dropped once a write is stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UndoneWork(Vec<(OwedWork, DropReason, u64)>);
+pub struct UndoneWork {
+    counts: Vec<(OwedWork, DropReason, u64)>,
+    /// Only the code knows which signals it has read, and an erasure does not run it.
+    pub(super) may_erase_signals: bool,
+}
 
 impl UndoneWork {
     pub(super) fn add(&mut self, work: OwedWork, reason: DropReason, count: usize) {
         if count > 0 {
-            self.0.push((work, reason, count as u64));
+            self.counts.push((work, reason, count as u64));
         }
     }
 
@@ -28,7 +32,10 @@ impl UndoneWork {
 
     /// Call it once the write is stored. `owner` is for the log.
     pub fn note(self, metrics: &Metrics, owner: &str) {
-        for (work, reason, count) in self.0 {
+        if self.may_erase_signals {
+            tracing::warn!(owner, "an erased workflow may have had unread signals");
+        }
+        for (work, reason, count) in self.counts {
             note_dropped(metrics, DroppedWork { work, reason, count, owner });
         }
     }
