@@ -108,8 +108,7 @@ async fn skip(rig: &Rig, cell: Cell) -> Refusal {
         | Work::Signal
         | Work::ChildResult
         | Work::Message => {
-            rig.settle_dead_letters(cell, "drop").await;
-            return None;
+            return rig.settle_dead_letters(cell, "drop").await.into_iter().find_map(refusal);
         }
     };
     refusal(answer)

@@ -201,13 +201,15 @@ impl Rig {
     }
 
     /// Has `verb`, which is `retry` or `drop`, done to the cell's dead letters.
-    pub async fn settle_dead_letters(&self, cell: Cell, verb: &str) {
+    pub async fn settle_dead_letters(&self, cell: Cell, verb: &str) -> Vec<Answer> {
+        let mut answers = Vec::new();
         for letter in self.dead_letters().await {
             if names(&letter, cell) {
                 let id = text(&letter["effect"]["id"]);
-                self.post(&format!("deadLetters/{id}:{verb}"), json!({})).await.ok();
+                answers.push(self.post(&format!("deadLetters/{id}:{verb}"), json!({})).await);
             }
         }
+        answers
     }
 
     /// Begins or continues the cell's bulk run, and waits for its end.

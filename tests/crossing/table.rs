@@ -180,6 +180,7 @@ fn after_deletion_of_target(work: Work, state: State, usual: End) -> End {
 
 fn after_skip(work: Work, state: State) -> End {
     match work {
+        Step | ChildResult if state == Dead => Refused("would wait for ever"),
         EntityEffect | ActionEffect | EffectAfterErasure | Timer | Step | Signal | ChildResult => {
             match state {
                 Due | WaitingForRate | InBackoff | HalfDone | Blocked => {

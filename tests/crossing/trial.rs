@@ -152,7 +152,9 @@ impl Trial<'_> {
         self.await_ends(self.sound_cells(), verdict::first_end).await;
         for cell in self.sound_cells() {
             if matches!(verdict::first_end(cell), End::DeadLetter(..)) {
-                self.rig.settle_dead_letters(cell, "retry").await;
+                for answer in self.rig.settle_dead_letters(cell, "retry").await {
+                    answer.ok();
+                }
             }
         }
         for (part, has_ended) in [

@@ -85,9 +85,10 @@ impl Entities {
     }
 
     /// Deletes a dead letter. Returns once that is stored; errors as of
-    /// [`retry_effect`](Self::retry_effect).
+    /// [`retry_effect`](Self::retry_effect). FAILED_PRECONDITION if a workflow waits for it.
     pub async fn drop_effect(&self, id: EffectId) -> Result<(), CallError> {
         let (row, fence) = self.dead_letter(id).await?;
+        self.check_unawaited(&row).await?;
         let work = self.owed_work(&row).await?;
         self.change(fence, ShardChange::EffectDone(vec![id])).await?;
         if let Some(work) = work {
@@ -104,6 +105,24 @@ impl Entities {
             request_id = row.call.request_id, "an operator dropped an effect"
         );
         Ok(())
+    }
+
+    /// Without the result of its step, a workflow would wait for ever.
+    async fn check_unawaited(&self, row: &OutboxRow) -> Result<(), Status> {
+        let OutboxRow { id, source, call, .. } = row;
+        let journal = self.journal();
+        if call.result_to.is_none() || journal.workflow(source).await.map_err(unreadable)?.is_none()
+        {
+            return Ok(());
+        }
+        match step_fate(journal, source, call).await.map_err(unreadable)? {
+            StepFate::Abandoned | StepFate::Void => Ok(()),
+            StepFate::Awaited | StepFate::Withdrawn => Err(Status::failed_precondition(format!(
+                "the dead letter {id} is a step of the workflow {source}, which would wait for ever without it; fix \
+                 the cause and run `stead workflows retry {source}`, or end the workflow with `stead workflows \
+                 cancel` or `stead workflows terminate`"
+            ))),
+        }
     }
 
     /// None for a step that its workflow has given up, and so has counted.
