@@ -40,7 +40,7 @@ Entries that the store has already are skipped, so it can be repeated. An entity
 Example:
   STEAD_STORE=postgres://stead@db.internal/stead stead erasures apply /backups/erasures.jsonl
 
-JSON: {erasures, new, erased}";
+JSON: {erasures, new, erased, dropped}";
 
 #[derive(Debug, Args)]
 #[command(after_help = APPLY_HELP)]

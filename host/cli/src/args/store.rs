@@ -78,7 +78,7 @@ directory was renamed; in the data directory; and in the files of --erasures.
 Example:
   stead store restore /backups/monday.stead --data drill --paused
 
-JSON: {data, entities, events, modules, revision, secrets, unreadable_secrets, paused, erasure_logs, missing_erasure_log, erased}";
+JSON: {data, entities, events, modules, revision, secrets, unreadable_secrets, paused, erasure_logs, missing_erasure_log, erased, dropped}";
 
 #[derive(Debug, Args)]
 #[command(after_help = RESTORE_HELP)]

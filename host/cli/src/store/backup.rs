@@ -12,7 +12,7 @@ use crate::args::{StoreBackupArgs, StoreRestoreArgs};
 use crate::failed::Failed;
 use crate::output::{Printer, printable};
 use crate::store::detach::PAUSED;
-use crate::store::erasures::{self, FoundLogs};
+use crate::store::erasures::{self, FoundLogs, RepeatedErasures};
 use crate::store::location::{default_directory, not_opened, pause_failed, require_database};
 use crate::units::{self, counted};
 use stead_common::signals::Signals;
@@ -51,9 +51,10 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     refuse_cluster(&dir)?;
     let mut pending = until_a_signal(PendingRestore::prepare(&args.file, &dir)).await?;
     let logs = FoundLogs::read(&args.erasures, &dir, pending.dir()).await?;
-    let (repeated, erased) = match logs.entries.is_empty() {
-        true => (0, 0),
-        false => erasures::apply_in(pending.dir(), &logs.entries).await?,
+    let repeated = if logs.entries.is_empty() {
+        RepeatedErasures::default()
+    } else {
+        erasures::apply_in(pending.dir(), &logs.entries).await?
     };
     // The database comes last, so a node never finds it without its pause or its key.
     let mut added = AddedFiles::default();
@@ -75,12 +76,13 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     let (data, paused) = (dir.display().to_string(), args.paused || was_paused);
     let facts = json!({
         "data": data, "unreadable_secrets": unreadable, "paused": paused,
-        "erasure_logs": logs.files, "missing_erasure_log": logs.missing, "erased": erased,
+        "erasure_logs": logs.files, "missing_erasure_log": logs.missing, "erased": repeated.erased,
+        "dropped": repeated.dropped,
     });
     out.json(&with_counts(facts, contents));
     out.text(&printable(&format!("checked and restored into {data}: {}", summary(contents))));
-    if repeated > 0 {
-        out.text(&erasures::summary(repeated, erased));
+    if repeated.new > 0 {
+        out.text(&erasures::summary(&repeated));
     }
     for file in &logs.files {
         out.text(&printable(&format!("read the erasure log {}", file.display())));

@@ -1,6 +1,6 @@
 //! `stead erasures ..`, and the erasures that a restore repeats.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -14,6 +14,7 @@ use crate::output::Printer;
 use crate::store::claimed::ClaimedCluster;
 use crate::store::location::{StoreLocation, not_opened, require_database};
 use crate::units::counted;
+use stead_common::account::{DropReason, OwedWork, dropped_count};
 use stead_common::telemetry::Metrics;
 use stead_journal::postgres::{Claim, ClusterHome};
 use stead_journal::sqlite::{SqliteStore, StoreToRead};
@@ -21,6 +22,17 @@ use stead_journal::{Erasure, Journal, OwnedShards};
 use stead_runtime::consumer::GroupStores;
 use stead_runtime::retention::{log, reapply};
 use stead_tables::QueryDatabase;
+
+/// What the erasures of a log have done to a store.
+#[derive(Default)]
+pub struct RepeatedErasures {
+    /// The entries that the store lacked.
+    pub new: usize,
+    /// The entities that were erased.
+    pub erased: usize,
+    /// The pieces of work that went with them, by kind. No node counts those.
+    pub dropped: BTreeMap<&'static str, u64>,
+}
 
 pub async fn run(command: ErasuresCommand, out: &Printer) -> Result<(), Failed> {
     match command {
@@ -71,7 +83,7 @@ fn add_to(file: &Path, entries: &[Erasure]) -> Result<(), Failed> {
 
 async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
     let entries = log::read_file(&args.file).map_err(Failed::local)?;
-    let (new, erased) = match StoreLocation::of(args.store)? {
+    let repeated = match StoreLocation::of(args.store)? {
         StoreLocation::Directory(dir) => {
             require_database(&dir)?;
             apply_in(&dir, &entries).await?
@@ -92,43 +104,64 @@ async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
             };
             // A node that starts repeats them in a query database that is elsewhere.
             let database = QueryDatabase::postgres(&url, &[]).map_err(not_opened)?;
-            let done =
-                reapply::reapply(&GroupStores { journal, database: database.clone() }, &entries)
-                    .await;
+            let done = repeat(&GroupStores { journal, database: database.clone() }, &entries).await;
             database.close().await;
-            cluster.close(done.map_err(|status| Failed::local(status.message))).await?
+            cluster.close(done).await?
         }
     };
-    out.json(&json!({ "erasures": entries.len(), "new": new, "erased": erased }));
-    out.say(&summary(new, erased));
+    out.json(&json!({
+        "erasures": entries.len(), "new": repeated.new, "erased": repeated.erased, "dropped": repeated.dropped,
+    }));
+    out.say(&summary(&repeated));
     Ok(())
 }
 
-pub fn summary(new: usize, erased: usize) -> String {
-    let entities = if erased == 1 { "entity" } else { "entities" };
-    format!(
-        "repeated {} that the store lacked, and erased {erased} {entities}",
-        counted(new as u64, "erasure")
-    )
+async fn repeat(stores: &GroupStores, entries: &[Erasure]) -> Result<RepeatedErasures, Failed> {
+    let (new, erased) =
+        reapply::reapply(stores, entries).await.map_err(|status| Failed::local(status.message))?;
+    let mut dropped = BTreeMap::new();
+    for work in OwedWork::ALL {
+        let count = dropped_count(stores.journal.metrics(), work, DropReason::Erasure);
+        if count > 0 {
+            dropped.insert(work.name(), count);
+        }
+    }
+    Ok(RepeatedErasures { new, erased, dropped })
 }
 
-/// Returns the number of entries that were new, and of the entities that were erased.
-pub async fn apply_in(dir: &Path, entries: &[Erasure]) -> Result<(usize, usize), Failed> {
+pub fn summary(repeated: &RepeatedErasures) -> String {
+    let erased = repeated.erased;
+    let entities = if erased == 1 { "entity" } else { "entities" };
+    let mut summary = format!(
+        "repeated {} that the store lacked, and erased {erased} {entities}",
+        counted(repeated.new as u64, "erasure")
+    );
+    if erased > 0 {
+        summary += " with any unread events and signals";
+    }
+    if repeated.dropped.is_empty() {
+        return summary;
+    }
+    let pieces: Vec<_> =
+        repeated.dropped.iter().map(|(work, count)| counted(*count, work)).collect();
+    format!("{summary}; that dropped {}", pieces.join(", "))
+}
+
+pub async fn apply_in(dir: &Path, entries: &[Erasure]) -> Result<RepeatedErasures, Failed> {
     let store = SqliteStore::open(dir).await.map_err(not_opened)?;
     let journal = Journal::start(store.clone(), OwnedShards::alone(), Metrics::default());
     let stores = GroupStores { journal: journal.clone(), database: QueryDatabase::sqlite(dir) };
     let applied = async {
-        let (new, erased) =
-            reapply::reapply(&stores, entries).await.map_err(|status| status.message)?;
-        if erased > 0 {
-            store.compact().await.map_err(|error| error.to_string())?;
+        let repeated = repeat(&stores, entries).await?;
+        if repeated.erased > 0 {
+            store.compact().await.map_err(|error| Failed::local(error.to_string()))?;
         }
-        Ok::<_, String>((new, erased))
+        Ok::<_, Failed>(repeated)
     };
     let applied = applied.await;
     stores.database.close().await;
     journal.close().await;
-    applied.map_err(Failed::local)
+    applied
 }
 
 /// The logs of a restore, and where one was expected but is not.

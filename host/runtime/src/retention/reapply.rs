@@ -7,6 +7,7 @@ use prost::Message as _;
 
 use crate::consumer::GroupStores;
 use crate::entity::endings::forks::{self, ForkLife};
+use crate::entity::runner::ended_timers::EndedTimers;
 use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits::{LIST_PAGE_MAX, PURGE_AFTER_DEFAULT};
 use crate::replicated::Knowledge;
@@ -23,6 +24,7 @@ use stead_journal::{
 };
 use stead_registry::kind::ending::{self, TaskDetail};
 use stead_registry::kind::lives::Lives;
+use stead_registry::kind::workflow;
 
 /// In place of the tombstone before which an id is erased.
 const ALL_LIVES: Seq = Seq(u64::MAX);
@@ -223,6 +225,18 @@ async fn erase(stores: &GroupStores, address: &Address, end: Seq) -> Result<(), 
     for task in write.tasks.iter_mut().filter(|task| task.key.kind == TaskKind::Erase) {
         task.detail = detail.clone().into();
     }
+    // The timers of a workflow are its waits, and no work.
+    let is_workflow = journal.workflow(address).await.is_ok_and(|row| row.is_some());
+    if !is_workflow {
+        EndedTimers::read(journal, &mut write).await?;
+    }
+    let timers = EndedTimers::of(&write);
+    // Damaged events must not keep a workflow from being erased.
+    let undone = workflow::undone_by_erasure(journal, address).await.unwrap_or_default();
     journal.append(write).wait().await.map_err(unconfirmed)?;
+    if let Some(timers) = timers {
+        timers.note(journal.metrics());
+    }
+    undone.note(journal.metrics(), address.journal.as_str());
     Erasing { stores, node: None, log_file: None }.finish(address).await.map(drop)
 }

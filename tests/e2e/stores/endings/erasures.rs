@@ -86,6 +86,13 @@ fn has_counted_all(report: &Value, person: &Person) {
     assert!(report["beyondReach"].to_string().contains("backups"), "{report}");
 }
 
+fn has_repeated_all(report: &Value) {
+    assert_eq!(report["erased"], 8, "{report}");
+    for work in ["timer", "effect"] {
+        assert!(report["dropped"][work].as_u64() > Some(0), "{report}");
+    }
+}
+
 fn text(path: &Path) -> &str {
     path.to_str().expect("a plain path")
 }
@@ -100,15 +107,18 @@ async fn loads_and_applies(backup: &Path, log: &Path, store: &Store, person: &Pe
     person.is_in(&store.dump().expect("a dump"), &STORED);
     let url = store.location();
     let apply = ["--format", "json", "erasures", "apply", text(log), "--store", &url];
-    assert_eq!(stead(&apply).await.ok().json(), json!({"erasures": 8, "new": 8, "erased": 8}));
+    let report = stead(&apply).await.ok().json();
+    assert!(report["erasures"] == 8 && report["new"] == 8, "{report}");
+    has_repeated_all(&report);
     assert_eq!(person.places(&store.dump().expect("a dump")), [].into());
-    assert_eq!(stead(&apply).await.ok().json(), json!({"erasures": 8, "new": 0, "erased": 0}));
+    let nothing = json!({"erasures": 8, "new": 0, "erased": 0, "dropped": {}});
+    assert_eq!(stead(&apply).await.ok().json(), nothing);
 }
 
 /// Restores while the node's directory is where it was, is renamed, and is gone.
 async fn finds_the_log(backup: &Path, log: &Path, data: &Path, person: &Person) {
     let other = tempfile::tempdir().expect("a directory");
-    assert_eq!(restore(backup, other.path(), &[]).await.json()["erased"], 8);
+    has_repeated_all(&restore(backup, other.path(), &[]).await.json());
     assert_eq!(person.places(&bytes_below(other.path())), [].into());
 
     let aside = tempfile::tempdir().expect("a directory");
