@@ -6,8 +6,9 @@ use crate::features::operations;
 use crate::generator::generate;
 use crate::run::check;
 
-const SQLITE: &[u64] = &[100, 141, 169];
-const POSTGRES: &[u64] = &[79, 193];
+/// The first has jumps, and so runs on the real clock like those of PostgreSQL. These three leave no long backoff behind.
+const SQLITE: &[u64] = &[160, 267, 559];
+const POSTGRES: &[u64] = &[64, 405];
 const SHRINK_MINUTES: u64 = 2;
 
 fn check_all(store: StoreKind, seeds: &[u64]) {

@@ -171,8 +171,12 @@ fn free_target(world: &mut World) {
     retry_dead_letters(world);
 }
 
-fn retry_dead_letters(world: &World) {
+fn retry_dead_letters(world: &mut World) {
     for letter in world.nodes.list("/v1/deadLetters", "deadLetters") {
+        // The guest has no cycle of calls, and a retry could hide the failure.
+        if text(&letter["error"]).contains("in a circle") {
+            world.violate("no chain of calls is too long", &letter.to_string());
+        }
         world.nodes.post(&format!("/v1/deadLetters/{}:retry", text(&letter["id"])), json!({}));
     }
 }

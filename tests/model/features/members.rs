@@ -62,6 +62,15 @@ fn erase_all(world: &mut World, _: &[&str]) {
     for member in world.nodes.list("/v1/entities?entityType=member&pageSize=1000", "entities") {
         let id = text(&member["id"]);
         let mark = id.strip_prefix("enrolled").map(|step| format!("mk{step}x0z"));
+        // Another erasure would hide that the member has come back.
+        if let Some(mark) = &mark
+            && world.erased.contains_key(mark)
+        {
+            let events = world.stored_events(&format!("member/{id}"));
+            if events.iter().any(|event| text(&event["json"]["marks"]) == mark.as_str()) {
+                world.violate("an erasure is final", &format!("member/{id} has {mark} again"));
+            }
+        }
         if mark.is_some() || id.starts_with("friend") {
             let response = world.nodes.post(&format!("/v1/entities/member/{id}:erase"), json!({}));
             assert!(response.is_ok(), "member/{id} is not erased: {}", response.body);

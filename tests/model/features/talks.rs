@@ -53,7 +53,8 @@ pub const FEATURE: Feature = Feature {
 
 /// Starts a workflow, and returns its id, which is also its token.
 pub fn start(world: &mut World, way: &str) -> String {
-    let id = world.expect_call(way, Call { sender: Sender::Workflow, ..Call::default() });
+    let call = Call { sender: Sender::Workflow, is_witnessed: way != "added", ..Call::default() };
+    let id = world.expect_call(way, call);
     world.call_once("Talks/Start", json!({"id": id, "way": way, "customer": USUAL_CALLER}));
     id
 }

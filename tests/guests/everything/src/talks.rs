@@ -9,7 +9,7 @@ use crate::api::{Children, Found, Key, Listeners, TalkPlan, Talks, Token};
 use crate::entities::put;
 
 /// Together they make more calls than one chain may have.
-const CALLBACKS: usize = 9;
+const CALLBACKS: usize = 12;
 const RETRIES: u32 = 1_000;
 const PAUSE: Duration = Duration::from_millis(500);
 
