@@ -83,6 +83,7 @@ pub async fn restore(args: StoreRestoreArgs, out: &Printer) -> Result<(), Failed
     out.text(&printable(&format!("checked and restored into {data}: {}", summary(contents))));
     if repeated.new > 0 {
         out.text(&erasures::summary(&repeated));
+        out.warn(erasures::REUSE_WARNING);
     }
     for file in &logs.files {
         out.text(&printable(&format!("read the erasure log {}", file.display())));

@@ -113,8 +113,15 @@ async fn apply(args: ErasuresApplyArgs, out: &Printer) -> Result<(), Failed> {
         "erasures": entries.len(), "new": repeated.new, "erased": repeated.erased, "dropped": repeated.dropped,
     }));
     out.say(&summary(&repeated));
+    if repeated.new > 0 {
+        out.warn(REUSE_WARNING);
+    }
     Ok(())
 }
+
+pub const REUSE_WARNING: &str = "work that the store repeats can lead to new events, timers and steps, which can fill an \
+    erased id again; once the nodes have caught up, search `stead logs` and their log for \"fills an erased id\", and erase \
+    those entities again";
 
 async fn repeat(stores: &GroupStores, entries: &[Erasure]) -> Result<RepeatedErasures, Failed> {
     let (new, erased) =

@@ -1,5 +1,6 @@
 //! What the entities of a node share with the task that expires, purges, trims and erases them.
 
+pub(crate) mod erased_ids;
 pub(crate) mod erasures;
 pub(crate) mod expiry;
 pub(crate) mod forks;

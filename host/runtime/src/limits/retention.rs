@@ -51,6 +51,10 @@ pub const ERASURES_QUEUED_MAX: usize = 1_024;
 pub const ERASURES_REREAD_FOR: Duration = Duration::from_secs(30);
 /// After so many erasures of its own, a node frees what it has in memory of the erasure log.
 pub const ERASURES_NOTED_MAX: usize = 65_536;
+/// The entries of the erasure log that a node loads into memory. For older work, it asks the filter of erased ids.
+pub const ERASURES_LOADED_MAX: usize = 16_000;
+/// The filter of erased ids. Beyond about two million erasures, a node searches the log in vain more and more often.
+pub const ERASED_IDS_BYTES: usize = 4 * 1024 * 1024;
 /// A fork that was announced but is not there keeps the events of its source for this long.
 pub const FORK_AWAITED_FOR: Duration = Duration::from_secs(60 * 60);
 /// After a deploy that changes an expiry, the search for its entities is repeated once, for nodes that were late.

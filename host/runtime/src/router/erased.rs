@@ -23,6 +23,10 @@ impl Router {
         let known = self.entities.endings().log.erased_after(journal, &address, None, origin_ms);
         if known.await.map_err(unreadable)?.is_none() {
             let result = self.replicated.call(request.clone()).await;
+            if result.is_ok() && !request.may_only_read() {
+                let ids = &self.entities.endings().log.ids;
+                ids.check_reuse(journal, &request, &address, None, origin_ms);
+            }
             let is_gone = |status: &Status| status.code == Code::NotFound && !status.is_rejection();
             let is_erased = result.as_ref().is_err_and(is_gone)
                 && is_erased_after(journal, &address, origin_ms).await.map_err(unreadable)?;

@@ -18,6 +18,10 @@ async fn has_dropped(host: &Host, work: &str, reason: &str, count: u64) {
     .await;
 }
 
+async fn warns_of_reuse(site: &Site) -> bool {
+    site.stead(&["logs"]).await.ok().stdout.contains("fills an erased id")
+}
+
 async fn erase(site: &Site, of: Of<'_>) {
     site.act(of, "erase", json!({})).await.ok();
 }
@@ -104,6 +108,7 @@ async fn a_bulk_run_stores_only_behind_its_own_erasure(site: &Site) {
         send_line(site, line, reset, step).await;
     }
     assert_eq!(site.run(reset, &[]).await, "new;");
+    assert!(warns_of_reuse(site).await);
 
     let board = Of("Boards", "gone");
     send_line(site, 4, gone, "emit:old;").await;
@@ -151,7 +156,7 @@ async fn erase_and_restore(site: Site, entity: &str) -> Site {
     stead(&["store", "backup", &backup, "--data", &data]).await.ok();
     site.admin.post(&format!("/v1/entities/{entity}:erase"), &json!({})).await.ok();
     let store = Store::empty(StoreKind::Sqlite);
-    stead(&[
+    let restored = stead(&[
         "store",
         "restore",
         &backup,
@@ -162,6 +167,7 @@ async fn erase_and_restore(site: Site, entity: &str) -> Site {
     ])
     .await
     .ok();
+    assert!(restored.stderr.contains("fills"), "{restored:?}");
     Site { host: start(store.options()).await, store }
 }
 
@@ -176,7 +182,9 @@ async fn restored_steps_bring_nobody_back() {
     })
     .await;
     has_dropped(&site, "step", "erasure", 1).await;
+    assert!(!warns_of_reuse(&site).await);
     site.call(Of("Errands", "ada"), "Start", &["emit:new;"]).await.ok();
+    becomes("the warning", true, async || warns_of_reuse(&site).await).await;
     becomes("the ledger", "new;".to_owned(), async || site.run(ledger, &[]).await).await;
 }
 

@@ -4,14 +4,19 @@
 //! the time of its origin, which is compared with the erasure log.
 //!
 //! A node keeps the end of the log in memory, back to the oldest work that it has seen. Only the owner of a shard erases
-//! its entities, so the node reads the log again only under a new fence.
+//! its entities, so the node reads the log again only under a new fence. If that end would be too long, the node asks
+//! [`ErasedIds`] instead.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use parking_lot::RwLock;
 use sha2::{Digest as _, Sha256};
 
-use crate::limits::{ERASURES_NOTED_MAX, ERASURES_REREAD_FOR, IDEMPOTENCY_KEPT, LIST_PAGE_MAX};
+use crate::entity::endings::erased_ids::ErasedIds;
+use crate::limits::{
+    ERASURES_LOADED_MAX, ERASURES_NOTED_MAX, ERASURES_REREAD_FOR, IDEMPOTENCY_KEPT, LIST_PAGE_MAX,
+};
 use stead_common::{Address, Fence, clock};
 use stead_journal::{Erasure, Journal, StoreError, TaskKind};
 use stead_registry::kind::ending::{self, TaskDetail};
@@ -29,8 +34,10 @@ pub(crate) enum CauseErasedBy {
 #[derive(Default)]
 pub(crate) struct KnownErasures {
     known: RwLock<Option<LogEnd>>,
-    /// Keeps a reading from replacing an entry that was noted meanwhile.
-    changing: tokio::sync::Mutex<()>,
+    /// The log is not loaded for work before this time. The lock keeps a reading from replacing an entry that was noted
+    /// meanwhile.
+    horizon_ms: tokio::sync::Mutex<u64>,
+    pub(crate) ids: Arc<ErasedIds>,
 }
 
 /// The entries of the log from a time on.
@@ -72,18 +79,28 @@ impl KnownErasures {
         if self.rules_out(address, fence, origin_ms) {
             return Ok(None);
         }
-        let changing = self.changing.lock().await;
+        let mut horizon_ms = self.horizon_ms.lock().await;
         let is_known = self.known.read().as_ref().is_some_and(|end| end.covers(fence, origin_ms));
-        if !is_known {
+        if !is_known && origin_ms >= *horizon_ms {
             // Twice as far back, so that ever older work causes few readings.
             let age_ms = clock::unix_ms().saturating_sub(origin_ms);
             let margin_ms = age_ms.max(ERASURES_REREAD_FOR.as_millis() as u64);
-            let end = LogEnd::read(journal, origin_ms.saturating_sub(margin_ms)).await?;
-            *self.known.write() = Some(end);
+            match LogEnd::read(journal, origin_ms.saturating_sub(margin_ms)).await? {
+                Some(end) => *self.known.write() = Some(end),
+                None => *horizon_ms = origin_ms.saturating_add(margin_ms / 2),
+            }
         }
-        let logged_ms =
-            self.known.read().as_ref().and_then(|end| end.logged_after(address, origin_ms));
-        drop(changing);
+        let from_memory = self.known.read().as_ref().and_then(|end| {
+            end.covers(fence, origin_ms).then(|| end.logged_after(address, origin_ms))
+        });
+        drop(horizon_ms);
+        let logged_ms = match from_memory {
+            Some(logged_ms) => logged_ms,
+            None => {
+                let last = self.ids.last_erasure(journal, address, fence, origin_ms).await?;
+                last.filter(|logged_ms| overtakes(*logged_ms, origin_ms))
+            }
+        };
         let Some(logged_ms) = logged_ms else { return Ok(None) };
         let erased_ms = time_of_erasure(journal, address, logged_ms).await?;
         Ok((origin_ms < erased_ms).then_some(erased_ms))
@@ -91,7 +108,8 @@ impl KnownErasures {
 
     /// Takes an entry that this node has stored. The entity must not be loaded before this returns.
     pub(crate) async fn note(&self, entry: &Erasure) {
-        let _changing = self.changing.lock().await;
+        self.ids.add(entry);
+        let _changing = self.horizon_ms.lock().await;
         let mut known = self.known.write();
         known.take_if(|end| end.noted >= ERASURES_NOTED_MAX);
         if let Some(end) = known.as_mut() {
@@ -102,21 +120,12 @@ impl KnownErasures {
 }
 
 impl LogEnd {
-    async fn read(journal: &Journal, since_ms: u64) -> Result<Self, StoreError> {
-        let held = journal.owned_shards().held();
-        let fences = held.into_iter().map(|(shard, epoch)| Fence { shard, epoch }).collect();
-        let mut end = Self { since_ms, fences, ..Self::default() };
-        let mut after = Erasure { at_ms: since_ms, hash: [0; 32], salt: [0; 16], life: None };
-        loop {
-            let page = journal.erasures(Some(&after), LIST_PAGE_MAX).await?;
-            for entry in &page {
-                end.add(entry);
-                after = *entry;
-            }
-            if page.len() < LIST_PAGE_MAX {
-                return Ok(end);
-            }
-        }
+    /// None if it is too long.
+    async fn read(journal: &Journal, since_ms: u64) -> Result<Option<Self>, StoreError> {
+        let mut end = Self { since_ms, fences: held_fences(journal), ..Self::default() };
+        let is_whole =
+            visit_log(journal, since_ms, ERASURES_LOADED_MAX, |entry| end.add(entry)).await?;
+        Ok(is_whole.then_some(end))
     }
 
     fn add(&mut self, entry: &Erasure) {
@@ -135,10 +144,56 @@ impl LogEnd {
         }
         let times = self.salts.iter().filter_map(|salt| self.logged_ms.get(&hash(salt, address)));
         let logged_ms = *times.max()?;
-        // After the clock was set back, new work would look older than the entry.
-        let is_ahead = logged_ms > clock::unix_ms();
-        (origin_ms < logged_ms && !is_ahead).then_some(logged_ms)
+        overtakes(logged_ms, origin_ms).then_some(logged_ms)
     }
+}
+
+fn overtakes(logged_ms: u64, origin_ms: u64) -> bool {
+    // After the clock was set back, new work would look older than the entry.
+    let is_ahead = logged_ms > clock::unix_ms();
+    origin_ms < logged_ms && !is_ahead
+}
+
+pub(super) fn held_fences(journal: &Journal) -> HashSet<Fence> {
+    let held = journal.owned_shards().held();
+    held.into_iter().map(|(shard, epoch)| Fence { shard, epoch }).collect()
+}
+
+/// Visits the entries from a time on, the oldest first. Returns whether it has reached the end of the log.
+pub(super) async fn visit_log(
+    journal: &Journal,
+    since_ms: u64,
+    entries_max: usize,
+    mut visit: impl FnMut(&Erasure),
+) -> Result<bool, StoreError> {
+    let mut after = Erasure { at_ms: since_ms, hash: [0; 32], salt: [0; 16], life: None };
+    for _ in 0..entries_max / LIST_PAGE_MAX {
+        let page = journal.erasures(Some(&after), LIST_PAGE_MAX).await?;
+        for entry in &page {
+            visit(entry);
+            after = *entry;
+        }
+        if page.len() < LIST_PAGE_MAX {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Searches the log from `since_ms` on for the time of the entity's last entry.
+pub(super) async fn last_logged(
+    journal: &Journal,
+    address: &Address,
+    since_ms: u64,
+) -> Result<Option<u64>, StoreError> {
+    let mut logged_ms = None;
+    let compare = |entry: &Erasure| {
+        if entry.hash == hash(&entry.salt, address) {
+            logged_ms = Some(entry.at_ms);
+        }
+    };
+    visit_log(journal, since_ms, usize::MAX, compare).await?;
+    Ok(logged_ms)
 }
 
 /// Whether any node has erased the entity after `origin_ms`. It reads the log each time, so it is for rare cases.
@@ -147,8 +202,10 @@ pub(crate) async fn is_erased_after(
     address: &Address,
     origin_ms: u64,
 ) -> Result<bool, StoreError> {
-    let end = LogEnd::read(journal, origin_ms).await?;
-    let Some(logged_ms) = end.logged_after(address, origin_ms) else { return Ok(false) };
+    let last = last_logged(journal, address, origin_ms).await?;
+    let Some(logged_ms) = last.filter(|logged_ms| overtakes(*logged_ms, origin_ms)) else {
+        return Ok(false);
+    };
     Ok(origin_ms < time_of_erasure(journal, address, logged_ms).await?)
 }
 
@@ -165,8 +222,8 @@ pub(crate) async fn eraser_since(
         task.key.kind == TaskKind::Erase && TaskDetail::of(&task.detail).erased_source.is_empty()
     });
     if !is_unfinished {
-        let end = LogEnd::read(journal, since_ms).await?;
-        if end.logged_after(address, since_ms).is_none() {
+        let last = last_logged(journal, address, since_ms).await?;
+        if !last.is_some_and(|logged_ms| overtakes(logged_ms, since_ms)) {
             return Ok(CauseErasedBy::Nobody);
         }
         // The whole erasure may have happened since the first reading.
@@ -261,5 +318,21 @@ mod tests {
         erase("elsewhere", 2_000).await;
         let gained = Fence { shard: Shard(0), epoch: Epoch(77) };
         assert_eq!(ask("elsewhere", Some(gained), 999).await, Some(2_000));
+    }
+
+    #[tokio::test]
+    async fn a_long_log_is_searched_and_not_loaded() {
+        let journal =
+            Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
+        for at_ms in 0..=ERASURES_LOADED_MAX as u64 {
+            let hash = hash(&[1; 16], &Address::new("j", at_ms.to_string().as_str()));
+            journal.add_erasure(&Erasure { at_ms, hash, salt: [1; 16], life: None }).await.unwrap();
+        }
+        let known = KnownErasures::default();
+        for (id, expected) in [("7", Some(7)), ("5", None), ("never", None)] {
+            let erased = known.erased_after(&journal, &Address::new("j", id), None, 5).await;
+            assert_eq!(erased.unwrap(), expected);
+        }
+        assert!(known.known.read().is_none());
     }
 }

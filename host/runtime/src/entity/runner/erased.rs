@@ -7,6 +7,7 @@
 use crate::entity::actor::TurnGuard;
 use crate::entity::answer::PendingAnswer;
 use crate::entity::change::{TurnOutcome, TurnRole};
+use crate::entity::endings::erased_ids::warn_of_reuse;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::Runner;
 use crate::entity::store_errors::unreadable;
@@ -42,6 +43,33 @@ impl Runner {
         let address = &guard.actor.address;
         let erased = self.endings.log.erased_after(&self.journal, address, fence, origin_ms);
         Box::pin(erased).await.map_err(unreadable)
+    }
+
+    /// For a turn of a new entity. Work that counts as newer than an erasure may still carry data from before it.
+    pub(super) fn report_reuse(
+        &self,
+        live: &LiveInstance,
+        request: &Request,
+        outcome: &TurnOutcome,
+    ) {
+        let TurnOutcome::Changed(change) = outcome else { return };
+        let write = &change.write;
+        let chain = &request.chain;
+        let is_stored_work = chain.origin_ms().is_some() || chain.repeater().is_some();
+        if !is_stored_work || change.erases {
+            return;
+        }
+        let tombstones = usize::from(write.is_deletion());
+        let sets_timer = write.timers.iter().any(|update| update.set.is_some());
+        if write.events.len() <= tombstones && !sets_timer {
+            return;
+        }
+        if live.life.is_erased {
+            warn_of_reuse(request, &write.address);
+        } else {
+            let ids = &self.endings.log.ids;
+            ids.check_reuse(&self.journal, request, &write.address, Some(live.fence), write.at_ms);
+        }
     }
 
     /// Passes the origin of a command on to its write. Returns an answer if the outcome is dropped instead. The instance

@@ -39,6 +39,7 @@ impl Runner {
         live.last_write.take_if(|write| matches!(write.outcome(), Some(Ok(()))));
         let shadow = self.shadow.get();
         let mut span = request.span(SpanKind::Internal, "turn ");
+        let was_new = live.life.is_new;
         let turn = Turn {
             trace: span.trace(),
             request,
@@ -70,6 +71,9 @@ impl Runner {
         }
         if let Some(answer) = self.apply_origin(&live, request, &mut outcome, role) {
             return Some(answer.into());
+        }
+        if was_new {
+            self.report_reuse(&live, request, &outcome);
         }
         if let Some(canary) = &live.canary {
             // The first command after loading is slower than the others.
