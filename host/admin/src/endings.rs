@@ -19,7 +19,8 @@ const ELSEWHERE: [&str; 3] = [
     "the stored effects of actions and HTTP handlers keep their requests, unless they call it or result from it; \
      `stead dead-letters list` shows those that have failed for good",
     "other entities, and the systems that functions call, keep what they were sent; so do logs, traces and what actions \
-     have printed, and brokers keep their messages, as do the dead letters of subscriptions that name no entity",
+     have printed, and brokers keep their messages, as do the dead letters of subscriptions that name no entity, because \
+     they are for an action, cannot be read, or were stored by Stead 0.2.0 or earlier",
     "backups keep it until they expire; the erasure log repeats the erasure when one is restored",
 ];
 

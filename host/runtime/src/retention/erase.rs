@@ -175,6 +175,12 @@ impl Erasing<'_> {
             let entry = log::add(journal, address, life, self.log_file).await?;
             node.entities.endings().log.note(&entry).await;
         }
+        // Until the log had the entry, a subscription could store another dead letter.
+        let late = messages::drop_dead_letters(journal, address).await.map_err(unreadable)?;
+        if late > 0 {
+            erased.dead_letters += late;
+            journal.overwrite_deleted().await.map_err(unreadable)?;
+        }
         let done: Vec<_> =
             tasks.into_iter().map(|task| TaskOutcome { task, again: None }).collect();
         journal.end_tasks(&done).await.map_err(unreadable)?;

@@ -18,7 +18,7 @@ use stead_common::broker::{BrokerError, BrokerTopic, DeliveryTicket};
 use stead_common::trace::{self, SpanKind};
 use stead_common::{Address, Fence, Message, Repeater, Seq, Status, clock, text};
 use stead_journal::{
-    EffectId, EntityWrite, Journal, NewEffect, ShardChange, ShardWrite, StoredCall,
+    EffectId, EntityWrite, Journal, NewEffect, ShardChange, ShardWrite, StoreError, StoredCall,
 };
 use stead_registry::kind::value::DELETED;
 use stead_registry::{Live, Method, Registry, SUBSCRIPTIONS_JOURNAL, Service, TOMBSTONE};
@@ -210,16 +210,35 @@ impl MessageHandler {
         group: &str,
         message: &ReceivedMessage,
     ) -> Result<bool, Status> {
-        let entity = Subscribers::of(&self.registry.live(), group).entity(message);
-        let Some(entity) = entity else { return Ok(false) };
-        let is_erased = message.origin_ms > 0
-            && is_erased_after(&self.journal, &entity, message.origin_ms)
-                .await
-                .map_err(unreadable)?;
+        let is_erased = self.is_erased(group, message).await.map_err(unreadable)?;
         if is_erased {
             self.note_dropped(group, DropReason::Erasure, 1);
         }
         Ok(is_erased)
+    }
+
+    async fn is_erased(&self, group: &str, message: &ReceivedMessage) -> Result<bool, StoreError> {
+        let entity = Subscribers::of(&self.registry.live(), group).entity(message);
+        let Some(entity) = entity.filter(|_| message.origin_ms > 0) else { return Ok(false) };
+        is_erased_after(&self.journal, &entity, message.origin_ms).await
+    }
+
+    /// An erasure looks for dead letters after it has written its log, and this reads the log after the dead letter is
+    /// stored. So at least one of them sees the other.
+    async fn drop_letter_if_erased(
+        &self,
+        group: &str,
+        id: EffectId,
+        message: &ReceivedMessage,
+    ) -> Result<(), StoreError> {
+        if self.is_erased(group, message).await?
+            && let Some(row) = self.journal.effect(id).await?
+        {
+            self.journal.erase_effect(row.shard, id).await?;
+            self.note_dropped(group, DropReason::Erasure, 1);
+            self.journal.overwrite_deleted().await?;
+        }
+        Ok(())
     }
 
     pub fn note_dropped(&self, group: &str, reason: DropReason, count: u64) {
@@ -267,7 +286,11 @@ impl MessageHandler {
             .shard_write(ShardWrite { fence, change })
             .wait()
             .await
-            .map_err(|it| unstored(&it))
+            .map_err(|error| unstored(&error))?;
+        if let Err(error) = self.drop_letter_if_erased(group, id, message).await {
+            tracing::warn!(group, %id, %error, "cannot tell whether the entity of a dead letter was erased; if so, drop the dead letter");
+        }
+        Ok(())
     }
 }
 
