@@ -152,7 +152,7 @@ impl RemovedTargets {
         Ok(Self::read(journal).await?.had_reader(group, type_name, 0))
     }
 
-    fn had_reader(&self, group: &str, type_name: &str, stored_ms: u64) -> bool {
+    pub fn had_reader(&self, group: &str, type_name: &str, stored_ms: u64) -> bool {
         let mut later = self.removals.iter().filter(|removal| stored_ms <= removal.at_ms);
         later.any(|removal| removal.target.group == group && removal.target.takes(type_name))
     }

@@ -70,7 +70,6 @@ use stead_common::telemetry::Metrics;
 use stead_common::{Address, JournalName, Revision, Seq, Shard, Status};
 use stead_journal::{GroupPosition, Journal, StoreError};
 use stead_registry::group_record::GroupRecord;
-use stead_registry::removed_targets::RemovedTargets;
 use stead_registry::{Registry, Start};
 
 pub use all_groups::{JournalGroup, all_groups};
@@ -183,9 +182,6 @@ impl Consumers {
                     "entities of the journal {source} are trimmed, so {group} would get only their newest events; if that \
                      is enough, deploy the consumer with a new group and --allow journal-trimmed"
                 )));
-            }
-            if shards.is_empty() && self.journal_of(group).is_some() {
-                RemovedTargets::forget_group(journal, group).await.map_err(unavailable)?;
             }
         }
         self.inner.request(group, |done| OperatorRequest::Reset { to, shards, done }).await

@@ -14,6 +14,7 @@ use stead_journal::StoreError;
 use stead_registry::Start;
 use stead_registry::group_record::GroupRecord;
 use stead_registry::history;
+use stead_registry::removed_targets::RemovedTargets;
 use stead_tables::RowWrite;
 
 pub enum OperatorRequest {
@@ -80,6 +81,12 @@ impl ShardReader {
         if to == Start::Now {
             given_up = unread::count(journal, group, &ends).await.map_err(unavailable)?;
         }
+        let forgets_methods = to == Start::Beginning && shards.is_empty();
+        let mut stranded = 0;
+        if forgets_methods {
+            let counted = unread::count_stranded(journal, &self.subscription, &ends);
+            stranded = counted.await.map_err(unavailable)?;
+        }
         let begin = |record: &mut GroupRecord| {
             let began = (0..journal.feeds()).map(Shard).map(|shard| {
                 let end = ends.iter().find(|it| it.shard == shard);
@@ -101,6 +108,12 @@ impl ShardReader {
         if is_lost {
             positions.clear();
             return Err(Status::unavailable("some shards could not be reset; a retry is safe"));
+        }
+        if forgets_methods {
+            RemovedTargets::forget_group(journal, group).await.map_err(|error| {
+                Status::unavailable(format!("the reset is not finished; repeat it: {error}"))
+            })?;
+            unread::note_given_up(&self.metrics, group, stranded);
         }
         Ok(ends.iter().map(|end| end.shard).collect())
     }

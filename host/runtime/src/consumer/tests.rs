@@ -13,6 +13,7 @@ use crate::driver::WorkBacklog;
 use crate::request::Caller;
 use crate::request::Request;
 use crate::topic::TopicPublisher;
+use stead_common::account::{DropReason, OwedWork, dropped_count};
 use stead_common::broker::VoidBrokers;
 use stead_common::testing::PATIENCE;
 use stead_common::{Code, Epoch, Message, clock};
@@ -464,6 +465,7 @@ async fn a_group_that_begins_again_does_not_wait_for_a_removed_method() {
     let consumers = setup.start();
     setup.lags(&consumers, "a", 1).await;
     consumers.reset(GROUP, Start::Beginning, Vec::new()).await.expect("is reset");
+    assert_eq!(dropped_count(&consumers.inner.metrics, OwedWork::Event, DropReason::Operator), 1);
     setup.becomes(&[("a", 2)]).await;
 }
 
