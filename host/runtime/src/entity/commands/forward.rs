@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use crate::entity::answer::AfterCommit;
 use crate::entity::commands::Commands;
 use crate::entity::key_owner::KeyOwner;
-use crate::request::{CallError, Request, SentBy};
+use crate::request::{CallError, Request};
 use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::clock::{self, Instant};
 use stead_common::telemetry::{Metrics, ResultLabels};
@@ -98,7 +98,8 @@ async fn tried_once(effects: Vec<oneshot::Receiver<()>>, deadline: Instant) -> R
     Ok(())
 }
 
-/// No code reads the result of an effect or a timer, so a workflow must not refuse its forward unnoticed.
+/// No code reads the result of an effect, so a workflow must not refuse its forward unnoticed. A timer's forward is
+/// stored as an effect.
 pub(crate) fn failed_forward(
     metrics: &Metrics,
     request: &Request,
@@ -106,16 +107,13 @@ pub(crate) fn failed_forward(
     status: Status,
 ) -> Status {
     let is_of_effect = matches!(request.chain.repeater(), Some(Repeater::Effect { .. }));
-    let is_of_timer = matches!(request.sent_by, SentBy::Timer(_));
-    if !is_of_effect && !is_of_timer {
+    if !is_of_effect {
         return status;
     }
     match (workflow_role(&target.descriptor), status.code) {
         // The START may still be on its way.
-        (WorkflowRole::Signal, Code::NotFound) if is_of_effect => {
-            status.with_retry_after(Duration::ZERO)
-        }
-        (WorkflowRole::Cancel, Code::NotFound) if is_of_effect => early_cancel(),
+        (WorkflowRole::Signal, Code::NotFound) => status.with_retry_after(Duration::ZERO),
+        (WorkflowRole::Cancel, Code::NotFound) => early_cancel(),
         (WorkflowRole::Signal, Code::FailedPrecondition) if status.is_rejection() => {
             let dropped = DroppedWork {
                 work: OwedWork::Signal,
