@@ -7,7 +7,7 @@ use crate::limits;
 use crate::request::{Request, SentBy};
 use stead_common::telemetry::{Metrics, ResultLabels};
 use stead_common::{Address, CallChain, Status, clock, trace};
-use stead_journal::{DueTimer, Journal, TimerRow, TimerUpdate};
+use stead_journal::{DueTimer, Journal, StoredTimer, TimerRow, TimerUpdate};
 use stead_registry::Service;
 use stead_registry::calendar::PLANNED;
 use stead_registry::kind::timer;
@@ -49,7 +49,7 @@ pub(crate) async fn request(
     // A timer may be set for a time that has passed long ago.
     let set_ms = due.token.origin().map_or(0, |origin| origin.set_ms);
     Ok(Some(Request {
-        chain: CallChain::default().with_origin(due.due_ms.max(set_ms)),
+        chain: CallChain::default().with_origin(first_due_ms(&row.timer, due.due_ms).max(set_ms)),
         metadata,
         deadline: clock::now() + limits::TIMER_DEADLINE,
         request_id: format!("timer-{}", ids.command_id()).into(),
@@ -59,6 +59,12 @@ pub(crate) async fn request(
         sent_by: SentBy::Timer(Arc::new(row)),
         ..Request::new(service.clone(), method.clone(), payload)
     }))
+}
+
+/// A retry is no new work. But the run of a repeating timer also stands for the later times that it has missed.
+fn first_due_ms(stored: &StoredTimer, due_ms: u64) -> u64 {
+    let repeats = stored.every_ms.is_some() || stored.calendar.is_some();
+    if repeats { due_ms } else { timer::scheduled_ms(stored).min(due_ms) }
 }
 
 /// Whether the row is still the timer that was due, and not a later one of the same name.
@@ -105,4 +111,18 @@ pub(crate) fn report_rejection(
         );
     }
     has_fired
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stead_journal::TimerOrigin;
+
+    #[test]
+    fn a_failed_timer_keeps_its_age_unless_it_repeats() {
+        let token = TimerOrigin::until(2_000, 1_000).token(0);
+        let put_off = StoredTimer { due_ms: 9_000, token, ..StoredTimer::default() };
+        assert_eq!(first_due_ms(&put_off, 9_000), 2_000);
+        assert_eq!(first_due_ms(&StoredTimer { every_ms: Some(1_000), ..put_off }, 9_000), 9_000);
+    }
 }
