@@ -20,7 +20,7 @@ use crate::log::queue::LogQueue;
 
 static QUEUE: LogQueue = LogQueue::new();
 
-/// The target of lines about what an operator did: the log has all of them.
+/// The target of lines about what an operator did, or must repair one by one: the log has all of them.
 pub const OPERATOR: &str = "stead_operator";
 
 /// The variable that names a file to which each panic is appended. Stead's tests cannot rely on the log: they filter
