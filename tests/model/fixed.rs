@@ -6,7 +6,7 @@ use crate::features::operations;
 use crate::generator::generate;
 use crate::run::check;
 
-/// The first has jumps, and so runs on the real clock like those of PostgreSQL. These three leave no long backoff behind.
+/// The first has jumps, so it runs on the real clock. For that clock, choose seeds that leave no long backoff behind.
 const SQLITE: &[u64] = &[160, 267, 559];
 const POSTGRES: &[u64] = &[64, 405];
 const SHRINK_MINUTES: u64 = 2;

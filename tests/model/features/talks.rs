@@ -41,7 +41,7 @@ pub const FEATURE: Feature = Feature {
         Operation {
             name: "skip-refund",
             weight: 2,
-            arguments: &[OneOf("0s 1s")],
+            arguments: &[OneOf("0s 1500ms")],
             then: "free-target",
             run: skip_refund,
         },
