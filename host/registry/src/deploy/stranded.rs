@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::consume::Start;
 use crate::limits::{FAULTS_TOLD_MAX, LIST_PAGE_MAX, STRANDED_COUNTED_FOR};
-use crate::live::Live;
+use crate::live::{Live, Service};
 use crate::removed_targets::WorkTarget;
 use crate::topics::SUBSCRIPTION;
 use stead_common::{Address, Shard, clock};
@@ -87,18 +87,25 @@ fn targets(live: &Live) -> BTreeSet<WorkTarget> {
         }
     }
     for service in live.services.values() {
-        for consume in service.consumes() {
-            let type_name = consume.event_type.as_deref().unwrap_or(WorkTarget::ANY);
-            targets.insert(WorkTarget::reader(&consume.full_group(), type_name));
-        }
-        for method in service.methods.values() {
-            let Some(subscribe) = method.subscribe() else { continue };
-            let request = method.descriptor.input();
-            let type_name = subscribe.type_of(request.full_name());
-            targets.insert(WorkTarget::reader(&subscribe.full_group(), type_name));
-        }
+        targets.extend(readers(service).into_iter().map(|(target, _)| target));
     }
     targets
+}
+
+/// The methods for events and messages, each with where its group begins.
+fn readers(service: &Service) -> Vec<(WorkTarget, Start)> {
+    let mut readers = Vec::new();
+    for consume in service.consumes() {
+        let type_name = consume.event_type.as_deref().unwrap_or(WorkTarget::ANY);
+        readers.push((WorkTarget::reader(&consume.full_group(), type_name), consume.start));
+    }
+    for method in service.methods.values() {
+        let Some(subscribe) = method.subscribe() else { continue };
+        let request = method.descriptor.input();
+        let type_name = subscribe.type_of(request.full_name());
+        readers.push((WorkTarget::reader(&subscribe.full_group(), type_name), subscribe.start));
+    }
+    readers
 }
 
 fn of_groups(removed: &BTreeSet<WorkTarget>, kept: &BTreeSet<WorkTarget>) -> Vec<String> {
@@ -174,10 +181,17 @@ fn of_canary(live: &Live) -> Vec<String> {
 /// They cannot begin earlier: after an undone canary, their positions would hold up purges and trims.
 fn of_late_groups(live: &Live, kept: &BTreeSet<WorkTarget>) -> BTreeSet<String> {
     let mut warnings = BTreeSet::new();
-    for consume in live.canary_services().flat_map(|service| service.consumes()) {
-        let group = consume.full_group();
+    for (WorkTarget { group, name }, start) in
+        live.canary_services().flat_map(|service| readers(service))
+    {
         let is_live = kept.iter().any(|target| target.group == group);
-        if consume.start == Start::Now && !is_live {
+        let is_taken = kept.iter().any(|target| target.group == group && target.takes(&name));
+        if is_live && !is_taken {
+            warnings.insert(format!(
+                "{group} gets its method for {name} only with the canary's last step, and passes over that type until \
+                 then; if it must not, deploy the method first"
+            ));
+        } else if start == Start::Now && !is_live {
             warnings.insert(format!(
                 "{group} begins only with the canary's last step, and `from: NOW` leaves out the events until then; \
                  if it needs them, deploy it first"

@@ -127,3 +127,29 @@ async fn a_rollback_knows_the_types_of_revisions_in_between_and_says_what_force_
     back(2, Allowed::default()).await.unwrap();
     warns(&back(1, Allowed::ALL).await.unwrap(), "allowed: t.M.cents is int32");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_canary_warns_that_a_group_gets_its_new_method_with_the_last_step() {
+    let host = Host::start().await;
+    let consumer = async |types: &[&str]| {
+        let mut source = format!("{SERVICES} message N {{}} service R {{");
+        for name in types {
+            source += &format!("rpc On{name}({name}) returns (M) {{");
+            source += "option (stead.consume) = { journal: 'log', group: 'g' }; }";
+        }
+        source += "}";
+        let description = describe_as("action", source.leak(), &[("t.R", "t.R")]);
+        upload(&host, describing(Guest::acting(), &description)).await
+    };
+    host.deploy(host.upload(&[("t.A", "a")]).await).await.unwrap();
+    host.deploy(consumer(&["M"]).await).await.unwrap();
+    let entities = upload(&host, component(&describe(with_more(), &[("t.A", "a")]))).await;
+    let canary = DeployRequest {
+        modules: vec![entities, consumer(&["M", "N"]).await],
+        canary: RolloutSteps::new(vec![20], None).ok(),
+        ..request(entities)
+    };
+    let plan = host.registry.deploy(canary).await.unwrap();
+    warns(&plan, "log/g gets its method for t.N only with the canary's last step");
+    assert!(!plan.warnings.concat().contains("for t.M"), "{plan:?}");
+}
