@@ -15,8 +15,7 @@ pub fn findings(metrics: &Metrics) -> Vec<Finding> {
             let summary = format!("{} dropped by {}: {count}", pieces(work), cause(reason));
             let finding = Finding::notice(DROPPED_WORK, summary)
                 .subject(&format!("{}/{}", work.name(), reason.name()))
-                .count(FoundCount::exact(count as usize))
-                .advice("each node counts since its start, and logs whose work it was with `work was dropped`");
+                .count(FoundCount::exact(count as usize));
             findings.push(finding);
         }
     }

@@ -50,7 +50,7 @@ const WATCHED: [WatchedCounter; 4] = [
         kind: "failed_timers",
         severity: Severity::Notice,
         what: "timers have failed",
-        advice: "the node's log names the entity and the error; the timer fires again later",
+        advice: "the node's log names the entity and the error; the timer fires again later, and `stead logs` shows its crashes",
         command: "stead logs",
         read: |metrics| metrics.timers.get(&FAILED).map_or(0, |counter| counter.get()),
     },

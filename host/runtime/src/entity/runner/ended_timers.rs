@@ -7,13 +7,13 @@ use crate::entity::runner::Runner;
 use crate::entity::store_errors::unreadable;
 use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::telemetry::Metrics;
-use stead_common::{JournalName, Status};
+use stead_common::{Address, Status};
 use stead_journal::{Commit, EntityWrite, Journal};
 use stead_registry::kind::ending::{self, Reason};
 
 /// The timers that one write drops.
 pub(crate) struct EndedTimers {
-    journal: JournalName,
+    address: Address,
     reason: DropReason,
     count: u64,
 }
@@ -38,13 +38,14 @@ impl EndedTimers {
             Some(Reason::Erased) => DropReason::Erasure,
             Some(Reason::Deleted | Reason::Expired) | None => DropReason::Deletion,
         };
-        let journal = write.address.journal.clone();
-        Some(Self { journal, reason, count: write.dropped_timers.into() })
+        let address = write.address.clone();
+        Some(Self { address, reason, count: write.dropped_timers.into() })
     }
 
     pub(crate) fn note(self, metrics: &Metrics) {
-        let Self { journal, reason, count } = self;
-        let owner = journal.as_str();
+        let Self { address, reason, count } = self;
+        let entity = address.to_string();
+        let owner = if reason == DropReason::Erasure { address.journal.as_str() } else { &entity };
         account::note_dropped(metrics, DroppedWork { work: OwedWork::Timer, reason, count, owner });
     }
 
