@@ -165,7 +165,10 @@ export const Markers: $MessageType<Markers, "stead.workflow.v1.Markers"> = /* @_
   [4, "changedCompensations", "string", "repeated"],
 ]);
 
-/** The code begins: the first event of a workflow, and one of each further run. */
+/**
+ * The code begins: the first event of a workflow, and one of each further run. The field 100 is the host's: it has
+ * hashes of the first caller and request.
+ */
 export interface Started {
   /** The request of the method that started it. */
   input: globalThis.Uint8Array;
