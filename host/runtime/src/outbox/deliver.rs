@@ -129,6 +129,10 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
         Tried::Failed(status) if status.is_wait() => {
             return outbox.postpone(effect, status.retry_after().unwrap_or_default());
         }
+        Tried::Failed(status) if is_refused_by_stop(outbox, &status) => {
+            effect.is_new = false;
+            return outbox.start_in(effect, limits::OUTBOX_RETRY_AFTER);
+        }
         Tried::Failed(_) if Box::pin(awaited_steps::has_started(outbox, &effect)).await => {
             return awaited_steps::wait(outbox, effect);
         }
@@ -145,6 +149,12 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
     };
     effect.places = None;
     finish(outbox, effect, result, dropped).await;
+}
+
+/// A node that stops refuses calls for seconds, while its timers still fire. A step could use up all its attempts on that.
+fn is_refused_by_stop(outbox: &Outbox, status: &Status) -> bool {
+    let is_stopping = outbox.commands.limiter.is_closed();
+    is_stopping && status.code == Code::Unavailable && !status.is_rejection()
 }
 
 /// Ends an effect that has its result.

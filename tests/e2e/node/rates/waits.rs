@@ -1,8 +1,9 @@
 //! What a wait for a limit means for skips, signals, atomic commands and forwards.
 
 use serde_json::{Value, json};
+use stead_common::testing::PATIENCE;
 use stead_tests::eventually::becomes;
-use stead_tests::rates::{GUEST, HELD};
+use stead_tests::rates::{GUEST, HELD, start_checkout};
 use stead_tests::{Host, files};
 
 use crate::node::rates::{start, waiting};
@@ -145,4 +146,26 @@ async fn a_forward_keeps_its_place_in_a_concurrency_when_the_caller_leaves() {
     impatient.post(ANNOUNCE, &next).await.refused(429, "resource_exhausted");
     provider.release.notify_one();
     host.services.post(ANNOUNCE, &next).await.ok();
+}
+
+#[tokio::test]
+async fn a_call_that_a_stopping_node_refuses_is_no_attempt() {
+    let (host, provider) = start().await;
+    start_checkout(&host.services, HELD, "", "Free").await;
+    becomes("the step", 1, async || provider.ids(HELD).len()).await;
+    // This action keeps the node from ending before the compensation is due.
+    let held = json!({"id": HELD});
+    tokio::select! {
+        _ = host.services.post("/rates.v1.Payments/Free", &held) => panic!("the provider holds it"),
+        _ = becomes("the action", 2, async || provider.ids(HELD).len()) => {}
+    }
+    host.services.post("/rates.v1.Checkouts/Abort", &held).await.ok();
+    host.signal(libc::SIGTERM);
+    let listens = async || tokio::net::TcpStream::connect(host.services.address()).await.is_ok();
+    becomes("whether it listens", false, listens).await;
+    provider.release.notify_one();
+    let host = host.stopped(PATIENCE).await.start().await;
+    let log = host.log();
+    assert!(!log.contains("a retry on another node"), "{log}");
+    becomes("the compensation", false, async || provider.ids("undo").is_empty()).await;
 }
