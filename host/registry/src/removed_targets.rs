@@ -6,10 +6,9 @@
 //!
 //! A node stores events with the old code until it switches, so each node notes the removal again with its own time.
 
-use crate::group_record::FEED_START;
 use crate::host_record::{HostRecord, RecordKey};
-use crate::limits::{REMOVAL_DATED_BY_BYTES, REMOVAL_DATED_BY_EVENTS, REMOVED_TARGETS_MAX};
-use stead_common::{Revision, clock};
+use crate::limits::REMOVED_TARGETS_MAX;
+use stead_common::Revision;
 use stead_journal::{Journal, StoreError};
 
 /// Something that stored work is addressed to.
@@ -39,26 +38,6 @@ pub struct TargetRemoval {
     pub at_ms: u64,
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-}
-
-/// The present time, or that of a recent event if another node's clock is ahead or the clock has gone back.
-pub(crate) async fn time_of_removal(
-    journal: &Journal,
-    targets: &[WorkTarget],
-) -> Result<u64, StoreError> {
-    let mut at_ms = clock::unix_ms();
-    if targets.iter().all(WorkTarget::is_method) {
-        return Ok(at_ms);
-    }
-    for end in journal.feed_ends().await? {
-        let from = end.offset.saturating_sub(REMOVAL_DATED_BY_EVENTS as u64).max(FEED_START);
-        let page =
-            journal.feed(end.shard, from, REMOVAL_DATED_BY_EVENTS, REMOVAL_DATED_BY_BYTES).await?;
-        for entry in page.entries {
-            at_ms = at_ms.max(entry.at_ms);
-        }
-    }
-    Ok(at_ms)
 }
 
 impl WorkTarget {

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::checks;
 use super::loaded_revision::{LoadedCanary, LoadedRevision};
 use super::retries::{Retried, Retries};
-use super::stranded::{StrandedWork, removed_between};
+use super::stranded::{StrandedWork, removed_between, time_of_removal};
 use crate::error::DeployError;
 use crate::group_record::begin_groups;
 use crate::limits::{
@@ -19,7 +19,7 @@ use crate::limits::{
 use crate::live::Live;
 use crate::modules::{LoadedModule, Modules};
 use crate::plan::{self, DeployPlan};
-use crate::removed_targets::{RemovedTargets, time_of_removal};
+use crate::removed_targets::RemovedTargets;
 use crate::rule::{Allowed, Break, Rule};
 use crate::schema_history;
 use stead_common::{Digest, Grants, ModuleGrants, Revision, Rollout, RolloutSteps, clock};

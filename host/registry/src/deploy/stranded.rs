@@ -7,7 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::consume::Start;
-use crate::limits::{FAULTS_TOLD_MAX, LIST_PAGE_MAX, STRANDED_COUNTED_FOR};
+use crate::group_record::FEED_START;
+use crate::limits::{
+    FAULTS_TOLD_MAX, LIST_PAGE_MAX, REMOVAL_DATED_BY_BYTES, REMOVAL_DATED_BY_EVENTS,
+    STRANDED_COUNTED_FOR,
+};
 use crate::live::{Live, Service};
 use crate::removed_targets::WorkTarget;
 use crate::topics::SUBSCRIPTION;
@@ -77,6 +81,23 @@ pub fn removed_between(before: &Live, after: &Live) -> Vec<WorkTarget> {
         return Vec::new();
     }
     targets(before).difference(&targets(after)).cloned().collect()
+}
+
+/// The present time, or that of a recent event if another node's clock is ahead or the clock has gone back.
+pub async fn time_of_removal(journal: &Journal, targets: &[WorkTarget]) -> Result<u64, StoreError> {
+    let mut at_ms = clock::unix_ms();
+    if targets.iter().all(WorkTarget::is_method) {
+        return Ok(at_ms);
+    }
+    for end in journal.feed_ends().await? {
+        let from = end.offset.saturating_sub(REMOVAL_DATED_BY_EVENTS as u64).max(FEED_START);
+        let page =
+            journal.feed(end.shard, from, REMOVAL_DATED_BY_EVENTS, REMOVAL_DATED_BY_BYTES).await?;
+        for entry in page.entries {
+            at_ms = at_ms.max(entry.at_ms);
+        }
+    }
+    Ok(at_ms)
 }
 
 fn targets(live: &Live) -> BTreeSet<WorkTarget> {

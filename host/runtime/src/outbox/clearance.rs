@@ -13,7 +13,7 @@ use stead_journal::StoreError;
 use stead_registry::kind::workflow::{self, StepFate};
 
 /// What becomes of an effect whose turn has come.
-pub(super) enum Clearance {
+pub(super) enum CallClearance {
     Granted,
     /// An erasure has dropped it from the store, and has counted it.
     Erased,
@@ -26,25 +26,28 @@ pub(super) enum Clearance {
 }
 
 impl Outbox {
-    pub(super) async fn clearance(&self, effect: &PendingEffect) -> Result<Clearance, StoreError> {
+    pub(super) async fn clearance(
+        &self,
+        effect: &PendingEffect,
+    ) -> Result<CallClearance, StoreError> {
         let is_withdrawn =
             self.may_be_withdrawn(effect) && Box::pin(self.is_withdrawn(effect)).await?;
         // An erasure tells only its own node, and only of the effects that are in memory.
         let may_be_gone = effect.call.is_about_others() || effect.was_dead_letter;
         if may_be_gone && !Box::pin(self.is_stored(effect)).await? || self.is_cancelled(effect) {
-            return Ok(Clearance::Erased);
+            return Ok(CallClearance::Erased);
         }
         if effect.result.is_some() {
-            return Ok(Clearance::Granted);
+            return Ok(CallClearance::Granted);
         }
         Ok(if self.is_paused() || self.is_stopped() || !self.commands.serves(effect.fence) {
-            Clearance::NotNow
+            CallClearance::NotNow
         } else if is_withdrawn {
-            Clearance::Withdrawn(withdrawal(effect))
+            CallClearance::Withdrawn(withdrawal(effect))
         } else if effect.is_behind() {
-            Clearance::Behind
+            CallClearance::Behind
         } else {
-            Clearance::Granted
+            CallClearance::Granted
         })
     }
 

@@ -15,7 +15,7 @@ use futures_util::FutureExt;
 
 use crate::limits;
 use crate::outbox::awaited_steps;
-use crate::outbox::clearance::Clearance;
+use crate::outbox::clearance::CallClearance;
 use crate::outbox::deliver::refusal::RefusedEffect;
 use crate::outbox::effect::PendingEffect;
 use crate::outbox::memory::Outbox;
@@ -72,14 +72,14 @@ pub(super) async fn deliver(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
 async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
     let is_called = effect.result.is_none();
     match outbox.clearance(&effect).await {
-        Ok(Clearance::Granted) => {}
-        Ok(Clearance::Withdrawn(status)) => {
+        Ok(CallClearance::Granted) => {}
+        Ok(CallClearance::Withdrawn(status)) => {
             effect.result = Some(Err(status));
             effect.is_withdrawn = true;
         }
-        Ok(Clearance::Erased) => return outbox.forget([effect.to_ref()]),
-        Ok(Clearance::NotNow) => return outbox.release([effect.to_ref()]),
-        Ok(Clearance::Behind) => return outbox.wait_in_line(effect),
+        Ok(CallClearance::Erased) => return outbox.forget([effect.to_ref()]),
+        Ok(CallClearance::NotNow) => return outbox.release([effect.to_ref()]),
+        Ok(CallClearance::Behind) => return outbox.wait_in_line(effect),
         Err(_) => return outbox.start_in(effect, limits::OUTBOX_RETRY_AFTER),
     }
     let is_before_start = effect.places.as_mut().is_some_and(|places| places.begin_attempt());
