@@ -88,7 +88,7 @@ pub fn start_of_workflow(service: &ServiceDescriptor) -> Option<MethodDescriptor
     service.methods().find(starts).or_else(|| unary.next())
 }
 
-/// What a method of a workflow's service does.
+/// The role of a method in a workflow's service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkflowRole {
     Start,

@@ -23,7 +23,7 @@ use stead_runtime::consumer::GroupStores;
 use stead_runtime::retention::{log, reapply};
 use stead_tables::QueryDatabase;
 
-/// What the erasures of a log have done to a store.
+/// The result of repeating a log's erasures in a store.
 #[derive(Default)]
 pub struct RepeatedErasures {
     /// The entries that the store lacked.

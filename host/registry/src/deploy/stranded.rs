@@ -75,7 +75,7 @@ impl StrandedWork {
     }
 }
 
-/// What a node loses when it switches. A module that it cannot load is not removed, so then the answer is empty.
+/// The targets that a node loses at a switch. A module that it cannot load is not removed, so then the answer is empty.
 pub fn removed_between(before: &Live, after: &Live) -> Vec<WorkTarget> {
     if !after.broken.is_empty() {
         return Vec::new();

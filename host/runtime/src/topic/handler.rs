@@ -219,7 +219,10 @@ impl MessageHandler {
 
     async fn is_erased(&self, group: &str, message: &ReceivedMessage) -> Result<bool, StoreError> {
         let entity = Subscribers::of(&self.registry.live(), group).entity(message);
-        let Some(entity) = entity.filter(|_| message.origin_ms > 0) else { return Ok(false) };
+        let Some(entity) = entity else { return Ok(false) };
+        if message.origin_ms == 0 {
+            return Ok(false);
+        }
         is_erased_after(&self.journal, &entity, message.origin_ms).await
     }
 

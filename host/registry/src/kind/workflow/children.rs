@@ -19,7 +19,7 @@ enum ChildWork {
     Stands(&'static str),
 }
 
-/// What all attempts of a step have in common. By it a child knows the step that has started it.
+/// The identity that all attempts of a step share. By it a child knows the step that has started it.
 pub fn work_of_step(parent: &Address, call: &StoredCall) -> Option<Repeater> {
     let (_, key) = call.metadata.iter().find(|(name, _)| name == KEY)?;
     Some(Repeater::step(parent, key, 0))

@@ -1,4 +1,4 @@
-//! Who has started a workflow, and with which request.
+//! The caller and the request that have started a workflow.
 //!
 //! A START method has no handler that could check a second caller, so the host does. It appends the starter to the event
 //! `Started` of each run, as a field that SDKs skip. So the starter outlasts new runs, trims and copies of the store, and

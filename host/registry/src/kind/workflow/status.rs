@@ -77,7 +77,7 @@ pub async fn why_gone(journal: &Journal, address: &Address) -> Result<Option<Rea
     Ok(newest.and_then(|newest| history::reason(&newest.event)))
 }
 
-/// What the erasure of an entity drops if it is a workflow, besides its stored calls and timers.
+/// The work that the erasure of a workflow drops, besides its stored calls and timers.
 pub async fn undone_by_erasure(
     journal: &Journal,
     address: &Address,

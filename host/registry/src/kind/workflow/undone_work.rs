@@ -1,4 +1,4 @@
-//! What a workflow lets go of, for the [account](stead_common::account).
+//! The work that a workflow drops, for the [account](stead_common::account).
 
 use stead_common::account::{DropReason, DroppedWork, OwedWork, note_dropped};
 use stead_common::telemetry::Metrics;
