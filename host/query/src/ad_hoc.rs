@@ -37,7 +37,13 @@ impl AdHocQuery {
         size: u32,
         token: &str,
     ) -> Result<Self, Status> {
-        let read = in_editions(|edition| with_outputs(parse(text, views, &[], edition)?));
+        let read = in_editions(|edition| {
+            let parsed = parse(text, views, &[], edition)?;
+            if let Some(doubt) = parsed.uses.doubts.first() {
+                return Err(doubt.clone());
+            }
+            with_outputs(parsed)
+        });
         let (query, columns) = read.map_err(Status::invalid_argument)?;
         let input = QueryInput { now_ms: clock::unix_ms(), ..QueryInput::default() };
         Ok(Self {

@@ -112,9 +112,21 @@ impl TimeUnit {
 static ZONES: std::sync::LazyLock<jiff::tz::TimeZoneDatabase> =
     std::sync::LazyLock::new(jiff::tz::TimeZoneDatabase::bundled);
 
+/// These name both a place and a fixed offset, and PostgreSQL means the offset. The signs of `Etc` are reversed.
+const ABBREVIATIONS: [(&str, &str); 7] = [
+    ("EET", "Etc/GMT-2"),
+    ("CET", "Etc/GMT-1"),
+    ("MET", "Etc/GMT-1"),
+    ("WET", "Etc/GMT"),
+    ("EST", "Etc/GMT+5"),
+    ("MST", "Etc/GMT+7"),
+    ("HST", "Etc/GMT+10"),
+];
+
 /// The name as the database of zones writes it.
 pub(crate) fn zone_name(name: &str) -> Result<String, String> {
-    let zone = ZONES.get(name).ok();
+    let abbreviation = ABBREVIATIONS.iter().find(|(short, _)| short.eq_ignore_ascii_case(name));
+    let zone = ZONES.get(abbreviation.map_or(name, |(_, fixed)| fixed)).ok();
     zone.as_ref().and_then(TimeZone::iana_name).map(str::to_owned).ok_or_else(|| {
         let shown: String = name.chars().take(64).collect();
         format!("{shown:?} is no time zone like Europe/Berlin or UTC")

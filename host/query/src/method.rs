@@ -142,6 +142,11 @@ impl QueryMethod {
         self.uses.token
     }
 
+    /// The places in the text that PostgreSQL would refuse, or read in another way.
+    pub fn doubts(&self) -> &[String] {
+        &self.uses.doubts
+    }
+
     pub fn uses_claims(&self) -> bool {
         !self.uses.claims.is_empty()
     }

@@ -1,6 +1,7 @@
 //! Reads a query, and checks its names and types. Whatever the subset lacks is refused, never ignored.
 
 mod condition;
+mod doubts;
 mod function;
 mod number;
 mod scope;
@@ -61,7 +62,12 @@ pub(crate) fn parse(
     // The parser's library recurses once for each operator of a chain.
     let thread = std::thread::Builder::new().stack_size(QUERY_PARSER_STACK_BYTES);
     std::thread::scope(|threads| {
-        let read = || read(*tokens::syntax_of(text)?, QueryScope::new(views, fields, edition));
+        let read = || {
+            let tokens = tokens::tokens_of(text)?;
+            let mut scope = QueryScope::new(views, fields, edition);
+            scope.uses.doubts = doubts::of_tokens(&tokens);
+            read(*tokens::syntax_of(tokens)?, scope)
+        };
         let thread = thread.spawn_scoped(threads, read).map_err(|error| error.to_string())?;
         thread.join().unwrap_or_else(|_| Err("the query cannot be read".into()))
     })
@@ -174,7 +180,10 @@ impl Selected {
 fn select_item(scope: &mut QueryScope, item: &SelectItem) -> Result<Vec<Selected>, String> {
     let (expr, alias) = match item {
         SelectItem::UnnamedExpr(expr) => (expr, None),
-        SelectItem::ExprWithAlias { expr, alias } => (expr, Some(heading_of(alias))),
+        SelectItem::ExprWithAlias { expr, alias } => {
+            scope.check_alias(alias);
+            (expr, Some(heading_of(alias)))
+        }
         SelectItem::Wildcard(_) if item.to_string() == "*" => {
             return Ok(scope.own_sources().into_iter().map(Selected::All).collect());
         }
@@ -227,6 +236,12 @@ fn selected_by(
             if found.is_none() && !(is_second && scope.term(expr).is_ok()) {
                 found = named().find(|(found, _)| found.eq_ignore_ascii_case(&name.value));
             }
+            if let Some((heading, term)) = &found
+                && named().any(|other| other.0 == *heading && other.1 != *term)
+            {
+                let doubt = format!("two selected columns are named {heading}; rename one with AS");
+                scope.doubt(name.span, &doubt);
+            }
             Ok(found.map(|(_, term)| term))
         }
         Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(number, _), span }) => {
@@ -260,10 +275,12 @@ fn group_of(
     let mut group = Vec::new();
     for expr in all {
         // As in PostgreSQL, a column goes before a selected name.
-        let term = match (scope.term(expr), selected_by(scope, expr, selected)?) {
-            (Ok(term), _) if term.has_column() => term,
-            (_, Some(term)) => term,
-            (term, None) => term?,
+        let term = match scope.term(expr) {
+            Ok(term) if term.has_column() => term,
+            other => match selected_by(scope, expr, selected)? {
+                Some(term) => term,
+                None => other?,
+            },
         };
         if term.has_aggregate() {
             return Err(fault_at(expr.span(), "GROUP BY cannot have an aggregate"));

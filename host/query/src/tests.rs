@@ -262,3 +262,38 @@ fn a_text_that_only_the_rules_of_69c1b509_accept_still_works() {
     let method = declared("Rank", text).unwrap();
     assert_eq!(method.query().edition, crate::tree::SqlEdition::First);
 }
+
+#[test]
+fn doubtful_text_is_refused_for_an_operator_and_reported_for_a_method() {
+    for (rest, doubt) in [
+        ("sum(cents) * 2total FROM lots", "letters follow"),
+        ("sum(cents) * 2L AS total FROM lots", "letters follow"),
+        ("count(*) 'total' FROM lots", "missing comma"),
+        ("count(*) AS total FROM lots /* a /* b */ WHERE cents > 0 -- */", "another /*"),
+        ("count(*) AS total FROM lots -- sold\rWHERE cents > 0", "carriage return"),
+        ("count(*) AS total FROM lots WHERE cents > 0 = FALSE", "no chain"),
+        ("count(*) AS total FROM lots WHERE ends > now() - INTERVAL '7' days", "inside the quotes"),
+    ] {
+        let text = format!("SELECT {rest}");
+        let method = declared("Sum", &text).unwrap();
+        assert!(matches!(method.doubts(), [found] if found.contains(doubt)), "{text}");
+        let views = [method.query().sources[0].view.clone()];
+        let refusal = crate::AdHocQuery::new(&text, &views, 0, "").err().unwrap();
+        assert!(refusal.message.contains(doubt), "{text}: {refusal:?}");
+    }
+    let plain = declared("Sum", "SELECT count(*) total -- all\r\nFROM lots /* a */").unwrap();
+    assert!(plain.doubts().is_empty());
+    let views = [plain.query().sources[0].view.clone()];
+    let ambiguous = "SELECT title AS x, seller AS x FROM lots ORDER BY x";
+    let refusal = crate::AdHocQuery::new(ambiguous, &views, 0, "").err().unwrap();
+    assert!(refusal.message.contains("two selected columns"), "{refusal:?}");
+}
+
+#[test]
+fn digits_may_stand_in_groups() {
+    let outputs = |divisor: &str| {
+        let text = format!("SELECT max(cents) / {divisor} AS total FROM lots");
+        declared("Sum", &text).unwrap().query().outputs.clone()
+    };
+    assert_eq!(outputs("1_000"), outputs("1000"));
+}

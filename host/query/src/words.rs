@@ -14,7 +14,7 @@ use unicode_normalization::char::is_combining_mark;
 use unicode_segmentation::UnicodeSegmentation;
 
 use crate::limits::{VIEW_PHRASE_CHARACTERS_MAX, VIEW_WORD_BYTES_MAX};
-use fold::{JOINT, folded, is_written_without_spaces};
+use fold::{JOINT, folded, is_written_without_spaces, with_iotas_beside};
 
 /// Follows each character of a phrase, so that one without a mark is no prefix of one with it.
 const CHARACTER_END: char = ' ';
@@ -59,6 +59,12 @@ impl WordRules {
                     stored.compounds.extend((0..all.len()).map(|at| phrase(&all[at..])));
                 }
             }
+        }
+        // A row that lacks these is still found by all its other words, so they need no new number of the rules.
+        if let Some(spelt_out) = with_iotas_beside(text) {
+            let other = self.stored(&spelt_out);
+            stored.compounds.extend(other.words.difference(&stored.words).cloned());
+            stored.compounds.extend(other.compounds);
         }
         stored
     }

@@ -73,6 +73,18 @@ pub fn scans(view: &ViewSchema) -> impl Iterator<Item = String> {
     })
 }
 
+/// The warnings of a deploy about SQL that PostgreSQL would refuse, or read in another way.
+pub fn doubts(view: &ViewSchema) -> Vec<String> {
+    let service = &view.tables.service;
+    let mut warnings = Vec::new();
+    for (name, method) in &view.methods {
+        for doubt in method.query().into_iter().flat_map(QueryMethod::doubts) {
+            warnings.push(format!("{service}.{name}: in its (stead.query), {doubt}"));
+        }
+    }
+    warnings
+}
+
 /// The claims that limit what a method returns.
 pub fn claims<'s>(service: &'s Service, method: &str) -> Vec<&'s str> {
     let method = service.view().and_then(|view| view.methods.get(method));

@@ -77,6 +77,9 @@ impl QueryScope<'_> {
             Expr::BinaryOp { left, op, right } => {
                 let comparator =
                     comparator(op).ok_or_else(|| fault(&format!("`{op}` is no comparison")))?;
+                if is_comparison(left) {
+                    self.doubt(expr.span(), "comparisons form no chain; use AND, or parentheses");
+                }
                 self.compare(comparator, left, right)?
             }
             Expr::Between { expr, negated: is_negated, low, high } => {
@@ -284,6 +287,10 @@ fn chain<'e>(mut expr: &'e Expr, operator: &BinaryOperator) -> Vec<&'e Expr> {
     parts.push(expr);
     parts.reverse();
     parts
+}
+
+fn is_comparison(expr: &Expr) -> bool {
+    matches!(expr, Expr::BinaryOp { op, .. } if comparator(op).is_some())
 }
 
 fn comparator(operator: &BinaryOperator) -> Option<Comparator> {

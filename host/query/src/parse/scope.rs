@@ -21,6 +21,8 @@ pub(crate) struct QueryUses {
     /// Whether a call without a token is refused.
     pub token: bool,
     pub clock: bool,
+    /// The places where the answer depends on a guess at the text, as sentences for its author.
+    pub doubts: Vec<String>,
 }
 
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use jiff::civil::{Time, date};
 use jiff::fmt::temporal::Pieces;
-use sqlparser::ast::{self, DataType, Expr, Spanned, TimezoneInfo};
+use sqlparser::ast::{self, DataType, DateTimeField, Expr, Spanned, TimezoneInfo};
 
 use crate::interval::SqlInterval;
 use crate::parse::scope::{QueryScope, fault_at};
@@ -48,6 +48,9 @@ impl QueryScope<'_> {
         let by = by.ok_or_else(|| {
             fault("an interval is like INTERVAL '7 days', in whole seconds, minutes, hours, days, weeks, months or years")
         })?;
+        if interval.leading_field.as_ref().is_some_and(|unit| !may_follow_quotes(unit)) {
+            self.doubt(expr.span(), "write this unit inside the quotes, as in INTERVAL '7 days'");
+        }
         let has_months = written.contains("month") || written.contains("year");
         if has_months || words.len() > 2 || time.as_constant().is_none() {
             self.second_edition()?;
@@ -59,6 +62,12 @@ impl QueryScope<'_> {
         };
         Ok(Term::new(form, SqlType::Time, is_nullable))
     }
+}
+
+/// PostgreSQL reads `INTERVAL '7' days` as seven seconds with the name `days`.
+fn may_follow_quotes(unit: &DateTimeField) -> bool {
+    use DateTimeField::{Day, Hour, Minute, Month, Second, Year};
+    matches!(unit, Year | Month | Day | Hour | Minute | Second)
 }
 
 /// As in PostgreSQL, a type drops the parts of the text that it lacks, and a fraction is rounded.

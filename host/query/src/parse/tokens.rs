@@ -1,9 +1,9 @@
 //! From text to syntax, within bounds.
 
-use sqlparser::ast::Query;
+use sqlparser::ast::{Expr, Query};
 use sqlparser::dialect::{AnsiDialect, Dialect, Precedence};
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, Tokenizer};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 
 use crate::limits::{QUERY_BYTES_MAX, QUERY_NESTING_MAX, QUERY_TOKENS_MAX};
 use crate::parse::scope::fault_at;
@@ -32,15 +32,50 @@ impl Dialect for ViewDialect {
     fn supports_filter_during_aggregation(&self) -> bool {
         true
     }
+
+    fn supports_numeric_literal_underscores(&self) -> bool {
+        true
+    }
+
+    fn supports_notnull_operator(&self) -> bool {
+        true
+    }
+
+    fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
+        is_before_isnull(parser).then(|| Ok(self.prec_value(Precedence::Is)))
+    }
+
+    fn parse_infix(
+        &self,
+        parser: &mut Parser,
+        operand: &Expr,
+        _precedence: u8,
+    ) -> Option<Result<Expr, ParserError>> {
+        if !is_before_isnull(parser) {
+            return None;
+        }
+        parser.advance_token();
+        Some(Ok(Expr::IsNull(Box::new(operand.clone()))))
+    }
 }
 
-pub(super) fn syntax_of(text: &str) -> Result<Box<Query>, String> {
+/// The library does not know this operator, and would take it for an alias.
+fn is_before_isnull(parser: &Parser) -> bool {
+    let Token::Word(word) = &parser.peek_token_ref().token else { return false };
+    word.quote_style.is_none() && word.value.eq_ignore_ascii_case("isnull")
+}
+
+pub(super) fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>, String> {
     if text.len() > QUERY_BYTES_MAX {
         return Err(format!("the query has {} bytes; the limit is {QUERY_BYTES_MAX}", text.len()));
     }
-    let tokens = Tokenizer::new(&ViewDialect, text).tokenize_with_location().map_err(|error| {
-        format!("line {}, column {}: {}", error.location.line, error.location.column, error.message)
-    })?;
+    let mut tokens =
+        Tokenizer::new(&ViewDialect, text).tokenize_with_location().map_err(|error| {
+            format!(
+                "line {}, column {}: {}",
+                error.location.line, error.location.column, error.message
+            )
+        })?;
     let mut words = tokens.iter().filter(|it| !matches!(it.token, Token::Whitespace(_)));
     if !words.next().is_some_and(|first| first.to_string().eq_ignore_ascii_case("select")) {
         return Err("a query begins with SELECT; it only reads".into());
@@ -48,6 +83,15 @@ pub(super) fn syntax_of(text: &str) -> Result<Box<Query>, String> {
     if words.count() >= QUERY_TOKENS_MAX {
         return Err(format!("the query has more than {QUERY_TOKENS_MAX} words and signs"));
     }
+    for token in &mut tokens {
+        if let Token::Number(digits, _) = &mut token.token {
+            digits.retain(|digit| digit != '_');
+        }
+    }
+    Ok(tokens)
+}
+
+pub(super) fn syntax_of(tokens: Vec<TokenWithSpan>) -> Result<Box<Query>, String> {
     let parser = Parser::new(&ViewDialect).with_recursion_limit(QUERY_NESTING_MAX);
     let mut parser = parser.with_tokens_with_locations(tokens);
     let query = parser.parse_query().map_err(reason)?;

@@ -12,6 +12,7 @@ use unicode_normalization::char::is_combining_mark;
 pub(super) const JOINT: char = '_';
 const ZERO_WIDTH_SPACE: char = '\u{200b}';
 const ZERO_WIDTH_NON_JOINER: char = '\u{200c}';
+const IOTA_BELOW: char = '\u{345}';
 const TATWEEL: char = '\u{640}';
 
 /// `joint` goes where people may or may not see the end of a word, as in `CO₂` and `note¹`.
@@ -33,6 +34,14 @@ pub(super) fn folded(text: &str, joint: Option<char>) -> String {
     let lower = separated.nfkd().filter(counts).flat_map(char::to_lowercase);
     // The way over capitals unites ß with ss, ς with σ, and ı with i.
     lower.flat_map(char::to_uppercase).flat_map(char::to_lowercase).map(usual_form).nfc().collect()
+}
+
+/// Greek writes an iota below a vowel, but beside it in capitals: ᾠδή, ὨΙΔΉ. None if the text has no iota below.
+pub(super) fn with_iotas_beside(text: &str) -> Option<String> {
+    if text.is_ascii() || !text.nfd().any(|character| character == IOTA_BELOW) {
+        return None;
+    }
+    Some(text.nfd().collect::<String>().replace(IOTA_BELOW, "ι"))
 }
 
 /// Sets symbols apart before they are decomposed into letters and digits, as ™ and ½ are.

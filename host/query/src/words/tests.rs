@@ -26,6 +26,7 @@ fn case_accents_and_optional_marks_are_ignored() {
     check(&[
         ("Crème BRÛLÉE, Straße-12!", "creme brulee STRASSE STRAẞE 12 cre*", "cre *"),
         ("e\u{301}tui ﬁn ΟΔΟΣ Ёлка ＡＢＣ", "étui fin οδός елка abc", ""),
+        ("τῇ ᾠδῇ", "ωδη ὨΙΔΗ͂Ι ωιδηι τηι", "ωδι"),
         ("İzmir ISPARTA", "izmir ısparta", ""),
         ("كِتَاب أسود جمـــيل", "كتاب کتاب اسود جميل", "كتب"),
         ("סֵפֶר צה״ל", "ספר צהל", ""),

@@ -116,6 +116,7 @@ pub async fn check_deploy(
         let before = before.find(|it| it.tables.service == view.tables.service);
         notes.extend(before.and_then(|before| view_queries::new_table(before, view)));
     }
+    warnings.extend(views.clone().flat_map(view_queries::doubts).take(FAULTS_TOLD_MAX));
     notes.extend(views.flat_map(view_queries::scans));
     let methods = new.iter().flat_map(|new| &new.services).flat_map(|it| it.methods.values());
     let bodyless = methods.clone().flat_map(|method| bodyless_routes::warnings(&method.descriptor));

@@ -17,6 +17,13 @@ const SOURCE: &str = r#"
 const TABLE: &str = "CREATE TABLE things (entity_id text PRIMARY KEY, big bigint, small integer, share float8, \
     title text, other text, ends timestamptz, flag boolean)";
 const QUERIES: usize = 120;
+/// Pairs of columns that the parser's library, or the database of time zones, would read in another way.
+const EASILY_MISREAD: [&str; 4] = [
+    "small ISNULL, other notnull",
+    "small + 1 ISNULL, NOT small = 1 NOTNULL",
+    "date_trunc('day', ends, 'CET'), date_trunc('day', ends, 'eet')",
+    "date_trunc('day', ends, 'WET'), date_trunc('day', ends, 'EST')",
+];
 
 /// A line has a name and some of its forms, in which backticks enclose further names. Each query has three columns and a
 /// complete order that places its nulls. No divisor is zero, because PostgreSQL would fail.
@@ -129,12 +136,14 @@ async fn generated_queries_have_the_answers_of_postgresql() {
         all.push(views);
     }
 
+    let mut texts: Vec<String> = (0..QUERIES).map(|_| generated(&mut dice, "query", 4)).collect();
+    texts.retain(|text| AdHocQuery::new(text, &all[0].views, 0, "").is_ok());
+    for columns in EASILY_MISREAD {
+        texts.push(format!("SELECT {columns}, entity_id FROM things ORDER BY 3"));
+    }
     let mut compared = 0;
-    for _ in 0..QUERIES {
-        let (text, size) = (generated(&mut dice, "query", 4), 5 + dice.below(20));
-        if AdHocQuery::new(&text, &all[0].views, 0, "").is_err() {
-            continue;
-        }
+    for text in texts {
+        let size = 5 + dice.below(20);
         let as_json = format!("SELECT json_build_array(x, y, z)::text FROM ({text}) q (x, y, z)");
         let found = plain.fetch_all(AssertSqlSafe(as_json)).await;
         let found = found.unwrap_or_else(|error| panic!("seed {seed}: {text}: {error}"));
