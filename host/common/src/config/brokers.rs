@@ -97,18 +97,24 @@ pub enum SaslMechanism {
 pub(super) fn brokers(setting: &RawSetting) -> Result<BTreeMap<String, BrokerConfig>, String> {
     let parts = match &setting.value {
         Value::Table(table) => {
-            let entry = |(name, url): (&String, &Value)| Some(format!("{name}={}", url.as_str()?));
-            table.iter().map(entry).collect::<Option<_>>().ok_or("each URL needs quotes")?
+            let mut parts = Vec::new();
+            for (name, url) in table {
+                let url = url.as_str().ok_or("each URL needs quotes")?;
+                if !has_scheme(url) {
+                    return Err(format!("a connection has no URL; {FORM}"));
+                }
+                parts.push(format!("{name}={url}"));
+            }
+            parts
         }
-        _ => value::list(setting, "connections")?,
+        _ => value::texts(setting, "connections")?,
     };
     let mut entries: Vec<String> = Vec::new();
     for part in parts {
-        // A URL after the `?` is the value of a parameter.
-        let has_scheme = part.split_once("://").is_some_and(|(start, _)| !start.contains('?'));
-        match entries.last_mut().filter(|_| !has_scheme) {
-            Some(last) => last.extend([",", &part]),
-            None => entries.push(part),
+        let part = part.trim();
+        match entries.last_mut() {
+            Some(last) if !has_scheme(part) => last.extend([",", part]),
+            _ => entries.push(part.into()),
         }
     }
     if entries.len() > BROKERS_MAX {
@@ -147,18 +153,43 @@ pub(super) fn brokers(setting: &RawSetting) -> Result<BTreeMap<String, BrokerCon
     Ok(all)
 }
 
+/// A URL after the `?` is the value of a parameter.
+fn has_scheme(part: &str) -> bool {
+    part.split_once("://").is_some_and(|(start, _)| !start.contains('?'))
+}
+
+/// The kind of broker, and whether the connection has TLS.
+fn of_scheme(scheme: &str) -> Option<(BrokerKind, bool)> {
+    match scheme {
+        "nats" => Some((BrokerKind::Nats, false)),
+        "nats+tls" | "tls" => Some((BrokerKind::Nats, true)),
+        "kafka" => Some((BrokerKind::Kafka, false)),
+        "kafka+tls" => Some((BrokerKind::Kafka, true)),
+        _ => None,
+    }
+}
+
+/// Whether a further server has its own scheme or login. All before it would count as a password or a parameter.
+fn repeats_scheme_or_login(rest: &str) -> bool {
+    let login = rest.split_once('@').map(|(login, _)| format!("{login}@"));
+    rest.split(',').skip(1).map(str::trim).any(|part| {
+        let start = part.split_once("://").map(|(start, _)| start);
+        let scheme = start.and_then(|start| start.rsplit('=').next());
+        let has_login = login.as_ref().is_some_and(|login| part.starts_with(login));
+        has_login || scheme.and_then(of_scheme).is_some()
+    })
+}
+
 fn connection(scheme: &str, rest: &str, base: Option<&Path>) -> Result<BrokerConfig, String> {
-    let (kind, has_tls) = match scheme {
-        "nats" => (BrokerKind::Nats, false),
-        "nats+tls" | "tls" => (BrokerKind::Nats, true),
-        "kafka" => (BrokerKind::Kafka, false),
-        "kafka+tls" => (BrokerKind::Kafka, true),
-        _ => {
-            return Err(
-                "the URL must begin with nats://, nats+tls://, kafka:// or kafka+tls://".into()
-            );
-        }
-    };
+    let (kind, has_tls) = of_scheme(scheme)
+        .ok_or("the URL must begin with nats://, nats+tls://, kafka:// or kafka+tls://")?;
+    if repeats_scheme_or_login(rest) {
+        return Err(
+            "a scheme or login follows a comma; write further servers without a scheme and login, as in \
+             nats://USER:PASSWORD@a:4222,b:4222, and give another connection an entry of its own"
+                .into(),
+        );
+    }
     let (authority, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (user_part, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
     let servers = hosts.trim_end_matches('/').split(',').map(|host| server(host.trim(), kind));
@@ -337,6 +368,25 @@ mod tests {
         assert_eq!(log.login, BrokerLogin::Password { user: "ada".into(), password, mechanism });
         assert!(log.has_tls && log.ca == Some("/etc/stead/ca.pem".into()));
         assert_eq!(of("[brokers]\na = 'tls://x'"), of("brokers = ['a=nats+tls://x:4222']"));
+    }
+
+    #[test]
+    fn a_further_server_never_becomes_a_part_of_the_password_or_a_parameter() {
+        for servers in [
+            "nats://u:sword@a,nats://u:sword@b",
+            "nats://u:sword@a, u:sword@b",
+            "tls://a?ca=ca.pem,tls://b",
+        ] {
+            for file in [
+                format!("brokers = 'main={servers}'"),
+                format!("brokers = ['main={servers}']"),
+                format!("[brokers]\nmain = '{servers}'"),
+            ] {
+                let fault = of(&file).unwrap_err();
+                assert!(fault.contains("without a scheme") && !fault.contains("sword@"), "{fault}");
+            }
+        }
+        assert!(of("[brokers]\na = 'nats://a'\nb = 'b:4222'").unwrap_err().contains("has no URL"));
     }
 
     #[test]

@@ -90,7 +90,7 @@ fn providers(sources: Vec<KeySource>, issuers: Vec<String>) -> Result<Vec<TokenP
 }
 
 fn names(setting: &RawSetting) -> Result<Vec<String>, String> {
-    let names = value::list(setting, "texts")?;
+    let names = value::texts(setting, "texts")?;
     if names.is_empty() || names.iter().any(|name| name.trim().is_empty()) {
         return Err(empty());
     }

@@ -257,3 +257,13 @@ fn no_error_repeats_a_key_that_is_in_the_wrong_place() {
         assert!(!text.contains("swordfish"), "{text}");
     }
 }
+
+#[test]
+fn commas_in_a_list_of_the_file_separate_as_in_a_flag() {
+    let hosts = |overrides, file| resolve(overrides, &[], file).unwrap().allowed_hosts;
+    assert_eq!(
+        hosts(Overrides::default(), "allowed_hosts = ['a.example,b.example', ' c.example']"),
+        hosts(flag("allowed_hosts", "a.example,b.example, c.example"), "")
+    );
+    assert!(refusal(Overrides::default(), &[], "allowed_hosts = ['']").contains("empty"));
+}

@@ -108,14 +108,24 @@ pub(super) fn switch(setting: &RawSetting) -> Result<bool, String> {
     }
 }
 
+/// For items that never have a comma. Each text in a file's list is read like the value of a repeated flag.
 pub(super) fn list(setting: &RawSetting, of: &str) -> Result<Vec<String>, String> {
+    let texts = texts(setting, of)?;
+    let items: Vec<String> = texts.iter().flat_map(|text| between_commas(text)).collect();
+    if items.is_empty() && !texts.is_empty() {
+        return Err(format!("the list has only empty texts; name {of}, or remove it"));
+    }
+    Ok(items)
+}
+
+fn between_commas(text: &str) -> Vec<String> {
+    text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(Into::into).collect()
+}
+
+/// For items that may have a comma, such as an issuer's name. Only a file's list can give those.
+pub(super) fn texts(setting: &RawSetting, of: &str) -> Result<Vec<String>, String> {
     match &setting.value {
-        Value::String(text) => Ok(text
-            .split(',')
-            .map(str::trim)
-            .filter(|part| !part.is_empty())
-            .map(Into::into)
-            .collect()),
+        Value::String(text) => Ok(between_commas(text)),
         Value::Array(values) => values
             .iter()
             .map(|value| value.as_str().map(Into::into).ok_or(format!("{of} must be texts")))
