@@ -10,6 +10,7 @@ mod oauth;
 mod offsets;
 mod producer;
 mod reader;
+mod token_endpoint;
 mod topic;
 
 use std::collections::BTreeMap;

@@ -44,6 +44,7 @@ pub const KAFKA_TRANSACTION_REPORTED_AFTER: Duration = Duration::from_secs(30);
 pub const KAFKA_CERTIFICATES_READ_EVERY: Duration = Duration::from_secs(60);
 /// The size of a `token-file`.
 pub const KAFKA_TOKEN_BYTES_MAX: usize = 64 * KIB;
+pub const KAFKA_TOKEN_RESPONSE_BYTES_MAX: usize = 1024 * KIB;
 /// The longest time for which a client logs in with what it has read from a `token-file`.
 pub const KAFKA_TOKEN_FILE_KEPT_FOR: Duration = Duration::from_secs(60);
 /// The pause between two attempts to commit a group's offsets.

@@ -25,7 +25,8 @@ def serve(certificate: str, seconds: int, issued: list[float]) -> str:
             login = base64.b64decode(self.headers["authorization"].removeprefix("Basic ")).decode()
             status, body = 401, json.dumps({"error": "invalid_client"})
             if login == f"{USER}:{PASSWORD}" and form == {"grant_type": "client_credentials", "scope": "kafka"}:
-                status, body = 200, json.dumps({"access_token": token(seconds), "expires_in": seconds})
+                # Microsoft's first endpoint sends the number as text.
+                status, body = 200, json.dumps({"access_token": token(seconds), "expires_in": str(seconds)})
                 issued.append(time.time() + seconds)
             self.send_response_only(status)
             self.send_header("content-length", str(len(body)))

@@ -4,24 +4,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use krafka::KrafkaError;
-use krafka::auth::{
-    AuthConfig, ClientCredentials, CredentialProvider, OAuthBearerToken, OidcTokenProvider,
-};
+use krafka::auth::{AuthConfig, OAuthBearerToken};
 use parking_lot::Mutex;
 
-use crate::limits::{BROKER_RESPONSE_MAX, KAFKA_TOKEN_BYTES_MAX, KAFKA_TOKEN_FILE_KEPT_FOR};
-use stead_common::config::{BrokerLogin, OAuthClient};
+use crate::kafka::token_endpoint::TokenEndpoint;
+use crate::limits::{KAFKA_TOKEN_BYTES_MAX, KAFKA_TOKEN_FILE_KEPT_FOR};
+use stead_common::config::BrokerLogin;
 use stead_common::{clock, text_file};
 
 pub enum KafkaTokens {
-    Endpoint(Box<OidcTokenProvider>),
+    Endpoint(Box<TokenEndpoint>),
     File(PathBuf),
 }
 
 impl KafkaTokens {
     pub fn of(login: &BrokerLogin) -> krafka::Result<Option<Self>> {
         Ok(match login {
-            BrokerLogin::OAuth(client) => Some(Self::Endpoint(Box::new(endpoint(client)?))),
+            BrokerLogin::OAuth(client) => {
+                Some(Self::Endpoint(Box::new(TokenEndpoint::new(client)?)))
+            }
             BrokerLogin::TokenFile(file) => Some(Self::File(file.clone())),
             _ => None,
         })
@@ -30,7 +31,7 @@ impl KafkaTokens {
     pub async fn fetch(&self) -> krafka::Result<OAuthBearerToken> {
         let token = match self {
             Self::Endpoint(endpoint) => endpoint
-                .credentials()
+                .token()
                 .await
                 .map_err(|error| KrafkaError::auth(format!("token-url gives no token: {error}")))?,
             Self::File(file) => read(file).await.map_err(|error| {
@@ -60,22 +61,6 @@ impl KafkaTokens {
             }
         })
     }
-}
-
-fn endpoint(client: &OAuthClient) -> krafka::Result<OidcTokenProvider> {
-    let mut endpoint = OidcTokenProvider::builder(&client.token_url)
-        .credentials(ClientCredentials::secret(&client.id, client.secret.expose()))
-        .request_timeout(BROKER_RESPONSE_MAX);
-    if let Some(ca) = &client.ca {
-        endpoint = endpoint.ca_cert(ca.to_string_lossy());
-    }
-    for (name, value) in &client.form {
-        endpoint = endpoint.form_parameter(name, value);
-    }
-    for (name, value) in &client.extensions {
-        endpoint = endpoint.sasl_extension(name, value);
-    }
-    endpoint.build()
 }
 
 async fn read(file: &Path) -> std::io::Result<OAuthBearerToken> {
