@@ -15,13 +15,13 @@ use crate::failure::ModuleError;
 use crate::limits;
 use crate::mapping::Mapping;
 use crate::resident::{self, Extent};
-use stead_common::os::page_size;
 
 /// The address range of a guest, without the constant offset of an instruction.
 pub const RESERVED_BYTES: usize = 1 << 32;
 /// An instruction with a larger offset still gets a check.
 pub const GUARD_BYTES: usize = 32 * limits::MIB;
-const REGION_BYTES: usize = RESERVED_BYTES + GUARD_BYTES;
+/// No correct code reaches the guard before the memory. It catches faults of the compiler.
+const REGION_BYTES: usize = GUARD_BYTES + RESERVED_BYTES + GUARD_BYTES;
 
 /// How compiled code is kept within its memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,8 +87,8 @@ impl GuardedMemory {
         let region = regions.arena.reserve(REGION_BYTES, 2 + usize::from(imaged.is_some()))?;
         let mut memory = Self { region, bytes: 0, image_bytes: 0, extent: Arc::default(), _taken };
         if let Some(Imaged { image, extent, .. }) = imaged {
-            // SAFETY: the mapping is new, and has room for the image after its first page.
-            unsafe { memory.region.mapping.overlay(page_size(), image.bytes, &image.file) }
+            // SAFETY: the mapping is new, and has room for the image after its first guard.
+            unsafe { memory.region.mapping.overlay(GUARD_BYTES, image.bytes, &image.file) }
                 .map_err(arena::no_room)?;
             (memory.bytes, memory.image_bytes, memory.extent) = (image.bytes, image.bytes, extent);
         }
@@ -101,7 +101,7 @@ impl GuardedMemory {
             return Err("the memory is over its limit".into());
         }
         if bytes > self.bytes {
-            let (end, more) = (page_size() + self.bytes, bytes - self.bytes);
+            let (end, more) = (GUARD_BYTES + self.bytes, bytes - self.bytes);
             // SAFETY: the range is within the mapping.
             unsafe { self.region.mapping.allow(end, more) }.map_err(arena::no_room)?;
             self.bytes = bytes;
@@ -134,7 +134,7 @@ unsafe impl LinearMemory for GuardedMemory {
     }
 
     fn as_ptr(&self) -> *mut u8 {
-        self.region.mapping.at(page_size())
+        self.region.mapping.at(GUARD_BYTES)
     }
 }
 
@@ -220,11 +220,18 @@ mod tests {
         let regions = GuardRegions::new(Arena::new(1, 2).expect("an arena")).expect("room");
         let mut memory = GuardedMemory::new(&regions, 0, None).expect("room");
         let start = memory.as_ptr();
+        assert_eq!(start.wrapping_sub(GUARD_BYTES), memory.region.mapping.at(0));
         for bytes in [0, PAGE, 3 * PAGE, 700 * PAGE] {
             memory.grow(bytes).expect("grows");
             assert_eq!(memory.as_ptr(), start);
             assert!(bytes == 0 || !faults(start) && !faults(start.wrapping_add(bytes - 1)));
-            let outside = [usize::MAX, bytes, RESERVED_BYTES, REGION_BYTES - 1];
+            let outside = [
+                GUARD_BYTES.wrapping_neg(),
+                usize::MAX,
+                bytes,
+                RESERVED_BYTES,
+                RESERVED_BYTES + GUARD_BYTES - 1,
+            ];
             assert!(outside.into_iter().all(|at| faults(start.wrapping_add(at))), "{bytes}");
         }
     }
