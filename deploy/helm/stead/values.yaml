@@ -65,6 +65,10 @@ hot:
   # The other half is for buffers and the compiler, which takes only what is free.
   memory: ""
 
+# Addresses or networks of the proxies before the nodes, such as an ingress controller's 10.0.0.0/8. Without them,
+# all clients of a proxy count as one address.
+trustedProxies: []
+
 cors:
   # `*`, or origins such as https://shop.example. If empty, there are no CORS headers.
   allowedOrigins: []
@@ -104,6 +108,8 @@ minReadySeconds: 15
 services:
   type: ClusterIP
   port: 7832
+  # Cluster or Local, for the types LoadBalancer and NodePort. Only with Local do nodes see their clients' addresses.
+  externalTrafficPolicy: ""
   annotations: {}
   # For ingress controllers that need it, for example kubernetes.io/h2c.
   appProtocol: ""

@@ -34,7 +34,8 @@ pub const H2_STREAM_WINDOW_BYTES: u32 = 512 * KIB as u32;
 pub const H2_CONNECTION_WINDOW_BYTES: u32 = 16 * MIB as u32;
 pub const PENDING_RESETS_MAX: usize = 20;
 pub const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(10);
-pub const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(300);
+/// A load balancer must close first, or it may send a request on a closing connection. Google's wait for a fixed 10 minutes.
+pub const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(11 * 60);
 /// How long a client may take none of the bytes that wait for it.
 pub const STUCK_CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// If a port has too many connections, the one that has been idle for the longest makes room: among so many, and only

@@ -8,7 +8,8 @@ cors: {allowedOrigins: ["https://shop.example", "https://admin.example"], maxAge
 extraEnv: [{name: TZ, value: UTC}]
 extraVolumes: [{name: store-ca, secret: {secretName: store-ca}}]
 extraVolumeMounts: [{name: store-ca, mountPath: /etc/stead/store-ca, readOnly: true}]
-services: {type: LoadBalancer, port: 443, annotations: {a: b}, appProtocol: kubernetes.io/h2c}
+trustedProxies: [10.0.0.0/8, "fd00::/8"]
+services: {type: LoadBalancer, externalTrafficPolicy: Local, port: 443, annotations: {a: b}, appProtocol: kubernetes.io/h2c}
 autoscaling: {enabled: true, minReplicas: 3, maxReplicas: 12, targetCPUUtilizationPercentage: 60}
 networkPolicy:
   servicesFrom: [{namespaceSelector: {}}]

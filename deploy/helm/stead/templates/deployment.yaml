@@ -105,6 +105,10 @@ spec:
               value: {{ .Values.log.format | quote }}
             - name: STEAD_LOG_FILTER
               value: {{ .Values.log.filter | quote }}
+            {{- with .Values.trustedProxies }}
+            - name: STEAD_TRUSTED_PROXIES
+              value: {{ join "," . | quote }}
+            {{- end }}
             {{- with .Values.cors.allowedOrigins }}
             - name: STEAD_CORS_ALLOWED_ORIGINS
               value: {{ join "," . | quote }}

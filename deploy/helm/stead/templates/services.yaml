@@ -11,6 +11,12 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.services.type }}
+  {{- with .Values.services.externalTrafficPolicy }}
+  {{- if eq $.Values.services.type "ClusterIP" }}
+  {{- fail "services.externalTrafficPolicy needs services.type LoadBalancer or NodePort" }}
+  {{- end }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
   ipFamilies: [{{ .Values.ipFamily }}]
   selector:
     {{- include "stead.selectorLabels" . | nindent 4 }}
