@@ -60,6 +60,13 @@ pub fn fallback(folder: &StaticFolder, parts: &Parts, rest: &str) -> Option<Resp
     })
 }
 
+/// A browser may get the fallback page in place of a 404, so a cache must not give it the 404 of another client.
+pub fn vary_not_found(folder: &StaticFolder, response: &mut Response<Body>) {
+    if folder.fallback.is_some() && response.status() == StatusCode::NOT_FOUND {
+        response.headers_mut().append(VARY, HeaderValue::from_static("accept"));
+    }
+}
+
 /// Refuses any method but GET and HEAD at the path of a file.
 pub fn refusal(folder: &StaticFolder, parts: &Parts, rest: &str) -> Option<Response<Body>> {
     found(folder, &decoded(rest)?).filter(|_| !is_read(parts))?;

@@ -123,7 +123,11 @@ pub fn serve<'a>(
             served =
                 body.bounded(&edge.answers, connection).map(|it| Response::from_parts(head, it));
         }
-        exchange.end(mount, served)
+        let mut response = exchange.end(mount, served);
+        if let Some(folder) = &mount.files {
+            static_files::vary_not_found(folder, &mut response);
+        }
+        response
     })
 }
 

@@ -100,6 +100,8 @@ async fn a_path_finds_its_file_and_nothing_hidden_or_outside() {
     assert_eq!(client.get("/latin1.html").await.header("content-type"), Some("text/html"));
     assert_eq!(client.get("/latest/").await.text(), "guide/index.html");
     assert!(get(client, "/carts/ada", &[PAGE]).await.ok().is_object(), "typed routes come first");
+    let missing = client.get("/orders/7").await;
+    assert_eq!((missing.status.as_u16(), missing.header("vary")), (404, Some("accept")));
     let moved = client.get("/guide?a=b").await;
     assert_eq!((moved.status.as_u16(), moved.header("location")), (308, Some("/guide/?a=b")));
     let posted = client.send(Method::POST, "/app.mjs", "text/plain", "").await;
