@@ -175,6 +175,11 @@ pub enum CallError {
 pub trait Caller: Send + Sync + 'static {
     /// FAILED_PRECONDITION if the call came through too many functions.
     fn call(&self, request: Request) -> ReplyFuture;
+
+    /// The same, but an entity's turn may run within the future. The future MUST NOT be polled on a guest's stack.
+    fn call_in_place(&self, request: Request) -> ReplyFuture {
+        self.call(request)
+    }
 }
 
 /// Makes the call for a message of a subscription that is stored as an effect, because it was a dead letter.

@@ -15,6 +15,7 @@ use crate::failure::Failure;
 use crate::granted::CallPlace;
 use crate::limits;
 use crate::pool::{Pooled, PooledInstance};
+use crate::tasks::starter::CallStarter;
 use crate::{slips, store, wasi_handler};
 use stead_common::Status;
 
@@ -71,6 +72,11 @@ impl ActionInstance {
     /// Whether calls may use `host_calls` and wait. If not, `handle` is ready at the first poll.
     pub fn waits(&self) -> bool {
         self.store.data().clock.on_fiber
+    }
+
+    /// From now on, the code that polls `handle` MUST [begin](CallStarter::begin) the guest's calls.
+    pub fn starter(&mut self) -> CallStarter {
+        self.store.data_mut().starter.get_or_insert_default().clone()
     }
 
     /// Handles one call. Dropping the future ends the guest where it waits.

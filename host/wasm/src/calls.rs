@@ -79,7 +79,16 @@ async fn call(
         return Ok((Err(convert::lower_rejection(refusal)),));
     }
     let call = convert::call(target).map_err(wasmtime::Error::new)?;
-    let called = host_calls(&mut store)?.call(call).await;
+    let calling = host_calls(&mut store)?.call(call);
+    let starter = store.data().starter.clone();
+    let called = match starter {
+        Some(starter) => {
+            let result = starter.hold(calling);
+            starter.step_aside().await;
+            result.await.map_err(wasmtime::Error::new)?
+        }
+        None => calling.await,
+    };
     resume(&mut store);
     let notes =
         &store.data().granted.as_ref().ok_or_else(|| wasmtime::Error::new(ONLY_ACTIONS))?.notes;

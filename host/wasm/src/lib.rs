@@ -82,6 +82,7 @@ pub use sdk::{lacks_announcements, needs_newer_host};
 pub use shared::SharedInstance;
 pub use slow_services::{CallStart, SlowServices, WorkerPermit};
 pub use tasks::announced::AnnouncedEffect;
+pub use tasks::starter::CallStarter;
 pub use tasks::turn::take_turn;
 pub use trail::Trail;
 pub use twins::{TwinRecord, Twins};

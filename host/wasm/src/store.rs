@@ -18,6 +18,7 @@ use crate::limits;
 use crate::long_calls::LongCalls;
 use crate::memory::MemoryLimiter;
 use crate::output_buffer::OutputBuffer;
+use crate::tasks::starter::CallStarter;
 use crate::tasks::table::Tasks;
 use crate::wasi::Wasi;
 use stead_common::text;
@@ -40,6 +41,8 @@ pub struct StoreData {
     pub host_calls: Option<Box<dyn HostCalls>>,
     /// What the running action has started. Dropping it cancels all of that.
     pub tasks: Option<Box<Tasks>>,
+    /// Only if the code that polls the action has asked for it.
+    pub starter: Option<CallStarter>,
     /// The number of the last task of earlier calls.
     pub last_task: u32,
     /// What the running command of a replicated entity reads and changes.
@@ -69,6 +72,7 @@ pub fn new(
         granted: None,
         host_calls: None,
         tasks: None,
+        starter: None,
         last_task: 0,
         edit: None,
         handles_entity_command: false,

@@ -3,6 +3,7 @@
 
 pub mod announced;
 pub mod room;
+pub mod starter;
 pub mod table;
 pub mod turn;
 
@@ -68,9 +69,9 @@ pub fn of_action(data: &mut StoreData) -> wasmtime::Result<(&mut Tasks, &mut dyn
     let (Some(host_calls), Some(granted)) = (&mut data.host_calls, &data.granted) else {
         return Err(wasmtime::Error::new(ONLY_ACTIONS));
     };
-    let tasks = data
-        .tasks
-        .get_or_insert_with(|| Box::new(Tasks::new(data.last_task, granted, host_calls.gauges())));
+    let tasks = data.tasks.get_or_insert_with(|| {
+        Box::new(Tasks::new(data.last_task, granted, host_calls.gauges(), data.starter.clone()))
+    });
     Ok((tasks, &mut **host_calls))
 }
 
@@ -104,7 +105,7 @@ fn start_call(mut store: StoreContextMut<'_, StoreData>, (target,): (types::Call
     let (tasks, host_calls) = of_action(store.data_mut())?;
     tasks.notes.reaches_out();
     let purpose = TaskPurpose::Reach([&*call.service, "/", &*call.method].concat().into());
-    started(tasks.spawn(purpose, bytes, |tasks, held| {
+    started(tasks.call(purpose, bytes, |tasks, held| {
         let (turn, room, notes) =
             (take_turn(&tasks.calls), tasks.room.clone(), tasks.notes.clone());
         let called = host_calls.call(call);
@@ -178,6 +179,9 @@ async fn wait(mut store: StoreContextMut<'_, StoreData>, timeout_ms: Option<u32>
     match must_yield {
         true => tokio::task::yield_now().await,
         false => tokio::task::coop::consume_budget().await,
+    }
+    if timeout_ms.is_none() {
+        tasks.begin_lone_call().await;
     }
     let is_empty = tasks.is_empty();
     let next = poll_fn(|cx| tasks.poll(host_calls, cx));

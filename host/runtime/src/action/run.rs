@@ -19,6 +19,7 @@ use crate::request::{Request, SentBy};
 use stead_common::telemetry::{CrashLabels, Gauged};
 use stead_common::trace::SpanKind;
 use stead_common::{Code, Status, clock};
+use stead_wasm::limits::SLOW_CALL;
 use stead_wasm::{
     ActionInstance, Answer, AnswerMetadata, CallStart, Conclusion, Failure, HostCalls, Pool,
     PoolError,
@@ -169,15 +170,28 @@ impl Inner {
         let mut permit = request.service.worker_permit().await;
         let unannounced = UnannouncedEffects::of(&request);
         let handled = {
+            let starter = instance.starter();
             let mut call = pin!(instance.handle(service, &command, host_calls));
             // While the guest waits, nobody polls.
             poll_fn(|cx| {
-                let (began, start) = (clock::now(), CallStart::now());
-                let polled = std::mem::take(&mut permit).run(|| call.as_mut().poll(cx));
-                let took = clock::now() - began;
-                request.service.call_ended(start, took);
-                running += took;
-                polled
+                let mut began = clock::now();
+                let yield_at = began + SLOW_CALL;
+                loop {
+                    let start = CallStart::now();
+                    let polled = std::mem::take(&mut permit).run(|| call.as_mut().poll(cx));
+                    let took = clock::now() - began;
+                    request.service.call_ended(start, took);
+                    running += took;
+                    if polled.is_ready() || !starter.begin() {
+                        return polled;
+                    }
+                    began = clock::now();
+                    // A guest whose calls all end at once must not keep the worker.
+                    if began >= yield_at {
+                        cx.waker().wake_by_ref();
+                        return polled;
+                    }
+                }
             })
             .await
         };

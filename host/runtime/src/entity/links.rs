@@ -40,6 +40,14 @@ impl LinkSlot {
         self.0.wait().await
     }
 
+    /// As [`Caller::call_in_place`].
+    pub(crate) fn call_in_place(&self, request: Request) -> ReplyFuture {
+        match self.0.get() {
+            Some(links) => links.caller.call_in_place(request),
+            None => self.call(request),
+        }
+    }
+
     /// Calls a function, on whichever node it is.
     pub(crate) fn call(&self, request: Request) -> ReplyFuture {
         if let Some(links) = self.0.get() {

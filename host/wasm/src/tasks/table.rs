@@ -1,7 +1,8 @@
 //! The tasks of one call of an action.
 //!
 //! Calls, sleeps, sends and requests run as tasks of the runtime, so they go on while the guest computes. A
-//! receive or a read takes its data only while the guest waits, so that cancelling it loses nothing.
+//! receive or a read takes its data only while the guest waits, so that cancelling it loses nothing. A call that is
+//! started while the guest awaits nothing else is a *lone call*, and may need no task (`starter.rs`).
 //!
 //! An action's event loop is the guest's own. The host has only this table of started tasks, and one call that waits.
 
@@ -13,7 +14,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::bindings::stead::function::tasks::Finished;
@@ -24,10 +25,13 @@ use crate::fetch::streamed::{OpenBody, OpenRequests};
 use crate::granted::Granted;
 use crate::limits;
 use crate::tasks::room::{Held, TaskRoom};
+use crate::tasks::starter::CallStarter;
 use stead_common::Code;
 use stead_common::telemetry::Gauged;
 
 pub type TaskNumber = u32;
+
+const PANICKED: &str = "a task of the host has failed";
 
 /// How a task of the runtime has ended.
 pub struct Ended {
@@ -58,6 +62,8 @@ pub struct Tasks {
     /// All tasks that the guest may still wait for.
     started: HashMap<TaskNumber, StartedTask>,
     running: JoinSet<(TaskNumber, Ended)>,
+    starter: Option<CallStarter>,
+    lone_call: Option<(TaskNumber, oneshot::Receiver<Ended>)>,
     /// These get the next messages of the request.
     receivers: VecDeque<TaskNumber>,
     receiving: Option<BoxFuture<'static, Result<Option<Bytes>, CallerGone>>>,
@@ -85,17 +91,25 @@ struct StartedTask {
 
 enum Work {
     Running(AbortHandle, TaskPurpose),
+    LoneCall(TaskPurpose),
     Receive,
     Read { body: TaskNumber },
 }
 
 impl Tasks {
-    pub fn new(last: TaskNumber, granted: &Granted, gauges: TaskGauges) -> Self {
+    pub fn new(
+        last: TaskNumber,
+        granted: &Granted,
+        gauges: TaskGauges,
+        starter: Option<CallStarter>,
+    ) -> Self {
         let room = TaskRoom::new(granted.outside.bodies.clone());
         Self {
             last,
             started: HashMap::new(),
             running: JoinSet::new(),
+            starter,
+            lone_call: None,
             receivers: VecDeque::new(),
             receiving: None,
             bodies: HashMap::new(),
@@ -129,8 +143,10 @@ impl Tasks {
     /// Cancels what is left. Returns a line for the log, if calls or requests were ever cancelled.
     pub fn end(&mut self) -> Option<String> {
         for task in std::mem::take(&mut self.started).into_values() {
-            if let Work::Running(running, purpose) = task.work {
-                self.abort(&running, purpose);
+            match task.work {
+                Work::Running(running, purpose) => self.abort(&running, purpose),
+                Work::LoneCall(purpose) => self.abort_lone_call(purpose),
+                Work::Receive | Work::Read { .. } => {}
             }
         }
         if self.cancelled.is_empty() {
@@ -142,15 +158,54 @@ impl Tasks {
     }
 
     fn abort(&mut self, running: &AbortHandle, purpose: TaskPurpose) {
-        if let TaskPurpose::Reach(target) = purpose
-            && !running.is_finished()
+        if !running.is_finished() {
+            self.count_cancelled(purpose);
+        }
+        running.abort();
+    }
+
+    fn abort_lone_call(&mut self, purpose: TaskPurpose) {
+        if let Some((_, mut result)) = self.lone_call.take()
+            && result.try_recv().is_err()
         {
+            self.count_cancelled(purpose);
+        }
+        if let Some(starter) = &self.starter {
+            starter.clear();
+        }
+    }
+
+    fn count_cancelled(&mut self, purpose: TaskPurpose) {
+        if let TaskPurpose::Reach(target) = purpose {
             let has_room = self.cancelled.len() < limits::CANCELLED_NAMED_MAX
                 || self.cancelled.contains_key(&target);
             *self.cancelled.entry(if has_room { target } else { "others".into() }).or_default() +=
                 1;
         }
-        running.abort();
+    }
+
+    /// As [`Self::spawn`], for a call of a function.
+    pub fn call(
+        &mut self,
+        purpose: TaskPurpose,
+        bytes: usize,
+        work: impl FnOnce(&Self, Held) -> BoxFuture<'static, Ended>,
+    ) -> Result<TaskNumber, Rejection> {
+        let starter = match &self.starter {
+            Some(starter) if !self.is_awaited() => starter.clone(),
+            _ => return self.spawn(purpose, bytes, work),
+        };
+        let task = self.next_number()?;
+        let work = work(self, self.room.hold(bytes).map_err(|fault| self.noted(fault))?);
+        self.lone_call = Some((task, starter.hold(work)));
+        Ok(self.add(task, Work::LoneCall(purpose)))
+    }
+
+    /// Only for a wait without a timeout, which a slow turn of the target could not delay.
+    pub async fn begin_lone_call(&mut self) {
+        if let Some(starter) = &self.starter {
+            starter.step_aside().await;
+        }
     }
 
     /// Runs `work`, which gets the cover of the `bytes` that it has.
@@ -194,6 +249,7 @@ impl Tasks {
     pub fn cancel(&mut self, task: TaskNumber) {
         match self.started.remove(&task).map(|started| started.work) {
             Some(Work::Running(running, purpose)) => self.abort(&running, purpose),
+            Some(Work::LoneCall(purpose)) => self.abort_lone_call(purpose),
             Some(Work::Receive) => {
                 self.receivers.retain(|other| *other != task);
                 if self.receivers.is_empty() {
@@ -235,6 +291,15 @@ impl Tasks {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Result<(TaskNumber, Finished), String>> {
+        // It comes first, because later calls to its entity end after it.
+        if let Some((task, result)) = &mut self.lone_call
+            && let Poll::Ready(ended) = result.poll_unpin(cx)
+        {
+            let task = *task;
+            self.lone_call = None;
+            let Ok(ended) = ended else { return Poll::Ready(Err(PANICKED.into())) };
+            return Poll::Ready(ended.finished.map(|finished| (task, finished)));
+        }
         while let Some(joined) = ready!(self.running.poll_join_next(cx)) {
             match joined {
                 Ok((task, ended)) if self.started.contains_key(&task) => {
@@ -244,7 +309,7 @@ impl Tasks {
                     return Poll::Ready(ended.finished.map(|finished| (task, finished)));
                 }
                 Err(error) if error.is_panic() => {
-                    return Poll::Ready(Err("a task of the host has failed".into()));
+                    return Poll::Ready(Err(PANICKED.into()));
                 }
                 // It was cancelled.
                 Ok(_) | Err(_) => {}
@@ -291,6 +356,10 @@ impl Tasks {
     }
 
     fn next_number(&mut self) -> Result<TaskNumber, Rejection> {
+        // With a further task, the guest may wait for either of them.
+        if let Some(starter) = &self.starter {
+            starter.release();
+        }
         let max = limits::ACTION_TASKS_MAX;
         // A cancelled task stays in the set until the next wait.
         if self.started.len() >= max || self.running.len() >= 2 * max {
