@@ -158,7 +158,7 @@ impl RunningCall {
         }
         target.answer_metadata = request.answer_metadata.as_ref().map(|_| Arc::default());
         let added = target.answer_metadata.clone();
-        let reply = actions.send(target).await;
+        let reply = actions.links.call_in_place(target).await;
         if let (Err(status), Some(added)) = (&reply, added)
             && let Some(header) = added.get().headers.into_iter().rfind(|it| it.0 == "retry-after")
         {

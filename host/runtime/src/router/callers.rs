@@ -1,5 +1,6 @@
 //! Calls of functions to other functions.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use crate::replicated::Replicated;
 use crate::request::{Caller, ReplyFuture, Request};
 use crate::router::{Clustered, Router};
 use stead_common::Status;
+use stead_common::clock;
 use stead_common::trace::SpanKind;
 use stead_registry::Kind;
 
@@ -58,14 +60,37 @@ impl Caller for Callers {
                     tracing::error!(%error, "a call of a function ended without an answer");
                     Err(Status::internal("the call ended without an answer"))
                 }
-                Err(_) => {
-                    Err(Status::deadline_exceeded("the call took longer than its deadline allows"))
-                }
+                Err(_) => Err(late()),
             };
             span.answered(&reply);
             reply
         })
     }
+
+    /// The stack stays shallow, because an entity's own calls get tasks.
+    fn call_in_place(&self, mut request: Request) -> ReplyFuture {
+        let is_entity = !matches!(request.service.kind, Kind::Action | Kind::View);
+        // No timer of this task rings during a turn.
+        let outlasts_turn = request.deadline > clock::now() + request.service.limits.deadline;
+        let router = match self.router() {
+            Some(router) if is_entity && outlasts_turn && !request.method.streams() => router,
+            _ => return self.call(request),
+        };
+        Box::pin(async move {
+            request.check_chain()?;
+            let mut span = request.span(SpanKind::Client, "");
+            request.trace = span.trace();
+            let deadline = request.deadline;
+            let reply = clock::until(deadline, pin!(router.call(request))).await;
+            let reply = reply.unwrap_or_else(|| Err(late()));
+            span.answered(&reply);
+            reply
+        })
+    }
+}
+
+fn late() -> Status {
+    Status::deadline_exceeded("the call took longer than its deadline allows")
 }
 
 async fn reach(
