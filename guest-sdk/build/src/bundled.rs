@@ -20,6 +20,10 @@ pub const FILES: &[(&str, &str)] = &[
     ("google/api/httpbody.proto", include_str!("../proto/google/api/httpbody.proto")),
     ("cloudstate/entity_key.proto", include_str!("../proto/cloudstate/entity_key.proto")),
     ("cloudstate/eventing.proto", include_str!("../proto/cloudstate/eventing.proto")),
+    (
+        "cloudstate/legacy_entity_key.proto",
+        include_str!("../proto/cloudstate/legacy_entity_key.proto"),
+    ),
     import!("google/api/client.proto"),
     import!("google/api/field_behavior.proto"),
     import!("google/api/field_info.proto"),

@@ -27,6 +27,7 @@ mod bundled;
 mod comments;
 mod descriptors;
 mod editions;
+mod exports;
 mod includes;
 mod maps;
 mod names;
@@ -148,6 +149,10 @@ impl Config {
         names::check(&pool, named.map(|file| file.package_name().to_owned()).collect())?;
         if !self.messages_only {
             let workflows = workflow::read(&pool)?;
+            let exports = read_exports(&pool);
+            for warning in warnings::uncalled_handlers(&pool, &exports) {
+                println!("cargo::warning={warning}");
+            }
             // Every instance has a copy in its memory, but only the host reads it, once: so it is
             // deflated.
             let descriptor_file = format!("{descriptor_file}.deflate");
@@ -168,7 +173,7 @@ impl Config {
                     comment_file: Some(comment_file).filter(|_| !comments.is_empty()),
                     workflows,
                     names: names::types(&pool),
-                    streamed_commands: service::streamed_commands(&pool),
+                    streamed_commands: service::streamed_commands(&pool, &exports),
                 }));
         }
         let packages: Vec<_> =
@@ -195,6 +200,18 @@ impl Default for Config {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// Reads the source only if a method depends on it, because the build script then runs after every edit.
+fn read_exports(pool: &protox::prost_reflect::DescriptorPool) -> exports::Exports {
+    let mut exports = exports::Exports::default();
+    let Some(package) = env::var_os("CARGO_MANIFEST_DIR") else { return exports };
+    let folder = Path::new(&package).join("src");
+    if folder.is_dir() && !service::streamed_responses(pool).is_empty() {
+        println!("cargo::rerun-if-changed={}", folder.display());
+        exports.read_folder(&folder);
+    }
+    exports
 }
 
 fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {

@@ -5,9 +5,11 @@
 use std::collections::HashSet;
 use std::fmt::Write;
 
+use heck::ToUpperCamelCase;
 use prost_build::{Comments, Method, Service, ServiceGenerator};
-use protox::prost_reflect::DescriptorPool;
+use protox::prost_reflect::{DescriptorPool, MethodDescriptor};
 
+use crate::exports::{ExportedAs, Exports};
 use crate::workflow::{self, Workflows};
 
 pub struct Generator {
@@ -18,7 +20,7 @@ pub struct Generator {
     pub workflows: Workflows,
     /// The messages, enums and services, as `the.package.NameInRust`.
     pub names: HashSet<String>,
-    /// The full names of the methods with the option `(stead.streamed_command)`.
+    /// The full names of the streamed commands of replicated entities.
     pub streamed_commands: HashSet<String>,
 }
 
@@ -125,17 +127,37 @@ pub fn {name}() -> ::stead_sdk::service::Rows {{
     }
 }
 
-pub fn streamed_commands(pool: &DescriptorPool) -> HashSet<String> {
+pub fn streamed_commands(pool: &DescriptorPool, exports: &Exports) -> HashSet<String> {
     let mut names = HashSet::new();
-    let Some(option) = pool.get_extension_by_name("stead.streamed_command") else { return names };
-    for service in pool.services() {
-        for method in service.methods() {
-            if method.options().get_extension(&option).as_bool() == Some(true) {
-                names.insert(method.full_name().to_owned());
-            }
+    for method in streamed_responses(pool) {
+        let kind = exports.kind(&method.parent_service().name().to_upper_camel_case());
+        let is_implied = kind == Some(ExportedAs::Replicated) && !has_unary_match(&method);
+        if is_implied || is_declared_command(&method) {
+            names.insert(method.full_name().to_owned());
         }
     }
     names
+}
+
+pub fn streamed_responses(pool: &DescriptorPool) -> Vec<MethodDescriptor> {
+    let mut methods = Vec::new();
+    for service in pool.services() {
+        methods.extend(service.methods().filter(MethodDescriptor::is_server_streaming));
+    }
+    methods
+}
+
+pub fn is_declared_command(method: &MethodDescriptor) -> bool {
+    let option = method.parent_pool().get_extension_by_name("stead.streamed_command");
+    option.is_some_and(|option| method.options().get_extension(&option).as_bool() == Some(true))
+}
+
+/// Whether a unary method of the service has the same request and response, and so can answer a live one.
+pub fn has_unary_match(method: &MethodDescriptor) -> bool {
+    method.parent_service().methods().any(|other| {
+        let is_unary = !other.is_client_streaming() && !other.is_server_streaming();
+        is_unary && other.input() == method.input() && other.output() == method.output()
+    })
 }
 
 /// Whether another method of an entity could answer the streamed one.

@@ -371,6 +371,48 @@ fn options_without_effect_are_named() {
 }
 
 #[test]
+fn a_consumer_whose_events_go_to_another_method_is_named() {
+    let found = warnings::warnings(&pool(
+        "syntax = 'proto3'; import 'cloudstate/eventing.proto'; message E {}
+         service S {
+           rpc Mail(E) returns (E) { option (cloudstate.eventing).in.event_log = 'j'; }
+           rpc Count(E) returns (E) { option (cloudstate.eventing).in.event_log = 'j'; }
+           rpc Apart(E) returns (E) { option (cloudstate.eventing).in = {event_log: 'j', consumer_group: 'g'}; }
+         }",
+    ));
+    assert!(found[0].starts_with("S.Count: it is never called for an event, because Mail"));
+    assert_eq!(found.len(), 1, "{found:?}");
+}
+
+#[test]
+fn the_exported_kind_decides_about_the_handler_of_a_stream() {
+    let pool = pool(
+        "syntax = 'proto3'; import 'cloudstate/legacy_entity_key.proto';
+         message A { string id = 1 [(cloudstate.legacy_entity_key) = true]; } message B {}
+         service Rooms {
+           rpc Get(A) returns (A);
+           rpc Watch(A) returns (stream A);
+           rpc WatchAll(A) returns (stream A);
+           rpc Join(A) returns (stream B);
+         }",
+    );
+    for (line, commands, cure) in [
+        ("replicated Room: api::Rooms, journal = J", 1, Some("streamed_command")),
+        ("value Room<A, B>: Rooms, journal = J, history = 2;", 0, Some("to an action")),
+        ("action Room: Rooms", 0, None),
+        ("action Room: v1::Rooms; replicated Hall: v2::Rooms, journal = J", 0, None),
+    ] {
+        let mut exports = exports::Exports::default();
+        exports.read_text("mod a { impl api::Rooms for Room { fn join() {} fn watch_all() {} /* fn watch() {} */ } }");
+        exports.read_text(&format!("stead_sdk::export! {{ {line} }}"));
+        assert_eq!(service::streamed_commands(&pool, &exports).len(), commands, "{line}");
+        let found = warnings::uncalled_handlers(&pool, &exports);
+        assert_eq!(found.len(), usize::from(cure.is_some()), "{line}: {found:?}");
+        assert!(found.concat().contains(cure.unwrap_or_default()), "{found:?}");
+    }
+}
+
+#[test]
 fn required_fields_whose_default_is_not_zero_are_named() {
     let found = warnings::ignored_defaults(&pool(
         "syntax = 'proto2'; import 'google/protobuf/descriptor.proto'; enum Rank { LOW = 1; }

@@ -59,6 +59,26 @@ def test_a_stream_stays_open_until_its_handler_ends_it() -> None:
     assert outcomes[2].answer == NO_ANSWER
 
 
+def test_a_stream_has_a_handler_unless_a_unary_method_answers_it(capsys: pytest.CaptureFixture[str]) -> None:
+    class Halls(Service, name="test.Halls"):
+        @rpc("Get", Guest, Guest)
+        def get(self, ctx: Any, request: Guest, /) -> Any: ...
+        @rpc("Watch", Guest, Guest, streamed_out=True)
+        def watch(self, ctx: Any, request: Guest, /) -> Any: ...
+        @rpc("Enter", Guest, None, streamed_out=True)
+        def enter(self, ctx: Any, request: Guest, /) -> Any: ...
+
+    class Hall(Replicated, Halls, journal="hall"):
+        def get(self, ctx: ReplicatedContext, request: Guest) -> Any: ...
+        def watch(self, ctx: ReplicatedContext, request: Guest) -> Any: ...
+        def enter(self, ctx: ReplicatedContext, request: Guest) -> Any: ...
+
+    assert list(Hall._methods) == ["Get", "Enter"]
+    [warning] = capsys.readouterr().err.splitlines()
+    assert "Hall.watch is never called" in warning
+    assert "(stead.streamed_command)" in warning
+
+
 def test_the_host_is_told_the_durability() -> None:
     assert [(setting.name, setting.value) for setting in Room._declared.settings] == [("durability", "memory")]
 

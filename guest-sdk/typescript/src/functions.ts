@@ -15,6 +15,7 @@ import { methodsOf } from "./protobuf/service.js";
 import type { Events, Init, MessageOf, MessageType, Method, Service } from "./protobuf/types.js";
 import type { ActionReply, Nothing, Reply } from "./reply.js";
 import { similarName } from "./similar-name.js";
+import { isLive, warnOfUncalledHandlers } from "./uncalled.js";
 import type { ViewType } from "./view.js";
 import type { Workflow, WorkflowHandlers } from "./workflow/ctx.js";
 import { WorkflowEntity, workflowMethods } from "./workflow/instance.js";
@@ -141,7 +142,7 @@ export function eventSourced<
   const type = {
     service: service.$type,
     make: entity as new () => never,
-    methods: routes(entity, byName(withFreeHandlers(service, entity, snapshot !== undefined), entity)),
+    methods: routes(entity, byName("event-sourced", withFreeHandlers(service, entity, snapshot !== undefined), entity)),
     context: Context.maker(service.$type, types),
     ...types,
     snapshot: snapshot as MessageType | undefined,
@@ -166,7 +167,7 @@ export function value<S extends Service, P extends MessageType<any>>(
   },
 ): Registered {
   const { service, state, history } = options;
-  const type = { service: service.$type, make: entity, methods: byName(service, entity), state: state as MessageType };
+  const type = { service: service.$type, make: entity, methods: byName("value", service, entity), state: state as MessageType };
   const create = (id: string) => new ValueEntity(type, id);
   const description = described("value", service, options, { history });
   return register({ description, service, code: entity, types: [type.state], create });
@@ -187,7 +188,7 @@ export function replicated<S extends Service>(
   },
 ): Registered {
   const { service, durability } = options;
-  const type = new ReplicatedType(service.$type, byName(service, entity), entity);
+  const type = new ReplicatedType(service.$type, byName("replicated", service, entity), entity);
   return register({ description: described("replicated", service, options, { durability }), service, code: entity, types: [], replicated: type });
 }
 
@@ -205,6 +206,7 @@ export function workflow<S extends Service, R extends MessageType<any>>(
   },
 ): Registered {
   const { service, result } = options;
+  warnOfUncalledHandlers("workflow", service, code);
   const type = { service: service.$type, make: code as new () => any, methods: workflowMethods(service), result: result as MessageType };
   const create = (id: string) => new WorkflowEntity(type, id);
   return register({ description: described("workflow", service, options), service, code, types: [type.result], create });
@@ -218,7 +220,7 @@ export function workflow<S extends Service, R extends MessageType<any>>(
  */
 export function action<S extends Service>(code: new () => ActionHandlers<S>, options: Settings & { service: S }): Registered {
   const { service } = options;
-  const type = { runner: RUNNER, service: service.$type, make: code, methods: byName(service, code, true) };
+  const type = { runner: RUNNER, service: service.$type, make: code, methods: byName("action", service, code) };
   return register({ description: described("action", service, options), service, code, types: [], action: type });
 }
 
@@ -295,13 +297,16 @@ export function described(
  * The methods by their names in the .proto. JavaScript has no compiler that would find a missing one. The host answers the live
  * methods of entities by the others.
  */
-function byName(service: Service, code: new () => object, isAction = false): Map<string, Method> {
-  const methods = methodsOf(service).filter(({ streamsResponse }) => isAction || !streamsResponse);
+function byName(kind: string, service: Service, code: new () => object): Map<string, Method> {
+  warnOfUncalledHandlers(kind, service, code);
+  const methods = methodsOf(service).filter((method) => !isLive(kind, service, method));
   const missing = methods.find(({ handler }) => typeof code.prototype[handler] !== "function");
   if (missing) {
     const others = Object.getOwnPropertyNames(code.prototype).filter((name) => !Object.hasOwn(service, name));
     const similar = similarName(missing.handler, others);
-    const hint = similar ? `; is ${similar} misspelt?` : "";
+    const mayBeLive = kind === "replicated" && missing.streamsResponse;
+    const cure = mayBeLive ? " for a (stead.streamed_command); for a live method, add a unary rpc with the same request and response" : "";
+    const hint = similar ? `; is ${similar} misspelt?` : cure;
     throw new TypeError(`the class ${code.name} has no method ${missing.handler}, which ${service.$type} needs${hint}`);
   }
   return new Map(methods.map((method) => [method.method, method]));

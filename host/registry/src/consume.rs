@@ -96,9 +96,6 @@ impl Consume {
         };
         name("journal", &option.journal, JOURNAL_NAME_BYTES_MAX, &mut faults);
         name("group", &option.group, GROUP_NAME_BYTES_MAX, &mut faults);
-        if method.is_client_streaming() || method.is_server_streaming() {
-            faults.push("it consumes events, and must be unary for that".to_owned());
-        }
         let start = match option.from {
             0 => Start::Beginning,
             1 => Start::Now,
@@ -115,6 +112,16 @@ impl Consume {
         let event_type = (request != ANY).then_some(request);
         Ok(Some(Self { journal: option.journal, group: option.group, start, event_type }))
     }
+}
+
+/// A warning for a method that asks for events, and is no action's. Live modules have such methods, so it is no fault.
+pub(crate) fn ignored_option(method: &MethodDescriptor) -> Option<String> {
+    read(method).ok()??;
+    Some(format!(
+        "{} is never called for an event, because only an action can consume a journal; move the option to a method of \
+         an action that forwards to this one",
+        method.full_name()
+    ))
 }
 
 /// Empty if the method has none that can be read.
@@ -141,9 +148,13 @@ fn read(method: &MethodDescriptor) -> Result<Option<ConsumeOption>, Vec<String>>
                 let Some(input) = eventing.input.filter(|it| !it.event_log.is_empty()) else {
                     continue;
                 };
+                let mut group = input.consumer_group;
+                if group.is_empty() {
+                    group = method.parent_service().full_name().to_owned();
+                }
                 found = Some(ConsumeOption {
                     journal: input.event_log,
-                    group: input.consumer_group,
+                    group,
                     ..ConsumeOption::default()
                 });
             }
@@ -202,12 +213,19 @@ mod tests {
     }
 
     #[test]
-    fn streams_and_bad_names_are_refused() {
-        let stream = r#"syntax = "proto3"; import "cloudstate/eventing.proto"; message E {} message R {}
-            service S { rpc On(stream E) returns (R) {
-                option (cloudstate.eventing).in = { event_log: "a b", consumer_group: "" };
+    fn cloudstates_default_group_is_the_service() {
+        let source = r#"syntax = "proto3"; import "cloudstate/eventing.proto"; package t; message E {}
+            service S { rpc On(E) returns (stream E) { option (cloudstate.eventing).in.event_log = "cart"; } }"#;
+        assert_eq!(consume(source).expect("valid").expect("a consumer").full_group(), "cart/t.S");
+    }
+
+    #[test]
+    fn bad_names_are_refused() {
+        let source = r#"syntax = "proto3"; import "cloudstate/eventing.proto"; message E {} message R {}
+            service S { rpc On(E) returns (R) {
+                option (cloudstate.eventing).in = { event_log: "a b", consumer_group: "c d" };
             } }"#;
-        let faults = consume(stream).expect_err("refused");
-        assert_eq!(faults.len(), 3, "{faults:?}");
+        let faults = consume(source).expect_err("refused");
+        assert_eq!(faults.len(), 2, "{faults:?}");
     }
 }

@@ -171,7 +171,7 @@ fn without_headers(method: &MethodDescriptor, kind: Kind) -> Option<&'static str
         Kind::View => Some("a view"),
         Kind::Workflow => Some("a workflow"),
         _ if descriptor::is_cacheable(method) => Some("a (stead.cacheable) method"),
-        _ if descriptor::is_streamed_command(method) => None,
+        _ if crate::live_method::is_streamed_command(method, Some(kind)) => None,
         _ => streams(method).then_some("a stream of an entity"),
     }
 }

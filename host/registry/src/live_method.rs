@@ -1,9 +1,25 @@
 //! Live methods: an entity answers a method whose response streams now, and again after each change, with
 //! the unary method of the same service that has the same request and response.
 
-use prost_reflect::{MethodDescriptor, ServiceDescriptor};
+use prost_reflect::MethodDescriptor;
 
 use crate::descriptor;
+use crate::function_kind::Kind;
+
+/// Whether a method with a streamed response has a handler of its own. In Cloudstate it always has, so a replicated
+/// entity needs the option only if the method could be a live one.
+pub fn is_streamed_command(method: &MethodDescriptor, kind: Option<Kind>) -> bool {
+    let may_be = kind == Some(Kind::Replicated) && method.is_server_streaming();
+    // To the SDKs, a method with the option looks like a unary one.
+    let looks_live = || {
+        method.parent_service().methods().any(|other| {
+            let looks_unary =
+                !other.is_server_streaming() || descriptor::is_streamed_command(&other);
+            looks_unary && other.input() == method.input() && other.output() == method.output()
+        })
+    };
+    descriptor::is_streamed_command(method) || may_be && !looks_live()
+}
 
 /// The method that answers a live one. Of several, the one that is declared
 /// `NO_SIDE_EFFECTS`, or else the one that is called `Get..` as the live one is called `Watch..`.
@@ -12,12 +28,7 @@ use crate::descriptor;
 ///
 /// A sentence for the author of the service.
 pub fn answered_by(live: &MethodDescriptor) -> Result<MethodDescriptor, String> {
-    let service: ServiceDescriptor = live.parent_service().clone();
-    let found: Vec<_> = service
-        .methods()
-        .filter(|method| !method.is_client_streaming() && !method.is_server_streaming())
-        .filter(|method| method.input() == live.input() && method.output() == live.output())
-        .collect();
+    let found = unary_matches(live);
     let only = |wanted: &dyn Fn(&MethodDescriptor) -> bool| {
         let mut wanted = found.iter().filter(|method| wanted(method));
         wanted.next().filter(|_| wanted.next().is_none()).cloned()
@@ -45,6 +56,14 @@ pub fn answered_by(live: &MethodDescriptor) -> Result<MethodDescriptor, String> 
             }
         }
     })
+}
+
+fn unary_matches(live: &MethodDescriptor) -> Vec<MethodDescriptor> {
+    live.parent_service()
+        .methods()
+        .filter(|method| !method.is_client_streaming() && !method.is_server_streaming())
+        .filter(|method| method.input() == live.input() && method.output() == live.output())
+        .collect()
 }
 
 /// `WatchCart` is about `Cart`.

@@ -78,9 +78,6 @@ impl Subscribe {
         else {
             return Ok(None);
         };
-        if method.is_client_streaming() || method.is_server_streaming() {
-            return Err("it subscribes to a topic, and must be unary for that".into());
-        }
         if group.is_empty() {
             group = method.parent_service().full_name().to_owned();
         }
@@ -246,7 +243,14 @@ mod tests {
                 "is for services",
             ),
             ("action", method(&format!("{consume} {subscribe}")), "a method of its own"),
-            ("action", format!("rpc On(R) returns (stream R) {{ {subscribe} }}"), "must be unary"),
+            ("value", format!("rpc On(R) returns (stream R) {{ {subscribe} }}"), "must be unary"),
+            (
+                "action",
+                format!(
+                    "rpc On(R) returns (stream R) {{ {consume} option (stead.publish).topic = 'a'; }}"
+                ),
+                "one response",
+            ),
             (
                 "action",
                 format!("{} rpc Too(R) returns (R) {{ {subscribe} }}", method(subscribe)),

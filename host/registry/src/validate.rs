@@ -368,7 +368,7 @@ fn check_method(
     let has_entities = kind.is_none_or(Kind::has_entities);
     let full_name = descriptor.full_name().to_owned();
     let mut add = |fault: String| faults.add(format!("{full_name}: {fault}"));
-    let is_streamed_command = descriptor::is_streamed_command(&descriptor);
+    let is_streamed_command = live_method::is_streamed_command(&descriptor, kind);
     if is_streamed_command && !(kind == Some(Kind::Replicated) && descriptor.is_server_streaming())
     {
         add("only a method of a replicated entity whose answer streams can be a \
@@ -383,7 +383,12 @@ fn check_method(
             Access::check_live(&descriptor, &answering)?;
             Ok(answering.name().into())
         });
-        answered_by = answering.map_err(&mut add).ok();
+        let other_cure = if kind == Some(Kind::Replicated) {
+            "; or give it a handler of its own with option (stead.streamed_command) = true"
+        } else {
+            ""
+        };
+        answered_by = answering.map_err(|fault| add(fault + other_cure)).ok();
     }
     match descriptor::try_http_rule(&descriptor) {
         Ok(None) => {}

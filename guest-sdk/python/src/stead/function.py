@@ -7,7 +7,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, TypeVar
 
 from stead._contract import EMPTY, NO_ANSWER, Answer, Encoded, EntityType, Entry, Forwarded, Reply
-from stead._handlers import HandlerError, async_method, missing_method, similar_name
+from stead._handlers import HandlerError, async_method, missing_method, similar_name, warn_of
+from stead._uncalled import is_live, why_uncalled
 from stead.context import Forward, Later
 from stead.lifetime import ONLY_FOR
 from stead.message import DecodeError, Message, decode, encode
@@ -153,13 +154,15 @@ def declare(
         raise TypeError(f"{other.__qualname__} and {name} both serve {service.__service__}")
     function._service = service
     function._methods = {}
+    _warn_of_uncalled_handlers(function, service)
     for rpc in service.__rpcs__.values() if handlers else ():
-        if rpc.streamed_out and function._kind != "action":
-            # The host answers live methods by the others.
+        if is_live(function._kind, service, rpc):
             continue
         handler = getattr(function, rpc.attribute)
         if handler is vars(service)[rpc.attribute]:
-            raise missing_method(function, rpc.attribute, f"{service.__service__}/{rpc.name}")
+            is_command = rpc.streamed_out and function._kind == "replicated"
+            role = "the (stead.streamed_command) " if is_command else ""
+            raise missing_method(function, rpc.attribute, f"{role}{service.__service__}/{rpc.name}")
         if is_async(handler) and function._kind != "action":
             instead = "call an action with ctx.effect or ctx.forward"
             raise async_method(function, rpc.attribute, f"only actions can wait: {instead}")
@@ -178,6 +181,16 @@ def declare(
         given,
     )
     FUNCTIONS[service.__service__] = function
+
+
+def _warn_of_uncalled_handlers(function: type[Function], service: type[Service]) -> None:
+    for rpc in service.__rpcs__.values():
+        handler = getattr(function, rpc.attribute)
+        is_own = handler is not vars(service)[rpc.attribute] and hasattr(handler, "__code__")
+        reason = why_uncalled(function._kind, service, rpc)
+        if is_own and reason and _takes_context_and_request(handler):
+            text = f"{function.__qualname__}.{rpc.attribute} is never called for {rpc.service}/{rpc.name}, {reason}"
+            warn_of(HandlerError(text, handler))
 
 
 def once(compute: Callable[[type[F]], T]) -> Callable[[type[F]], T]:

@@ -12,7 +12,7 @@ use crate::error::DeployError;
 use crate::limits::FAULTS_TOLD_MAX;
 use crate::modules::{LoadedModule, Modules};
 use crate::rule::{Allowed, Break, Rule};
-use crate::{EdgeOptions, bodyless_routes, needs, plan, schema_history, view_queries};
+use crate::{EdgeOptions, bodyless_routes, consume, needs, plan, schema_history, view_queries};
 use stead_common::ModuleGrants;
 use stead_journal::{Journal, ModuleRecord};
 
@@ -121,6 +121,9 @@ pub async fn check_deploy(
     let methods = new.iter().flat_map(|new| &new.services).flat_map(|it| it.methods.values());
     let bodyless = methods.clone().flat_map(|method| bodyless_routes::warnings(&method.descriptor));
     warnings.extend(bodyless.take(FAULTS_TOLD_MAX));
+    let unfed = methods.clone().filter(|method| method.consume().is_none());
+    let ignored = unfed.filter_map(|method| consume::ignored_option(&method.descriptor));
+    warnings.extend(ignored.take(FAULTS_TOLD_MAX));
     notes.extend(methods.filter_map(|it| EdgeOptions::unfilled_mask(&it.descriptor)));
     notes.truncate(FAULTS_TOLD_MAX);
     let renames = found.renames.into_iter().take(FAULTS_TOLD_MAX).collect();

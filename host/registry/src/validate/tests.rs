@@ -276,6 +276,27 @@ fn only_a_replicated_entity_has_streamed_commands() {
 }
 
 #[test]
+fn a_replicated_entitys_stream_that_no_method_can_answer_is_a_streamed_command() {
+    let source = r#"
+        syntax = "proto3";
+        import "cloudstate/entity_key.proto";
+        message M { string id = 1 [(cloudstate.entity_key) = true]; }
+        message Other {}
+        service S {
+          rpc Get(M) returns (M);
+          rpc Watch(M) returns (stream M);
+          rpc Join(M) returns (stream Other);
+        }
+    "#;
+    let mut description = crate::testing::describe_as("replicated", source, &[("S", "s")]);
+    description.interfaces.replicated = true;
+    let checked = check(&description).unwrap();
+    let methods = &checked.entity_types[0].methods;
+    assert!(methods["Join"].is_streamed_command());
+    assert!(methods["Watch"].answered_by().is_some());
+}
+
+#[test]
 fn a_method_that_streams_needs_one_that_answers_it() {
     let description = describe(
         r#"

@@ -24,7 +24,14 @@ pub(super) fn of_method(
     if subscribe.is_some() && consumes {
         return Err("it consumes events, so it cannot subscribe to a topic; give the topic a method of its own".into());
     }
+    let streams = method.is_client_streaming() || method.is_server_streaming();
+    if subscribe.is_some() && streams && kind != Some(Kind::Action) {
+        return Err("it subscribes to a topic, and must be unary for that".into());
+    }
     let publish = Publish::of_method(method, consumes || subscribe.is_some())?;
+    if publish.is_some() && method.is_server_streaming() {
+        return Err("the host publishes one response for each event or message; remove `stream` from the response".into());
+    }
     Ok((subscribe.map(Box::new), publish.map(Box::new)))
 }
 

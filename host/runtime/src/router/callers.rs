@@ -1,12 +1,14 @@
 //! Calls of functions to other functions.
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::action::WeakActions;
+use crate::action::{Actions, Input, Messages, WeakActions, stream};
 use crate::consumer::Views;
 use crate::entity::WeakEntities;
 use crate::replicated::Replicated;
@@ -102,6 +104,10 @@ async fn reach(
     let stopping = || Status::unavailable("the node is stopping; a retry is safe");
     let path = &request.method.path;
     if request.method.streams() {
+        let has_source = request.method.consume().is_some() || request.method.subscribe().is_some();
+        if has_source && request.chain.hops() == 0 {
+            return Box::pin(feed_stream(actions.upgrade().ok_or_else(stopping)?, request)).await;
+        }
         return Err(Status::unimplemented(format!(
             "{path} streams; functions can call only unary methods"
         )));
@@ -115,5 +121,34 @@ async fn reach(
             actions.call(request, None).await
         }
         Kind::View => views.call(&request).await,
+    }
+}
+
+/// Gives an event or a broker's message to a method that streams, as Cloudstate does: it is the only request, and is
+/// handled when the responses end. Nobody reads those.
+async fn feed_stream(actions: Actions, mut request: Request) -> Result<Bytes, Status> {
+    let mut input: Option<Input> = None;
+    if request.method.descriptor.is_client_streaming() {
+        input = Some(Box::new(OnlyRequest(Some(std::mem::take(&mut request.payload)))));
+    }
+    if !request.method.descriptor.is_server_streaming() {
+        return actions.call(request, input).await;
+    }
+    let (output, mut answers) = stream::channel();
+    let discard = async {
+        while poll_fn(|cx| answers.poll_next(cx)).await.is_some() {}
+        std::future::pending().await
+    };
+    tokio::select! {
+        ended = actions.stream(request, input, output) => ended.map(|()| Bytes::new()),
+        never = discard => never,
+    }
+}
+
+struct OnlyRequest(Option<Bytes>);
+
+impl Messages for OnlyRequest {
+    fn next(&mut self) -> BoxFuture<'_, Option<Result<Bytes, Status>>> {
+        Box::pin(async move { self.0.take().map(Ok) })
     }
 }

@@ -353,7 +353,9 @@ class Source:
         # Each turn of a streamed command is handled as a unary call is.
         if method.server_streaming and not (method.options and method.options.streamed_command):
             options.append("streamed_out=True")
-            reply = f"_abc.Iterator[{reply}] | _abc.AsyncIterator[{reply}]"
+            # A replicated entity may serve it as a streamed command, whose handler returns one message.
+            of_turn = " | _typing.Any" if self.generator.key_paths(method.input_type) else ""
+            reply = f"_abc.Iterator[{reply}] | _abc.AsyncIterator[{reply}]{of_turn}"
         else:
             # A method of an action may be async.
             reply = f"{reply} | _abc.Awaitable[{reply}]"

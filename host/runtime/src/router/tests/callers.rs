@@ -17,8 +17,12 @@ use stead_wasm::fixtures::{Guest, engine};
 const SERVICE: &str = r#"
     syntax = "proto3";
     package test.v1;
+    import "cloudstate/eventing.proto";
     message M { string id = 1; }
-    service Actions { rpc Loop(M) returns (M); }
+    service Actions {
+      rpc Loop(M) returns (M);
+      rpc Consume(stream M) returns (stream M) { option (cloudstate.eventing).in.event_log = "log"; }
+    }
 "#;
 
 /// Answers by another method of the same service, named by what is at an address.
@@ -33,6 +37,10 @@ fn forwarding(method: &str) -> String {
 
 /// The result of a call of the service, and metrics that count the calls.
 async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
+    call_method("Loop", handle).await
+}
+
+async fn call_method(method: &str, handle: &str) -> (Result<Bytes, Status>, Metrics) {
     let metrics = Metrics::default();
     let store = MemoryStore::default();
     let journal = Journal::start(store, OwnedShards::alone(), metrics.clone());
@@ -56,7 +64,7 @@ async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
     let entities = Entities::new(registry.clone(), journal.clone(), metrics.clone(), config);
     let functions = functions(entities, None);
     let live = registry.live();
-    let (service, method) = live.method("test.v1.Actions", "Loop").unwrap();
+    let (service, method) = live.method("test.v1.Actions", method).unwrap();
     let request = Request {
         service: service.clone(),
         method: method.clone(),
@@ -75,7 +83,7 @@ async fn call(handle: &str) -> (Result<Bytes, Status>, Metrics) {
         live: None,
         fresh: None,
     };
-    (functions.actions.call(request, None).await, metrics)
+    (functions.caller.call(request).await, metrics)
 }
 
 #[tokio::test]
@@ -105,4 +113,13 @@ async fn a_reply_that_does_not_decode_is_a_crash() {
     let (result, metrics) = call(garbage).await;
     assert_eq!(result.unwrap_err().code, Code::Internal);
     assert!(metrics.render().contains(r#"what="malformed"} 1"#), "{}", metrics.render());
+}
+
+#[tokio::test]
+async fn only_the_host_calls_a_consumer_that_streams() {
+    let empty = "(call $pair (i32.const 24) (i32.const 1024) (i32.const 0)) (i32.const 16)";
+    assert_eq!(call_method("Consume", empty).await.0.unwrap(), Bytes::new());
+    let itself = forwarding("(local.get $method) (local.get $method_len)");
+    let status = call_method("Consume", &itself).await.0.unwrap_err();
+    assert!(status.message.contains("unary"), "{}", status.message);
 }
