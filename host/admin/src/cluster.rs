@@ -144,7 +144,11 @@ impl Admin {
             true => (0..count).collect(),
             false => request.shards.iter().copied().collect(),
         };
-        let reset = crate::functions::shards_reset(wanted.iter().copied().collect());
+        let mut reset = crate::functions::shards_reset(wanted.iter().copied().collect(), 0);
+        if request.shards.is_empty() && request.to() == api::reset_consumer_request::To::Beginning {
+            crate::functions::refuse_subscription(&request.group)?;
+            reset.dropped_events = self.consumers.give_up_stranded(&request.group).await?;
+        }
         let mut problem = "no node reads them".to_owned();
         for attempt in 0..limits::CONSUMER_RESET_TRIES {
             if attempt > 0 {
@@ -163,7 +167,10 @@ impl Admin {
             });
             for answer in others.chain([own]) {
                 match answer {
-                    Ok(answer) => answer.shards.iter().for_each(|done| _ = wanted.remove(done)),
+                    Ok(answer) => {
+                        wanted.retain(|shard| !answer.shards.contains(shard));
+                        reset.dropped_events += answer.dropped_events;
+                    }
                     Err(reason) => problem = reason,
                 }
             }

@@ -120,7 +120,7 @@ impl Admin {
         refuse_subscription(&request.group)?;
         let shards = request.shards.into_iter().map(Shard).collect();
         let reset = self.consumers.reset(&request.group, to, shards).await?;
-        Ok(shards_reset(reset.into_iter().map(|shard| shard.0).collect()))
+        Ok(shards_reset(reset.shards.iter().map(|shard| shard.0).collect(), reset.dropped_events))
     }
 
     pub(crate) async fn move_subscription(
@@ -205,8 +205,8 @@ impl Admin {
 }
 
 #[expect(deprecated, reason = "older clients read `partitions`")]
-pub(crate) fn shards_reset(shards: Vec<u32>) -> api::ResetConsumerResponse {
-    api::ResetConsumerResponse { partitions: shards.clone(), shards }
+pub(crate) fn shards_reset(shards: Vec<u32>, dropped_events: u64) -> api::ResetConsumerResponse {
+    api::ResetConsumerResponse { partitions: shards.clone(), shards, dropped_events }
 }
 
 fn effect_id(text: &str) -> Result<EffectId, Status> {
@@ -292,7 +292,7 @@ fn subscription(status: SubscriptionStatus) -> api::Consumer {
     }
 }
 
-fn refuse_subscription(group: &str) -> Result<(), Status> {
+pub(crate) fn refuse_subscription(group: &str) -> Result<(), Status> {
     match group.starts_with(SUBSCRIPTION) {
         true => Err(Status::failed_precondition(
             "a subscription reads a broker, not a journal; `stead consumers move` changes its position, and \

@@ -43,7 +43,7 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
             } else {
                 "is not served yet"
             };
-            out.warn(&printable(&format!("{group} {state}: {reason}")));
+            out.warn(&format!("{group} {state}: {}", reason.trim_end()));
         }
         if consumer.dead_letters > 0 {
             out.warn(&printable(&format!(
@@ -51,10 +51,13 @@ async fn list(port: AdminPort, out: &Printer) -> Result<(), Failed> {
             )));
         }
         for laggard in &consumer.laggards {
-            out.warn(&printable(&format!(
-                "{}: event {} of {} failed {} times: {}",
-                consumer.group, laggard.seq, laggard.entity_id, laggard.tries, laggard.error
-            )));
+            out.warn(&format!(
+                "{group}: event {} of {} failed {} times: {}",
+                laggard.seq,
+                printable(&laggard.entity_id),
+                laggard.tries,
+                laggard.error.trim_end()
+            ));
         }
     }
     Ok(())
@@ -130,9 +133,12 @@ async fn reset(args: ConsumersResetArgs, out: &Printer) -> Result<(), Failed> {
         to: to.into(),
         ..Default::default()
     };
-    admin.call(AdminApi::reset_consumer, request).await?;
-    out.json(&json!({ "group": args.group, "from": from }));
-    out.say(&format!("{} starts again from {from}", args.group));
+    let dropped = admin.call(AdminApi::reset_consumer, request).await?.dropped_events;
+    out.json(&json!({ "group": args.group, "from": from, "dropped_events": dropped }));
+    out.say(&format!(
+        "{} starts again from {from}; unread events that it gives up: {dropped}",
+        args.group
+    ));
     Ok(())
 }
 

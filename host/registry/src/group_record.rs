@@ -1,5 +1,7 @@
 //! Where a consumer group or the rows of a view began, and what they have missed since.
 
+pub mod unread;
+
 use crate::consume::Start;
 use crate::host_record::{HostRecord, RecordKey};
 use crate::live::Live;

@@ -146,10 +146,12 @@ pub const TRIM_EVERY_EVENTS_MIN: u64 = 10;
 pub const STRANDED_COUNTED_FOR: Duration = Duration::from_millis(500);
 /// Removed methods and event types whose work waits for them. The oldest are forgotten.
 pub const REMOVED_TARGETS_MAX: usize = 4_096;
-/// The removal of a consumer's method is dated no earlier than so many of the last events of each feed.
-pub const REMOVAL_DATED_BY_EVENTS: usize = 64;
-/// The most bytes of each feed that are read to date a removal.
-pub const REMOVAL_DATED_BY_BYTES: usize = 1024 * 1024;
+/// The reads of a group's unread events when it is reset, is deleted or loses a method, besides one read for each feed.
+pub const UNREAD_PAGES_MAX: usize = 256;
+/// The most events of one such read.
+pub const UNREAD_PAGE_EVENTS: usize = 1_024;
+/// The most bytes of one such read.
+pub const UNREAD_PAGE_BYTES: usize = 4 * 1024 * 1024;
 /// A deploy counts the entities that would expire for this long at most.
 pub const EXPIRING_COUNTED_FOR: Duration = Duration::from_secs(3);
 /// Restores and forks know so many changes of an entity's expiry. An older state gets the longest of the older expiries.

@@ -74,6 +74,7 @@ use stead_registry::{Registry, Start};
 
 pub use all_groups::{JournalGroup, all_groups};
 pub use feed::{FedEvent, Feed, FeedError, FeedFilter, FeedStart};
+pub use operator::GroupReset;
 pub use query::{AdHocAnswer, Views};
 pub use record::service_of;
 pub use status::GroupStatus;
@@ -162,7 +163,19 @@ impl Consumers {
         group: &str,
         to: Start,
         shards: Vec<Shard>,
-    ) -> Result<Vec<Shard>, Status> {
+    ) -> Result<GroupReset, Status> {
+        self.check_reset(group, to).await?;
+        self.inner.request(group, |done| OperatorRequest::Reset { to, shards, done }).await
+    }
+
+    /// Gives up the events that wait for a removed method, in all shards, and returns their number. One node does so before
+    /// the whole group begins again, so that they are counted even if another node's reset fails.
+    pub async fn give_up_stranded(&self, group: &str) -> Result<u64, Status> {
+        self.check_reset(group, Start::Beginning).await?;
+        self.inner.request(group, |done| OperatorRequest::GiveUpStranded { done }).await
+    }
+
+    async fn check_reset(&self, group: &str, to: Start) -> Result<(), Status> {
         if group.starts_with("view:") {
             return Err(Status::failed_precondition(format!(
                 "{group} is a view; deploy it with another version to rebuild it"
@@ -184,7 +197,7 @@ impl Consumers {
                 )));
             }
         }
-        self.inner.request(group, |done| OperatorRequest::Reset { to, shards, done }).await
+        Ok(())
     }
 
     /// Makes a group skip an event that it cannot consume. Only the owner of the entity's shard can

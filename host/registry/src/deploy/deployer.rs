@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::checks;
 use super::loaded_revision::{LoadedCanary, LoadedRevision};
 use super::retries::{Retried, Retries};
-use super::stranded::{StrandedWork, removed_between, time_of_removal};
+use super::stranded::{StrandedWork, removed_between};
 use crate::error::DeployError;
 use crate::group_record::begin_groups;
 use crate::limits::{
@@ -341,7 +341,10 @@ impl Deployer {
         let allowed = if reason.is_some() { Allowed::ALL } else { allowed.clone() };
         let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
         let note = format!("rollback to revision {}{reason}", record.revision);
-        let planned = DeployPlan { warnings, ..self.plan(&next, &allowed).await? };
+        let mut planned = DeployPlan { warnings, ..self.plan(&next, &allowed).await? };
+        if let Some(canary) = &self.current.canary {
+            planned.changes = plan::changes(&canary.revision.outlines(), &next.outlines());
+        }
         self.take_over(next, planned, false, note).await
     }
 
@@ -426,13 +429,11 @@ impl Deployer {
         let before = self.live.load_full();
         let after = next.live(revision, before.generation, self.removed.clone());
         let mut stranded = StrandedWork::find(&self.journal, &before, &after).await?;
-        if !only_plan {
-            stranded.warn_of_older_nodes(&self.journal).await?;
-        }
-        planned.warnings.extend(stranded.warnings.iter().cloned());
         if only_plan {
+            planned.warnings.extend(stranded.warnings);
             return Ok(planned);
         }
+        stranded.warn_of_older_nodes(&self.journal).await?;
         let stays =
             |old: &LoadedModule| next.in_use().any(|it| it.module.digest == old.module.digest);
         let retired: Vec<_> = self.current.in_use().filter(|old| !stays(old)).collect();
@@ -440,7 +441,8 @@ impl Deployer {
             schema_history::keep(&self.journal, old).await?;
         }
         begin_groups(&self.journal, &before, &after).await?;
-        let removed_ms = time_of_removal(&self.journal, &stranded.removed).await?;
+        let removed_ms = stranded.date_removal(&self.journal).await?;
+        planned.warnings.extend(stranded.warnings.iter().cloned());
         RemovedTargets::note(&self.journal, &stranded.removed, revision, removed_ms).await?;
         self.removed = Arc::new(RemovedTargets::read(&self.journal).await?);
         let record = RevisionRecord {

@@ -7,15 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::consume::Start;
-use crate::group_record::FEED_START;
-use crate::limits::{
-    FAULTS_TOLD_MAX, LIST_PAGE_MAX, REMOVAL_DATED_BY_BYTES, REMOVAL_DATED_BY_EVENTS,
-    STRANDED_COUNTED_FOR,
-};
+use crate::group_record::unread::visit_unread;
+use crate::limits::{FAULTS_TOLD_MAX, LIST_PAGE_MAX, STRANDED_COUNTED_FOR};
 use crate::live::{Live, Service};
 use crate::removed_targets::WorkTarget;
 use crate::topics::SUBSCRIPTION;
-use stead_common::{Address, Shard, clock};
+use stead_common::{Address, Message, Shard, clock};
 use stead_journal::{Journal, NodeLevel, StoreError};
 
 pub struct StrandedWork {
@@ -58,6 +55,29 @@ impl StrandedWork {
         Ok(Self { removed: removed.into_iter().collect(), warnings })
     }
 
+    /// The time up to which events wait for the removed methods. A clock may be ahead or have gone back, so this is no
+    /// earlier than any unread event. An offset would not do: laggards are read without one, and a copy has other offsets.
+    pub async fn date_removal(&mut self, journal: &Journal) -> Result<u64, StoreError> {
+        let mut groups = BTreeSet::new();
+        for target in &self.removed {
+            if !target.is_method() && !target.group.starts_with(SUBSCRIPTION) {
+                groups.insert(target.group.clone());
+            }
+        }
+        let mut latest_ms = 0;
+        for group in groups {
+            let ends = journal.feed_ends().await?;
+            let note = |_: &Message, stored_ms: u64| latest_ms = u64::max(latest_ms, stored_ms);
+            if visit_unread(journal, &group, &ends, note).await?.is_cut_short {
+                self.warnings.push(format!(
+                    "{group} has too many unread events to check their times; if a clock was ahead when they were \
+                     stored, the group may pass over some, so keep its methods until it has caught up"
+                ));
+            }
+        }
+        Ok(clock::unix_ms().max(latest_ms))
+    }
+
     /// Older nodes know no removals. If none is a member, none can join from now on, so a mere plan must not call this.
     pub async fn warn_of_older_nodes(&mut self, journal: &Journal) -> Result<(), StoreError> {
         if self.removed.is_empty() {
@@ -81,23 +101,6 @@ pub fn removed_between(before: &Live, after: &Live) -> Vec<WorkTarget> {
         return Vec::new();
     }
     targets(before).difference(&targets(after)).cloned().collect()
-}
-
-/// The present time, or that of a recent event if another node's clock is ahead or the clock has gone back.
-pub async fn time_of_removal(journal: &Journal, targets: &[WorkTarget]) -> Result<u64, StoreError> {
-    let mut at_ms = clock::unix_ms();
-    if targets.iter().all(WorkTarget::is_method) {
-        return Ok(at_ms);
-    }
-    for end in journal.feed_ends().await? {
-        let from = end.offset.saturating_sub(REMOVAL_DATED_BY_EVENTS as u64).max(FEED_START);
-        let page =
-            journal.feed(end.shard, from, REMOVAL_DATED_BY_EVENTS, REMOVAL_DATED_BY_BYTES).await?;
-        for entry in page.entries {
-            at_ms = at_ms.max(entry.at_ms);
-        }
-    }
-    Ok(at_ms)
 }
 
 fn targets(live: &Live) -> BTreeSet<WorkTarget> {

@@ -17,12 +17,22 @@ use stead_registry::history;
 use stead_registry::removed_targets::RemovedTargets;
 use stead_tables::RowWrite;
 
+/// One node's part of a reset.
+#[derive(Debug)]
+pub struct GroupReset {
+    pub shards: Vec<Shard>,
+    pub dropped_events: u64,
+}
+
 pub enum OperatorRequest {
+    GiveUpStranded {
+        done: oneshot::Sender<Result<u64, Status>>,
+    },
     Reset {
         to: Start,
         /// None: all.
         shards: Vec<Shard>,
-        done: oneshot::Sender<Result<Vec<Shard>, Status>>,
+        done: oneshot::Sender<Result<GroupReset, Status>>,
     },
     Skip {
         address: Address,
@@ -44,6 +54,9 @@ impl ShardReader {
     ) {
         // The caller may have gone away.
         match request {
+            OperatorRequest::GiveUpStranded { done } => {
+                let _ = done.send(self.give_up_stranded().await.map_err(not_reset));
+            }
             OperatorRequest::Reset { to, shards, done } => {
                 let _ = done.send(self.reset_shards(positions, to, &shards).await);
             }
@@ -62,30 +75,30 @@ impl ShardReader {
         }
     }
 
-    /// Returns the shards that were reset: of the given ones, those that this node reads.
+    async fn give_up_stranded(&self) -> Result<u64, StoreError> {
+        let journal = &self.stores.journal;
+        let group = &*self.subscription.group;
+        let stranded = unread::count_stranded(journal, &self.subscription).await?;
+        RemovedTargets::forget_group(journal, group).await?;
+        unread::note_given_up(&self.metrics, group, stranded);
+        Ok(stranded)
+    }
+
+    /// Resets those of the given shards that this node reads.
     async fn reset_shards(
         &self,
         positions: &mut BTreeMap<Shard, ShardPosition>,
         to: Start,
         shards: &[Shard],
-    ) -> Result<Vec<Shard>, Status> {
+    ) -> Result<GroupReset, Status> {
         let (journal, group) = (&self.stores.journal, &*self.subscription.group);
-        let unavailable = |error: StoreError| {
-            Status::unavailable(format!("the group was not reset; a retry is safe: {error}"))
-        };
-        let mut ends = journal.feed_ends().await.map_err(unavailable)?;
+        let mut ends = journal.feed_ends().await.map_err(not_reset)?;
         ends.retain(|it| {
             positions.contains_key(&it.shard) && (shards.is_empty() || shards.contains(&it.shard))
         });
         let mut given_up = 0;
         if to == Start::Now {
-            given_up = unread::count(journal, group, &ends).await.map_err(unavailable)?;
-        }
-        let forgets_methods = to == Start::Beginning && shards.is_empty();
-        let mut stranded = 0;
-        if forgets_methods {
-            let counted = unread::count_stranded(journal, &self.subscription, &ends);
-            stranded = counted.await.map_err(unavailable)?;
+            given_up = unread::count(journal, group, &ends).await.map_err(not_reset)?;
         }
         let begin = |record: &mut GroupRecord| {
             let began = (0..journal.feeds()).map(Shard).map(|shard| {
@@ -94,7 +107,7 @@ impl ShardReader {
             });
             record.began = began.collect();
         };
-        GroupRecord::change(journal, group, begin).await.map_err(unavailable)?;
+        GroupRecord::change(journal, group, begin).await.map_err(not_reset)?;
         let mut is_lost = false;
         for end in &ends {
             let Some(position) = positions.get_mut(&end.shard) else { continue };
@@ -109,13 +122,10 @@ impl ShardReader {
             positions.clear();
             return Err(Status::unavailable("some shards could not be reset; a retry is safe"));
         }
-        if forgets_methods {
-            RemovedTargets::forget_group(journal, group).await.map_err(|error| {
-                Status::unavailable(format!("the reset is not finished; repeat it: {error}"))
-            })?;
-            unread::note_given_up(&self.metrics, group, stranded);
-        }
-        Ok(ends.iter().map(|end| end.shard).collect())
+        Ok(GroupReset {
+            shards: ends.iter().map(|end| end.shard).collect(),
+            dropped_events: given_up,
+        })
     }
 
     /// A restore or a fork stands for a whole history. Then this returns the row of all its events that do not fail.
@@ -175,4 +185,8 @@ impl ShardReader {
         unread::note_given_up(&self.metrics, group, 1);
         Ok(())
     }
+}
+
+fn not_reset(error: StoreError) -> Status {
+    Status::unavailable(format!("the group was not reset; a retry is safe: {error}"))
 }

@@ -315,14 +315,15 @@ async fn a_group_that_is_reset_begins_again_or_leaves_out_what_was() {
     let consumers = setup.start();
     setup.becomes(&[("a", 1)]).await;
     let all = consumers.reset(GROUP, Start::Beginning, Vec::new()).await.expect("reset");
-    assert_eq!(all, [Shard(0)]);
+    assert_eq!(all.shards, [Shard(0)]);
     setup.becomes(&[("a", 1), ("a", 1)]).await;
     setup.fail("a", 2);
     setup.append("a", "t.E").await;
     setup.lags(&consumers, "a", 2).await;
     let other = consumers.reset(GROUP, Start::Beginning, vec![Shard(1)]).await;
-    assert_eq!(other.expect("none of them is read here"), []);
-    consumers.reset(GROUP, Start::Now, vec![Shard(0)]).await.expect("reset");
+    assert_eq!(other.expect("none of them is read here").shards, []);
+    let reset = consumers.reset(GROUP, Start::Now, vec![Shard(0)]).await.expect("reset");
+    assert_eq!(reset.dropped_events, 1);
     setup.append("a", "t.E").await;
     setup.becomes(&[("a", 1), ("a", 1), ("a", 3)]).await;
     let refused = consumers.reset("no/such", Start::Now, Vec::new()).await.expect_err("refused");
@@ -444,19 +445,22 @@ async fn blocked_and_unread_events_wait_for_the_method_that_a_rollback_has_remov
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unread_event_waits_for_its_removed_method_although_the_clock_has_gone_back() {
-    let setup = Setup::new().await;
+    let mut setup = Setup::new().await;
     setup.deploy(with_second_method()).await;
     let at_ms = clock::unix_ms() + 3_600_000;
     let mut write = EntityWrite::new(Address::new("log", "a"), FENCE, Seq::ZERO, at_ms);
     write.events.push(Message::new("t.R", ""));
     setup.journal.append(write).wait().await.expect("stored");
+    for _ in 0..100 {
+        setup.append("b", "t.Ignored").await;
+    }
     setup.registry.roll_back(None, Default::default()).await.expect("rolls back");
     let consumers = setup.start();
     setup.lags(&consumers, "a", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_that_begins_again_does_not_wait_for_a_removed_method() {
+async fn stranded_events_are_counted_once_even_if_no_shard_is_reset_afterwards() {
     let mut setup = Setup::new().await;
     setup.deploy(with_second_method()).await;
     setup.append("a", "t.R").await;
@@ -464,7 +468,9 @@ async fn a_group_that_begins_again_does_not_wait_for_a_removed_method() {
     setup.registry.roll_back(None, Default::default()).await.expect("rolls back");
     let consumers = setup.start();
     setup.lags(&consumers, "a", 1).await;
-    consumers.reset(GROUP, Start::Beginning, Vec::new()).await.expect("is reset");
+    for expected in [1, 0] {
+        assert_eq!(consumers.give_up_stranded(GROUP).await.expect("gives up"), expected);
+    }
     assert_eq!(dropped_count(&consumers.inner.metrics, OwedWork::Event, DropReason::Operator), 1);
     setup.becomes(&[("a", 2)]).await;
 }

@@ -6,8 +6,6 @@ use stead_common::limits::{KIB, MIB};
 
 pub const FEED_PAGE_EVENTS: usize = 1_024;
 pub const FEED_PAGE_BYTES: usize = 4 * MIB;
-/// The reads that count the events which a group gives up when it is reset or deleted.
-pub const UNREAD_PAGES_COUNTED_MAX: usize = 256;
 /// Entities of a page whose events are consumed at the same time.
 pub const CONSUMED_AT_ONCE_MAX: usize = 64;
 pub const SHARDS_CONSUMED_AT_ONCE: usize = 8;

@@ -96,6 +96,9 @@ async fn a_canary_can_call_what_it_adds_and_its_end_says_what_is_left() {
     host.store_an_event("b").await;
     let plan = host.registry.roll_back(None, Allowed::default()).await.unwrap();
     warns(&plan, "the entities of t.B stay stored");
+    let removed =
+        plan.changes.iter().find(|change| change.kind == crate::plan::ChangeKind::Removed);
+    assert_eq!(removed.unwrap().entity_type.service.as_str(), "t.B");
     assert!(host.registry.live().has_removed("t.C", "More"));
 }
 
