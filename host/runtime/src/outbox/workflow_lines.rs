@@ -1,7 +1,8 @@
 //! The order of the calls for one workflow, which also holds through limits and backoffs.
 //!
 //! Each sender has a line for each workflow, and a call leaves when it is the oldest in its line. A START never waits
-//! there, because the signals before it cannot arrive without it. The STARTs of all senders stand in a second line,
+//! there, because the signals before it cannot arrive without it. But it must not overtake a CANCEL, which would then end
+//! the new run. So a sender's STARTs and CANCELs share a second line. The STARTs of all senders stand in a third line,
 //! which a call joins if it has found its workflow missing. A call only waits for lower ids, so there is no cycle.
 //!
 //! Nothing here is stored: the next owner of a shard forms the lines again as it reads the effects.
@@ -40,6 +41,7 @@ pub(super) struct LinePlaces {
     lines: Arc<WorkflowLines>,
     is_start: bool,
     of_sender: LineEntry,
+    of_runs: LineEntry,
     of_starts: LineEntry,
     awaits_start: bool,
 }
@@ -84,22 +86,36 @@ impl WorkflowLines {
     ) -> LinePlaces {
         let serial = self.next_serial.fetch_add(1, Ordering::Relaxed);
         let of_sender = LineEntry { line: self.line_of_sender(sender, call), effect, serial };
+        let of_runs = LineEntry { line: self.line_of_runs(sender, call), effect, serial };
         let of_starts = LineEntry { line: self.line_of_starts(call), effect, serial };
         let is_start = call.role == WorkflowRole::Start;
         let mut entries = self.entries.lock();
         entries.insert(of_sender, false);
+        if is_start || call.role == WorkflowRole::Cancel {
+            entries.insert(of_runs, false);
+        }
         if is_start {
             entries.insert(of_starts, false);
         }
-        LinePlaces { lines: self.clone(), is_start, of_sender, of_starts, awaits_start: false }
+        LinePlaces {
+            lines: self.clone(),
+            is_start,
+            of_sender,
+            of_runs,
+            of_starts,
+            awaits_start: false,
+        }
     }
 
     /// Whether a new effect of an action could overtake a stored one.
     pub(super) fn has_earlier(&self, call: &WorkflowCall) -> bool {
-        let lines = [self.line_of_sender(None, call), self.line_of_starts(call)];
         let entries = self.entries.lock();
-        call.role != WorkflowRole::Start
-            && lines.into_iter().any(|line| first(&entries, line).is_some())
+        let has_calls = |line: u64| first(&entries, line).is_some();
+        if call.role == WorkflowRole::Start {
+            has_calls(self.line_of_runs(None, call))
+        } else {
+            has_calls(self.line_of_sender(None, call)) || has_calls(self.line_of_starts(call))
+        }
     }
 
     /// Has a waiting effect started again.
@@ -110,6 +126,10 @@ impl WorkflowLines {
 
     fn line_of_sender(&self, sender: Option<&Address>, call: &WorkflowCall) -> u64 {
         self.hasher.hash_one((&call.workflow, sender))
+    }
+
+    fn line_of_runs(&self, sender: Option<&Address>, call: &WorkflowCall) -> u64 {
+        self.hasher.hash_one((&call.workflow, sender, "runs"))
     }
 
     fn line_of_starts(&self, call: &WorkflowCall) -> u64 {
@@ -158,8 +178,9 @@ impl LinePlaces {
     }
 
     fn held_entry(&self, entries: &BTreeMap<LineEntry, bool>) -> Option<LineEntry> {
-        if !self.is_start && is_behind(entries, self.of_sender) {
-            Some(self.of_sender)
+        let own = if self.is_start { self.of_runs } else { self.of_sender };
+        if is_behind(entries, own) {
+            Some(own)
         } else if self.awaits_start && is_behind(entries, self.of_starts) {
             Some(self.of_starts)
         } else {
@@ -171,6 +192,7 @@ impl LinePlaces {
 impl Drop for LinePlaces {
     fn drop(&mut self) {
         self.lines.leave(self.of_starts);
+        self.lines.leave(self.of_runs);
         self.lines.leave(self.of_sender);
     }
 }
@@ -182,4 +204,26 @@ fn first(entries: &BTreeMap<LineEntry, bool>, line: u64) -> Option<LineEntry> {
 
 fn is_behind(entries: &BTreeMap<LineEntry, bool>, entry: LineEntry) -> bool {
     first(entries, entry.line).is_some_and(|first| first.effect < entry.effect)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_overtakes_an_earlier_signal_but_waits_for_an_earlier_cancellation() {
+        let (turns, mut woken) = mpsc::unbounded_channel();
+        let lines = Arc::new(WorkflowLines::new(turns));
+        let call = |role| WorkflowCall { workflow: Address::new("order", "1"), role };
+        let join = |role, number| lines.join(None, &call(role), EffectId::new(number, 0));
+        let cancel = join(WorkflowRole::Cancel, 1);
+        let _signal = join(WorkflowRole::Signal, 2);
+        assert!(lines.has_earlier(&call(WorkflowRole::Start)));
+        let start = join(WorkflowRole::Start, 3);
+        assert!(start.is_behind());
+        start.wake_when_first();
+        drop(cancel);
+        assert!(!start.is_behind());
+        assert!(matches!(woken.try_recv(), Ok(EffectTurn::Next(id)) if id == EffectId::new(3, 0)));
+    }
 }
