@@ -56,7 +56,7 @@ impl Starter {
         if starter.is_none() && run == 0 {
             return Some(Self { request: hash(&input), ..Self::default() });
         }
-        starter
+        Some(starter.unwrap_or_default())
     }
 
     pub(super) fn add_to(&self, events: &mut [Message]) {
@@ -70,6 +70,11 @@ impl Starter {
 
     pub(super) fn work(&self) -> Option<Repeater> {
         Repeater::decode(&self.work)
+    }
+
+    /// False for a later run that an earlier release has begun. No caller and no request matches such a starter.
+    pub fn is_known(&self) -> bool {
+        !self.request.is_empty()
     }
 
     pub fn has_token(&self) -> bool {
@@ -102,7 +107,7 @@ mod tests {
     fn without_a_stored_starter_only_a_first_run_tells_the_request() {
         let started = Started { input: "order".into(), ..Started::default() };
         let mut events = [Message::new("stead.workflow.v1.Started", started.encode_to_vec())];
-        assert_eq!(Starter::of_run(&events[0], 1), None);
+        assert!(!Starter::of_run(&events[0], 1).unwrap().is_known());
         let starter = Starter::of_run(&events[0], 0).unwrap();
         assert!(starter.is_same_request(&Starter::default(), b"order"));
         assert!(!starter.is_same_request(&Starter::default(), b"other"));

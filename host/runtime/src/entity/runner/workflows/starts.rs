@@ -29,24 +29,34 @@ pub(super) fn check_repeated(
     let later = starter_of(request);
     let is_same_request = first.is_same_request(&later, &request.payload);
     let is_client = request.chain.hops() == 0 && request.chain.repeater().is_none();
+    // Such a client is an operator, or the host keeps no clients apart.
+    let may_see_all = is_client && !later.has_token() && !request.method.access.has_rule();
+    if !first.is_known() && (may_see_all || reply.is_empty() || is_wait_of_step(request)) {
+        return Ok(());
+    }
     let is_other_user = first.has_token() && (later.has_token() || is_client);
     let is_harmless = is_same_request && (!is_other_user || reply.is_empty());
     if !first.is_same_caller(&later) && !is_harmless {
         if later.has_token() || waits_for_end(request) && !reply.is_empty() {
             return Err(taken(address));
         }
-        // Such a client is an operator, or the host keeps no clients apart.
-        let may_see_all = is_client && !request.method.access.has_rule();
         if !may_see_all && !reply.is_empty() {
             *reply = only_state(reply);
         }
     }
-    if !is_same_request && request.live.is_none() {
+    if first.is_known() && !is_same_request && request.live.is_none() {
         let text =
             "the call started nothing, because the workflow was started with another request\n";
         request.add_output(address.id.as_str(), Some(text.into()));
     }
     Ok(())
+}
+
+/// A step waits only after its first call has passed, or has found its own receipt.
+fn is_wait_of_step(request: &Request) -> bool {
+    request.live.is_some()
+        && request.chain.hops() == 0
+        && matches!(request.chain.repeater(), Some(Repeater::Step { .. }))
 }
 
 fn waits_for_end(request: &Request) -> bool {
