@@ -21,6 +21,7 @@ use sha2::{Digest as _, Sha256};
 use crate::entity::key_owner::{KeyOwner, ReceiptSender};
 use crate::entity::known_keys::ReceiptKeys;
 use crate::entity::past::undone::Undone;
+use crate::entity::receipts::shared_keys::ReceiptOrigin;
 use crate::limits;
 use crate::request::{CallError, Request};
 use stead_common::{Address, FailureOrigin, Repeater, Status, clock};
@@ -47,8 +48,7 @@ pub(super) struct KeptAnswer {
     pub(super) answer: Answer,
     /// The command had participants, which its receipt does not name.
     pub(super) is_atomic: bool,
-    /// As in its receipt.
-    pub(super) origin: u32,
+    pub(super) origin: ReceiptOrigin,
 }
 
 /// Looks among the receipts on their way, and in the journal if one is given.
@@ -179,7 +179,7 @@ fn answer(request: &Request, receipt: &Receipt) -> Option<Result<KeptAnswer, Cal
         return Some(Ok(KeptAnswer {
             answer: Answer::None,
             is_atomic: false,
-            origin: receipt.origin,
+            origin: ReceiptOrigin::of(receipt),
         }));
     }
     let Some(owner) = KeyOwner::of(request) else {
@@ -209,7 +209,7 @@ fn answer_of_same_caller(
             return Ok(KeptAnswer {
                 answer: Answer::Reply(reply),
                 is_atomic,
-                origin: receipt.origin,
+                origin: ReceiptOrigin::of(receipt),
             });
         }
         if is_for(ReceiptContent::Forward)
@@ -218,7 +218,7 @@ fn answer_of_same_caller(
             return Ok(KeptAnswer {
                 answer: Answer::Forward(call),
                 is_atomic,
-                origin: receipt.origin,
+                origin: ReceiptOrigin::of(receipt),
             });
         }
     }

@@ -10,11 +10,47 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::request::Request;
-use stead_common::{Address, LogThrottle, clock};
+use stead_common::{Address, LogThrottle, Repeater, clock};
+use stead_journal::Receipt;
 use stead_registry::kind::call::{IdempotencyKey, KeyKind};
-use stead_registry::{Live, Registry};
+use stead_registry::{Live, Method, Registry};
 
 const UNKNOWN: u32 = 0;
+
+/// The hash by which a receipt names the beginning of its call's chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::entity) enum ReceiptOrigin {
+    Method(u32),
+    /// Earlier releases stored no method, but they stored the work that may repeat the call.
+    Group(u64),
+    Unknown,
+}
+
+impl ReceiptOrigin {
+    pub(super) fn of(receipt: &Receipt) -> Self {
+        if receipt.origin != UNKNOWN {
+            Self::Method(receipt.origin)
+        } else if let Some(Repeater::Event { group, .. } | Repeater::Message { group, .. }) =
+            receipt.repeater
+        {
+            Self::Group(group)
+        } else {
+            Self::Unknown
+        }
+    }
+
+    fn group(self, live: &Live) -> Option<String> {
+        let mut methods = live.services.values().flat_map(|service| service.methods.values());
+        match self {
+            Self::Method(wanted) => group_of(methods.find(|method| hash(&method.path) == wanted)?),
+            Self::Group(wanted) => {
+                let mut groups = methods.filter_map(|method| group_of(method));
+                groups.find(|group| Repeater::group(group) == wanted)
+            }
+            Self::Unknown => None,
+        }
+    }
+}
 
 /// What the request's receipt stores of the method with which its chain began.
 pub(super) fn origin(request: &Request) -> u32 {
@@ -34,14 +70,15 @@ pub(in crate::entity) fn report(
     warnings: &LogThrottle<Arc<str>>,
     request: &Request,
     address: &Address,
-    stored_origin: u32,
+    stored_origin: ReceiptOrigin,
 ) {
-    if !has_other_origin(request, stored_origin) {
+    let own = origin(request);
+    if own == UNKNOWN || stored_origin == ReceiptOrigin::Method(own) {
         return;
     }
     let live = registry.live();
-    let Some(first_group) = group_of(&live, stored_origin) else { return };
-    let Some(group) = group_of(&live, origin(request)) else { return };
+    let Some(first_group) = stored_origin.group(&live) else { return };
+    let Some(group) = ReceiptOrigin::Method(own).group(&live) else { return };
     if group == first_group {
         return;
     }
@@ -57,9 +94,7 @@ pub(in crate::entity) fn report(
     request.add_output(address.id.as_str(), Some(text));
 }
 
-fn group_of(live: &Live, origin: u32) -> Option<String> {
-    let mut methods = live.services.values().flat_map(|service| service.methods.values());
-    let method = methods.find(|method| hash(&method.path) == origin)?;
+fn group_of(method: &Method) -> Option<String> {
     match method.consume() {
         Some(consume) => Some(consume.full_group()),
         None => Some(method.subscribe()?.full_group()),
