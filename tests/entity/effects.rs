@@ -10,6 +10,8 @@ use stead_journal::{
     EffectId, EntityWrite, Fence, NewEffect, Store, StoreError, StoredCall, StoredTimer,
     TimerUpdate,
 };
+use stead_registry::kind::call::ACTIONS_JOURNAL;
+use stead_registry::kind::ending;
 use stead_runtime::request::{Caller, ReplyFuture, Request};
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -414,4 +416,36 @@ async fn the_forward_of_a_timer_is_stored_with_its_change_and_outlasts_the_node(
     becomes("both arrive", async || outbox(&node).await == 0).await;
     assert_eq!([node.two("changed").await, node.two("unchanged").await], ["x", "x"]);
     assert_eq!(node.tell("changed", json!([])).await.unwrap(), "sent");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_actions_effect_that_a_crash_has_hidden_from_an_erasure_is_dropped() {
+    let node = TestNode::with(&[EVERY_KIND]).await;
+    let empty_write = |address: Address| {
+        let shard = node.journal.owned_shards().shard_of(&address);
+        let epoch = node.journal.owned_shards().epoch(shard).unwrap();
+        EntityWrite::new(address, Fence { shard, epoch }, Seq::ZERO, 2_000)
+    };
+    let mut erasure = empty_write(model("erased"));
+    ending::complete_erasure(&mut erasure);
+    node.journal.append(erasure).wait().await.unwrap();
+    let mut write = empty_write(Address::new(ACTIONS_JOURNAL, "t.Action/0"));
+    for (number, cause) in [(1, "erased"), (2, "kept")] {
+        let request = node.request(TWO, "Call", json!({"id": "t", "actions": [emit(cause)]}));
+        let call = StoredCall {
+            service: TWO.into(),
+            method: "Call".into(),
+            payload: request.payload,
+            timeout_ms: 30_000,
+            created_ms: 1_000,
+            cause: Some(model(cause).into()),
+            ..StoredCall::default()
+        };
+        write.effects.push(NewEffect { id: EffectId::new(number, number), call });
+    }
+    node.journal.append(write).wait().await.unwrap();
+
+    let node = TestNode::again(&node.store).await;
+    becomes("an empty outbox", async || outbox(&node).await == 0).await;
+    assert_eq!(node.two("t").await, "kept");
 }

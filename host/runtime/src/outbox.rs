@@ -15,6 +15,7 @@ mod clearance;
 mod deliver;
 mod delivered;
 mod effect;
+mod erased_cause;
 mod lanes;
 mod load;
 mod memory;

@@ -52,4 +52,9 @@ async fn neither_a_move_nor_a_restore_brings_an_erased_entity_back() {
     broker.send("notes", &[], &[note("a", "wait"), note("a", "behind it")]).await;
     host.stead(&["consumers", "move", NOTES, "--to", "end", "--yes"]).await.ok();
     has_dropped(&host, "operator", 2).await;
+
+    host.admin.post("/v1/entities/topics.v1.Logs/b:erase", &json!({})).await.ok();
+    broker.send("notes", &[], &[note("b", "reject")]).await;
+    let warning = "a failed message for an erased id is kept";
+    becomes(warning, true, async || host.log().contains(warning)).await;
 }

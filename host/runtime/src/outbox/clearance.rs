@@ -6,6 +6,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::outbox::effect::PendingEffect;
+use crate::outbox::erased_cause::drop_if_missed;
 use crate::outbox::memory::Outbox;
 use crate::outbox::shard::before;
 use stead_common::{Code, FailureOrigin, Shard, Status, clock};
@@ -35,6 +36,10 @@ impl Outbox {
         // An erasure tells only its own node, and only of the effects that are in memory.
         let may_be_gone = effect.call.is_about_others() || effect.was_dead_letter;
         if may_be_gone && !Box::pin(self.is_stored(effect)).await? || self.is_cancelled(effect) {
+            return Ok(CallClearance::Erased);
+        }
+        let journal = &self.commands.runner.journal;
+        if may_be_gone && Box::pin(drop_if_missed(journal, effect)).await? {
             return Ok(CallClearance::Erased);
         }
         if effect.result.is_some() {

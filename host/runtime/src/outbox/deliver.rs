@@ -101,6 +101,7 @@ async fn deliver_now(outbox: &Arc<Outbox>, mut effect: PendingEffect) {
         Tried::Ended(Err(status)) if is_message(&effect) => {
             return failed(outbox, effect, status).await;
         }
+        Tried::Ended(Err(status)) if effect.is_erased_compensation(&status) => Err(status),
         Tried::Ended(Err(status)) if is_before_start && status.code == Code::NotFound => {
             if let Some(places) = &mut effect.places {
                 places.await_start();
@@ -256,10 +257,7 @@ async fn call(outbox: &Arc<Outbox>, effect: &PendingEffect) -> Tried {
     };
     let reply = tokio::time::timeout_at(deadline, outbox.commands.links.call(request)).await;
     match reply {
-        // Its workflow would retry it for ever.
-        Ok(Err(status)) if effect.call.is_compensation && status.is_overtaken_by_erasure() => {
-            Tried::Ended(Ok(Bytes::new()))
-        }
+        Ok(Err(status)) if effect.is_erased_compensation(&status) => Tried::Ended(Err(status)),
         Ok(result) => Tried::of(result),
         Err(_) => Tried::Failed(Status::deadline_exceeded("the function did not answer in time")),
     }
@@ -324,7 +322,9 @@ fn report_end(outbox: &Outbox, effect: &PendingEffect, error: Option<&Status>) {
     let StoredCall { service, method, request_id, .. } = &effect.call;
     match error {
         None => outbox.count("delivered"),
-        Some(_) if effect.is_withdrawn => outbox.count("dropped"),
+        Some(status) if effect.is_withdrawn || effect.is_erased_compensation(status) => {
+            outbox.count("dropped")
+        }
         Some(status) if status.verdict() == Verdict::Final => {
             tracing::warn!(
                 source = %effect.source, effect = %effect.id, service, method, %status, request_id,

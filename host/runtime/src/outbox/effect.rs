@@ -112,6 +112,11 @@ impl PendingEffect {
         self.is_new && self.tries == 0
     }
 
+    /// Whether this is a compensation that the erasure of its target has dropped.
+    pub(super) fn is_erased_compensation(&self, error: &Status) -> bool {
+        self.call.is_compensation && error.is_overtaken_by_erasure()
+    }
+
     /// Whether an earlier call for the same workflow must come first.
     pub(super) fn is_behind(&self) -> bool {
         self.places.as_ref().is_some_and(|places| places.is_behind())

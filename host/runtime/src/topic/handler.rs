@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::entity::endings::erasures::is_erased_after;
+use crate::entity::endings::erasures::{begins_with_erasure, is_erased_after, last_logged};
 use crate::entity::store_errors::unreadable;
 use crate::limits;
 use crate::request::{Caller, MessageCaller, ReplyFuture, Request};
@@ -15,6 +15,7 @@ use crate::topic::message::ReceivedMessage;
 use crate::topic::publisher::{PublishedEvent, TopicPublisher};
 use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::broker::{BrokerError, BrokerTopic, DeliveryTicket};
+use stead_common::log::OPERATOR;
 use stead_common::trace::{self, SpanKind};
 use stead_common::{Address, Fence, Message, Repeater, Seq, Status, clock, text};
 use stead_journal::{
@@ -226,20 +227,44 @@ impl MessageHandler {
         is_erased_after(&self.journal, &entity, message.origin_ms).await
     }
 
-    /// An erasure looks for dead letters after it has written its log, and this reads the log after the dead letter is
-    /// stored. So at least one of them sees the other.
-    async fn drop_letter_if_erased(
+    /// An erasure looks for stored messages after it has written its log, and this reads the log after the message is
+    /// stored. So at least one of them sees the other. Returns whether the message is gone.
+    async fn drop_stored_if_erased(
         &self,
         group: &str,
         id: EffectId,
         message: &ReceivedMessage,
-    ) -> Result<(), StoreError> {
-        if self.is_erased(group, message).await?
-            && let Some(row) = self.journal.effect(id).await?
-        {
+    ) -> Result<bool, StoreError> {
+        if !self.is_erased(group, message).await? {
+            self.warn_if_once_erased(group, message).await?;
+            return Ok(false);
+        }
+        if let Some(row) = self.journal.effect(id).await? {
             self.journal.erase_effect(row.shard, id).await?;
             self.note_dropped(group, DropReason::Erasure, 1);
             self.journal.overwrite_deleted().await?;
+        }
+        Ok(true)
+    }
+
+    /// A message counts as newer than an erasure if its time is missing or wrong. It may really be newer, so it stays.
+    async fn warn_if_once_erased(
+        &self,
+        group: &str,
+        message: &ReceivedMessage,
+    ) -> Result<(), StoreError> {
+        let entity = Subscribers::of(&self.registry.live(), group).entity(message);
+        let Some(address) = entity else { return Ok(()) };
+        let was_erased = if message.origin_ms == 0 {
+            last_logged(&self.journal, &address, 0).await?.is_some()
+        } else {
+            begins_with_erasure(&self.journal, &address).await?
+        };
+        if was_erased {
+            tracing::warn!(
+                target: OPERATOR, group, %address,
+                "a failed message for an erased id is kept; if it is from before the erasure, drop its dead letter"
+            );
         }
         Ok(())
     }
@@ -282,6 +307,14 @@ impl MessageHandler {
             write.effects.push(NewEffect { id, call });
             self.journal.append(write).wait().await.map_err(|it| unstored(&it))?;
         }
+        // This comes first, because only an effect is looked at again after a crash.
+        match self.drop_stored_if_erased(group, id, message).await {
+            Ok(true) => return Ok(()),
+            Ok(false) => {}
+            Err(error) => {
+                tracing::warn!(group, %id, %error, "cannot tell whether the entity of a dead letter was erased; if so, drop the dead letter");
+            }
+        }
         let error = format!("{place}: {status}");
         let error = text::clip(&error, limits::EFFECT_ERROR_BYTES_MAX).to_owned();
         let change = ShardChange::EffectDeadLetter { id, tries: attempts, error: error.into() };
@@ -290,9 +323,6 @@ impl MessageHandler {
             .wait()
             .await
             .map_err(|error| unstored(&error))?;
-        if let Err(error) = self.drop_letter_if_erased(group, id, message).await {
-            tracing::warn!(group, %id, %error, "cannot tell whether the entity of a dead letter was erased; if so, drop the dead letter");
-        }
         Ok(())
     }
 }
@@ -303,7 +333,14 @@ impl MessageCaller for MessageHandler {
         let again = async move {
             let request = Subscribers::of(&self.registry.live(), &group).request(&message)?;
             let untaken = || Status::failed_precondition("no method takes the type of the message");
-            self.call(&group, &message, request.ok_or_else(untaken)?).await
+            let result = self.call(&group, &message, request.ok_or_else(untaken)?).await;
+            if result.is_err() {
+                if self.drop_if_erased(&group, &message).await? {
+                    return Ok(());
+                }
+                self.warn_if_once_erased(&group, &message).await.map_err(unreadable)?;
+            }
+            result
         };
         Box::pin(async move {
             let placed = |status: Status| Status {

@@ -169,3 +169,13 @@ async fn a_call_that_a_stopping_node_refuses_is_no_attempt() {
     assert!(!log.contains("a retry on another node"), "{log}");
     becomes("the compensation", false, async || provider.ids("undo").is_empty()).await;
 }
+
+#[tokio::test]
+async fn a_terminated_workflow_shows_the_compensations_that_had_not_begun() {
+    let (host, provider) = start().await;
+    host.services.post(START, &json!({"id": "spoilt"})).await.ok();
+    becomes("the first attempt", false, async || provider.ids("refused").is_empty()).await;
+    host.admin.post("/v1/entities/dinner/spoilt:terminate", &json!({})).await.ok();
+    let shown = host.stead(&["workflows", "show", "Dinners", "spoilt"]).await.ok().stdout;
+    assert!(shown.contains("1 compensation that had not begun"), "{shown}");
+}

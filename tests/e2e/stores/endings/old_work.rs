@@ -209,3 +209,28 @@ async fn restored_effects_and_atomic_commands_bring_nobody_back() {
         .await;
     }
 }
+
+#[tokio::test]
+async fn stored_work_is_reported_once_for_an_erased_id_that_a_client_has_reused() {
+    let site = Site::start(StoreKind::Sqlite, &[]).await;
+    let [ada, alan] = ["ada", "alan"].map(|id| Of("Ledgers", id));
+    for ledger in [ada, alan] {
+        site.run(ledger, &["emit:old;"]).await;
+        erase(&site, ledger).await;
+        site.run(ledger, &["emit:new;"]).await;
+    }
+    assert!(!warns_of_reuse(&site).await);
+    site.admin.post("/v1/bulk-runs/1:update", &json!({"change": "OPEN"})).await.ok();
+    for (line, ledger) in (1..).zip([ada, ada, ada, alan]) {
+        send_line(&site, line, ledger, "emit:old;").await;
+    }
+    let warnings = |id: &str| {
+        let log = site.host.log();
+        log.lines()
+            .filter(|line| {
+                line.contains("fills an erased id") && line.contains(id) && line.contains("address")
+            })
+            .count()
+    };
+    becomes("the warnings", [1, 1], async || [warnings("/ada"), warnings("/alan")]).await;
+}

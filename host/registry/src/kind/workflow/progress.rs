@@ -189,7 +189,7 @@ impl WorkflowProgress {
         (steps.into_iter().chain(self.open.into_values()).collect(), acts.into())
     }
 
-    /// None before the start, and for a later run that an earlier release has begun.
+    /// None before the start.
     pub fn starter(&self) -> Option<&Starter> {
         self.detail.starter.as_ref()
     }
@@ -267,7 +267,13 @@ impl WorkflowProgress {
                 if code != 0 && !uncertain {
                     self.undoable.remove(&step);
                 }
-                if let Some(step) = self.open.remove(&step) {
+                let Some(step) = self.open.remove(&step) else { return };
+                // The host gives a success a message only if it has dropped the call.
+                if step.compensation && code == 0 && !message.is_empty() {
+                    self.show_dropped(&format!("1 compensation {:?}", step.name));
+                    let error = clip(&message, WORKFLOW_ERROR_BYTES_MAX).into();
+                    self.close(WorkflowStep { error, ..step }, StepState::Skipped);
+                } else {
                     let state = if code == 0 { StepState::Succeeded } else { StepState::Failed };
                     self.close(WorkflowStep { error: error(code, &message), ..step }, state);
                 }
@@ -442,6 +448,11 @@ impl WorkflowProgress {
             self.news.undone.add_listed(&dropped, reason);
         }
         self.dropped(&dropped);
+        if state == WorkflowState::Terminated && !self.undoable.is_empty() {
+            let count = self.undoable.len();
+            let plural = if count == 1 { "" } else { "s" };
+            self.show_dropped(&format!("{count} compensation{plural} that had not begun"));
+        }
         for step in std::mem::take(&mut self.open).into_values() {
             self.close(step, StepState::Abandoned);
         }
@@ -462,9 +473,15 @@ impl WorkflowProgress {
             phrases.push(format!("{} {what}{plural} {:?}", work.count, work.name));
         }
         if !phrases.is_empty() {
-            self.detail.shown.dropped = clip(&phrases.join(", "), WORKFLOW_ERROR_BYTES_MAX).into();
-            self.news.warnings.push(format!("has dropped {}", self.detail.shown.dropped));
+            self.show_dropped(&phrases.join(", "));
         }
+    }
+
+    fn show_dropped(&mut self, work: &str) {
+        let shown = &mut self.detail.shown.dropped;
+        let all = if shown.is_empty() { work.to_owned() } else { format!("{shown}, {work}") };
+        *shown = clip(&all, WORKFLOW_ERROR_BYTES_MAX).into();
+        self.news.warnings.push(format!("has dropped {}", clip(work, WORKFLOW_ERROR_BYTES_MAX)));
     }
 }
 

@@ -1,15 +1,17 @@
 //! Tells whether an id was ever erased, and warns when stored work fills such an id again.
 //!
 //! The erasure log has no index by id, and grows for ever. So a Bloom filter of a fixed size rules out nearly all ids,
-//! and the log is searched for the others.
+//! and the log is searched for the others. One task searches for all writes that wait, and each method is reported once
+//! for an erasure.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use parking_lot::RwLock;
+use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
 
 use crate::entity::endings::erasures::{hash, held_fences, last_logged, visit_log};
-use crate::limits::{ERASED_IDS_BYTES, ERASURES_REREAD_FOR};
+use crate::limits::{ERASED_IDS_BYTES, ERASURES_REREAD_FOR, REUSE_CHECKS_MAX};
 use crate::request::Request;
 use stead_common::log::OPERATOR;
 use stead_common::{Address, Fence, clock};
@@ -20,6 +22,25 @@ pub(crate) struct ErasedIds {
     filter: RwLock<ErasureFilter>,
     /// When the last reading began. It is locked during a reading.
     read_ms: tokio::sync::Mutex<u64>,
+    checks: Mutex<ReuseChecks>,
+}
+
+#[derive(Default)]
+struct ReuseChecks {
+    /// By entity and method.
+    waiting: HashMap<(Address, Arc<str>), SuspectWrite>,
+    is_searching: bool,
+    /// The methods that need no further search, by the hash of the entity in the log.
+    settled: HashMap<[u8; 32], HashSet<Arc<str>>>,
+}
+
+/// A write of stored work to an id that the filter does not rule out.
+struct SuspectWrite {
+    address: Address,
+    /// Without its payload.
+    request: Request,
+    fence: Option<Fence>,
+    filled_ms: u64,
 }
 
 #[derive(Default)]
@@ -44,19 +65,95 @@ impl ErasedIds {
         if self.rules_out(address, fence) {
             return;
         }
-        let ids = self.clone();
-        let journal = journal.clone();
-        let request = request.clone();
-        let address = address.clone();
-        stead_common::spawn(async move {
-            match ids.last_erasure(&journal, &address, fence, 0).await {
-                Ok(Some(logged_ms)) if logged_ms <= filled_ms => warn_of_reuse(&request, &address),
-                Ok(_) => {}
-                Err(error) => {
-                    tracing::warn!(%address, %error, "cannot tell whether stored work fills an erased id again");
+        let method = &request.method.path;
+        let is_covered = self.filter.read().covers(fence);
+        if is_covered && self.unsettled_hashes(address, method).is_empty() {
+            return;
+        }
+        let mut checks = self.checks.lock();
+        if checks.waiting.len() >= REUSE_CHECKS_MAX {
+            return warn_of_no_check(
+                address,
+                "too many writes wait for a search of the erasure log",
+            );
+        }
+        checks.waiting.entry((address.clone(), method.clone())).or_insert_with(|| SuspectWrite {
+            address: address.clone(),
+            request: Request { payload: Bytes::new(), metadata: Vec::new(), ..request.clone() },
+            fence,
+            filled_ms,
+        });
+        if !std::mem::replace(&mut checks.is_searching, true) {
+            stead_common::spawn(self.clone().check_waiting(journal.clone()));
+        }
+    }
+
+    async fn check_waiting(self: Arc<Self>, journal: Journal) {
+        while let Some(writes) = self.take_waiting() {
+            if let Err(error) = self.search(&journal, &writes).await {
+                self.checks.lock().settled.clear();
+                for write in &writes {
+                    warn_of_no_check(&write.address, &error.to_string());
                 }
             }
+        }
+    }
+
+    fn take_waiting(&self) -> Option<Vec<SuspectWrite>> {
+        let mut checks = self.checks.lock();
+        if checks.settled.len() >= REUSE_CHECKS_MAX {
+            checks.settled.clear();
+        }
+        let waiting = std::mem::take(&mut checks.waiting);
+        checks.is_searching = !waiting.is_empty();
+        checks.is_searching.then(|| waiting.into_values().collect())
+    }
+
+    async fn search(&self, journal: &Journal, writes: &[SuspectWrite]) -> Result<(), StoreError> {
+        let fences: HashSet<Option<Fence>> = writes.iter().map(|write| write.fence).collect();
+        for fence in fences {
+            self.catch_up(journal, fence).await?;
+        }
+        let mut wanted: HashMap<[u8; 32], Vec<&SuspectWrite>> = HashMap::new();
+        for write in writes {
+            let method = &write.request.method.path;
+            for hash in self.unsettled_hashes(&write.address, method) {
+                // Before the search, so that an erasure during the search undoes it.
+                self.checks.lock().settled.entry(hash).or_default().insert(method.clone());
+                wanted.entry(hash).or_default().push(write);
+            }
+        }
+        if wanted.is_empty() {
+            return Ok(());
+        }
+        let mut last_ms = HashMap::new();
+        let compare = |entry: &Erasure| {
+            if wanted.contains_key(&entry.hash) {
+                last_ms.insert(entry.hash, entry.at_ms);
+            }
+        };
+        visit_log(journal, 0, usize::MAX, compare).await?;
+        for (hash, logged_ms) in last_ms {
+            for write in &wanted[&hash] {
+                let is_erased_since = write.filled_ms < logged_ms && logged_ms <= clock::unix_ms();
+                if is_erased_since {
+                    self.checks.lock().settled.remove(&hash);
+                } else {
+                    warn_of_reuse(&write.request, &write.address);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The hashes under which the log may have the entity, unless they were searched for this method.
+    fn unsettled_hashes(&self, address: &Address, method: &str) -> Vec<[u8; 32]> {
+        let mut hashes = self.filter.read().hashes_of(address);
+        let checks = self.checks.lock();
+        hashes.retain(|hash| {
+            checks.settled.get(hash).is_none_or(|methods| !methods.contains(method))
         });
+        hashes
     }
 
     /// The time of the entity's last entry in the log, from `since_ms` on.
@@ -75,6 +172,7 @@ impl ErasedIds {
     }
 
     pub(super) fn add(&self, entry: &Erasure) {
+        self.checks.lock().settled.remove(&entry.hash);
         let mut filter = self.filter.write();
         if filter.bits.is_empty() {
             filter.bits = vec![0; ERASED_IDS_BYTES];
@@ -87,9 +185,7 @@ impl ErasedIds {
 
     fn rules_out(&self, address: &Address, fence: Option<Fence>) -> bool {
         let filter = self.filter.read();
-        let is_set = |bit: usize| filter.bits[bit / 8] & (1 << (bit % 8)) != 0;
-        let may_have = filter.salts.iter().any(|salt| bits_of(hash(salt, address)).all(is_set));
-        filter.covers(fence) && !may_have
+        filter.covers(fence) && filter.hashes_of(address).is_empty()
     }
 
     async fn catch_up(&self, journal: &Journal, fence: Option<Fence>) -> Result<(), StoreError> {
@@ -108,6 +204,13 @@ impl ErasedIds {
 }
 
 impl ErasureFilter {
+    /// The hashes under which the log may have the entity.
+    fn hashes_of(&self, address: &Address) -> Vec<[u8; 32]> {
+        let is_set = |bit: usize| self.bits[bit / 8] & (1 << (bit % 8)) != 0;
+        let hashes = self.salts.iter().map(|salt| hash(salt, address));
+        hashes.filter(|hash| bits_of(*hash).all(is_set)).collect()
+    }
+
     fn covers(&self, fence: Option<Fence>) -> bool {
         let Some(fences) = &self.fences else { return false };
         fence.is_none_or(|fence| fences.contains(&fence))
@@ -122,6 +225,10 @@ pub(crate) fn warn_of_reuse(request: &Request, address: &Address) {
     // An operator needs every id, so the log must leave out none of these lines.
     tracing::warn!(target: OPERATOR, %address, method, request_id = &*request.request_id, "{}", WARNING);
     request.add_output(address.id.as_str(), Some(format!("{WARNING}\n")));
+}
+
+fn warn_of_no_check(address: &Address, reason: &str) {
+    tracing::warn!(%address, reason, "cannot tell whether stored work fills an erased id again");
 }
 
 fn bits_of(hash: [u8; 32]) -> impl Iterator<Item = usize> {

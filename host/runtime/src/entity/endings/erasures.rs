@@ -17,9 +17,9 @@ use crate::entity::endings::erased_ids::ErasedIds;
 use crate::limits::{
     ERASURES_LOADED_MAX, ERASURES_NOTED_MAX, ERASURES_REREAD_FOR, IDEMPOTENCY_KEPT, LIST_PAGE_MAX,
 };
-use stead_common::{Address, Fence, clock};
+use stead_common::{Address, Fence, Seq, clock};
 use stead_journal::{Erasure, Journal, StoreError, TaskKind};
-use stead_registry::kind::ending::{self, TaskDetail};
+use stead_registry::kind::ending::{self, Reason, TaskDetail};
 
 /// Who has erased the entity for which an action runs, since the action got its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub(crate) enum CauseErasedBy {
     /// The action's effects follow from the erasure.
     SameRequest,
     Other,
+    /// The entity was erased at about that time, and clocks may differ.
+    Unsure,
 }
 
 /// What this node has in memory of the erasure log.
@@ -181,7 +183,7 @@ pub(super) async fn visit_log(
 }
 
 /// Searches the log from `since_ms` on for the time of the entity's last entry.
-pub(super) async fn last_logged(
+pub(crate) async fn last_logged(
     journal: &Journal,
     address: &Address,
     since_ms: u64,
@@ -209,6 +211,18 @@ pub(crate) async fn is_erased_after(
     Ok(origin_ms < time_of_erasure(journal, address, logged_ms).await?)
 }
 
+/// Whether the entity's oldest event is the tombstone of an erasure, which stays for at least a day. It needs no clock.
+pub(crate) async fn begins_with_erasure(
+    journal: &Journal,
+    address: &Address,
+) -> Result<bool, StoreError> {
+    let oldest = match journal.events(address, Seq(1), 1, 0).await {
+        Err(StoreError::Corrupt { .. } | StoreError::Purged { .. }) => None,
+        page => page?.events.pop(),
+    };
+    Ok(oldest.is_some_and(|oldest| ending::reason(&oldest.event) == Some(Reason::Erased)))
+}
+
 /// Asks the store for an erasure, by any node, that is unfinished or has ended after `since_ms`.
 pub(crate) async fn eraser_since(
     journal: &Journal,
@@ -222,9 +236,11 @@ pub(crate) async fn eraser_since(
         task.key.kind == TaskKind::Erase && TaskDetail::of(&task.detail).erased_source.is_empty()
     });
     if !is_unfinished {
-        let last = last_logged(journal, address, since_ms).await?;
-        if !last.is_some_and(|logged_ms| overtakes(logged_ms, since_ms)) {
-            return Ok(CauseErasedBy::Nobody);
+        let margin_ms = ERASURES_REREAD_FOR.as_millis() as u64;
+        let last = last_logged(journal, address, since_ms.saturating_sub(margin_ms)).await?;
+        let Some(logged_ms) = last else { return Ok(CauseErasedBy::Nobody) };
+        if !overtakes(logged_ms, since_ms) {
+            return Ok(CauseErasedBy::Unsure);
         }
         // The whole erasure may have happened since the first reading.
         tasks = journal.tasks_of(address).await?;
@@ -261,7 +277,7 @@ pub(crate) fn hash(salt: &[u8; 16], address: &Address) -> [u8; 32] {
 mod tests {
     use super::*;
     use stead_common::telemetry::Metrics;
-    use stead_common::{CallChain, Epoch, Seq, Shard};
+    use stead_common::{CallChain, Epoch, Shard};
     use stead_journal::memory::MemoryStore;
     use stead_journal::{EntityWrite, OwnedShards, TaskOutcome};
 
@@ -293,7 +309,8 @@ mod tests {
         journal.end_tasks(&[TaskOutcome { task, again: None }]).await.unwrap();
         assert_eq!(ask(500, "other").await, CauseErasedBy::Other);
         assert_eq!(ask(500, "eraser").await, CauseErasedBy::SameRequest);
-        assert_eq!(ask(2_000, "other").await, CauseErasedBy::Nobody);
+        assert_eq!(ask(2_500, "other").await, CauseErasedBy::Unsure);
+        assert_eq!(ask(60_000, "other").await, CauseErasedBy::Nobody);
     }
 
     #[tokio::test]

@@ -11,7 +11,7 @@ use crate::entity::endings::erased_ids::warn_of_reuse;
 use crate::entity::instance::LiveInstance;
 use crate::entity::runner::Runner;
 use crate::entity::store_errors::unreadable;
-use crate::request::Request;
+use crate::request::{Request, SentBy};
 use stead_common::account::{self, DropReason, DroppedWork, OwedWork};
 use stead_common::telemetry::Metrics;
 use stead_common::{Address, Fence, Repeater, Status};
@@ -45,18 +45,19 @@ impl Runner {
         Box::pin(erased).await.map_err(unreadable)
     }
 
-    /// For a turn of a new entity. Work that counts as newer than an erasure may still carry data from before it.
+    /// For a turn of stored work. Work that counts as newer than an erasure may still carry data from before it.
     pub(super) fn report_reuse(
         &self,
         live: &LiveInstance,
         request: &Request,
         outcome: &TurnOutcome,
+        was_new: bool,
     ) {
         let TurnOutcome::Changed(change) = outcome else { return };
         let write = &change.write;
-        let chain = &request.chain;
-        let is_stored_work = chain.origin_ms().is_some() || chain.repeater().is_some();
-        if !is_stored_work || change.erases {
+        // An erasure drops the entity's own timers and steps, so these are of its present life.
+        let is_own = matches!(request.sent_by, SentBy::Timer(_) | SentBy::Effect(..));
+        if is_own && !was_new || change.erases {
             return;
         }
         let tombstones = usize::from(write.is_deletion());
@@ -64,7 +65,7 @@ impl Runner {
         if write.events.len() <= tombstones && !sets_timer {
             return;
         }
-        if live.life.is_erased {
+        if was_new && live.life.is_erased {
             warn_of_reuse(request, &write.address);
         } else {
             let ids = &self.endings.log.ids;
@@ -121,6 +122,11 @@ fn is_dropped(live: &LiveInstance, request: &Request, outcome: &TurnOutcome) -> 
 }
 
 fn answer_for_dropped(request: &Request, outcome: &TurnOutcome) -> Result<Answer, Status> {
+    // The outbox makes a success of this, with a note for the workflow. An action in between would end at an error.
+    let is_direct_compensation = request.chain.is_compensation() && request.chain.hops() <= 1;
+    if is_direct_compensation {
+        return Err(Status::overtaken_by_erasure(&request.method.path));
+    }
     let TurnOutcome::Changed(change) = outcome else { return Ok(Answer::None) };
     let is_step = matches!(request.chain.repeater(), Some(Repeater::Step { .. }))
         && !request.chain.is_compensation();

@@ -72,8 +72,8 @@ impl Runner {
         if let Some(answer) = self.apply_origin(&live, request, &mut outcome, role) {
             return Some(answer.into());
         }
-        if was_new {
-            self.report_reuse(&live, request, &outcome);
+        if request.chain.origin_ms().is_some() || request.chain.repeater().is_some() {
+            self.report_reuse(&live, request, &outcome, was_new);
         }
         if let Some(canary) = &live.canary {
             // The first command after loading is slower than the others.

@@ -9,6 +9,7 @@ use crate::entity::store_errors::{unconfirmed, unreadable};
 use crate::limits::{ACTION_EFFECT_SOURCES_MIN, RECENT_ERASURES_MAX};
 use crate::outbox::deliver::failed;
 use crate::outbox::effect::PendingEffect;
+use crate::outbox::erased_cause;
 use crate::outbox::lanes;
 use crate::outbox::memory::Outbox;
 use crate::request::Request;
@@ -45,7 +46,7 @@ impl Entities {
         let NewEffect { id, mut call } = new.clone();
         let earlier = if is_repeat { journal.effect(id).await.map_err(unreadable)? } else { None };
         match cause_erased_by(outbox, request).await? {
-            CauseErasedBy::Nobody => {}
+            CauseErasedBy::Nobody | CauseErasedBy::Unsure => {}
             CauseErasedBy::SameRequest => call.cause = None,
             CauseErasedBy::Other => {
                 if let Some(row) = earlier {
@@ -80,6 +81,10 @@ impl Entities {
         // The erasure may have searched the store before this write.
         match cause_erased_by(outbox, request).await {
             Ok(CauseErasedBy::Nobody | CauseErasedBy::SameRequest) => {
+                Ok(Adoption::Stored(Box::new(adopted)))
+            }
+            Ok(CauseErasedBy::Unsure) => {
+                erased_cause::warn_of_doubt(&adopted.effect);
                 Ok(Adoption::Stored(Box::new(adopted)))
             }
             Ok(CauseErasedBy::Other) => {

@@ -20,6 +20,12 @@ pub(super) fn payload(
     if let Some(offered) = &effect.offered {
         return offered.payload.clone();
     }
+    // It counts as a success, because its workflow would retry a failure for ever.
+    if result.as_ref().is_err_and(|status| effect.is_erased_compensation(status)) {
+        let message = "its target was erased".to_owned();
+        let result = StepResult { token: token.into(), message, ..StepResult::default() };
+        return result.encode_to_vec().into();
+    }
     // An entity would answer a repeated call from its receipt.
     let target = live.services.get(effect.call.service.as_str());
     let has_receipts = target.is_some_and(|target| target.kind.folds_journals());
