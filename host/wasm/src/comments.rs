@@ -6,7 +6,7 @@ use crate::limits::COMMENTS_BYTES_MAX;
 
 /// The custom sections with `FileDescriptorSet`s that have nothing but names and source code info. Instances do not have
 /// them in their memory.
-const SECTION: &str = "stead:comments";
+pub(crate) const SECTION: &str = "stead:comments";
 
 /// All such sections of a valid module, joined. Those that would exceed the limit are left out.
 pub fn comments(module: &[u8]) -> Vec<u8> {

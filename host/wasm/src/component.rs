@@ -13,7 +13,7 @@ use crate::failure::{Failure, ModuleError};
 use crate::granted::{Granted, Outside};
 use crate::guarded::CheckedFallback;
 use crate::http::Http;
-use crate::image::Image;
+use crate::image::initial::InitialMemory;
 use crate::limits;
 use crate::linkers::Linkers;
 use crate::long_calls::LongCalls;
@@ -33,9 +33,17 @@ pub struct Component {
     inner: Arc<Inner>,
 }
 
+/// Compiled code in memory. Modules that differ only in their data share it.
+pub(crate) struct MachineCode {
+    pub component: wasmtime::component::Component,
+    pub info: ModuleInfo,
+}
+
 struct Inner {
     info: ModuleInfo,
-    image: Option<Arc<Image>>,
+    /// The engine finds the code for further modules as long as a component holds it.
+    _machine_code: Arc<MachineCode>,
+    memory: Option<Arc<InitialMemory>>,
     long_calls: Arc<LongCalls>,
     synchronous: InstancePre<StoreData>,
     /// For actions that may wait, if there are any.
@@ -65,7 +73,7 @@ type Started<T> = Result<(Store<StoreData>, T), Failure>;
 
 impl Component {
     pub(crate) fn link(
-        (component, image): (&wasmtime::component::Component, Option<Arc<Image>>),
+        (machine_code, memory): (Arc<MachineCode>, Option<Arc<InitialMemory>>),
         info: ModuleInfo,
         linkers: &Linkers,
         long_calls: Arc<LongCalls>,
@@ -73,6 +81,7 @@ impl Component {
         pool_budget: PoolBudget,
         is_strict: bool,
     ) -> Result<Self, ModuleError> {
+        let component = &machine_code.component;
         let invalid =
             |error: wasmtime::Error| ModuleError::Invalid { reason: format!("{error:#}") };
         let other_types =
@@ -91,7 +100,8 @@ impl Component {
         let pre = linkers.synchronous.instantiate_pre(component).map_err(invalid)?;
         let inner = Inner {
             info,
-            image,
+            _machine_code: machine_code,
+            memory,
             long_calls,
             waiting,
             discovery: (!info.is_wasi_handler)
@@ -289,7 +299,7 @@ impl Component {
     ) -> Store<StoreData> {
         let mut store = store::new(engine, limits, service.into(), self.inner.long_calls.clone());
         store.data_mut().memory.kept_bytes = self.footprint_bytes();
-        store.data_mut().memory.begin_with(self.inner.image.as_ref());
+        store.data_mut().memory.begin_with(self.inner.memory.as_ref());
         if self.inner.info.imports_wasi {
             store.data_mut().wasi = Some(Box::default());
         }

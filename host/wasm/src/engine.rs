@@ -1,21 +1,26 @@
 //! Turns a user's module into a [`Component`]: validated, compiled and linked.
 
+mod code;
+
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::arena::{Arena, ArenaCreator};
 use crate::cache::Cache;
 use crate::compile::{self, Compiled, blocking, configuration, stopped, unable};
-use crate::component::Component;
+use crate::component::{Component, MachineCode};
+use crate::engine::code::ModuleCode;
 use crate::failure::ModuleError;
 use crate::granted::Outside;
 use crate::guarded::{CheckedFallback, GuardRegions, GuardedCreator, MemoryBounds};
-use crate::image::Image;
+use crate::image::initial::InitialisingCreator;
 use crate::limits;
 use crate::linkers::Linkers;
 use crate::long_calls::LongCalls;
@@ -50,6 +55,8 @@ struct BoundsEngine {
     wasmtime: wasmtime::Engine,
     /// Most nodes need only those of one engine.
     linkers: OnceLock<Result<Linkers, String>>,
+    /// The code that components use at present, by the digest of its [`ModuleCode`].
+    in_use: Mutex<HashMap<Digest, Weak<MachineCode>>>,
 }
 
 impl BoundsEngine {
@@ -57,17 +64,44 @@ impl BoundsEngine {
         bounds: MemoryBounds,
         memories: Arc<dyn wasmtime::MemoryCreator>,
     ) -> anyhow::Result<Self> {
+        let memories = Arc::new(InitialisingCreator(memories));
         let wasmtime = wasmtime::Engine::new(configuration(bounds).with_host_memory(memories));
         Ok(Self {
             bounds,
             wasmtime: wasmtime.map_err(anyhow::Error::msg)?,
             linkers: OnceLock::new(),
+            in_use: Mutex::default(),
         })
     }
 
     fn linkers(&self) -> Result<&Linkers, ModuleError> {
         let link = || Linkers::new(&self.wasmtime).map_err(|error| format!("{error:#}"));
         self.linkers.get_or_init(link).as_ref().map_err(|reason| unable(reason.clone()))
+    }
+
+    fn code_in_use(&self, digest: Digest) -> Option<Arc<MachineCode>> {
+        self.in_use.lock().get(&digest).and_then(Weak::upgrade)
+    }
+
+    /// The last bytes, after the compiled code, are its [`ModuleInfo`].
+    fn deserialize(
+        &self,
+        digest: Digest,
+        compiled: &[u8],
+    ) -> Result<Arc<MachineCode>, ModuleError> {
+        let Some((compiled, info)) = compiled.split_last_chunk() else {
+            return Err(unable("the compiled module is empty".into()));
+        };
+        // SAFETY: `compiled` comes from our own compiler: this process, our child, or our cache,
+        // which authenticates what it reads.
+        let component =
+            unsafe { wasmtime::component::Component::deserialize(&self.wasmtime, compiled) }
+                .map_err(|error| unable(format!("what it made cannot be used: {error:#}")))?;
+        let machine_code = Arc::new(MachineCode { component, info: ModuleInfo::from_bytes(*info) });
+        let mut in_use = self.in_use.lock();
+        in_use.retain(|_, other| other.strong_count() > 0);
+        in_use.insert(digest, Arc::downgrade(&machine_code));
+        Ok(machine_code)
     }
 
     /// The cache key of a module's compiled code.
@@ -167,25 +201,25 @@ impl Engine {
 
     async fn load_code(&self, digest: Digest, module: Bytes) -> Result<Component, ModuleError> {
         validate::check_header(&module)?;
-        let (digest, module, image) = self.without_image(digest, module).await?;
-        if module.len() > limits::MODULE_CODE_BYTES_MAX {
+        let code = self.code_of(digest, module).await?;
+        if code.bytes.len() > limits::MODULE_CODE_BYTES_MAX {
             return Err(ModuleError::TooCostly {
                 what: "its code, and the data that instances cannot share".into(),
                 max: format!("{} MiB", limits::MODULE_CODE_BYTES_MAX / limits::MIB),
             });
         }
-        let sdk = module.clone();
+        let sdk = code.bytes.clone();
         let sdk = blocking(move || Ok(sdk::sdk(&sdk))).await?;
         let Some((guarded, regions)) = self.inner.guarded.as_ref().filter(|_| is_interpreted(&sdk))
         else {
-            return self.load_in(&self.inner.checked, digest, module, image).await;
+            return self.load_in(&self.inner.checked, code).await;
         };
-        let component = self.load_in(guarded, digest, module.clone(), image.clone()).await?;
+        let component = self.load_in(guarded, code.clone()).await?;
         let engine = self.clone();
         let load_checked = move || {
-            let (engine, module, image) = (engine.clone(), module.clone(), image.clone());
-            async move { engine.load_in(&engine.inner.checked, digest, module, image).await }
-                .boxed()
+            let engine = engine.clone();
+            let code = code.clone();
+            async move { engine.load_in(&engine.inner.checked, code).await }.boxed()
         };
         Ok(component.with_fallback(CheckedFallback::new(regions.clone(), Box::new(load_checked))))
     }
@@ -193,12 +227,10 @@ impl Engine {
     async fn load_in(
         &self,
         backend: &Arc<BoundsEngine>,
-        digest: Digest,
-        module: Bytes,
-        image: Option<Arc<Image>>,
+        code: ModuleCode,
     ) -> Result<Component, ModuleError> {
-        let digest = backend.key(digest);
-        if let Some(component) = self.load_cached(backend, digest, image.clone()).await? {
+        let module = code.bytes.clone();
+        if let Some(component) = self.load_cached(backend, code.clone()).await? {
             return Ok(component);
         }
         let Inner { validations, compilations, large_compilations, compiler, .. } = &*self.inner;
@@ -211,7 +243,7 @@ impl Engine {
             false => large_compilations.acquire().await,
         };
         // Another caller may have loaded the same module in the meantime.
-        if let Some(component) = self.load_cached(backend, digest, image.clone()).await? {
+        if let Some(component) = self.load_cached(backend, code.clone()).await? {
             return Ok(component);
         }
         let functions = match module.len() < limits::FUNCTION_CACHE_MODULE_BYTES_MIN {
@@ -221,45 +253,29 @@ impl Engine {
         let wasmtime = (&backend.wasmtime, backend.bounds);
         let (turn, memory_bytes) = self.child_memory().await?;
         let compiler = compiler.as_deref();
-        let Compiled { mut code, functions } =
+        let Compiled { code: mut compiled, functions } =
             compile::compile(compiler, wasmtime, module.clone(), &functions, memory_bytes).await?;
         drop(turn);
-        code.extend(info.to_bytes());
+        compiled.extend(info.to_bytes());
         let (engine, backend) = (self.clone(), backend.clone());
         blocking(move || {
             if let Some(cache) = &engine.inner.cache {
-                cache.write(&digest, &code);
+                cache.write(&backend.key(code.digest), &compiled);
                 functions.inspect(|functions| cache.write_functions(functions));
             }
-            engine.link(&backend, &code, image).map_err(|refusal| sdk::explained(refusal, &module))
+            let machine_code = backend.deserialize(code.digest, &compiled)?;
+            engine
+                .link(&backend, machine_code, &code)
+                .map_err(|refusal| sdk::explained(refusal, &module))
         })
         .await
     }
 
-    /// What is compiled of a module, with its digest, and the image if it has one.
-    async fn without_image(
-        &self,
-        digest: Digest,
-        module: Bytes,
-    ) -> Result<(Digest, Bytes, Option<Arc<Image>>), ModuleError> {
-        if module.len() < limits::IMAGE_BYTES_MIN {
-            return Ok((digest, module, None));
-        }
+    async fn code_of(&self, digest: Digest, module: Bytes) -> Result<ModuleCode, ModuleError> {
         let _permit = self.inner.cache_reads.acquire().await.map_err(stopped)?;
-        let dir = self.inner.cache.as_ref().map_or_else(std::env::temp_dir, |it| it.dir().into());
-        blocking(move || match Image::split(&module, &dir) {
-            Ok(Some((code, image))) => Ok((Digest::of(&code), code.into(), Some(Arc::new(image)))),
-            Ok(None) => Ok((digest, module, None)),
-            Err(error) if module.len() <= limits::MODULE_CODE_BYTES_MAX => {
-                tracing::warn!(%digest, %error, "cannot write the data of a module to a file: each instance has a copy");
-                Ok((digest, module, None))
-            }
-            Err(error) => Err(unable(format!(
-                "the module's data cannot be written to {}: {error}",
-                dir.display()
-            ))),
-        })
-        .await
+        let cache = self.inner.cache.as_ref();
+        let dir = cache.map_or_else(std::env::temp_dir, |cache| cache.dir().into());
+        blocking(move || ModuleCode::of(digest, module, &dir)).await
     }
 
     /// Waits until a child process may start, and says how much memory it may take. A container may
@@ -279,49 +295,46 @@ impl Engine {
         blocking(move || Ok(read().unwrap_or_default())).await
     }
 
+    /// Takes the compiled code from another component, or from the disk.
     async fn load_cached(
         &self,
         backend: &Arc<BoundsEngine>,
-        digest: Digest,
-        image: Option<Arc<Image>>,
+        code: ModuleCode,
     ) -> Result<Option<Component>, ModuleError> {
-        if self.inner.cache.is_none() {
-            return Ok(None);
-        }
         let _permit = self.inner.cache_reads.acquire().await.map_err(stopped)?;
-        let (engine, backend) = (self.clone(), backend.clone());
+        let engine = self.clone();
+        let backend = backend.clone();
         blocking(move || {
-            let cached = engine.inner.cache.as_ref().and_then(|cache| cache.read(&digest));
-            let Some(compiled) = cached else { return Ok(None) };
-            let linked = engine.link(&backend, &compiled, image).inspect_err(|error| {
+            let digest = code.digest;
+            let from_disk = || {
+                let compiled = engine.inner.cache.as_ref()?.read(&backend.key(digest))?;
+                Some(backend.deserialize(digest, &compiled))
+            };
+            let Some(found) = backend.code_in_use(digest).map(Ok).or_else(from_disk) else {
+                return Ok(None);
+            };
+            let linked = found.and_then(|machine_code| engine.link(&backend, machine_code, &code));
+            if let Err(error) = &linked {
                 tracing::warn!(%digest, %error, "cannot use a cached module: compiling it again");
-            });
+            }
             Ok(linked.ok())
         })
         .await
     }
 
-    /// The last bytes, after the compiled code, are the module's [`ModuleInfo`].
     fn link(
         &self,
         backend: &BoundsEngine,
-        compiled: &[u8],
-        image: Option<Arc<Image>>,
+        machine_code: Arc<MachineCode>,
+        code: &ModuleCode,
     ) -> Result<Component, ModuleError> {
-        let Some((compiled, info)) = compiled.split_last_chunk() else {
-            return Err(unable("the compiled module is empty".into()));
-        };
         let Inner { long_calls, outside, pool_budget, .. } = &*self.inner;
-        let (wasmtime, linkers) = (&backend.wasmtime, backend.linkers()?);
-        // SAFETY: `compiled` comes from our own compiler: this process, our child, or our cache,
-        // which authenticates what it reads.
-        let component = unsafe { wasmtime::component::Component::deserialize(wasmtime, compiled) }
-            .map_err(|error| unable(format!("what it made cannot be used: {error:#}")))?;
-        let info = ModuleInfo::from_bytes(*info);
+        let linkers = backend.linkers()?;
+        let info = code.info(machine_code.info)?;
         let (outside, pool_budget) = (outside.clone(), pool_budget.clone());
         let (long_calls, is_strict) = (long_calls.clone(), self.inner.is_strict.load(Relaxed));
         Component::link(
-            (&component, image),
+            (machine_code, code.memory.clone()),
             info,
             linkers,
             long_calls,

@@ -1,7 +1,7 @@
 //! Compiled functions of earlier modules, which save the compiler the same work again.
 //!
-//! A module in a scripting language is an interpreter, whose functions are always the same, and the
-//! user's program as data. Compiling the interpreter takes seconds to a minute, but finding its
+//! Modules in a scripting language have the same interpreter, but may have different compiled
+//! libraries beside it. Compiling the interpreter takes seconds to a minute, but finding its
 //! functions here takes a fraction of that. Cranelift knows a function by a hash of its content.
 
 use std::borrow::Cow;

@@ -7,7 +7,8 @@
 //! The shared pages lie in an unnamed file in the folder of compiled modules. An instance's written pages are counted
 //! only at intervals, so an idle instance may hold up to a fifth of the image's size uncounted.
 
-mod split;
+pub mod initial;
+pub mod split;
 #[cfg(test)]
 mod tests;
 
@@ -26,19 +27,14 @@ pub struct Image {
     pub file: File,
     /// Of the file, which is the beginning of the memory.
     pub bytes: usize,
-    /// The size with which that memory begins, and no other of the component.
+    /// The size with which that memory begins.
     pub memory_bytes: usize,
 }
 
 impl Image {
-    /// The module without its image, and the image as a file in `dir`. `None` if it has none. Blocks.
-    pub fn split(module: &[u8], dir: &Path) -> io::Result<Option<(Vec<u8>, Self)>> {
-        let Some((code, data)) = split::split(module) else { return Ok(None) };
-        Ok(Some((code, Self::write(&data, dir)?)))
-    }
-
-    /// Without holes: a file system may need room to map one, and the process is killed if it has none.
-    fn write(data: &InitialData<'_>, dir: &Path) -> io::Result<Self> {
+    /// Writes a file in `dir`, and blocks. It has no holes: a file system may need room to map one,
+    /// and the process is killed if it has none.
+    pub fn write(data: &InitialData<'_>, dir: &Path) -> io::Result<Self> {
         let bytes = data.span_bytes();
         let mut file = BufWriter::with_capacity(WASM_PAGE_BYTES, tempfile::tempfile_in(dir)?);
         let mut end = 0;

@@ -8,6 +8,7 @@ use wasmtime::ResourceLimiter;
 use crate::arena::{self, Imaged, NO_ROOM};
 use crate::failure::Failure;
 use crate::image::Image;
+use crate::image::initial::{self, InitialMemory};
 use crate::limits;
 use crate::pool_budget::PoolShare;
 use crate::resident::Extent;
@@ -32,6 +33,7 @@ pub struct MemoryLimiter {
     pub is_shared: bool,
     /// Why the host had no room for a growth during this call.
     pub no_room: Option<String>,
+    initial: Option<Arc<InitialMemory>>,
     copies: Option<Box<CopiedPages>>,
 }
 
@@ -77,12 +79,15 @@ impl MemoryLimiter {
             denied: false,
             is_shared: false,
             no_room: None,
+            initial: None,
             copies: None,
         }
     }
 
     /// Call it before the instance is made.
-    pub(crate) fn begin_with(&mut self, image: Option<&Arc<Image>>) {
+    pub(crate) fn begin_with(&mut self, memory: Option<&Arc<InitialMemory>>) {
+        self.initial = memory.cloned();
+        let image = memory.and_then(|memory| memory.image());
         self.copies = image.cloned().map(|image| {
             let (running_since, due_in) = (clock::now(), Duration::ZERO);
             Box::new(CopiedPages { image, memories: Vec::new(), bytes: 0, running_since, due_in })
@@ -105,9 +110,12 @@ impl MemoryLimiter {
         self.reserve(0)
     }
 
-    /// Tells the arena of a memory that is about to be made. Returns how much of it is shared.
-    fn announce(&mut self, bytes: usize) -> usize {
-        let copies = self.copies.as_mut().filter(|copies| copies.image.memory_bytes == bytes);
+    /// Tells the arena of a memory that is about to be made. Returns its size, without the part that is shared.
+    fn announce(&mut self, declared_bytes: usize) -> usize {
+        let memory = self.initial.clone().filter(|memory| memory.declared_bytes == declared_bytes);
+        let bytes = memory.as_ref().map_or(declared_bytes, |memory| memory.bytes);
+        let copies = if memory.is_some() { self.copies.as_mut() } else { None };
+        initial::announce(memory);
         let next = copies.map(|copies| {
             let extent = Arc::<Extent>::default();
             copies.memories.push(extent.clone());
@@ -115,7 +123,7 @@ impl MemoryLimiter {
         });
         let shared_bytes = next.as_ref().map_or(0, |next| next.image.bytes);
         arena::announce(next);
-        shared_bytes
+        bytes.saturating_sub(shared_bytes)
     }
 
     /// What the instance takes beside its linear memories.
@@ -171,8 +179,8 @@ impl ResourceLimiter for MemoryLimiter {
         desired: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        let free_bytes = if current == 0 { self.announce(desired) } else { current };
-        let wanted = desired.saturating_sub(free_bytes);
+        let wanted =
+            if current == 0 { self.announce(desired) } else { desired.saturating_sub(current) };
         let after = self.bytes.saturating_add(wanted);
         if after > self.bytes_max {
             self.denied = true;

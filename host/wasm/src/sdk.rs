@@ -7,7 +7,7 @@ use crate::limits;
 use stead_common::text;
 
 /// The custom section with the name and the version of the SDK: `stead-sdk-rust/0.1.0`.
-const SECTION: &str = "stead:sdk";
+pub(crate) const SECTION: &str = "stead:sdk";
 /// How the names of SDKs begin that have the version of a host.
 const OURS: &str = "stead-sdk-";
 const HOST: &str = env!("CARGO_PKG_VERSION");

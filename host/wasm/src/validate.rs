@@ -32,9 +32,9 @@ const RESPONSE: &str = "stead:function/response@";
 const SECRETS: &str = "stead:function/secrets@";
 const TASKS: &str = "stead:function/tasks@";
 /// The custom section with the names of interfaces that the component imports and never calls.
-const UNUSED: &str = "stead:unused";
+pub const UNUSED: &str = "stead:unused";
 /// The same for interfaces that it may never call.
-const OPTIONAL: &str = "stead:optional";
+pub const OPTIONAL: &str = "stead:optional";
 const VERSION: &str = "0.1.0";
 const ACCEPTED: &str = "0.1.";
 
@@ -112,6 +112,16 @@ pub fn check(module: &[u8]) -> Result<ModuleInfo, ModuleError> {
     let info = check_world(&names).map_err(|refusal| sdk::explained(refusal, module))?;
     Validator::new_with_features(features()).validate_all(module).map_err(invalid)?;
     Ok(ModuleInfo { footprint_bytes: footprint_bytes(module, features())?, ..info })
+}
+
+/// The facts that [`check`] would find if this valid module had a section [`UNUSED`] with these names.
+pub fn without_unused(
+    info: ModuleInfo,
+    module: &[u8],
+    unused: &str,
+) -> Result<ModuleInfo, ModuleError> {
+    let names = Names { unused: unused.to_owned(), ..count(module)? };
+    Ok(ModuleInfo { footprint_bytes: info.footprint_bytes, ..check_world(&names)? })
 }
 
 /// Whether the module says that it may do without HTTP requests.

@@ -3,27 +3,39 @@
 //! This reads a module that is not validated yet, so it takes time and memory only in proportion to its size. It leaves
 //! whatever it does not understand to the validator.
 
-use wasmparser::{BinaryReader, DataKind, DataSectionReader, MemorySectionReader, Operator};
+use wasmparser::{
+    BinaryReader, DataKind, DataSectionReader, ImportSectionReader, MemorySectionReader, Operator,
+    TypeRef,
+};
 
 use crate::limits;
 
 const HEADER_BYTES: usize = 8;
 pub const WASM_PAGE_BYTES: usize = 64 * limits::KIB;
+/// The size that an interpreter's code declares if it can. That covers the static variables of QuickJS, and constant
+/// addresses within the declared size need no bounds checks.
+const DECLARED_PAGES: usize = 16;
 /// Sections of a component.
+const CUSTOM: u8 = 0;
 const CORE_MODULE: u8 = 1;
 const COMPONENT: u8 = 4;
 /// Sections of a core module.
+const IMPORT: u8 = 2;
 const MEMORY: u8 = 5;
 const DATA: u8 = 11;
 const DATA_COUNT: u8 = 12;
 /// Passive, and without bytes: like an active segment once it is applied.
 const EMPTY_SEGMENT: [u8; 2] = [1, 0];
+/// The beginning of a section with one memory of 32 bits, which has no maximum.
+const ONE_PLAIN_MEMORY: [u8; 2] = [1, 0];
 
 type Section<'a> = (u8, &'a [u8]);
 
 pub struct InitialData<'a> {
-    /// The size with which its memory begins. No other memory of the component has it.
+    /// The size with which its memory begins.
     pub memory_bytes: usize,
+    /// The size that the remaining code declares for that memory, and for no other.
+    pub declared_bytes: usize,
     /// By address, without overlaps.
     pub segments: Vec<(usize, &'a [u8])>,
 }
@@ -35,11 +47,69 @@ impl InitialData<'_> {
         end.next_multiple_of(WASM_PAGE_BYTES)
     }
 
-    fn is_worth_sharing(&self) -> bool {
-        let bytes: usize = self.segments.iter().map(|(_, bytes)| bytes.len()).sum();
+    fn bytes(&self) -> usize {
+        self.segments.iter().map(|(_, bytes)| bytes.len()).sum()
+    }
+
+    pub fn may_be_copied(&self) -> bool {
+        self.bytes() <= limits::MODULE_CODE_BYTES_MAX
+    }
+
+    pub fn is_worth_sharing(&self) -> bool {
+        let bytes = self.bytes();
         // The file of an image has the gaps too.
         let span_max = (limits::IMAGE_SPAN_FACTOR_MAX * bytes).min(limits::IMAGE_SPAN_BYTES_MAX);
         bytes >= limits::IMAGE_BYTES_MIN && self.span_bytes() <= span_max
+    }
+}
+
+/// The initial sizes of a component's memories, in bytes.
+#[derive(Default)]
+struct MemorySizes {
+    defined: Vec<usize>,
+    /// The most that a core module demands of a memory that it imports.
+    imported_max: usize,
+}
+
+impl MemorySizes {
+    /// Those of all but one memory, which has this size.
+    fn beside(bytes: usize, component: &[Section<'_>]) -> Option<Self> {
+        let mut sizes = Self::default();
+        sizes.add(component, 1)?;
+        let own = sizes.defined.iter().position(|defined| *defined == bytes)?;
+        sizes.defined.swap_remove(own);
+        // The growth of a memory from nothing looks like the making of one.
+        let is_clear = bytes > 0 && !sizes.defined.contains(&0);
+        is_clear.then_some(sizes)
+    }
+
+    fn add(&mut self, component: &[Section<'_>], depth: usize) -> Option<()> {
+        for (id, content) in component {
+            match *id {
+                CORE_MODULE if self.defined.len() > limits::CORE_MODULES_MAX => return None,
+                CORE_MODULE => self.add_module(&sections(content)?)?,
+                COMPONENT if depth >= limits::COMPONENT_NESTING_MAX => return None,
+                COMPONENT => self.add(&sections(content)?, depth + 1)?,
+                _ => {}
+            }
+        }
+        Some(())
+    }
+
+    fn add_module(&mut self, module: &[Section<'_>]) -> Option<()> {
+        self.defined.extend(memory_bytes(module));
+        let Some(imports) = find(module, IMPORT) else { return Some(()) };
+        for import in ImportSectionReader::new(imports).ok()?.into_imports() {
+            if let TypeRef::Memory(memory) = import.ok()?.ty {
+                self.imported_max = self.imported_max.max(bytes_of_pages(memory.initial)?);
+            }
+        }
+        Some(())
+    }
+
+    /// The first size in this range that no memory has. The size is all that tells which memory wasmtime asks for.
+    fn first_free(&self, bytes_min: usize, bytes_max: usize) -> Option<usize> {
+        (bytes_min..=bytes_max).step_by(WASM_PAGE_BYTES).find(|bytes| !self.defined.contains(bytes))
     }
 }
 
@@ -50,16 +120,84 @@ pub fn split(component: &[u8]) -> Option<(Vec<u8>, InitialData<'_>)> {
     let (position, (_, module)) = modules.max_by_key(|(_, (_, module))| data_bytes(module))?;
     let inner = sections(module)?;
     let data = initial_data(&inner).filter(InitialData::is_worth_sharing)?;
-    // The size is all that tells which memory wasmtime asks for, and growth from nothing looks the same.
-    if count_memories(&outer, &|bytes| bytes == data.memory_bytes || bytes == 0, 1)? != 1 {
+    if MemorySizes::beside(data.memory_bytes, &outer)?.defined.contains(&data.memory_bytes) {
         return None;
     }
-    let count = if find(&inner, DATA_COUNT).is_some() { data.segments.len() } else { 0 };
+    let emptied = without_data(module, &inner, &data);
+    Some((with_module(component, &outer, position, &emptied), data))
+}
+
+/// An interpreter without its data and these custom sections, and with a size of its memory that does not depend on the
+/// data. Its memory is the first one; the others belong to libraries.
+pub fn split_interpreter<'a>(
+    component: &'a [u8],
+    notes: &[&str],
+) -> Option<(Vec<u8>, InitialData<'a>)> {
+    let mut outer = sections(component)?;
+    outer.retain(|section| !custom(*section).is_some_and(|(name, _)| notes.contains(&name)));
+    let position =
+        outer.iter().position(|(id, module)| *id == CORE_MODULE && has_memory(module))?;
+    let module = outer[position].1;
+    let inner = sections(module)?;
+    let mut data =
+        initial_data(&inner).filter(|data| data.is_worth_sharing() || data.may_be_copied())?;
+    let others = MemorySizes::beside(data.memory_bytes, &outer)?;
+    let is_plain =
+        inner.iter().any(|(id, content)| *id == MEMORY && content.starts_with(&ONE_PLAIN_MEMORY));
+    let bytes_min = if is_plain {
+        others.imported_max.max(DECLARED_PAGES * WASM_PAGE_BYTES).min(data.memory_bytes)
+    } else {
+        data.memory_bytes
+    };
+    data.declared_bytes = others.first_free(bytes_min, data.memory_bytes)?;
+    let emptied = without_data(module, &inner, &data);
+    Some((with_module(component, &outer, position, &emptied), data))
+}
+
+/// The text of the component's last custom section of this name.
+pub fn note<'a>(component: &'a [u8], name: &str) -> Option<&'a str> {
+    let mut notes = sections(component)?.into_iter().filter_map(custom);
+    let (_, content) = notes.rfind(|(found, _)| *found == name)?;
+    std::str::from_utf8(content).ok()
+}
+
+/// The name and the content, if it is a custom section.
+fn custom<'a>((id, content): Section<'a>) -> Option<(&'a str, &'a [u8])> {
+    if id != CUSTOM {
+        return None;
+    }
+    let mut reader = BinaryReader::new(content, 0);
+    let name = reader.read_string().ok()?;
+    Some((name, content.get(reader.current_position()..)?))
+}
+
+fn without_data(module: &[u8], inner: &[Section<'_>], data: &InitialData<'_>) -> Vec<u8> {
+    let count = if find(inner, DATA_COUNT).is_some() { data.segments.len() } else { 0 };
     let mut empty = Vec::new();
     push_number(&mut empty, count);
     empty.extend(EMPTY_SEGMENT.repeat(count));
-    let emptied = joined(module, inner, |_, id| id == DATA, &empty);
-    Some((joined(component, outer, |at, _| at == position, &emptied), data))
+    let mut memory = ONE_PLAIN_MEMORY.to_vec();
+    push_number(&mut memory, data.declared_bytes / WASM_PAGE_BYTES);
+    let mut out = module[..HEADER_BYTES].to_vec();
+    for &(id, content) in inner {
+        match id {
+            DATA => push_section(&mut out, id, &empty),
+            MEMORY if data.declared_bytes != data.memory_bytes => {
+                push_section(&mut out, id, &memory)
+            }
+            _ => push_section(&mut out, id, content),
+        }
+    }
+    out
+}
+
+/// A component of these sections, with another module at one position.
+fn with_module(component: &[u8], outer: &[Section<'_>], position: usize, module: &[u8]) -> Vec<u8> {
+    let mut out = component[..HEADER_BYTES].to_vec();
+    for (at, &(id, content)) in outer.iter().enumerate() {
+        push_section(&mut out, id, if at == position { module } else { content });
+    }
+    out
 }
 
 fn sections(binary: &[u8]) -> Option<Vec<Section<'_>>> {
@@ -72,21 +210,10 @@ fn sections(binary: &[u8]) -> Option<Vec<Section<'_>>> {
     reader.eof().then_some(sections)
 }
 
-/// The binary with other content in the sections that `is_replaced` chooses by their position and id.
-fn joined(
-    binary: &[u8],
-    sections: Vec<Section<'_>>,
-    is_replaced: impl Fn(usize, u8) -> bool,
-    replacement: &[u8],
-) -> Vec<u8> {
-    let mut out = binary[..HEADER_BYTES].to_vec();
-    for (position, (id, content)) in sections.into_iter().enumerate() {
-        let content = if is_replaced(position, id) { replacement } else { content };
-        out.push(id);
-        push_number(&mut out, content.len());
-        out.extend_from_slice(content);
-    }
-    out
+fn push_section(out: &mut Vec<u8>, id: u8, content: &[u8]) {
+    out.push(id);
+    push_number(out, content.len());
+    out.extend_from_slice(content);
 }
 
 /// As LEB128.
@@ -113,7 +240,15 @@ fn data_bytes(module: &[u8]) -> usize {
 /// The initial size of the memory that a core module defines. The validator refuses a second one.
 fn memory_bytes(module: &[Section<'_>]) -> Option<usize> {
     let memory = MemorySectionReader::new(find(module, MEMORY)?).ok()?.into_iter().next()?.ok()?;
-    usize::try_from(memory.initial).ok()?.checked_mul(WASM_PAGE_BYTES)
+    bytes_of_pages(memory.initial)
+}
+
+fn has_memory(module: &[u8]) -> bool {
+    sections(module).is_some_and(|inner| memory_bytes(&inner).is_some())
+}
+
+fn bytes_of_pages(pages: u64) -> Option<usize> {
+    usize::try_from(pages).ok()?.checked_mul(WASM_PAGE_BYTES)
 }
 
 fn initial_data<'a>(module: &[Section<'a>]) -> Option<InitialData<'a>> {
@@ -135,20 +270,9 @@ fn initial_data<'a>(module: &[Section<'a>]) -> Option<InitialData<'a>> {
         end = address + segment.data.len();
         segments.push((address, segment.data));
     }
-    (end <= memory_bytes).then_some(InitialData { memory_bytes, segments })
-}
-
-/// How many core modules define a memory of a size that `counts`.
-fn count_memories(
-    component: &[Section<'_>],
-    counts: &dyn Fn(usize) -> bool,
-    depth: usize,
-) -> Option<usize> {
-    let in_section = |(id, content): &Section<'_>| match *id {
-        CORE_MODULE => Some(memory_bytes(&sections(content)?).is_some_and(counts).into()),
-        COMPONENT if depth >= limits::COMPONENT_NESTING_MAX => None,
-        COMPONENT => count_memories(&sections(content)?, counts, depth + 1),
-        _ => Some(0),
-    };
-    component.iter().map(in_section).sum()
+    (end <= memory_bytes).then_some(InitialData {
+        memory_bytes,
+        declared_bytes: memory_bytes,
+        segments,
+    })
 }

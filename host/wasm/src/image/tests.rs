@@ -1,9 +1,9 @@
 use crate::limits::MIB;
 
-use super::split::split;
+use super::split::{split, split_interpreter};
 use super::*;
-use crate::fixtures::{Guest, command, engine, instance_limits, load};
-use crate::{Component, Failure, Instance, InstanceLimits, ModuleError};
+use crate::fixtures::{Guest, command, engine, instance_limits, load, with_section};
+use crate::{Component, Engine, EngineConfig, Failure, Instance, InstanceLimits, ModuleError};
 
 const START: usize = MIB;
 const BYTES: usize = 5 * MIB;
@@ -121,4 +121,87 @@ fn only_an_image_may_exceed_the_limit_of_code() {
     module.resize(module.len() + 32 * MIB, 0);
     let refused = load(&engine(), module).err().expect("refused").to_string();
     assert!(refused.contains("code") && refused.contains("32 MiB"), "{refused}");
+}
+
+/// An interpreter whose program is this text at [`START`]. It traps unless the text's first byte is the number of its pages.
+fn interpreter(pages: u8, text: &str) -> Vec<u8> {
+    let handle = format!(
+        "(if (i32.ne (i32.load8_u (i32.const {START})) (memory.size)) (then unreachable)) (i32.const 16)"
+    );
+    let program = format!(r#"(data (i32.const {START}) "{text}")"#);
+    let guest = Guest::new().with("memory", &pages.to_string()).with("handle", &handle);
+    let module = as_typescript(guest.with_items(&program).component());
+    with_section(module, "stead:comments", &pages.to_string())
+}
+
+fn as_typescript(module: Vec<u8>) -> Vec<u8> {
+    with_section(module, "stead:sdk", "stead-sdk-typescript/0.2.0")
+}
+
+/// An engine that has this module in its cache, and can start neither a validator nor a compiler.
+fn engine_after(module: Vec<u8>, dir: &Path) -> Engine {
+    let config = EngineConfig { cache_dir: Some(dir.into()), compiler: None, instances_max: 10 };
+    load(&Engine::new(config.clone()).expect("an engine"), module).expect("loads");
+    let compiler = Some(dir.join("missing"));
+    Engine::new(EngineConfig { compiler, ..config }).expect("an engine")
+}
+
+fn runs(component: &Component) -> bool {
+    start(component, 16 * MIB).handle(&command(b"")).is_ok()
+}
+
+#[test]
+fn another_program_of_an_interpreter_needs_no_compiler_and_has_its_own_memory() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let engine = engine_after(interpreter(b'A', "A"), dir.path());
+    let larger = load(&engine, interpreter(b'B', "B and more")).expect("loads");
+    let shared = load(&engine, interpreter(b'p', &"p".repeat(BYTES))).expect("loads");
+    // Code that is in use is not read again.
+    dir.close().expect("removes the cache");
+    let wrong = load(&engine, interpreter(b'A', "B")).expect("loads");
+    assert_eq!([&larger, &shared, &wrong].map(runs), [true, true, false]);
+
+    let other_code = load(&engine, as_typescript(Guest::new().component()));
+    assert!(matches!(other_code, Err(ModuleError::NoCompiler { .. })));
+}
+
+#[test]
+fn the_whole_memory_of_an_interpreter_counts() {
+    let component = load(&engine(), interpreter(b'A', "A")).expect("loads");
+    assert!(start(&component, 16 * MIB).memory_bytes() >= usize::from(b'A') * WASM_PAGE_BYTES);
+    let limits = InstanceLimits { memory_bytes_max: 2 * MIB, ..instance_limits() };
+    let refused = component.instantiate("test.v1.Counter", "one", limits).err();
+    assert_eq!(refused, Some(Failure::Memory { max_bytes: 2 * MIB }));
+}
+
+#[test]
+fn programs_that_share_their_code_keep_their_own_unused_imports() {
+    let program = |unused: &str| {
+        with_section(as_typescript(Guest::acting().component()), "stead:unused", unused)
+    };
+    let calls = "stead:function/calls@0.1.0 stead:function/tasks@0.1.0 stead:function/http@0.1.0";
+    let dir = tempfile::tempdir().expect("a directory");
+    let engine = engine_after(program(calls), dir.path());
+    let may_wait = |unused: &str| {
+        let component = load(&engine, program(unused)).expect("loads");
+        component.action().expect("an action").2
+    };
+    assert_eq!(["", calls].map(may_wait), [true, false]);
+}
+
+#[test]
+fn the_declared_size_of_an_interpreter_is_unique_and_satisfies_its_libraries() {
+    let declared_pages = |memory: &str, library: &str| {
+        let own = format!(r#"(core module (memory {memory}) (data (i32.const 0) "a"))"#);
+        let component = wat::parse_str(format!("(component {own} (core module {library}))"));
+        let component = component.expect("parses");
+        split_interpreter(&component, &[]).map(|(_, data)| data.declared_bytes / WASM_PAGE_BYTES)
+    };
+    assert_eq!(declared_pages("50", "(memory 50)"), Some(16));
+    assert_eq!(declared_pages("50", "(memory 16)"), Some(17));
+    assert_eq!(declared_pages("50", r#"(import "env" "memory" (memory 30))"#), Some(30));
+    assert_eq!(declared_pages("50 60", ""), Some(50));
+    assert_eq!(declared_pages("3", ""), Some(3));
+    assert_eq!(declared_pages("3", "(memory 3)"), None);
+    assert_eq!(declared_pages("50", "(memory 0)"), None);
 }
