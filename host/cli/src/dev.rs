@@ -155,9 +155,7 @@ impl DevSession<'_> {
                     None => "waiting for a change",
                 });
             }
-            if standby.is_none() {
-                standby = StandbyBuilder::start(self.project).await;
-            }
+            StandbyBuilder::renew(&mut standby, self.project).await;
             let changed = tokio::select! {
                 changed = source.changed() => changed,
                 () = self.until_secrets_are_set(), if lacked_secrets && updated.is_err() => "the secrets".into(),
@@ -241,8 +239,8 @@ impl DevSession<'_> {
             build::with_new_files(self.project, built).await?
         } else {
             self.out.say(&format!("building {}", self.project.name()));
-            let ready = standby.take().take_if(|standby| standby.can_build(self.project));
-            match ready {
+            StandbyBuilder::renew(standby, self.project).await;
+            match standby {
                 Some(standby) => standby.build(self.project).await?,
                 None => build::component(self.project, &BuildOptions::default(), &|_| ()).await?,
             }

@@ -3,19 +3,21 @@
 //! The SDK's package contains a builder. It gets the descriptors of the project's .proto files, generates types from
 //! them beside the source, and writes the component.
 //!
-//! `stead dev` starts the next TypeScript builder before the change. It builds once and ends, so no
-//! build sees the state of an earlier one.
+//! `stead dev` keeps the TypeScript builder running, so that a build reuses the work on packages. It writes a line for
+//! each build, and the builder responds with a line. The builder of an older SDK exits instead, and the next one is
+//! started before the next change.
 
 use std::env;
 use std::fs::OpenOptions;
 use std::io::Write as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::io::AsyncWriteExt as _;
-use tokio::process::{Child, Command};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
 
 use crate::build::packages::{node_manager, uv_root};
 use crate::build::tools::{self, ToolMessages, tool};
@@ -24,6 +26,13 @@ use crate::static_files;
 
 /// In the private folder of the project.
 const DESCRIPTORS: &str = "descriptors.binpb";
+/// The lines to and from a standby builder, as in the SDK's `build/main.ts`.
+const BUILD_AND_STAY: &[u8] = b"stay\n";
+const BUILT: &str = "stead: built";
+const FAILED: &str = "stead: failed";
+/// In `node_modules`. Every installation or build of these tools writes one of the files.
+const TOOL_FILES: [&str; 3] =
+    ["@stead/sdk/bin/build.js", "@stead/sdk/dist/build/main.js", "typescript/package.json"];
 
 /// Generates the types only.
 pub async fn generate(project: &Project, messages: ToolMessages) -> anyhow::Result<()> {
@@ -36,45 +45,88 @@ pub async fn build(project: &Project, out: &Path, messages: ToolMessages) -> any
     add_comments(project, out)
 }
 
-/// A builder for TypeScript that waits for the next change. Starting Node and the SDK is half of a build's time.
+/// A builder for TypeScript that waits for the next change.
 pub struct StandbyBuilder {
     process: Child,
-    /// Another manifest may have brought another SDK.
-    manifest: Vec<u8>,
+    responses: Lines<BufReader<ChildStdout>>,
+    tools: ToolStamp,
     out: PathBuf,
 }
 
+/// Differs once a project may have other tools than a running builder has loaded.
+#[derive(PartialEq)]
+struct ToolStamp {
+    manifest: Vec<u8>,
+    /// The inode of each file, and the time of its last change.
+    files: Vec<(u64, i64, i64)>,
+}
+
+impl ToolStamp {
+    fn of(project: &Project) -> Self {
+        let mut files = Vec::new();
+        for dir in project.dir.ancestors() {
+            for name in TOOL_FILES {
+                if let Ok(file) = std::fs::metadata(dir.join("node_modules").join(name)) {
+                    files.push((file.ino(), file.ctime(), file.ctime_nsec()));
+                }
+            }
+        }
+        Self { manifest: std::fs::read(project.manifest()).unwrap_or_default(), files }
+    }
+}
+
 impl StandbyBuilder {
-    /// None for other languages, and if it cannot be started. An ordinary build then says why.
-    pub async fn start(project: &Project) -> Option<Self> {
+    /// Starts a builder, unless the present one can build the project. Leaves none for other languages, and if it
+    /// cannot be started. An ordinary build then says why.
+    pub async fn renew(standby: &mut Option<Self>, project: &Project) {
+        if !standby.as_mut().is_some_and(|builder| builder.can_build(project)) {
+            *standby = Self::start(project).await;
+        }
+    }
+
+    async fn start(project: &Project) -> Option<Self> {
         if matches!(project.language, Language::Rust | Language::Python) {
             return None;
         }
-        let manifest = std::fs::read(project.manifest()).ok()?;
+        let tools = ToolStamp::of(project);
         let out = project.private_dir().ok()?.join(format!("{}.wasm", project.name()));
         let mut command = builder(project, "build", Some(&out)).await.ok()?;
         command.arg("--standby").process_group(0);
-        let process = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
-        Some(Self { process: process.ok()?, manifest, out })
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().ok()?;
+        let responses = BufReader::new(process.stdout.take()?).lines();
+        Some(Self { process, responses, tools, out })
     }
 
-    pub fn can_build(&mut self, project: &Project) -> bool {
-        matches!(self.process.try_wait(), Ok(None))
-            && std::fs::read(project.manifest()).is_ok_and(|now| now == self.manifest)
+    fn can_build(&mut self, project: &Project) -> bool {
+        matches!(self.process.try_wait(), Ok(None)) && self.tools == ToolStamp::of(project)
     }
 
     /// Builds the project as it is now, and returns the path of the component.
-    pub async fn build(mut self, project: &Project) -> anyhow::Result<PathBuf> {
+    pub async fn build(&mut self, project: &Project) -> anyhow::Result<PathBuf> {
         let files = static_files::section(project, &self.out).await?;
         write_descriptors(project)?;
-        if let Some(input) = &mut self.process.stdin {
-            input.write_all(b"\n").await.context("node was lost")?;
+        if !self.ask().await.context("node was lost")? {
+            tools::require_node(&project.dir).await?;
+            bail!(not_built(project));
         }
-        let ended = self.process.wait().await.context("node was lost")?;
-        ensure!(ended.success(), not_built(project));
         add_comments(project, &self.out)?;
         append(&self.out, &files)?;
         Ok(self.out.clone())
+    }
+
+    /// Returns whether the builder has written the component.
+    async fn ask(&mut self) -> std::io::Result<bool> {
+        if let Some(input) = &mut self.process.stdin {
+            // If the builder has ended, its exit status says how.
+            let _ = input.write_all(BUILD_AND_STAY).await;
+        }
+        while let Some(line) = self.responses.next_line().await? {
+            // Code that Node.js preloads may print too.
+            if line == BUILT || line == FAILED {
+                return Ok(line == BUILT);
+            }
+        }
+        Ok(self.process.wait().await?.success())
     }
 }
 
@@ -263,14 +315,43 @@ mod tests {
             require("node:child_process").spawn(process.execPath, ["--eval", tool]);"#;
         fs::write(bin.join("build.js"), script).unwrap();
         let listener = tokio::net::UnixListener::bind(dir.path().join("tool.socket")).unwrap();
-        let standby = StandbyBuilder::start(&typescript).await.unwrap();
+        let mut standby = StandbyBuilder::start(&typescript).await.unwrap();
         let (mut tool, _) = listener.accept().await.unwrap();
         fs::create_dir(dir.path().join("proto")).unwrap();
         fs::write(dir.path().join("proto/cart.proto"), "syntax = \"proto3\" message A {}").unwrap();
         standby.build(&typescript).await.unwrap_err();
+        drop(standby);
         let mut said = String::new();
         tool.read_to_string(&mut said).await.unwrap();
         assert_eq!(said, "");
+    }
+
+    #[tokio::test]
+    #[ignore = "needs Node.js; the suite projects runs it"]
+    async fn one_builder_makes_all_builds_until_the_tools_change() {
+        let (dir, typescript) = project("package.json", "{}");
+        let write = |path: &str, text: &str| {
+            crate::sdk::write(&dir.path().join(path), text.as_bytes()).unwrap();
+        };
+        let script = r#"let builds = 0;
+            process.stdin.on("data", () => {
+                require("node:fs").writeFileSync(process.argv.at(-2), Buffer.of(++builds));
+                console.log(builds === 2 ? "stead: failed" : "stead: built");
+            });"#;
+        write("node_modules/@stead/sdk/bin/build.js", script);
+        let mut standby = None;
+        for (changed, count) in [
+            ("src/a.ts", Some(1)),
+            ("src/b.ts", None),
+            ("src/c.ts", Some(3)),
+            ("node_modules/typescript/package.json", Some(1)),
+            ("package.json", Some(1)),
+        ] {
+            write(changed, "{ }");
+            StandbyBuilder::renew(&mut standby, &typescript).await;
+            let built = standby.as_mut().unwrap().build(&typescript).await;
+            assert_eq!(built.ok().map(|out| fs::read(out).unwrap()[0]), count, "{changed}");
+        }
     }
 
     #[tokio::test]
