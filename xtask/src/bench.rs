@@ -30,6 +30,9 @@ pub struct BenchArgs {
     /// Compare a Hono route with workerd, and static files with bare hyper, instead
     #[arg(long, group = "part")]
     web: bool,
+    /// Measure edits of TypeScript under `stead dev` instead
+    #[arg(long, group = "part")]
+    edits: bool,
     /// Measure the mixed load of a shop on three nodes instead; takes an hour
     #[arg(long, group = "part", group = "timed")]
     shop: bool,
@@ -86,7 +89,8 @@ pub struct BenchArgs {
     #[arg(long, conflicts_with = "simulate")]
     pgo: bool,
     /// Page whose table is replaced [default: docs/reference/benchmarks.md for commands, --peers,
-    /// --compute, --sizing, --atomic, --web, --nodes and --languages; else docs/internals/measurements.md]
+    /// --compute, --sizing, --atomic, --web, --edits, --nodes and --languages;
+    /// else docs/internals/measurements.md]
     #[arg(long)]
     out: Option<PathBuf>,
     /// Measure this build of `stead`, and build none; takes `bench` from the same folder
@@ -152,7 +156,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         typescript::install()?;
         guests::build(&stead, &["shopping-cart-ts"])?;
         install_peers()?;
-    } else if args.shop {
+    } else if args.shop || args.edits {
         typescript::install()?;
     } else if args.checks {
         guests::build(&stead, guests::CARTS)?;
@@ -181,6 +185,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
             ("--sizing", args.sizing),
             ("--atomic", args.atomic),
             ("--web", args.web),
+            ("--edits", args.edits),
             ("--shop", args.shop),
             ("--growth", args.growth),
             ("--dumps", args.dumps),

@@ -10,6 +10,7 @@ mod compare;
 mod compute;
 mod distance;
 mod dumps;
+mod edits;
 mod endings;
 mod functions;
 mod growth;
@@ -60,6 +61,9 @@ struct Arguments {
     /// Compare a Hono route with workerd, and static files with bare hyper, instead
     #[arg(long)]
     web: bool,
+    /// Measure edits of TypeScript under `stead dev` instead
+    #[arg(long)]
+    edits: bool,
     /// Measure the mixed load of a shop instead
     #[arg(long)]
     shop: bool,
@@ -258,6 +262,7 @@ async fn measure(
     }
     let (results, name) = match arguments {
         Arguments { web: true, .. } => (web::all(settings).await?, Some("web")),
+        Arguments { edits: true, .. } => (edits::all(settings).await?, Some("edits")),
         Arguments { shop: true, .. } => (shop::all(settings).await?, Some("shop")),
         Arguments { growth: true, .. } => (growth::all(settings).await?, Some("growth")),
         Arguments { dumps: true, .. } => (dumps::all(settings).await?, None),
