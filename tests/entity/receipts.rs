@@ -1,6 +1,7 @@
 //! Idempotency keys.
 
 use serde_json::json;
+use stead_common::{CallChain, Repeater};
 
 use crate::node::{TestNode, cart};
 
@@ -62,4 +63,18 @@ async fn every_key_takes_effect_once_however_many_an_entity_has_when_it_is_loade
         assert_eq!(node.stored_events(&cart("ada")).await, count);
         assert!(node.entities.passivate(&cart("ada")).await);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shared_key_is_reported_if_its_receipt_names_only_a_group() {
+    let node = TestNode::with(&["rates"]).await;
+    let mut request = node.request("rates.v1.Shops", "Note", json!({"id": "ada"}));
+    request.idempotency_key = Some("shared".into());
+    let event = Repeater::Event { group: Repeater::group("shop/relay"), entity: 1, event: 1 };
+    request.chain = CallChain::default().repeated_by(Some(event));
+    node.send(request.clone()).await.unwrap();
+    request.chain = CallChain::of(1, ["/rates.v1.Payments/Consume".to_owned()]);
+    node.send(request.clone()).await.unwrap();
+    let output = request.service.output.newest(&Default::default(), 1, usize::MAX);
+    assert!(format!("{output:?}").contains("another group, shop/relay"), "{output:?}");
 }

@@ -9,7 +9,7 @@ use stead_common::limits::OUTBOX_LOOKS_EVERY;
 use stead_common::testing::PATIENCE;
 use stead_common::{Address, Code, Epoch, FailureOrigin, Fence, Message, Seq, Status};
 use stead_journal::{EffectId, EntityWrite, NewEffect, Store, StoredCall};
-use stead_proto::workflow::v1::{Started, StepScheduled};
+use stead_proto::workflow::v1::{Continued, Started, StepScheduled};
 use stead_registry::verification::ongoing::{VerifyOrder, VerifyPurpose};
 use stead_registry::verification::{Verifier, VerifyScope};
 use stead_registry::{Allowed, DeployRequest, Rule};
@@ -288,4 +288,24 @@ async fn of_a_step_that_outlives_its_epoch_the_second_result_counts() {
     accepted.send(Ok(Bytes::new())).unwrap();
     let (charge, _) = next().await;
     assert_eq!((&*reserve.method.name, &*charge.method.name), ("Reserve", "Charge"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_user_gets_a_later_run_that_has_no_stored_starter() {
+    let node = TestNode::with(&["sagas"]).await;
+    let mut start =
+        node.request("sagas.v1.Sagas", "Start", json!({"id": "w", "orders": ["signal"]}));
+    let started = Started { input: start.payload.to_vec(), ..Started::default() };
+    let events = vec![
+        Message::new("stead.workflow.v1.Continued", Continued { run: 1 }.encode_to_vec()),
+        Message::new("stead.workflow.v1.Started", started.encode_to_vec()),
+    ];
+    let address = Address::new("saga", "w");
+    let fence = Fence { shard: node.journal.owned_shards().shard_of(&address), epoch: Epoch(0) };
+    let write = EntityWrite { events, ..EntityWrite::new(address, fence, Seq::ZERO, 1) };
+    node.journal.append(write).wait().await.unwrap();
+
+    assert_eq!(node.send(start.clone()).await.unwrap()["run"], 1);
+    start.metadata.push(("stead-claim-sub".into(), "bob".into()));
+    assert_eq!(node.send(start).await.unwrap_err().code, Code::AlreadyExists);
 }

@@ -130,6 +130,18 @@ impl MethodLimit {
         let hash = Sha256::digest(format!("{}\0{value}", self.declared.name));
         LimitKey(hash.iter().take(8).fold(0, |key, byte| key << 8 | u64::from(*byte)))
     }
+
+    /// A warning for a concurrency on a START method, whose call ends as soon as the workflow has begun.
+    pub fn idle_concurrency(&self, method: &MethodDescriptor) -> Option<String> {
+        let is_start = descriptor::workflow_role(method) == descriptor::WorkflowRole::Start;
+        (is_start && self.declared.concurrency.is_some()).then(|| {
+            format!(
+                "the concurrency of {} limits its calls, but not the workflows that are running; declare it on the \
+                 methods that their steps call",
+                self.declared.name
+            )
+        })
+    }
 }
 
 /// Names a method whose calls are not one command each.

@@ -440,3 +440,19 @@ async fn the_clock_of_a_test_host_moves_while_a_step_waits() {
     drop(stdin);
     process.wait().await.expect("it ends");
 }
+
+#[tokio::test]
+async fn a_workflow_shows_the_compensation_that_an_erasure_has_dropped() {
+    let host = &Host::with_guest(GUEST).await;
+    set_gate(host, "undo-charge", true).await;
+    start(host, "a", &["pass charge", "fail"]).await;
+    lists(host, "", "a:stuck").await;
+    host.admin.post("/v1/entities/gate/undo-charge:erase", &json!({})).await.ok();
+    set_gate(host, "undo-charge", true).await;
+    workflows(host, "retry saga/a").await.ok();
+    lists(host, "", "a:failed").await;
+    dropped(host, "compensation", "erasure", 1).await;
+    let shown = host.admin.get("/v1/workflows/saga/a").await.ok();
+    assert_eq!(shown["workflow"]["dropped"], "1 compensation \"charge\"");
+    assert_eq!(shown["steps"][1]["error"], "its target was erased");
+}

@@ -52,7 +52,11 @@ async fn a_guest_that_traps_over_an_event_holds_up_that_entity_alone() {
     // A reset gives up the failing event, and the one behind it.
     let behind = async || consumer(&model.host, "tck-model/tck").await["behind"].clone();
     becomes("the unread events", json!(0), behind).await;
-    model.host.stead(&["consumers", "reset", "tck-model/tck", "--from", "now", "--yes"]).await.ok();
+    let listed = model.host.stead(&["consumers", "list"]).await.ok().stderr;
+    assert!(!listed.contains("\\n"), "{listed}");
+    let reset = ["consumers", "reset", "tck-model/tck", "--from", "now", "--yes"];
+    let said = model.host.stead(&reset).await.ok().stderr;
+    assert!(said.contains("gives up: 2"), "{said}");
     assert_eq!(model.host.metric("stead_dropped_work_total").await, 2.0);
 }
 

@@ -179,3 +179,12 @@ async fn a_terminated_workflow_shows_the_compensations_that_had_not_begun() {
     let shown = host.stead(&["workflows", "show", "Dinners", "spoilt"]).await.ok().stdout;
     assert!(shown.contains("1 compensation that had not begun"), "{shown}");
 }
+
+#[tokio::test]
+async fn a_deploy_warns_that_a_concurrency_does_not_bound_running_workflows() {
+    let (host, provider) = start().await;
+    // The encoded option becomes `rate: "1/d" concurrency: 1`.
+    let module = files::renamed(GUEST, "\x051/17h", "\x031/d\x10\x01");
+    let said = provider.deploy(&host, module.path()).await.ok().stderr;
+    assert!(said.contains("not the workflows that are running"), "{said}");
+}
