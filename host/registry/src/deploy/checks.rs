@@ -121,6 +121,10 @@ pub async fn check_deploy(
     let methods = new.iter().flat_map(|new| &new.services).flat_map(|it| it.methods.values());
     let bodyless = methods.clone().flat_map(|method| bodyless_routes::warnings(&method.descriptor));
     warnings.extend(bodyless.take(FAULTS_TOLD_MAX));
+    for method in methods.clone() {
+        let Some(limit) = &method.limit else { continue };
+        warnings.extend(limit.idle_concurrency(&method.descriptor));
+    }
     let unfed = methods.clone().filter(|method| method.consume().is_none());
     let ignored = unfed.filter_map(|method| consume::ignored_option(&method.descriptor));
     warnings.extend(ignored.take(FAULTS_TOLD_MAX));
