@@ -238,3 +238,20 @@ async fn the_configuration_in_deploy_does_not_open_an_admin_port_without_a_token
     let refused = stead(&["revisions", "--admin-url", &url]).await;
     assert!(refused.stderr.contains("may not be called as"), "{refused:?}");
 }
+
+#[tokio::test]
+async fn the_configuration_in_deploy_carries_the_largest_messages_of_a_handler() {
+    let host = Host::with_guest("interop").await;
+    let certificates = Certificates::new();
+    let nginx = as_deployed(&host, &certificates).await;
+    let client = nginx.client(1);
+    let post = async |path: &str, bytes: usize| {
+        client.send(Method::POST, path, "text/plain", "x".repeat(bytes)).await
+    };
+    let bytes = (64 << 10) - ["content-type", "text/plain", "a"].concat().len();
+    assert_eq!(post("/web/header?a", bytes).await.header("a").map(str::len), Some(bytes));
+    assert_eq!(post("/web/header?a", bytes + 1).await.status, 500);
+    assert_eq!(post("/web/count", 16 << 20).await.text(), "16777216");
+    let cookie = "x".repeat(15 << 10);
+    assert!(client.with_header("cookie", &cookie).get("/web").await.text().contains(&cookie));
+}
