@@ -11,6 +11,7 @@ use crate::exchange::Exchange;
 use crate::incoming::RequestContent;
 use crate::limits;
 use crate::protocol::Codec;
+use crate::representation::usable_encodings;
 use crate::route::Endpoint;
 use crate::{error, query, stream};
 use stead_codec::compression;
@@ -34,7 +35,11 @@ pub async fn post(
         return answer.unwrap_or_else(|status| error::json(&status));
     }
     let result = called(exchange, endpoint, codec, body).await;
-    answer(result, codec, exchange.head.accept_encoding)
+    answer(
+        result,
+        codec,
+        usable_encodings(exchange.head.accept_encoding, &exchange.answer_metadata),
+    )
 }
 
 async fn called(
@@ -91,8 +96,13 @@ pub async fn get(exchange: &mut Exchange<'_>, endpoint: &Endpoint) -> Response<B
     };
     let result = result.await;
     let known = tag.as_ref().and_then(|tag| tag.not_modified(&exchange.parts.headers));
-    let mut response =
-        known.unwrap_or_else(|| answer(result, codec, exchange.head.accept_encoding));
+    let mut response = known.unwrap_or_else(|| {
+        answer(
+            result,
+            codec,
+            usable_encodings(exchange.head.accept_encoding, &exchange.answer_metadata),
+        )
+    });
     if let Some(tag) = tag {
         tag.describe(response.headers_mut());
     }

@@ -1,11 +1,10 @@
 //! Answers of cacheable methods to GET have an `ETag`, and are not sent again to who has them.
 
-use http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH};
+use http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH, VARY};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::body::Body;
-use crate::head;
 use crate::route::{Callee, Endpoint};
 
 /// Identifies an answer among those of one URL.
@@ -53,19 +52,29 @@ impl AnswerTag {
 
 /// Whether the client says that it has the response with this tag.
 pub fn is_known(tag: &HeaderValue, request: &HeaderMap) -> bool {
-    let tag = tag.to_str().ok().map(opaque);
-    head::items(request, IF_NONE_MATCH).any(|known| known == "*" || Some(opaque(known)) == tag)
+    request.get_all(IF_NONE_MATCH).iter().any(|line| {
+        // A tag may contain a comma.
+        let mut is_quoted = false;
+        let tags = line.as_bytes().split(|byte| {
+            is_quoted ^= *byte == b'"';
+            *byte == b',' && !is_quoted
+        });
+        tags.map(opaque).any(|known| known == b"*" || known == opaque(tag.as_bytes()))
+    })
 }
 
 pub fn unchanged() -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NOT_MODIFIED;
+    // The client's copy may be compressed.
+    response.headers_mut().insert(VARY, const { HeaderValue::from_static("accept-encoding") });
     response
 }
 
 /// Without the mark of weak tags.
-fn opaque(tag: &str) -> &str {
-    tag.strip_prefix("W/").unwrap_or(tag)
+fn opaque(tag: &[u8]) -> &[u8] {
+    let tag = tag.trim_ascii();
+    tag.strip_prefix(b"W/").unwrap_or(tag)
 }
 
 #[cfg(test)]
@@ -83,7 +92,7 @@ mod tests {
         for known in ["W/\"1\"", "\"1\"", "\"0\", W/\"1\"", "*"] {
             assert_eq!(status(known), Some(304), "{known}");
         }
-        for other in ["\"2\"", "W/\"11\"", ""] {
+        for other in ["\"2\"", "W/\"11\"", "\"0,*,2\"", ""] {
             assert_eq!(status(other), None, "{other}");
         }
     }

@@ -15,6 +15,7 @@ use crate::body::Body;
 use crate::etag::{self, AnswerTag};
 use crate::exchange::Exchange;
 use crate::incoming::RequestContent;
+use crate::representation::usable_encodings;
 use crate::route::{Binding, Endpoint, RequestBody, is_http_body, is_http_body_field};
 use crate::{
     answer_metadata, connect, durable_stream, error, ignored_body, location, query, raw_body,
@@ -413,7 +414,11 @@ fn to_response(
         }),
     };
     let mut response = match json {
-        Some(json) => connect::ok(json, error::JSON, exchange.head.accept_encoding),
+        Some(json) => connect::ok(
+            json,
+            error::JSON,
+            usable_encodings(exchange.head.accept_encoding, &exchange.answer_metadata),
+        ),
         None => Response::new(Body::empty()),
     };
     *response.status_mut() = status;

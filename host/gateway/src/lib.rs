@@ -48,6 +48,7 @@ mod ignored_body;
 mod location;
 mod query;
 mod raw_body;
+mod representation;
 
 mod journal_pages;
 mod mounts;

@@ -128,6 +128,10 @@ pub const UPLOAD_STREAMED_AFTER: Duration = Duration::from_millis(100);
 /// The host waits so long for a body, and a second more for each so many bytes of it.
 pub const UPLOAD_PATIENCE: Duration = Duration::from_secs(10);
 pub const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 1_024;
+/// The SDKs stream a larger response, so the host does not compress it.
+pub const HANDLER_WHOLE_RESPONSE_BYTES_MAX: usize = MIB;
+/// The preflights of one address that a handler may take for ordinary requests, if it limits only all clients together.
+pub const MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX: u32 = 10;
 
 // Rates for each caller or address.
 /// The clients that have a count of their own, in all declared rates together.

@@ -1,10 +1,9 @@
 //! Replies that are sent as they are: `google.api.HttpBody`, and `google.rpc.HttpResponse` with `raw_response`.
 
 use bytes::Bytes;
-use http::header::{
-    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG, VARY,
-};
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, ETAG, VARY};
 use http::request::Parts;
+use http::response::Parts as ResponseParts;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
 use prost::Message as _;
 use stead_proto::google::api::HttpBody;
@@ -13,7 +12,10 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::answer_metadata::{self, Slot};
 use crate::body::Body;
 use crate::etag::{self, AnswerTag};
-use crate::limits::{COMPRESS_BYTES_MIN, HEADER_BYTES_MAX, HEADERS_MAX};
+use crate::limits::{
+    COMPRESS_BYTES_MIN, HANDLER_WHOLE_RESPONSE_BYTES_MAX, HEADER_BYTES_MAX, HEADERS_MAX,
+};
+use crate::representation::Representation;
 use stead_codec::compression;
 use stead_common::{Code, Status, text};
 use stead_wasm::AnswerMetadata;
@@ -102,30 +104,28 @@ pub fn transfer(
     own: &Slot,
 ) -> Response<Body> {
     let (mut head, mut body) = response.into_parts();
-    let names = [CONTENT_TYPE, CACHE_CONTROL, ETAG, ACCEPT_RANGES];
-    let [kind, caching, mut tag, ranges] = names.map(|name| {
+    let [kind, mut tag] = [CONTENT_TYPE, ETAG].map(|name| {
         head.headers.get(&name).cloned().or_else(|| answer_metadata::header(own, &name))
     });
-    let [kind, caching] =
-        [&kind, &caching].map(|it| it.as_ref().and_then(|it| it.to_str().ok()).unwrap_or_default());
+    let kind = kind.as_ref().and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+    let Representation { is_fixed, is_never_stored } = Representation::of(&head.headers, own);
     let may_compress = body.len() >= COMPRESS_BYTES_MIN
         && is_compressible(kind)
-        && !caching.contains("no-transform")
-        && !head.headers.contains_key(CONTENT_ENCODING)
-        // A client that resumes would append a range of the plain bytes to compressed ones.
-        && ranges.is_none_or(|unit| unit == "none")
+        && !is_fixed
         && head.status != StatusCode::PARTIAL_CONTENT;
-    if may_compress {
+    // A cache replaces the `vary` of its compressed copy with that of a 304.
+    let may_renew_compressed = head.status == StatusCode::NOT_MODIFIED && !is_fixed;
+    if may_compress || may_renew_compressed {
         head.headers.append(VARY, HeaderValue::from_static("accept-encoding"));
     }
     if head.status == StatusCode::OK && matches!(request.method, Method::GET | Method::HEAD) {
-        if tag.is_none() && !body.is_empty() && !caching.contains("no-store") {
+        if tag.is_none() && !body.is_empty() && !is_never_stored {
             let hash = xxh3_64_with_seed(&body, xxh3_64(kind.as_bytes()));
             tag = AnswerTag::of_hash(hash).map(AnswerTag::into_value);
             head.headers.extend(tag.clone().map(|tag| (ETAG, tag)));
         }
         if tag.is_some_and(|tag| etag::is_known(&tag, &request.headers)) {
-            head.status = StatusCode::NOT_MODIFIED;
+            make_not_modified(&mut head);
             return Response::from_parts(head, Body::empty());
         }
     }
@@ -140,6 +140,37 @@ pub fn transfer(
     Response::from_parts(head, Body::full(body))
 }
 
+/// Fits a response to HEAD, whose body the handler has left out, to what [`transfer`] makes of the response to GET.
+pub fn describe_get(head: &mut ResponseParts, request: &Parts, accept_encoding: Option<&str>) {
+    let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
+    let length = text(CONTENT_LENGTH).and_then(|length| length.parse::<usize>().ok());
+    let compressed_lengths = COMPRESS_BYTES_MIN..=HANDLER_WHOLE_RESPONSE_BYTES_MAX;
+    let may_compress = length.is_none_or(|length| compressed_lengths.contains(&length))
+        && text(CONTENT_TYPE).is_some_and(is_compressible)
+        && !Representation::of(&head.headers, &None).is_fixed;
+    if may_compress {
+        head.headers.append(VARY, HeaderValue::from_static("accept-encoding"));
+        // HEAD may lack the length, but must have no other than GET (RFC 9110, 8.6).
+        if compression::accepts_gzip(accept_encoding) {
+            head.headers.remove(CONTENT_LENGTH);
+        }
+    }
+    let is_known = head.headers.get(ETAG).is_some_and(|tag| etag::is_known(tag, &request.headers));
+    if head.status == StatusCode::OK && is_known {
+        make_not_modified(head);
+    }
+}
+
+/// A cache copies the headers of a 304 to its stored response, which may have another encoding.
+fn make_not_modified(head: &mut ResponseParts) {
+    head.status = StatusCode::NOT_MODIFIED;
+    for name in
+        ["content-type", "content-length", "content-encoding", "content-digest", "content-md5"]
+    {
+        head.headers.remove(name);
+    }
+}
+
 /// Most other types are compressed already.
 fn is_compressible(content_type: &str) -> bool {
     let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
@@ -151,15 +182,49 @@ fn is_compressible(content_type: &str) -> bool {
 mod tests {
     use super::*;
 
+    fn page(name: &str, value: &str) -> Response<Bytes> {
+        let response = Response::builder()
+            .header(CONTENT_TYPE, "text/plain")
+            .header("cache-control", "public");
+        response.header(name, value).body(Bytes::from(vec![b'a'; 10_000])).unwrap()
+    }
+
     #[test]
-    fn a_body_of_which_ranges_are_served_is_not_compressed() {
+    fn a_body_whose_exact_bytes_a_header_describes_is_not_compressed() {
         let (request, ()) = http::Request::new(()).into_parts();
-        for (unit, is_compressed) in [("none", true), ("bytes", false)] {
-            let response = Response::builder().header(CONTENT_TYPE, "text/plain");
-            let response =
-                response.header(ACCEPT_RANGES, unit).body(Bytes::from(vec![b'a'; 10_000]));
-            let sent = transfer(response.unwrap(), &request, Some("gzip"), &None);
-            assert_eq!(sent.headers().contains_key(CONTENT_ENCODING), is_compressed, "{unit}");
+        for (name, value, is_compressed) in [
+            ("accept-ranges", "none", true),
+            ("accept-ranges", "bytes", false),
+            ("etag", "W/\"1\"", true),
+            ("etag", "\"1\"", false),
+            ("cache-control", "max-age=1, No-Transform", false),
+            ("content-digest", "sha-256=:AA==:", false),
+            ("repr-digest", "sha-256=:AA==:", false),
+        ] {
+            let sent = transfer(page(name, value), &request, Some("gzip"), &None);
+            assert_eq!(
+                sent.headers().contains_key(CONTENT_ENCODING),
+                is_compressed,
+                "{name}: {value}"
+            );
         }
+    }
+
+    #[test]
+    fn responses_without_a_body_agree_with_the_compressed_one() {
+        let (mut request, ()) = http::Request::new(()).into_parts();
+        for (encodings, has_length) in [(None, true), (Some("gzip"), false)] {
+            let (mut head, _) = page("content-length", "10000").into_parts();
+            describe_get(&mut head, &request, encodings);
+            assert_eq!(head.headers.contains_key(CONTENT_LENGTH), has_length);
+            assert_eq!(head.headers[VARY], "accept-encoding");
+        }
+        let own = Response::builder().status(304).body(Bytes::new()).unwrap();
+        assert_eq!(transfer(own, &request, None, &None).headers()[VARY], "accept-encoding");
+
+        request.headers.insert("if-none-match", HeaderValue::from_static("*"));
+        let known = transfer(page("content-encoding", "br"), &request, None, &None);
+        assert_eq!(known.status(), 304);
+        assert!(!known.headers().contains_key(CONTENT_ENCODING));
     }
 }

@@ -105,10 +105,9 @@ async fn a_raw_response_is_checked_compressed_and_not_sent_twice() {
     {
         let browser = client.with_header("if-none-match", tag);
         assert_eq!(head(&browser.get(path).await, "etag"), (304, Some(tag)));
-        assert_eq!(
-            head(&browser.get(&format!("{path}2")).await, "vary"),
-            (200, Some("accept-encoding"))
-        );
+        // A response with a strong tag is never compressed.
+        let vary = tag.starts_with("W/").then_some("accept-encoding");
+        assert_eq!(head(&browser.get(&format!("{path}2")).await, "vary"), (200, vary));
     }
 }
 
