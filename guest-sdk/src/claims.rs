@@ -14,7 +14,7 @@ use crate::web::messages::UserCall;
 pub(crate) const CALL_AS: (&str, &str) = ("stead.Host", "CallAs");
 
 /// What a token would say of a user: `Claims::from("ada").with("roles", "staff")`. The default has no claim, as
-/// for a visitor who has not signed in.
+/// for a visitor who has not signed in. Other claims than `sub` do not make a visitor a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Claims(Vec<(String, String)>);
 

@@ -328,6 +328,13 @@ impl Host for FakeHost {
 
     fn call(&mut self, call: UntypedCall) -> Result<Vec<u8>, Rejection> {
         let (call, user) = unwrapped(call);
+        // `Claims` escapes the quotes within a text, so only the claim itself can match.
+        let names_nobody =
+            |claims: &String| claims.contains(r#""sub":"""#) || claims.contains(r#""sub":["#);
+        if user.as_ref().is_some_and(names_nobody) {
+            let text = "the claim sub is empty or repeated; leave it out for a visitor who has not signed in";
+            return Err(Rejection::new(Code::Internal, text));
+        }
         self.users.extend(user);
         self.fakes.call(&call).unwrap_or_else(|| {
             let text = format!("nothing answers {}", target(&call));

@@ -47,6 +47,11 @@ impl HandlerType {
         self.setting("cross-site-forms", are_allowed)
     }
 
+    /// Names the claim that stands for `sub` in `call_as`, such as `user_id`.
+    pub fn user_claim(self, claim: &str) -> Self {
+        self.setting("user-claim", claim)
+    }
+
     /// Adds a rate, such as `10/min`, for each address of a client. Further requests get 429.
     pub fn rate_per_address(mut self, rate: &str) -> Self {
         self.limit.push(("perAddress".into(), rate.into()));

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use crate::limits::{
     CLIENT_COUNT_STEPS, CLIENT_COUNTS_MAX, CLIENT_COUNTS_SHARED_MAX, CLIENT_COUNTS_SWEPT_EVERY_MS,
+    MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX,
 };
 use stead_common::telemetry::{LimitLabels, Metrics};
 use stead_common::{CLAIM, Status, clock};
@@ -20,6 +21,14 @@ use stead_registry::{CallRate, ClientKind, ClientLimit};
 pub struct ClientRates {
     metrics: Metrics,
     counts: Mutex<ClientCounts>,
+}
+
+/// A preflight at a handler with a limit. It uses up none of that limit. But a handler that ignores the method would do its
+/// work without any limit, so such preflights have a count of their own, which this joins when it is dropped.
+pub struct PendingPreflight<'a> {
+    rates: &'a ClientRates,
+    limits: Vec<ClientLimit>,
+    address: IpAddr,
 }
 
 #[derive(Default)]
@@ -56,6 +65,40 @@ impl ClientRates {
         };
         let caller = claim("sub").map(|subject| (claim("iss").unwrap_or_default(), subject));
         let refusal = self.counts.lock().count(limits, caller, address, clock::unix_ms());
+        self.refuse(refusal)
+    }
+
+    pub fn admit_preflight(
+        &self,
+        handler: &str,
+        limits: &[ClientLimit],
+        address: IpAddr,
+    ) -> Result<PendingPreflight<'_>, Status> {
+        let limit_of = |rate| ClientLimit {
+            name: format!("{handler}/OPTIONS").into(),
+            per: ClientKind::Address,
+            rate,
+        };
+        let mut limits: Vec<_> = limits
+            .iter()
+            .map(|limit| ClientLimit { per: limit.per, ..limit_of(limit.rate) })
+            .collect();
+        if limits.is_empty() {
+            limits.push(limit_of(CallRate {
+                calls: MISTAKEN_PREFLIGHTS_PER_MINUTE_MAX,
+                period_ms: 60_000,
+            }));
+        }
+        let mut counts = self.counts.lock();
+        let keyed: Vec<_> =
+            limits.iter().map(|limit| (limit, counts.keys(limit, None, address))).collect();
+        let refusal = counts.refusal(&keyed, clock::unix_ms());
+        drop(counts);
+        self.refuse(refusal)?;
+        Ok(PendingPreflight { rates: self, limits, address })
+    }
+
+    fn refuse(&self, refusal: Option<(&ClientLimit, u64)>) -> Result<(), Status> {
         let Some((ClientLimit { name, per, rate }, wait_ms)) = refusal else { return Ok(()) };
         self.metrics.limit_deferred.get_or_create(&LimitLabels { limit: name.clone() }).inc();
         let (per, seconds) = (per.name(), wait_ms.div_ceil(1_000));
@@ -63,6 +106,19 @@ impl ClientRates {
             "{name} is at its limit ({rate} for each {per}), and has not run; try again in {seconds} s"
         );
         Err(Status::wait(sentence, Duration::from_millis(wait_ms)))
+    }
+}
+
+impl PendingPreflight<'_> {
+    /// The handler has responded as to a preflight.
+    pub fn waive(mut self) {
+        self.limits.clear();
+    }
+}
+
+impl Drop for PendingPreflight<'_> {
+    fn drop(&mut self) {
+        self.rates.counts.lock().count(&self.limits, None, self.address, clock::unix_ms());
     }
 }
 
@@ -77,11 +133,7 @@ impl ClientCounts {
     ) -> Option<(&'a ClientLimit, u64)> {
         self.sweep(now_ms);
         let keyed: Vec<_> = limits.iter().map(|it| (it, self.keys(it, caller, address))).collect();
-        let waits = keyed.iter().filter_map(|(limit, [own, shared])| {
-            let calls = self.own.get_mut(own).or(self.shared.get_mut(shared))?;
-            Some((*limit, calls.wait_ms(limit.rate, now_ms)?))
-        });
-        if let Some(refusal) = waits.max_by_key(|(_, wait_ms)| *wait_ms) {
+        if let Some(refusal) = self.refusal(&keyed, now_ms) {
             return Some(refusal);
         }
         for (limit, [own, shared]) in keyed {
@@ -95,6 +147,18 @@ impl ClientCounts {
             calls.add(limit.rate, now_ms);
         }
         None
+    }
+
+    fn refusal<'a>(
+        &mut self,
+        keyed: &[(&'a ClientLimit, [u64; 2])],
+        now_ms: u64,
+    ) -> Option<(&'a ClientLimit, u64)> {
+        let waits = keyed.iter().filter_map(|(limit, [own, shared])| {
+            let calls = self.own.get_mut(own).or(self.shared.get_mut(shared))?;
+            Some((*limit, calls.wait_ms(limit.rate, now_ms)?))
+        });
+        waits.max_by_key(|(_, wait_ms)| *wait_ms)
     }
 
     /// The keys of the client's own count, and of the one that it shares. A deploy that changes only the number of calls keeps them.

@@ -48,6 +48,18 @@ impl AllowedHosts {
         matches!(self, Self::Local(names) if names.iter().any(|it| it.eq_ignore_ascii_case(name)))
     }
 
+    /// The name that a handler sees in place of `host`, if names are listed and this is none of them. An IP address is
+    /// harmless to the port, and probes use one, but in a link it may lead to a client's own server.
+    pub fn stand_in_for(&self, host: &str) -> Option<&str> {
+        let Self::Local(names) = self else { return None };
+        let first = names.first()?;
+        let name = match host.rsplit_once(':') {
+            Some((name, port)) if port.parse::<u16>().is_ok() => name,
+            _ => host,
+        };
+        if self.lists(name.trim_end_matches('.')) { None } else { Some(first) }
+    }
+
     pub fn check(&self, host: &str) -> Result<(), Status> {
         if matches!(self, Self::Any) || self.allows(name_of(host)) {
             return Ok(());
@@ -150,25 +162,51 @@ pub fn withhold_cookies<B>(hosts: &AllowedHosts, cors: &Cors, request: &mut Requ
     }
 }
 
-/// Checks a request for an HTTP handler or a static folder. A site may be linked and embedded, and answers preflights itself. That
-/// leaves the requests which change something, and which a browser sends with its cookies without asking.
+/// The sender of a request for an HTTP handler or a static folder. A site may be linked and embedded, and answers preflights
+/// itself. That leaves the requests which change something, and which a browser sends with its cookies without asking.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SiteSender {
+    /// A program, one of the site's own pages, or a page whose origin the host's settings name.
+    Trusted,
+    OtherPage,
+    /// Another page, with a POST that may have had no preflight.
+    OtherForm,
+}
+
 pub fn check_for_site<B>(
     hosts: &AllowedHosts,
     cors: Option<&Cors>,
     request: &Request<B>,
-    guards_forms: bool,
-) -> Result<(), Status> {
+) -> Result<SiteSender, Status> {
     host(request).map_or(Ok(()), |host| hosts.check(host))?;
-    let is_form = request.method() == Method::POST && !needs_preflight(request.headers());
-    if guards_forms && is_form && is_of_stranger(hosts, cors, request) {
-        return Err(Status::permission_denied(
-            "pages of another origin may not post forms to this handler; give the handler the option for cross-site \
-             forms, or name the origin in --cors-allowed-origins",
-        ));
+    if !is_of_stranger(hosts, cors, request) {
+        return Ok(SiteSender::Trusted);
     }
-    Ok(())
+    let is_form = request.method() == Method::POST && !needs_preflight(request.headers());
+    Ok(if is_form { SiteSender::OtherForm } else { SiteSender::OtherPage })
 }
 
+pub fn refusal_of_form(headers: &HeaderMap) -> Status {
+    let is_hidden = headers.get(ORIGIN).is_some_and(|origin| origin == "null");
+    if is_hidden && !headers.contains_key(SEC_FETCH_SITE) {
+        return Status::permission_denied(
+            "the browser hides the origin of this form, so it may be another site's; if the page has `referrer-policy: \
+             no-referrer`, change that to `same-origin`, or serve the page over HTTPS",
+        );
+    }
+    Status::permission_denied(
+        "pages of another origin may not post forms to this handler; for a script, name the origin in the handler's CORS, \
+         and allow credentials if it sends cookies; for any form, give the handler the option for cross-site forms, or name \
+         the origin in --cors-allowed-origins",
+    )
+}
+
+/// Whether CORS may apply to a request. Over plain HTTP, browsers do not tell.
+pub fn may_be_of_script(headers: &HeaderMap) -> bool {
+    headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode == "cors")
+}
+
+/// Other headers prove no preflight, because a proxy may have added them.
 fn needs_preflight(headers: &HeaderMap) -> bool {
     let begins = |text: &str, word: &str| {
         text.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
@@ -185,7 +223,7 @@ fn needs_preflight(headers: &HeaderMap) -> bool {
         "application/csp-report",
     ];
     let credentials = headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok());
-    headers.get(SEC_FETCH_MODE).is_none_or(|mode| mode == "cors")
+    may_be_of_script(headers)
         && (is_other(media_type(headers), &types)
             || is_other(credentials, &["basic", "digest", "negotiate", "ntlm"]))
 }
@@ -338,8 +376,8 @@ mod tests {
         ] {
             let request = Request::builder().method(method).header("origin", "http://evil.example");
             let request = request.header(name, value).body(()).unwrap();
-            let check = |guards| check_for_site(&AllowedHosts::Any, any.as_ref(), &request, guards);
-            assert_eq!((check(true).is_ok(), check(false).is_ok()), (passes, true), "{request:?}");
+            let sender = check_for_site(&AllowedHosts::Any, any.as_ref(), &request).unwrap();
+            assert_eq!(sender != SiteSender::OtherForm, passes, "{request:?}");
         }
     }
 

@@ -1,5 +1,6 @@
 //! Requests for HTTP handlers and static files. They get what no method of a service takes.
 
+mod preflight;
 mod request_head;
 mod upload;
 
@@ -9,11 +10,11 @@ use futures_util::TryStreamExt as _;
 use futures_util::future::BoxFuture;
 use http::header::{
     ACCEPT_ENCODING, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION,
-    CONTENT_LENGTH, ORIGIN, SEC_WEBSOCKET_KEY,
+    CACHE_CONTROL, CONTENT_LENGTH, ORIGIN, SEC_WEBSOCKET_KEY, SET_COOKIE,
 };
 use http::request::Parts;
 use http::{HeaderValue, Method, Request as HttpRequest, Response, StatusCode};
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use prost::Message as _;
 use stead_proto::web::v1::HandlerRequest;
 
@@ -25,18 +26,20 @@ use crate::head::{self, X_REQUEST_ID};
 use crate::incoming::RequestContent;
 use crate::limits;
 use crate::mounts::{Mount, MountedHandler};
+use crate::pages::SiteSender;
 use crate::protocol::Protocol;
 use crate::remote::RemoteEnd;
 use crate::route::{Binding, Callee, Routes};
 use crate::server::Edge;
 use crate::stream::keep_alive;
+use crate::web::preflight::OriginGrant;
 use crate::web::upload::RequestUpload;
 use crate::{
     answer_metadata, error, exchange, pages, raw_body, static_files, template, write_tokens,
 };
 use stead_common::telemetry::HttpLabels;
 use stead_common::{Status, clock, text};
-use stead_runtime::action::HandlerBody;
+use stead_runtime::action::{HandlerBody, HandlerVisit, Input};
 use stead_runtime::request::{KnownWrites, Request, SentBy};
 
 /// A request on its way through a mount.
@@ -53,6 +56,8 @@ struct WebExchange<'a> {
     writes: Option<Arc<KnownWrites>>,
     /// Headers for an error that the handler passes on.
     of_error: answer_metadata::Slot,
+    /// The handler's permission for the calling page, if the host has asked for it.
+    grant: Option<OriginGrant>,
 }
 
 /// None if the request is for a method or for the host, or lies under no prefix.
@@ -107,15 +112,13 @@ pub fn serve<'a>(
     request: HttpRequest<RequestContent>,
 ) -> BoxFuture<'a, Response<Body>> {
     Box::pin(async move {
-        let guards_forms =
-            mount.handler.as_ref().is_some_and(|it| !it.settings.takes_cross_site_forms);
         let admitted = head::check_host(&request).and_then(|()| {
-            pages::check_for_site(&edge.options.hosts, edge.cors.as_ref(), &request, guards_forms)
+            pages::check_for_site(&edge.options.hosts, edge.cors.as_ref(), &request)
         });
         let (parts, body) = request.into_parts();
         let mut exchange = WebExchange::begin(edge, remote, &parts, mount);
         let mut served = match admitted {
-            Ok(()) => exchange.respond(routes, mount, body).await,
+            Ok(sender) => exchange.respond(routes, mount, sender, body).await,
             Err(status) => Err(status),
         };
         if let Ok(response) = served {
@@ -154,6 +157,7 @@ impl<'a> WebExchange<'a> {
             logged,
             writes: None,
             of_error: None,
+            grant: None,
         }
     }
 
@@ -161,6 +165,7 @@ impl<'a> WebExchange<'a> {
         &mut self,
         routes: &Routes,
         mount: &Mount,
+        sender: SiteSender,
         body: RequestContent,
     ) -> Result<Response<Body>, Status> {
         let (parts, path) = (self.parts, self.parts.uri.path());
@@ -177,11 +182,60 @@ impl<'a> WebExchange<'a> {
         };
         self.writes = routes.with_views.then(|| write_tokens::read(&parts.headers));
         self.of_error = routes.with_answer_metadata.then(Arc::default);
-        let response = Box::pin(self.call(handler, body)).await?;
-        Ok((response.status() == StatusCode::NOT_FOUND)
-            .then(fallback)
-            .flatten()
-            .unwrap_or(response))
+        if sender == SiteSender::OtherForm && !handler.settings.takes_cross_site_forms {
+            self.grant = Box::pin(self.ask_for_grant(handler)).await;
+            if !self.grant.as_ref().is_some_and(|grant| grant.admits_form(&parts.headers)) {
+                return Err(pages::refusal_of_form(&parts.headers));
+            }
+        }
+        let called = Box::pin(self.call(handler, body)).await;
+        // A handler that has failed, or has no room, gets no further request.
+        let is_refused = called.as_ref().is_err_and(|status| status.http_status() < 500);
+        if is_refused && sender != SiteSender::Trusted && self.grant.is_none() {
+            self.grant = Box::pin(self.ask_for_grant(handler)).await;
+        }
+        let response = called?;
+        if response.status() == StatusCode::NOT_FOUND
+            && let Some(mut page) = fallback()
+        {
+            keep_cookies(&response, &mut page);
+            return Ok(page);
+        }
+        Ok(response)
+    }
+
+    async fn ask_for_grant(&mut self, handler: &MountedHandler) -> Option<OriginGrant> {
+        let parts = preflight::before(self.parts)?;
+        let response = self.call_with_preflight(handler, &parts).await.ok()?;
+        OriginGrant::of(&response, &parts.headers)
+    }
+
+    async fn call_with_preflight(
+        &mut self,
+        handler: &MountedHandler,
+        parts: &Parts,
+    ) -> Result<Response<Body>, Status> {
+        let Self { edge, remote, .. } = *self;
+        let MountedHandler { service, method, .. } = handler;
+        let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts)?;
+        let address = remote.client_address(&parts.headers);
+        let limits = method.edge.as_ref().map(|options| &options.limits[..]).unwrap_or_default();
+        let is_limited = !limits.is_empty() || method.limit.is_some();
+        let pending = match edge.backend.client_rates() {
+            Some(rates) if is_limited => {
+                Some(rates.admit_preflight(service.name.as_str(), limits, address)?)
+            }
+            _ => None,
+        };
+        let visit = HandlerVisit { address, body_bytes: 0, is_head: false, is_preflight: true };
+        let request = self.request(handler, &head, self.metadata.clone());
+        let response = run_handler(edge, handler, parts, request, None, visit).await?;
+        if let Some(pending) = pending
+            && preflight::is_understood(&response)
+        {
+            pending.waive();
+        }
+        Ok(response)
     }
 
     async fn call(
@@ -190,10 +244,12 @@ impl<'a> WebExchange<'a> {
         body: RequestContent,
     ) -> Result<Response<Body>, Status> {
         let Self { edge, remote, parts, .. } = *self;
-        let MountedHandler { settings, service, method } = handler;
-        let actions =
-            edge.backend.actions().ok_or_else(|| Status::internal("this port has no actions"))?;
+        if preflight::is_preflight(parts) && body.is_end_stream() {
+            return Box::pin(self.call_with_preflight(handler, parts)).await;
+        }
+        let MountedHandler { settings, method, .. } = handler;
         let head = request_head::read(parts, remote, self.scheme, &edge.options.hosts)?;
+        let address = remote.client_address(&parts.headers);
         if let Some(tokens) = &edge.options.tokens
             && parts.headers.contains_key(AUTHORIZATION)
         {
@@ -202,39 +258,35 @@ impl<'a> WebExchange<'a> {
             self.logged.name_user(&self.metadata);
         }
         if let (Some(options), Some(rates)) = (&method.edge, edge.backend.client_rates()) {
-            rates.admit(&options.limits, &self.metadata, remote.client_address(&parts.headers))?;
+            rates.admit(&options.limits, &self.metadata, address)?;
         }
         let mut held = edge.bodies.reserve();
         let (body, rest) =
             RequestUpload::begin(body, parts.version, settings.body_bytes_max, &mut held).await?;
-        let payload = HandlerRequest { body, more: rest.is_some(), ..head }.encode_to_vec();
-        let request = Request {
-            metadata: std::mem::take(&mut self.metadata),
+        let is_head = parts.method == Method::HEAD;
+        let visit = HandlerVisit { address, body_bytes: body.len(), is_head, is_preflight: false };
+        let metadata = std::mem::take(&mut self.metadata);
+        let request =
+            self.request(handler, &HandlerRequest { body, more: rest.is_some(), ..head }, metadata);
+        run_handler(edge, handler, parts, request, rest, visit).await
+    }
+
+    fn request(
+        &self,
+        handler: &MountedHandler,
+        head: &HandlerRequest,
+        metadata: Vec<(String, String)>,
+    ) -> Request {
+        let MountedHandler { service, method, .. } = handler;
+        Request {
+            metadata,
             deadline: clock::now() + limits::STREAM_DEADLINE_MAX,
             request_id: self.request_id.clone(),
             trace: self.span.trace(),
             answer_metadata: self.of_error.clone(),
             writes: self.writes.clone(),
             sent_by: SentBy::Client,
-            ..Request::new(service.clone(), method.clone(), payload.into())
-        };
-        let handled = actions.handle(settings.clone(), request, rest, parts.method == Method::HEAD);
-        let (mut head, body) = handled.await?.into_parts();
-        match body {
-            HandlerBody::Whole(bytes) => {
-                let _converting = match bytes.len() >= limits::LARGE_MESSAGE_BYTES {
-                    true => edge.conversions.for_reply(bytes.len()).await?,
-                    false => None,
-                };
-                let encodings = parts.headers.get(ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
-                Ok(raw_body::transfer(Response::from_parts(head, bytes), parts, encodings, &None))
-            }
-            HandlerBody::Streamed(pieces) => {
-                if !head.headers.contains_key(CONTENT_LENGTH) {
-                    keep_alive::pass_at_once(&mut head.headers);
-                }
-                Ok(Response::from_parts(head, Body::new(pieces.map_ok(Frame::data))))
-            }
+            ..Request::new(service.clone(), method.clone(), head.encode_to_vec().into())
         }
     }
 
@@ -246,6 +298,9 @@ impl<'a> WebExchange<'a> {
                 let mut response = error::json(&status);
                 if let Some(slot) = &self.of_error {
                     answer_metadata::write_head(slot, Protocol::Http(None), response.headers_mut());
+                }
+                if let Some(grant) = self.grant.take() {
+                    grant.decorate(response.headers_mut());
                 }
                 (response, status.message)
             }
@@ -271,5 +326,46 @@ impl<'a> WebExchange<'a> {
         self.span.responded(&response);
         self.logged.responded(response.status(), &reason);
         response
+    }
+}
+
+async fn run_handler(
+    edge: &Edge,
+    handler: &MountedHandler,
+    parts: &Parts,
+    request: Request,
+    rest: Option<Input>,
+    visit: HandlerVisit,
+) -> Result<Response<Body>, Status> {
+    let actions =
+        edge.backend.actions().ok_or_else(|| Status::internal("this port has no actions"))?;
+    let handled = actions.handle(handler.settings.clone(), request, rest, visit);
+    let (mut head, body) = handled.await?.into_parts();
+    let encodings = parts.headers.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
+    match body {
+        HandlerBody::Whole(bytes) => {
+            let _converting = if bytes.len() >= limits::LARGE_MESSAGE_BYTES {
+                edge.conversions.for_reply(bytes.len()).await?
+            } else {
+                None
+            };
+            Ok(raw_body::transfer(Response::from_parts(head, bytes), parts, encodings, &None))
+        }
+        HandlerBody::Streamed(pieces) => {
+            if visit.is_head {
+                raw_body::describe_get(&mut head, parts, encodings);
+            } else if !head.headers.contains_key(CONTENT_LENGTH) {
+                keep_alive::pass_at_once(&mut head.headers);
+            }
+            Ok(Response::from_parts(head, Body::new(pieces.map_ok(Frame::data))))
+        }
+    }
+}
+
+/// Middleware may have begun or renewed a session in the response that the fallback page replaces.
+fn keep_cookies(replaced: &Response<Body>, page: &mut Response<Body>) {
+    for cookie in replaced.headers().get_all(SET_COOKIE) {
+        page.headers_mut().append(SET_COOKIE, cookie.clone());
+        page.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
     }
 }

@@ -40,6 +40,8 @@ pub struct HttpHandler {
     /// The time until the head of a response, and for the work after its end.
     pub timeout: Duration,
     pub takes_cross_site_forms: bool,
+    /// The claim that names the user of a call that has no `sub`.
+    pub user_claim: Option<String>,
     /// The requests whose clients decide how long they keep an instance.
     pub streams: InFlight,
 }
@@ -186,6 +188,7 @@ mod tests {
             ("Web", (NEEDS, r#"{"origin": []}"#), "the setting needs is not the JSON"),
             ("Web", ("timeout-ms", "0"), "from 1 to 600000"),
             ("Web", ("cross-site-forms", "yes"), "true or false"),
+            ("Web", ("user-claim", ""), "name a claim"),
         ] {
             let found = check(name, &[setting]).err().unwrap();
             assert!(found.contains(fault), "{found}");

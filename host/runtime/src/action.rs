@@ -4,6 +4,7 @@
 //! Not here: where a call that an action makes goes ([`crate::request::Caller`]), and how a stream
 //! looks on the wire.
 
+mod address_share;
 mod caller_link;
 mod calls;
 mod effects;
@@ -24,6 +25,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+use crate::action::address_share::AddressShares;
 use crate::entity::links::LinkSlot;
 use crate::entity::{CrashReport, Entities, WeakEntities};
 use crate::limiter::MethodLimiter;
@@ -33,8 +35,8 @@ use stead_common::{InFlight, InFlightPermit, LogThrottle, Status, has_share, ran
 use stead_registry::{InHand, Registry, Service};
 
 pub(crate) use effects::name_unstarted;
-pub use handler::HandlerBody;
-pub use response_head::is_kept_from_handlers;
+pub use handler::{HandlerBody, HandlerVisit};
+pub use response_head::{is_kept_from_handlers, is_named_in};
 pub use stream::{Input, Messages, Output, Replies};
 
 /// The actions of this node. Cheap to clone.
@@ -59,6 +61,7 @@ struct Inner {
     /// By service.
     crash_warnings: LogThrottle<Arc<str>>,
     seeds: Seeds,
+    address_shares: AddressShares,
     /// Calls in hand, and effects that were started.
     in_flight: InFlight,
     draining: AtomicBool,
@@ -81,6 +84,7 @@ impl Actions {
             crashes: Mutex::default(),
             crash_warnings: LogThrottle::default(),
             seeds: Seeds::new(getrandom::u64().unwrap_or_default()),
+            address_shares: AddressShares::default(),
             in_flight: InFlight::default(),
             draining: AtomicBool::new(false),
             stop: CancellationToken::new(),

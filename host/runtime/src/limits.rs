@@ -74,6 +74,15 @@ pub const HANDLER_HEADER_BYTES_MAX: usize = 64 * KIB;
 pub const HANDLER_STREAMS_PERCENT: usize = 75;
 pub const HANDLER_STREAM_WAIT_MAX: Duration = Duration::from_secs(5);
 pub const HANDLER_STREAM_TRIED_EVERY: Duration = Duration::from_millis(50);
+/// The parts of a handler's instances, and of its streams, that one address may have.
+pub const ADDRESS_REQUESTS_PERCENT: usize = 85;
+pub const ADDRESS_STREAMS_PERCENT: usize = 75;
+/// With a body of this size, a handler that runs out of memory or time has not crashed.
+pub const HANDLER_COSTLY_BODY_BYTES_MIN: usize = 64 * KIB;
+/// The same for its stack.
+pub const HANDLER_DEEP_BODY_BYTES_MIN: usize = 2 * KIB;
+/// How long the piece that completes a `content-length` waits for the end of its stream.
+pub const HANDLER_STREAM_END_WAIT_MAX: Duration = Duration::from_secs(1);
 /// How long a handler may go on after its streamed response has lost the client.
 pub const HANDLER_STREAM_GRACE: Duration = Duration::from_secs(5);
 /// The time in which the last pieces of a failed response can leave.

@@ -211,6 +211,11 @@ pub trait HostCalls: Send {
     /// Waits, until the caller is gone at most.
     fn sleep(&mut self, duration: Duration) -> BoxFuture<'static, Result<(), CallerGone>>;
 
+    /// The bytes of its request's body that an HTTP handler has received.
+    fn body_bytes(&self) -> usize {
+        0
+    }
+
     fn gauges(&self) -> TaskGauges;
 
     /// Takes what the guest has printed since it last waited.

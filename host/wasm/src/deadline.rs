@@ -12,6 +12,7 @@
 //! - An action that has waited for the host begins again as a short call.
 //! - At the deadline, the call ends with an error. Only processor time counts: a guest is not to
 //!   blame for a busy machine.
+//! - An HTTP handler gets more time for a large body, which a framework parses in one go.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -32,6 +33,8 @@ use stead_common::clock;
 /// Measures the call that runs in a store.
 pub struct CallClock {
     pub deadline: Duration,
+    /// The bytes of its request's body that an HTTP handler has received.
+    pub body_bytes: usize,
     service: Arc<str>,
     ticks: u32,
     processor_time: Duration,
@@ -77,6 +80,7 @@ impl CallClock {
     pub fn new(deadline: Duration, service: Arc<str>, long_calls: Arc<LongCalls>) -> Self {
         Self {
             deadline: deadline.min(limits::GUEST_DEADLINE_MAX),
+            body_bytes: 0,
             service,
             ticks: 0,
             processor_time: Duration::ZERO,
@@ -131,7 +135,7 @@ impl CallClock {
         }
         let had = Duration::from_nanos(now.saturating_sub(before));
         self.processor_time += had;
-        if self.processor_time >= self.deadline {
+        if self.processor_time >= self.deadline + self.time_for_body() {
             return Err(Interrupt::Deadline);
         }
         // A thread outside of the runtime keeps no other task waiting.
@@ -153,6 +157,11 @@ impl CallClock {
             true => Ok(UpdateDeadline::YieldCustom(1, Box::pin(pause(turn, self.shared.clone())))),
             false => self.pause_on_worker(turn),
         }
+    }
+
+    fn time_for_body(&self) -> Duration {
+        let mebibytes = self.body_bytes as f64 / limits::MIB as f64;
+        limits::HANDLER_TIME_PER_BODY_MIB.mul_f64(mebibytes).min(limits::HANDLER_TIME_FOR_BODY_MAX)
     }
 
     fn pause_on_worker(&self, turn: Option<Arc<Notify>>) -> Result<UpdateDeadline, Interrupt> {

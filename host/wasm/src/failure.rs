@@ -148,6 +148,11 @@ impl Failure {
         matches!(self, Failure::Memory { .. } | Failure::Deadline { .. })
     }
 
+    pub fn is_stack_overflow(&self) -> bool {
+        let words = wasmtime::Trap::StackOverflow.to_string();
+        matches!(self, Failure::Trap { reason, .. } if reason.starts_with(&words))
+    }
+
     /// Whether the same call may succeed later, when the machine has more resources.
     pub fn may_pass(&self) -> bool {
         match self {

@@ -39,6 +39,9 @@ pub const EPOCH_TICK: Duration = Duration::from_millis(2);
 pub const EPOCH_TICKS_AFTER_CALL: usize = 3;
 /// The longest time between two ticks while no guest runs.
 pub const EPOCH_REST_MAX: Duration = Duration::from_millis(100);
+/// The processor time that an HTTP handler gets for its request's body, beyond its deadline.
+pub const HANDLER_TIME_PER_BODY_MIB: Duration = Duration::from_secs(1);
+pub const HANDLER_TIME_FOR_BODY_MAX: Duration = Duration::from_secs(16);
 pub const GUEST_STACK_BYTES: usize = 512 * KIB;
 /// The stack of a call that may wait for the host. The host's functions use what the guest leaves.
 /// Only touched pages take memory.
@@ -46,6 +49,8 @@ pub const FIBER_STACK_BYTES: usize = GUEST_STACK_BYTES + 512 * KIB;
 /// For each service of actions or views: idle instances, and calls that run at the same time.
 pub const INSTANCES_IDLE_MAX: usize = 64;
 pub const INSTANCES_AT_ONCE_MAX: usize = 1_000;
+/// One part in so many of a handler's memory is kept free of the uploads of any one address.
+pub const POOL_RESERVE_PART: usize = 4;
 /// A larger instance is reused only if it can grow as much again, and memory is not short.
 pub const IDLE_INSTANCE_BYTES_MAX: usize = 8 * MIB;
 /// A pool keeps no larger one if its idle instances would then take more.

@@ -204,6 +204,13 @@ where
         (account.budget.of_one_service() / start_bytes.load(Relaxed).max(1)).min(*at_once_max)
     }
 
+    /// Whether memory is short, and so many calls with so much data take more than the pool keeps in reserve.
+    pub fn is_crowded_by(&self, calls: usize, data_bytes: usize) -> bool {
+        let Inner { account, start_bytes, .. } = &*self.inner;
+        let reserve = account.budget.of_one_service() / limits::POOL_RESERVE_PART;
+        calls * start_bytes.load(Relaxed) + data_bytes > reserve && !account.has_room(reserve)
+    }
+
     /// How many instances wait for a call.
     pub fn idle(&self) -> usize {
         self.inner.idle.lock().len()

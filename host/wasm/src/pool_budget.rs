@@ -86,7 +86,7 @@ impl PoolAccount {
         Some(share)
     }
 
-    fn has_room(&self, bytes: usize) -> bool {
+    pub fn has_room(&self, bytes: usize) -> bool {
         self.budget.0.get().is_none_or(|limit| limit.bytes.has_room(&self.service, bytes))
     }
 

@@ -33,6 +33,7 @@ use wasmtime_wasi::p2::bindings::sockets::network::{ErrorCode, IpAddressFamily};
 use wasmtime_wasi::p2::bindings::sync::io::{poll, streams};
 use wasmtime_wasi::p2::{DynPollable, Pollable, TcpSocket, UdpSocket, subscribe};
 use wasmtime_wasi::{WasiCtx, WasiCtxView, async_trait};
+use wasmtime_wasi_http::p2::body::{HostOutgoingBody, StreamContext};
 
 use crate::failure::Interrupt;
 use crate::limits;
@@ -149,6 +150,16 @@ impl Wasi {
     /// The memory of the resources that the guest holds.
     pub fn resource_bytes(&mut self) -> usize {
         self.resources.bytes(&mut self.table)
+    }
+
+    /// Makes the readers of unfinished bodies fail. A body that is only freed looks complete to them.
+    pub fn abort_open_bodies(&mut self) {
+        for entry in self.table.iter_mut() {
+            if let Some(body) = entry.downcast_mut::<HostOutgoingBody>() {
+                let (unread, _) = HostOutgoingBody::new(StreamContext::Response, None, 1, 1);
+                std::mem::replace(body, unread).abort();
+            }
+        }
     }
 
     /// Frees all resources. The guest traps when it next uses or makes one.

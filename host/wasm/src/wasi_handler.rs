@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures_util::future::{BoxFuture, try_join};
+use futures_util::future::{BoxFuture, join};
 use futures_util::{FutureExt, StreamExt, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
@@ -50,13 +50,19 @@ pub async fn handle(
     let watcher = data.clock.watcher();
     let guest = async {
         let handler = proxy.wasi_http_incoming_handler();
-        watcher.run(handler.call_handle(&mut *store, request, outparam)).await?;
+        let handled = watcher.run(handler.call_handle(&mut *store, request, outparam)).await;
+        if handled.is_err() {
+            // The rest of a finished body may take long to leave, and needs no turn on a processor.
+            store.data_mut().clock.end();
+            store.data_mut().wasi().abort_open_bodies();
+        }
         // Otherwise the relay would wait for a response or a body that the guest has forgotten.
         store.data_mut().wasi().revoke_resources();
-        Ok::<_, wasmtime::Error>(())
+        handled
     };
-    // The guest runs to its end, whatever becomes of its response.
-    let ((), relayed) = try_join(guest, relay(response, is_head, calls).map(Ok)).await?;
+    // The guest runs to its end, whatever becomes of its response. A finished response leaves, whatever becomes of the guest.
+    let (handled, relayed) = join(guest, relay(response, is_head, calls)).await;
+    handled?;
     relayed.map_err(|reason| wasmtime::Error::new(Interrupt::Malformed(reason)))
 }
 
@@ -96,7 +102,7 @@ async fn relay(
     let status = head.status.as_u16().into();
     let headers = head.headers.iter().map(header).collect();
     let mut piece = HandlerResponse { status, headers, ..HandlerResponse::default() };
-    if is_head || [204, 304].contains(&status) {
+    if is_head || [204, 205, 304].contains(&status) {
         calls.send_piece(&piece).await?;
         // Many components write a body all the same, and trap if its stream is closed.
         while let Some(Ok(_)) = body.frame().await {}
@@ -164,6 +170,10 @@ impl HostCalls for SharedCalls {
 
     fn sleep(&mut self, duration: Duration) -> BoxFuture<'static, Result<(), CallerGone>> {
         self.0.lock().sleep(duration)
+    }
+
+    fn body_bytes(&self) -> usize {
+        self.0.lock().body_bytes()
     }
 
     fn gauges(&self) -> TaskGauges {

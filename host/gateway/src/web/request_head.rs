@@ -3,17 +3,17 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use http::header::{COOKIE, EXPECT, HOST};
+use http::header::{CONNECTION, COOKIE, EXPECT, FORWARDED, HOST};
 use http::request::Parts;
 use http::uri::Authority;
-use http::{HeaderValue, Version};
+use http::{HeaderName, HeaderValue, Version};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use stead_proto::web::v1::{HandlerRequest, Header};
 
 use crate::pages::AllowedHosts;
-use crate::remote::RemoteEnd;
+use crate::remote::{RemoteEnd, X_FORWARDED_HOST};
 use stead_common::Status;
-use stead_runtime::action::is_kept_from_handlers;
+use stead_runtime::action::{is_kept_from_handlers, is_named_in};
 
 /// Parsers of URLs take a backslash for a slash, and would see another path than the host.
 const IN_PATH: &AsciiSet = &CONTROLS.add(b'\\');
@@ -43,8 +43,13 @@ pub fn read(
     };
     let mut headers = Vec::with_capacity(parts.headers.len() + 1);
     headers.push(header(HOST.as_str(), authority.as_bytes()));
+    let connection = parts.headers.get_all(CONNECTION);
+    let has_options = connection.iter().any(|line| line != "keep-alive");
     for (name, value) in &parts.headers {
-        if !(name == HOST || name == COOKIE || name == EXPECT || is_kept_from_handlers(name)) {
+        let is_withheld = is_kept_from_handlers(name)
+            || has_options && connection.iter().any(|line| is_named_in(line, name))
+            || names_unlisted_host(name, value, hosts);
+        if !(name == HOST || name == COOKIE || name == EXPECT || is_withheld) {
             headers.push(header(name.as_str(), value.as_bytes()));
         }
     }
@@ -75,20 +80,38 @@ pub fn read(
     })
 }
 
+/// Frameworks build links from these headers too.
+fn names_unlisted_host(name: &HeaderName, value: &HeaderValue, hosts: &AllowedHosts) -> bool {
+    let is_unlisted = |host: &str| hosts.stand_in_for(host.trim().trim_matches('"')).is_some();
+    if name == FORWARDED {
+        let text = String::from_utf8_lossy(value.as_bytes());
+        let mut pairs = text.split([',', ';']).filter_map(|pair| pair.split_once('='));
+        return pairs
+            .any(|(key, host)| key.trim().eq_ignore_ascii_case("host") && is_unlisted(host));
+    }
+    name == X_FORWARDED_HOST && value.to_str().unwrap_or_default().split(',').any(is_unlisted)
+}
+
 /// The handler makes a URL of it, so it must be no more than a name and a port.
 fn authority<'a>(
     parts: &'a Parts,
     remote: &RemoteEnd,
-    hosts: &AllowedHosts,
+    hosts: &'a AllowedHosts,
 ) -> Result<&'a str, Status> {
-    let called = match (remote.forwarded_host(&parts.headers), parts.uri.authority()) {
-        (Some(forwarded), _) => hosts.check(forwarded).map(|()| forwarded)?,
-        (None, Some(authority)) => authority.as_str(),
+    let mut called = match parts.uri.authority() {
+        Some(authority) => authority.as_str(),
         // HTTP/1.0 needs none.
-        (None, None) => {
-            parts.headers.get(HOST).map_or("localhost", |it| it.to_str().unwrap_or_default())
+        None => {
+            parts.headers.get(HOST).map_or("localhost", |host| host.to_str().unwrap_or_default())
         }
     };
+    if let Some(forwarded) = remote.forwarded_host(&parts.headers) {
+        hosts.check(forwarded)?;
+        if hosts.stand_in_for(forwarded).is_none() {
+            called = forwarded;
+        }
+    }
+    let called = hosts.stand_in_for(called).unwrap_or(called);
     let is_plain =
         called.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte));
     let is_whole =

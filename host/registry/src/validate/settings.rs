@@ -43,6 +43,7 @@ const VERSION: &str = "version";
 const BODY_MAX_BYTES: &str = "body-max-bytes";
 const TIMEOUT_MS: &str = "timeout-ms";
 const CROSS_SITE_FORMS: &str = "cross-site-forms";
+const USER_CLAIM: &str = "user-claim";
 
 pub(super) struct Settings {
     pub(super) limits: InstanceLimits,
@@ -75,6 +76,7 @@ pub(super) fn settings(
     let mut version = 1;
     let (mut prefix, mut takes_cross_site_forms) = (None, false);
     let (mut body_bytes_max, mut timeout) = (HANDLER_BODY_BYTES_DEFAULT, CALL_DEADLINE_DEFAULT);
+    let mut user_claim = None;
     let is_handler = kind.is_none_or(|kind| kind == Kind::Action)
         && entity_type.settings.iter().any(|setting| setting.name == PREFIX);
     let is_view = kind.is_none_or(|kind| kind == Kind::View);
@@ -147,7 +149,8 @@ pub(super) fn settings(
                 number(setting, 1..=VIEW_VERSION_MAX.into()).map(|number| version = number as u32)
             }
             JOURNAL | VERSION => Err(format!("the setting {name} is for views alone")),
-            PREFIX | BODY_MAX_BYTES | TIMEOUT_MS | CROSS_SITE_FORMS | NEEDS | LIMIT
+            PREFIX | BODY_MAX_BYTES | TIMEOUT_MS | CROSS_SITE_FORMS | USER_CLAIM | NEEDS
+            | LIMIT
                 if !is_handler =>
             {
                 Err(format!("the setting {name} is for HTTP handlers alone: actions with {PREFIX}"))
@@ -160,6 +163,13 @@ pub(super) fn settings(
                 .map(|ms| timeout = Duration::from_millis(ms)),
             CROSS_SITE_FORMS => (setting.value.parse().map(|takes| takes_cross_site_forms = takes))
                 .map_err(|_| format!("the setting {name} must be true or false")),
+            USER_CLAIM if setting.value.trim().is_empty() => {
+                Err(format!("the setting {name} is empty; name a claim, such as user_id"))
+            }
+            USER_CLAIM => {
+                user_claim = Some(setting.value.clone());
+                Ok(())
+            }
             // The handler's descriptor has them as options.
             NEEDS | LIMIT => Ok(()),
             unknown => {
@@ -168,7 +178,7 @@ pub(super) fn settings(
                     "this host has no setting {unknown:?}; those it knows: {MEMORY_MAX_MIB}, \
                      {DEADLINE_MS}, {SHARE}, {HISTORY}, {DURABILITY}, {JOURNAL}, {VERSION}, \
                      {EXPIRE_AFTER_MS}, {PURGE_AFTER_MS}, {KEEP_EVENTS}, {KEEP_FOR_MS}, {PREFIX}, \
-                     {BODY_MAX_BYTES}, {TIMEOUT_MS}, {CROSS_SITE_FORMS}, {NEEDS}, {LIMIT}"
+                     {BODY_MAX_BYTES}, {TIMEOUT_MS}, {CROSS_SITE_FORMS}, {USER_CLAIM}, {NEEDS}, {LIMIT}"
                 ))
             }
         };
@@ -184,7 +194,14 @@ pub(super) fn settings(
     }
     let handler = prefix.map(|prefix| {
         let streams = InFlight::default();
-        Arc::new(HttpHandler { prefix, body_bytes_max, timeout, takes_cross_site_forms, streams })
+        Arc::new(HttpHandler {
+            prefix,
+            body_bytes_max,
+            timeout,
+            takes_cross_site_forms,
+            user_claim,
+            streams,
+        })
     });
     Settings { limits, share, history, lifetime, is_durable, journal, version, handler }
 }

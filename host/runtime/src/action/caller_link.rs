@@ -4,22 +4,28 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::SetOnce;
 
-use crate::request::ReplyFuture;
+use crate::limits;
+use crate::request::{ReplyFuture, Request};
 use stead_common::clock::Instant;
 use stead_common::{Code, Status};
+use stead_wasm::Failure;
 
 #[derive(Default)]
 pub(super) struct CallerLink {
     /// The guest has begun, and has its whole request or is an HTTP handler.
     must_finish: AtomicBool,
     gone: SetOnce<()>,
+    /// The bytes of its request's body that an HTTP handler has received.
+    body_bytes: AtomicUsize,
+    /// An HTTP handler has given the head of its response.
+    has_responded: AtomicBool,
     /// Why a stream cannot go on, for the caller. The guest learns only that the caller is gone.
     pub(super) broken: Mutex<Option<Status>>,
     /// When the guest last got a piece of its request.
@@ -35,6 +41,38 @@ impl CallerLink {
 
     pub(super) fn must_finish(&self) -> bool {
         self.must_finish.load(SeqCst)
+    }
+
+    pub(super) fn body_bytes(&self) -> usize {
+        self.body_bytes.load(SeqCst)
+    }
+
+    pub(super) fn count_body(&self, bytes: usize) {
+        self.body_bytes.fetch_add(bytes, SeqCst);
+    }
+
+    pub(super) fn note_response(&self) {
+        self.has_responded.store(true, SeqCst);
+    }
+
+    /// Any client can send a body that takes more memory, time or stack than a handler has, so that counts as no crash.
+    /// None if the failure has another cause.
+    pub(super) fn refusal_of_body(&self, request: &Request, failure: &Failure) -> Option<Status> {
+        let bytes = self.body_bytes();
+        let is_too_large = bytes >= limits::HANDLER_COSTLY_BODY_BYTES_MIN && failure.is_at_limit();
+        let is_too_deep =
+            bytes >= limits::HANDLER_DEEP_BODY_BYTES_MIN && failure.is_stack_overflow();
+        if self.has_responded.load(SeqCst) || !(is_too_large || is_too_deep) {
+            return None;
+        }
+        let text = format!(
+            "the host has ended the handler after {bytes} bytes of a body, and responded with 413: {failure}\n"
+        );
+        request.add_output("", Some(text));
+        let sentence = "the request's body is too large or too complex for its handler, which may have done a part of its work; \
+                        send less";
+        // RESOURCE_EXHAUSTED would promise that nothing was stored.
+        Some(Status::new(Code::Unknown, sentence).with_http(413))
     }
 
     pub(super) fn signal(&self) {

@@ -3,6 +3,7 @@
 //! The guest runs on a task of its own, because it may outlast its client and its response.
 
 use std::future::poll_fn;
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -18,15 +19,27 @@ use stead_proto::web::v1::HandlerResponse;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use crate::action::address_share::{AddressShare, AddressTurn, CountedUpload, HandlerStreamPlace};
 use crate::action::caller_link::CallerLink;
 use crate::action::stream::{Answers, Input, Output, channel};
 use crate::action::{Actions, response_head};
 use crate::limits;
 use crate::request::Request;
 use stead_common::telemetry::Gauged;
-use stead_common::{Code, InFlightPermit, Status, clock};
+use stead_common::{Code, Status, clock};
 use stead_registry::HttpHandler;
 use stead_wasm::Failure;
+
+/// The facts about a request that the host needs without decoding its payload.
+#[derive(Clone, Copy)]
+pub struct HandlerVisit {
+    pub address: IpAddr,
+    /// The part of the body that the payload has.
+    pub body_bytes: usize,
+    pub is_head: bool,
+    /// A browser's preflight uses up none of the handler's limit.
+    pub is_preflight: bool,
+}
 
 pub enum HandlerBody {
     Whole(Bytes),
@@ -42,7 +55,7 @@ struct HandlerRelease {
     time_left: Duration,
     /// While this is kept, the guest can end its response without an error.
     _pieces: Option<Answers>,
-    _place: Option<InFlightPermit>,
+    _place: Option<HandlerStreamPlace>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -59,13 +72,15 @@ struct HandlerCall {
     /// Without payload and metadata. It names the call in reports.
     request: Arc<Request>,
     handler: Arc<HttpHandler>,
+    visit: HandlerVisit,
+    share: Arc<AddressShare>,
     link: Arc<CallerLink>,
     pieces: Option<Answers>,
     running: Option<JoinHandle<HandlerEnd>>,
     ended: HandlerEnd,
     release: Option<oneshot::Sender<HandlerRelease>>,
     /// Its place among the handler's streams.
-    place: Option<InFlightPermit>,
+    place: Option<HandlerStreamPlace>,
     stage: ResponseStage,
     /// The bytes that a streamed body still has to bring, by its `content-length`.
     owed: Option<u64>,
@@ -78,8 +93,12 @@ impl Actions {
         handler: Arc<HttpHandler>,
         request: Request,
         input: Option<Input>,
-        is_head: bool,
+        visit: HandlerVisit,
     ) -> BoxFuture<'_, Result<Response<HandlerBody>, Status>> {
+        let share = match self.inner.address_shares.enter(&request.service, visit.address) {
+            Ok(share) => share,
+            Err(status) => return Box::pin(std::future::ready(Err(status))),
+        };
         let named = Arc::new(Request {
             request_id: request.request_id.clone(),
             ..Request::new(request.service.clone(), request.method.clone(), Bytes::new())
@@ -88,6 +107,8 @@ impl Actions {
             actions: self.clone(),
             request: named.clone(),
             handler,
+            visit,
+            share,
             link: Arc::default(),
             pieces: None,
             running: None,
@@ -99,7 +120,7 @@ impl Actions {
         };
         Box::pin(async move {
             let started = clock::now();
-            let response = call.respond(request, input, is_head).await;
+            let response = call.respond(request, input).await;
             let code = match &response {
                 Ok(response) if response.status().is_server_error() => Code::Internal,
                 other => Code::of(other),
@@ -116,15 +137,22 @@ impl HandlerCall {
         mut self,
         request: Request,
         input: Option<Input>,
-        is_head: bool,
     ) -> Result<Response<HandlerBody>, Status> {
         if input.is_some() {
             self.take_place().await?;
         }
+        let turn = self.share.clone().turn().await?;
+        let HandlerVisit { body_bytes, is_head, .. } = self.visit;
+        self.link.count_body(body_bytes);
+        let input = input.map(|input| {
+            Box::new(CountedUpload { input, share: self.share.clone(), link: self.link.clone() })
+                as Input
+        });
         let (output, pieces) = channel();
         self.pieces = Some(pieces);
-        self.start(request, input, output);
+        self.start(request, input, output, turn);
         let first = self.first_piece().await?;
+        self.link.note_response();
         let mut head = response_head::read(&first).map_err(|reason| self.malformed(reason))?;
         let length = response_head::take_length(head.headers_mut());
         let has_no_body = matches!(
@@ -136,6 +164,10 @@ impl HandlerCall {
             return Ok(head.map(|()| HandlerBody::Whole(Bytes::new())));
         }
         let is_whole = !first.more || length == Some(first.body.len() as u64);
+        if is_whole && first.more && !is_head {
+            self.stage = ResponseStage::Streaming;
+            Box::pin(self.confirm_end()).await?;
+        }
         self.stage = match (is_whole, is_head) {
             (true, _) => ResponseStage::Complete,
             (false, true) => ResponseStage::Unwanted,
@@ -153,28 +185,34 @@ impl HandlerCall {
             return Ok(head.map(|()| HandlerBody::Streamed(Box::pin(stream::empty()))));
         }
         self.owed = length;
-        let first = self.counted(first)?;
+        let first = Box::pin(self.counted(first)).await?;
         Ok(head.map(|()| HandlerBody::Streamed(self.into_body(first))))
     }
 
-    fn start(&mut self, mut request: Request, input: Option<Input>, output: Output) {
+    fn start(
+        &mut self,
+        mut request: Request,
+        input: Option<Input>,
+        output: Output,
+        turn: AddressTurn,
+    ) {
         let (actions, link, named) =
             (self.actions.clone(), self.link.clone(), self.request.clone());
         let (release, released) = oneshot::channel::<HandlerRelease>();
         self.release = Some(release);
         let timeout = self.handler.timeout;
+        let is_limited = request.method.limit.is_some() && !self.visit.is_preflight;
         self.running = Some(stead_common::spawn(async move {
+            let _turn = turn;
             let work = async {
-                let _permit = match request.method.limit {
-                    Some(_) => {
-                        // The wait follows from the deadline, and that of a stream would outlast the timeout.
-                        let deadline =
-                            std::mem::replace(&mut request.deadline, clock::now() + timeout);
-                        let permit = actions.permit(&request).await?;
-                        request.deadline = deadline;
-                        permit
-                    }
-                    None => None,
+                let _permit = if is_limited {
+                    // The wait follows from the deadline, and that of a stream would outlast the timeout.
+                    let deadline = std::mem::replace(&mut request.deadline, clock::now() + timeout);
+                    let permit = actions.permit(&request).await?;
+                    request.deadline = deadline;
+                    permit
+                } else {
+                    None
                 };
                 actions.inner.run(request, input, Some(output), &link).await
             };
@@ -200,24 +238,12 @@ impl HandlerCall {
     /// place, because its handler ends without the client.
     async fn take_place(&mut self) -> Result<(), Status> {
         let until = clock::now() + limits::HANDLER_STREAM_WAIT_MAX;
-        let capacity = self.request.service.action_pool().map_or(0, |it| it.capacity());
-        let most = (capacity * limits::HANDLER_STREAMS_PERCENT / 100).max(1);
         while self.place.is_none() && !self.has_ended() {
-            let streams = &self.handler.streams;
-            self.place = Some(streams.enter()).filter(|_| streams.count() <= most);
-            if self.place.is_some() {
-                break;
+            match self.share.stream_place(&self.handler) {
+                Ok(place) => self.place = Some(place),
+                Err(status) if clock::now() >= until => return Err(status),
+                Err(_) => tokio::time::sleep(limits::HANDLER_STREAM_TRIED_EVERY).await,
             }
-            if clock::now() >= until {
-                let prefix = &self.handler.prefix;
-                let sentence = format!(
-                    "the handler of {prefix} streams {most} bodies on this node, and has no room for more; try again later"
-                );
-                return Err(
-                    Status::unavailable(sentence).with_retry_after(limits::HANDLER_STREAM_WAIT_MAX)
-                );
-            }
-            tokio::time::sleep(limits::HANDLER_STREAM_TRIED_EVERY).await;
         }
         Ok(())
     }
@@ -278,20 +304,46 @@ impl HandlerCall {
     }
 
     /// Holds a piece of a streamed body against the length that the head has announced.
-    fn counted(&mut self, piece: HandlerResponse) -> Result<Bytes, Status> {
+    async fn counted(&mut self, piece: HandlerResponse) -> Result<Bytes, Status> {
         if let Some(owed) = self.owed {
             self.owed = owed.checked_sub(piece.body.len() as u64);
             if self.owed.is_none_or(|owed| owed > 0 && !piece.more) {
                 let is = if self.owed.is_none() { "longer" } else { "shorter" };
-                return Err(self.malformed(format!(
-                    "the body of the response is {is} than its content-length"
-                )));
+                return Err(self.wrong_length(is));
             }
+        }
+        if piece.more && self.owed == Some(0) {
+            self.confirm_end().await?;
         }
         if !piece.more || self.owed == Some(0) {
             self.stage = ResponseStage::Complete;
         }
         Ok(piece.body)
+    }
+
+    /// With the last announced byte, a client takes the response for complete. So that byte waits for the end of the
+    /// stream, but not for long, because a handler may leave its stream open.
+    async fn confirm_end(&mut self) -> Result<(), Status> {
+        let until = clock::now() + limits::HANDLER_STREAM_END_WAIT_MAX;
+        loop {
+            let piece = clock::until(until, pin!(self.next_piece())).await;
+            let piece = piece.transpose()?.flatten().unwrap_or_default();
+            if !piece.body.is_empty() {
+                return Err(self.wrong_length("longer"));
+            }
+            if !piece.more {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn next_bytes(&mut self) -> Result<Bytes, Status> {
+        let piece = self.next_piece().await?;
+        self.counted(piece.unwrap_or_default()).await
+    }
+
+    fn wrong_length(&self, is: &str) -> Status {
+        self.malformed(format!("the body of the response is {is} than its content-length"))
     }
 
     fn into_body(self, first: Bytes) -> BoxStream<'static, Result<Bytes, Status>> {
@@ -303,8 +355,7 @@ impl HandlerCall {
                     if call.stage == ResponseStage::Complete {
                         return Ok(None);
                     }
-                    let piece = call.next_piece().await;
-                    match piece.and_then(|piece| call.counted(piece.unwrap_or_default())) {
+                    match call.next_bytes().await {
                         Ok(next) => bytes = next,
                         Err(status) => {
                             let text = format!("the response was broken off: {}\n", status.message);

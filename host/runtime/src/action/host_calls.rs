@@ -98,7 +98,7 @@ impl HostCalls for ActionCalls {
     }
 
     fn call(&mut self, target: Call) -> BoxFuture<'static, Result<Bytes, Status>> {
-        let (target, user) = match UserClaims::of(target) {
+        let (target, user) = match UserClaims::of(target, &self.call.request) {
             Ok(meant) => meant,
             Err(status) => return std::future::ready(Err(status)).boxed(),
         };
@@ -130,6 +130,10 @@ impl HostCalls for ActionCalls {
             until.map(drop).ok_or(CallerGone::DeadlineExceeded)
         }
         .boxed()
+    }
+
+    fn body_bytes(&self) -> usize {
+        self.call.link.body_bytes()
     }
 
     fn gauges(&self) -> TaskGauges {

@@ -1,6 +1,6 @@
 //! Checks the status and the headers that an HTTP handler has given.
 
-use http::header::CONTENT_LENGTH;
+use http::header::{CONNECTION, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use stead_proto::web::v1::{HandlerResponse, Header};
 
@@ -24,6 +24,12 @@ pub fn is_kept_from_handlers(name: &HeaderName) -> bool {
     ) || name.starts_with(RESERVED)
 }
 
+/// Whether a line of `connection` names the header, which then belongs to that connection too (RFC 9110, 7.6.1).
+pub fn is_named_in(connection: &HeaderValue, name: &HeaderName) -> bool {
+    let mut options = connection.as_bytes().split(|byte| *byte == b',');
+    options.any(|option| option.trim_ascii().eq_ignore_ascii_case(name.as_str().as_bytes()))
+}
+
 /// The error is a sentence for the handler's author. It shows no value, which may be a secret.
 pub(super) fn read(first: &HandlerResponse) -> Result<Response<()>, String> {
     let HandlerResponse { status, headers, .. } = first;
@@ -38,6 +44,7 @@ pub(super) fn read(first: &HandlerResponse) -> Result<Response<()>, String> {
             "a response may have {HANDLER_HEADERS_MAX} headers with {HANDLER_HEADER_BYTES_MAX} bytes together"
         ));
     }
+    let mut connection = Vec::new();
     for Header { name, value } in headers {
         let name = HeaderName::from_bytes(name.as_bytes())
             .map_err(|_| format!("{:?} is not the name of a header", text::clip(name, 64)))?;
@@ -48,8 +55,17 @@ pub(super) fn read(first: &HandlerResponse) -> Result<Response<()>, String> {
             .ok_or_else(|| {
                 format!("the value of header {name} has a line end or another control character; percent-encode it")
             })?;
-        if !is_kept_from_handlers(&name) {
+        if name == CONNECTION {
+            connection.push(value);
+        } else if !is_kept_from_handlers(&name) {
             head.headers_mut().append(name, value);
+        }
+    }
+    for line in connection {
+        let named: Vec<_> =
+            head.headers().keys().filter(|name| is_named_in(&line, name)).cloned().collect();
+        for name in named {
+            head.headers_mut().remove(name);
         }
     }
     Ok(head)

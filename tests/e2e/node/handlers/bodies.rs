@@ -69,6 +69,10 @@ async fn oversized_and_broken_bodies_are_refused() {
         send("0123456789a");
         assert!(echoed.collect().await.is_err(), "the response looks complete");
 
+        let cut = site.open("GET /overlong?4", &[], Body::default()).await.into_body();
+        assert!(cut.collect().await.is_err(), "the response looks complete");
+        site.get("/overlong?0").await.refused(500, "internal");
+
         for length in 3..=5 {
             let (send, body) = upload();
             let echoed = site.open(&format!("POST /length?{length}"), &[], body).await.into_body();
@@ -129,4 +133,38 @@ async fn a_handler_learns_that_its_client_has_gone_and_runs_on() {
             is_written(&host, &format!("{route}{number}-after")).await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_body_that_exhausts_its_handler_is_refused_and_is_no_crash() {
+    let host = Host::with_guest("interop").await;
+    let [site, _] = sites_at(&host, "/web");
+    site.send("POST /expand?1000", &[], &"x".repeat(500_000)).await.refused(413, "unknown");
+    has(&host.stead(&["logs"]).await.ok().stdout, "memory_max_mib");
+    assert_eq!(host.metric("stead_crashes_total").await, 0.0);
+    site.send("POST /expand?500000000", &[], "x").await.refused(500, "internal");
+}
+
+#[tokio::test]
+async fn one_address_leaves_streams_to_the_others() {
+    let options = Options::default().argument("--trusted-proxies=127.0.0.1");
+    let host = options.argument("--hot-memory=64MiB").start().await;
+    host.deploy("interop").await;
+    let [site, _] = sites_at(&host, "/web");
+    let open = async |address: &str| {
+        let (send, body) = upload();
+        (site.open("POST /echo", &[("x-forwarded-for", address)], body).await, send)
+    };
+    let mut held = Vec::new();
+    let refused = loop {
+        let (response, send) = open(&format!("2001:db8::{}", held.len())).await;
+        if response.status() != 200 {
+            break whole(response).await;
+        }
+        // The piece earns the upload time.
+        send(&"x".repeat(30_000));
+        held.push((response, send));
+    };
+    has(&refused.refused(503, "unavailable"), "whole share");
+    assert_eq!(open("192.0.2.1").await.0.status(), 200);
 }

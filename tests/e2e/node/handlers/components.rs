@@ -84,6 +84,7 @@ async fn it_has_the_grants_and_limits_of_an_action() {
         has(&host.stead(&["logs"]).await.ok().stdout, reason);
     }
     assert_eq!(host.services.get("/").await.status, 200);
+    assert_eq!(host.services.get("/crash-late").await.text(), "whole");
 
     for (version, words) in [("0.2.0", "`handle`"), ("0.3.0", "wasi:http/incoming-handler@0.2.x")] {
         let hollow = format!(

@@ -82,6 +82,8 @@ async fn bad_heads_are_refused_in_both_directions() {
                 "{response:?}"
             );
         }
+        let response = site.send("POST /header?connection", &[], "close, Content-Type").await;
+        assert_eq!(response.header("content-type"), None);
         has(&site.get("/hasty/outlast?late").await.refused(504, "deadline_exceeded"), "timeout");
 
         let form = [
@@ -131,4 +133,55 @@ async fn methods_keep_their_routes_and_errors_beside_a_handler_of_all_paths() {
     let wish = json!({"headers": [{"name": "Cache-Control", "value": "private"}]});
     let response = host.services.post("/interop.v1.Mirror/Look", &wish).await;
     assert_eq!(response.header("cache-control"), Some("private"));
+}
+
+#[tokio::test]
+async fn a_handler_sees_only_listed_hosts() {
+    let options = Options::default().argument("--trusted-proxies=127.0.0.1");
+    let host = options.argument("--allowed-hosts=a.example,b.example").start().await;
+    host.deploy("interop").await;
+    for (called, forwarded, wanted) in [
+        ("localhost", "b.example:8443", "b.example:8443"),
+        ("b.example", "203.0.113.9", "b.example"),
+        ("203.0.113.9", "203.0.113.9", "a.example"),
+        ("intranet", "[b.example]", "a.example"),
+    ] {
+        let client =
+            host.services.with_header("host", called).with_header("x-forwarded-host", forwarded);
+        let seen = client.with_header("forwarded", "host=203.0.113.9").get("/web").await.text();
+        has(&seen, &format!("GET http://{wanted}/web"));
+        assert!(!seen.contains("203.0.113.9"), "{seen}");
+    }
+}
+
+#[tokio::test]
+async fn the_guards_follow_the_cors_of_a_handler_and_preflights_use_up_no_rate() {
+    let host = stead_tests::Host::with_guest("interop").await;
+    let [site, over_http2] = sites_at(&host, "/web");
+    let page = ("origin", "https://app.example");
+    let script = ("sec-fetch-mode", "cors");
+    for (headers, status, words) in [
+        ([page, script], 200, ""),
+        ([page, ("cookie", "a=1")], 403, "credentials"),
+        ([page, ("sec-fetch-mode", "navigate")], 403, "another origin"),
+        ([("origin", "https://other.example"), ("x-token", "1")], 403, "another origin"),
+        ([("origin", "null"), ("cookie", "a=1")], 403, "referrer-policy"),
+    ] {
+        let response = over_http2.send("POST /shared", &headers, "a").await;
+        assert_eq!(response.status, status, "{headers:?}");
+        has(&response.text(), words);
+    }
+
+    let preflight = [page, ("access-control-request-method", "PUT")];
+    for status in [200, 429] {
+        assert_eq!(site.send("OPTIONS /rare/shared", &preflight, "").await.status, 200);
+        let response = site.send("PUT /rare/shared", &[page], "").await;
+        assert_eq!(response.status, status);
+        assert_eq!(response.header("access-control-allow-origin"), Some(page.1));
+    }
+    assert_eq!(site.send("OPTIONS /rare/shared", &preflight, "a body").await.status, 429);
+    // This route ignores the method.
+    for status in [200, 429] {
+        assert_eq!(site.send("OPTIONS /rare/count", &preflight, "").await.status, status);
+    }
 }

@@ -20,6 +20,8 @@ async fn rules_and_queries_apply_to_the_user_of_a_handler() {
     host.stead(&["deploy", &manual, "--allow", "grant-missing"]).await.ok();
     for (cookie, method, status) in [
         ("", "tickets.Wallets/Grant", 401),
+        ("roles=staff", "tickets.Wallets/Grant", 401),
+        ("sub=ada; sub=bob", "tickets.Wallets/Close", 500),
         ("sub=ada", "tickets.Wallets/Grant", 403),
         ("sub=ada; roles=guest; roles=staff", "tickets.Wallets/Grant", 200),
         ("sub=bob", "tickets.Wallets/Close", 403),
@@ -33,6 +35,18 @@ async fn rules_and_queries_apply_to_the_user_of_a_handler() {
         let response =
             site.send(&format!("POST /tell?{method}"), &[("cookie", cookie)], "ada").await;
         assert_eq!(response.status, status, "{cookie}: {response:?}");
+    }
+
+    // Only the second handler declares the claim `user`.
+    for (prefix, user, status) in
+        [("/web", "eve", 401), ("/web/brief", "", 401), ("/web/brief", "eve", 403)]
+    {
+        let [site, _] = sites_at(&host, prefix);
+        let cookie = format!("user={user}");
+        let response =
+            site.send("POST /tell?tickets.Wallets/Grant", &[("cookie", &cookie)], "ada").await;
+        assert_eq!(response.status, status, "{response:?}");
+        assert_eq!(response.text().contains("userClaim"), status == 401);
     }
 
     host.services.post("/queries.Lot/Offer", &json!({"id": "vase"})).await.ok();

@@ -43,6 +43,21 @@ impl Handler for Site {
                 response = response.header(query, value);
                 "told".into()
             }
+            "shared" => {
+                if head.method == "OPTIONS" {
+                    response = response.header("access-control-allow-methods", "POST");
+                }
+                response = response.header("access-control-allow-origin", "https://app.example");
+                "".into()
+            }
+            "expand" => black_box(body.bytes()?.repeat(query.parse().expect("a number"))).into(),
+            "overlong" => {
+                response = response.header("content-length", query);
+                ResponseBody::stream(move |_, sender| {
+                    sender.send("four")?;
+                    Ok(sender.send("more")?)
+                })
+            }
             "count" => body.bytes()?.len().to_string().into(),
             "large" => "x".repeat(query.parse().expect("a number")).into(),
             "echo" => ResponseBody::stream(move |_, sender| {

@@ -37,6 +37,10 @@ impl Guest for Site {
             "error" => return ResponseOutparam::set(out, Err(ErrorCode::LoopDetected)),
             "forget" => return std::mem::forget(out),
             "crash" => panic!("as told"),
+            "crash-late" => {
+                respond(out, 200, [b"whole".into()]);
+                panic!("after the response")
+            }
             "spin" => loop {
                 std::hint::spin_loop();
             },

@@ -1,0 +1,93 @@
+//! The preflights of HTTP handlers.
+//!
+//! A handler's CORS middleware has the only list of its origins. The host reads that list as a browser does, with a
+//! preflight of its own: before it refuses a script's POST, and before it sends the script an error.
+
+use http::header::{
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_REQUEST_METHOD,
+    AUTHORIZATION, COOKIE, HOST, ORIGIN, VARY,
+};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+
+use crate::pages;
+
+/// A handler's permission for the origin of one request.
+pub struct OriginGrant {
+    /// The origin, or `*`.
+    origin: HeaderValue,
+    has_credentials: bool,
+}
+
+impl OriginGrant {
+    pub fn of<B>(response: &Response<B>, request: &HeaderMap) -> Option<Self> {
+        let headers = response.headers();
+        let origin = headers.get(ACCESS_CONTROL_ALLOW_ORIGIN)?;
+        let fits = origin == "*" || Some(origin) == request.get(ORIGIN);
+        let has_credentials =
+            headers.get(ACCESS_CONTROL_ALLOW_CREDENTIALS).is_some_and(|value| value == "true");
+        (fits && response.status().is_success())
+            .then(|| Self { origin: origin.clone(), has_credentials })
+    }
+
+    /// Every page can have the origin `null`.
+    pub fn admits_form(&self, request: &HeaderMap) -> bool {
+        let is_named = self.origin != "*" && self.origin != "null";
+        is_named && (self.has_credentials || !has_credentials(request))
+    }
+
+    /// Lets the page read an error of the host.
+    pub fn decorate(self, response: &mut HeaderMap) {
+        response.append(VARY, HeaderValue::from_static("origin"));
+        response.insert(ACCESS_CONTROL_ALLOW_ORIGIN, self.origin);
+        response.insert(
+            ACCESS_CONTROL_EXPOSE_HEADERS,
+            HeaderValue::from_static("retry-after,x-request-id"),
+        );
+        if self.has_credentials {
+            response.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+        }
+    }
+}
+
+/// A browser sends no credentials with a preflight.
+pub fn is_preflight(Parts { method, headers, .. }: &Parts) -> bool {
+    *method == Method::OPTIONS
+        && headers.contains_key(ORIGIN)
+        && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
+        && !has_credentials(headers)
+}
+
+/// Whether the handler has taken a preflight for one. Code that ignores the method has done its usual work instead.
+pub fn is_understood<B>(response: &Response<B>) -> bool {
+    let headers = response.headers();
+    headers.contains_key(ACCESS_CONTROL_ALLOW_METHODS)
+        || headers.contains_key(ACCESS_CONTROL_ALLOW_HEADERS)
+        || response.status() == StatusCode::NO_CONTENT
+            && headers.contains_key(ACCESS_CONTROL_ALLOW_ORIGIN)
+}
+
+/// The preflight for a script's request. It lacks the query, so that code which ignores the method has nothing to act on.
+pub fn before(request: &Parts) -> Option<Parts> {
+    let is_of_script =
+        request.headers.contains_key(ORIGIN) && pages::may_be_of_script(&request.headers);
+    if !is_of_script || request.method == Method::OPTIONS {
+        return None;
+    }
+    let mut uri = request.uri.clone().into_parts();
+    uri.path_and_query = request.uri.path().parse().ok();
+    let mut preflight = Request::options(uri)
+        .version(request.version)
+        .header(ACCESS_CONTROL_REQUEST_METHOD, request.method.as_str());
+    for (name, value) in &request.headers {
+        if name == HOST || name == ORIGIN || name.as_str().starts_with("x-forwarded-") {
+            preflight = preflight.header(name, value);
+        }
+    }
+    Some(preflight.body(()).ok()?.into_parts().0)
+}
+
+fn has_credentials(request: &HeaderMap) -> bool {
+    request.contains_key(COOKIE) || request.contains_key(AUTHORIZATION)
+}

@@ -1,0 +1,215 @@
+//! Keeps one address from taking all instances, streams or memory of an HTTP handler.
+//!
+//! The shares are large, because an office or a proxy that is not trusted has one address for many clients.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::net::{IpAddr, Ipv6Addr};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::action::caller_link::CallerLink;
+use crate::action::stream::{Input, Messages};
+use crate::limits;
+use stead_common::{InFlightPermit, Status, clock};
+use stead_registry::{HttpHandler, Service};
+
+/// The identity of a handler, which its shares keep alive, and a client's network.
+type AddressKey = (usize, IpAddr);
+
+/// The addresses that have requests in hand. Cheap to clone.
+#[derive(Clone, Default)]
+pub(super) struct AddressShares(Arc<Mutex<AddressTable>>);
+
+/// Each entry also counts its requests, running or waiting.
+type AddressTable = HashMap<AddressKey, (usize, Arc<AddressUse>), foldhash::fast::RandomState>;
+
+/// The requests of one address at one handler.
+#[derive(Default)]
+struct AddressUse {
+    running: AtomicUsize,
+    streams: AtomicUsize,
+    /// The received bytes of the uploads in hand, which the handler may keep in memory.
+    upload_bytes: AtomicUsize,
+    freed: Notify,
+}
+
+/// One request's access to the share of its address.
+pub(super) struct AddressShare {
+    shares: AddressShares,
+    key: AddressKey,
+    used: Arc<AddressUse>,
+    service: Arc<Service>,
+    upload_bytes: AtomicUsize,
+}
+
+/// The right to take an instance.
+pub(super) struct AddressTurn(Arc<AddressShare>);
+
+/// The right to keep an instance for as long as the client likes.
+pub(super) struct HandlerStreamPlace {
+    share: Arc<AddressShare>,
+    _of_handler: InFlightPermit,
+}
+
+/// The rest of a request's body, which counts for its address.
+pub(super) struct CountedUpload {
+    pub(super) input: Input,
+    pub(super) share: Arc<AddressShare>,
+    pub(super) link: Arc<CallerLink>,
+}
+
+impl AddressShares {
+    pub(super) fn enter(
+        &self,
+        service: &Arc<Service>,
+        address: IpAddr,
+    ) -> Result<Arc<AddressShare>, Status> {
+        let network = match address {
+            IpAddr::V4(_) => address,
+            // A machine can use any address of its /64.
+            IpAddr::V6(address) => {
+                Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into()
+            }
+        };
+        let handler = service.handler().map_or(0, |handler| Arc::as_ptr(handler).addr());
+        let key = (handler, network);
+        let mut table = self.0.lock();
+        let (requests, used) = table.entry(key).or_default();
+        if *requests >= limits::ACTION_CALLS_MAX {
+            return Err(used_up("requests"));
+        }
+        *requests += 1;
+        Ok(Arc::new(AddressShare {
+            shares: self.clone(),
+            key,
+            used: used.clone(),
+            service: service.clone(),
+            upload_bytes: AtomicUsize::new(0),
+        }))
+    }
+}
+
+impl AddressShare {
+    /// Waits while the address has its share of the instances.
+    pub(super) async fn turn(self: Arc<Self>) -> Result<AddressTurn, Status> {
+        let mut until = None;
+        while !count_up_to(&self.used.running, self.requests_max()) {
+            let until = *until.get_or_insert_with(|| clock::now() + limits::CALL_DEADLINE_DEFAULT);
+            let mut freed = pin!(self.used.freed.notified());
+            freed.as_mut().enable();
+            if self.used.running.load(SeqCst) >= self.requests_max() {
+                clock::until(until, freed).await.ok_or_else(|| used_up("requests"))?;
+            }
+        }
+        Ok(AddressTurn(self))
+    }
+
+    pub(super) fn stream_place(
+        self: &Arc<Self>,
+        handler: &HttpHandler,
+    ) -> Result<HandlerStreamPlace, Status> {
+        let most = part(self.capacity(), limits::HANDLER_STREAMS_PERCENT);
+        let of_handler = handler.streams.enter();
+        if handler.streams.count() > most {
+            let prefix = &handler.prefix;
+            return Err(no_room(format!(
+                "the handler of {prefix} streams {most} bodies on this node, and has no room for more; try again later"
+            )));
+        }
+        self.check_memory()?;
+        if !count_up_to(&self.used.streams, part(most, limits::ADDRESS_STREAMS_PERCENT)) {
+            return Err(used_up("streams"));
+        }
+        Ok(HandlerStreamPlace { share: self.clone(), _of_handler: of_handler })
+    }
+
+    /// The request's own upload does not count, so a single one is never refused.
+    fn check_memory(&self) -> Result<(), Status> {
+        let others =
+            self.used.upload_bytes.load(SeqCst).saturating_sub(self.upload_bytes.load(SeqCst));
+        let streams = self.used.streams.load(SeqCst);
+        if others > 0
+            && self.service.action_pool().is_some_and(|pool| pool.is_crowded_by(streams, others))
+        {
+            return Err(used_up("memory"));
+        }
+        Ok(())
+    }
+
+    /// At least two, so that a client's stream does not block its other requests.
+    fn requests_max(&self) -> usize {
+        part(self.capacity(), limits::ADDRESS_REQUESTS_PERCENT).max(2)
+    }
+
+    fn capacity(&self) -> usize {
+        self.service.action_pool().map_or(0, |pool| pool.capacity())
+    }
+}
+
+impl Messages for CountedUpload {
+    fn next(&mut self) -> BoxFuture<'_, Option<Result<Bytes, Status>>> {
+        Box::pin(async {
+            let piece = self.input.next().await?;
+            Some(piece.and_then(|piece| {
+                self.share.check_memory()?;
+                self.share.used.upload_bytes.fetch_add(piece.len(), SeqCst);
+                self.share.upload_bytes.fetch_add(piece.len(), SeqCst);
+                self.link.count_body(piece.len());
+                Ok(piece)
+            }))
+        })
+    }
+}
+
+impl Drop for AddressShare {
+    fn drop(&mut self) {
+        self.used.upload_bytes.fetch_sub(*self.upload_bytes.get_mut(), SeqCst);
+        let mut table = self.shares.0.lock();
+        if let Entry::Occupied(mut entry) = table.entry(self.key) {
+            let (requests, _) = entry.get_mut();
+            *requests -= 1;
+            if *requests == 0 {
+                entry.remove();
+            }
+        }
+    }
+}
+
+impl Drop for AddressTurn {
+    fn drop(&mut self) {
+        self.0.used.running.fetch_sub(1, SeqCst);
+        self.0.used.freed.notify_one();
+    }
+}
+
+impl Drop for HandlerStreamPlace {
+    fn drop(&mut self) {
+        self.share.used.streams.fetch_sub(1, SeqCst);
+    }
+}
+
+/// False if the count is at its limit.
+fn count_up_to(count: &AtomicUsize, most: usize) -> bool {
+    count.fetch_update(SeqCst, SeqCst, |count| (count < most).then_some(count + 1)).is_ok()
+}
+
+fn part(whole: usize, percent: usize) -> usize {
+    (whole * percent / 100).max(1)
+}
+
+fn used_up(thing: &str) -> Status {
+    no_room(format!(
+        "this address has its whole share of the handler's {thing}; try again later. If it is a proxy, name it in --trusted-proxies"
+    ))
+}
+
+fn no_room(sentence: String) -> Status {
+    Status::unavailable(sentence).with_retry_after(limits::HANDLER_STREAM_WAIT_MAX)
+}
