@@ -4,7 +4,7 @@ import { announce } from "./announce.js";
 import { CLAIM, type Call, Metadata, PLANNED_MS, STREAM_TURN, TIMEOUT_MS, TIMER, targetOf, withCalendar } from "./call.js";
 import type { Answer, Command, Effect, HttpAnswer, Message, Outcome, StateChange, Target, TimerChange } from "./contract.js";
 import { NO_BYTES, NONE } from "./contract.js";
-import { host, orRejected } from "./host.js";
+import { hasHost, host, orRejected } from "./host.js";
 import { type FetchOptions, FetchResponse, inflated, nameOf, toRequest } from "./http.js";
 import { refuseLate } from "./instance/late.js";
 import { changedField, isAsStored } from "./instance/lost-change.js";
@@ -452,23 +452,34 @@ export class ReplicatedContext extends CommandContext {
   }
 }
 
-/** The context of a call of an action. */
+/** The context of a call of an action. One that is kept beyond its call serves the present call. */
 export class ActionContext extends CommandContext {
+  protected readonly ownCommand_!: Command;
+
   /** Of the SDK. */
   static of(command: Command): ActionContext {
     const context = Object.create(ActionContext.prototype);
-    context.command_ = command;
+    context.ownCommand_ = command;
+    host().context = context;
     return context;
   }
 
+  /** Each call has a new object, because a property that the code sets must not reach the next caller. */
+  protected present_(): this {
+    return hasHost() ? ((host().context as this | undefined) ?? this) : this;
+  }
+
   override effect(call: Call<any>): void {
-    super.effect(call);
-    announce(this.effects_!.at(-1)!);
+    this.present_().addEffect_({ call: targetOf(call), synchronous: false });
   }
 
   override effectSync(call: Call<any>): void {
-    super.effectSync(call);
-    announce(this.effects_!.at(-1)!);
+    this.present_().addEffect_({ call: targetOf(call), synchronous: true });
+  }
+
+  private addEffect_(effect: Effect): void {
+    (this.effects_ ??= []).push(effect);
+    announce(effect);
   }
 
   /**
@@ -484,7 +495,8 @@ export class ActionContext extends CommandContext {
 
   /**
    * The same as `call`, on behalf of a user whom this code has signed in: `ctx.callAs({ sub: "ada" }, call)`. The other function
-   * has these claims as its caller's, and the host checks its `(stead.allow)`. `{}` is a visitor who has not signed in.
+   * has these claims as its caller's, and the host checks its `(stead.allow)`. Claims without `sub`, such as `{}`, are those of a
+   * visitor who has not signed in, unless the method's rule or the handler's `userClaim` names another claim.
    */
   callAs<R extends object>(claims: Claims, call: Call<R>): Promise<R> {
     return started(() => called(call, asUser(claims, call)));
@@ -530,6 +542,12 @@ export class ActionContext extends CommandContext {
     return NOTHING;
   }
 }
+
+Object.defineProperty(ActionContext.prototype, "command_", {
+  get(): Command {
+    return this.present_().ownCommand_;
+  },
+});
 
 withoutLifetime(ReplicatedContext.prototype, "a replicated entity has ctx.deleteForever");
 withoutLifetime(ActionContext.prototype, "an action has no entity, so call one that does it");

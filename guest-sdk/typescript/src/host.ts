@@ -8,6 +8,8 @@ import { type Code, Rejection } from "./rejection.js";
 export interface Host {
   /** Only while an action runs. */
   loop?: Loop | undefined;
+  /** The context of the action that runs, or that ran last. */
+  context?: object;
   /** The clock of timers, in milliseconds. */
   now(): number;
   startReceive(): number;

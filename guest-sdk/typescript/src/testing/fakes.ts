@@ -90,6 +90,11 @@ function leave(): never {
   throw new Rejection(Code.Cancelled, "the caller went away");
 }
 
+function isName(claim: unknown): boolean {
+  if (Array.isArray(claim)) return claim.length === 1 && isName(claim[0]);
+  return typeof claim === "number" || (typeof claim === "string" && claim.trim() !== "");
+}
+
 /** The host of a test. */
 export class FakeHost implements Host {
   readonly fakes = new Fakes();
@@ -140,8 +145,8 @@ export class FakeHost implements Host {
     const target = { ...given, ...ofUser };
     const name = `${target.service}/${target.method}`;
     const claims: Claims | undefined = ofUser && JSON.parse(ofUser.claims);
-    if (claims?.["sub"] === "" || claims?.["sub"] === null) {
-      const fault = "in a call on behalf of a user, the claim sub is empty; give no claims for a visitor who has not signed in";
+    if (claims && "sub" in claims && !isName(claims["sub"])) {
+      const fault = "in a call on behalf of a user, the claim sub is empty, or is not one text or number; leave it out for a visitor who has not signed in";
       return this.tasks.start(() => Promise.reject(new Rejection(Code.Internal, fault)));
     }
     const call = () => this.fakes.call(target, claims) ?? Promise.reject(new Rejection(Code.Unimplemented, `nothing answers ${name}`));

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { Call } from "@stead/sdk";
-import { http } from "@stead/sdk/http";
+import { http, type HttpContext } from "@stead/sdk/http";
 import { httpScenario, startHost, type TestHost } from "@stead/sdk/testing";
 import { sign } from "hono/jwt";
 import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -177,4 +177,21 @@ test("a wrong registration is refused", () => {
   expect(() => http({} as never)).toThrow("a method fetch");
   expect(() => http(app, { path: "/api" } as never)).toThrow("http has no option path");
   expect(() => httpScenario([app, http(app, { prefix: "/admin" })] as never)).toThrow("two HTTP handlers are named test.Web");
+});
+
+test("a kept context serves the present request", async () => {
+  let kept: HttpContext | undefined;
+  let finished = 0;
+  const site = httpScenario({
+    fetch(_, ctx) {
+      kept ??= ctx;
+      kept.effect(note);
+      kept.waitUntil(new Promise((resolve) => setTimeout(resolve, 10)).then(() => finished++));
+      return Response.json([kept.clientAddress, { ...ctx }.clientAddress, kept.caller]);
+    },
+  });
+  await site.fetch("/");
+  const response = await site.withClientAddress("192.0.2.1").withMetadata({ "stead-claim-sub": "bob" }).fetch("/");
+  expect(await response.json()).toEqual(["192.0.2.1", "192.0.2.1", "bob"]);
+  expect([site.effects.length, finished]).toEqual([1, 2]);
 });

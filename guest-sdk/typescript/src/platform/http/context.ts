@@ -1,5 +1,20 @@
 import { ActionContext } from "../../context.js";
 import type { Command } from "../../contract.js";
+import { host } from "../../host.js";
+
+/** A property of each context itself, so that `{ ...env }` has it. */
+const CLIENT_ADDRESS: PropertyDescriptorMap = {
+  clientAddress: {
+    enumerable: true,
+    configurable: true,
+    get(this: { present_(): { address_: string } }) {
+      return this.present_().address_;
+    },
+    set(this: { address_: string }, address: string) {
+      this.address_ = address;
+    },
+  },
+};
 
 /** The second and third argument of a handler's `fetch`. Hono has it in `c.env` and `c.executionCtx`. */
 export class HttpContext extends ActionContext {
@@ -9,8 +24,9 @@ export class HttpContext extends ActionContext {
 
   /** Of the SDK. */
   static override of(command: Command): HttpContext {
-    const context = Object.create(HttpContext.prototype);
-    context.command_ = command;
+    const context = Object.create(HttpContext.prototype, CLIENT_ADDRESS);
+    context.ownCommand_ = command;
+    host().context = context;
     return context;
   }
 
@@ -20,7 +36,7 @@ export class HttpContext extends ActionContext {
    */
   waitUntil(promise: Promise<unknown>): void {
     const logged = Promise.resolve(promise).catch((error: unknown) => console.error("A promise of waitUntil was rejected:", error));
-    (this.pending_ ??= []).push(logged);
+    (this.present_().pending_ ??= []).push(logged);
   }
 
   /** A handler's headers belong to its Response. */

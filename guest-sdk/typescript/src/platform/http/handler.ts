@@ -18,6 +18,8 @@ export interface HttpOptions extends Settings {
   timeoutMs?: number;
   /** Lets forms of other sites post to the handler, as OAuth's `form_post` does. By default the host refuses them. */
   crossSiteForms?: boolean;
+  /** The claim that stands for `sub` in `callAs`, such as `userId` or `user.id`. */
+  userClaim?: string;
   /** The grants without which a deploy is refused, as in `(stead.needs)`. */
   needs?: { origins?: readonly string[]; secrets?: readonly string[]; otherOrigins?: boolean };
   /** As in `(stead.limit)`: `{ perAddress: ["10/min"] }`. */
@@ -38,9 +40,9 @@ const isApp = (app: unknown): app is App => typeof (app as Partial<App> | undefi
  */
 export function http(app: App, options: HttpOptions = {}): Registered {
   if (!isApp(app)) throw new TypeError("http takes a Hono app, or another object with a method fetch(request, ctx)");
-  const { prefix = "/", name = `${PROJECT}.Web`, bodyMaxBytes, timeoutMs, crossSiteForms, needs, limit, memoryMaxMib = MEMORY_MAX_MIB, deadlineMs, ...others } = options;
+  const { prefix = "/", name = `${PROJECT}.Web`, bodyMaxBytes, timeoutMs, crossSiteForms, userClaim, needs, limit, memoryMaxMib = MEMORY_MAX_MIB, deadlineMs, ...others } = options;
   const [unknown] = Object.keys(others);
-  if (unknown) throw new TypeError(`http has no option ${unknown}; it has prefix, name, bodyMaxBytes, timeoutMs, crossSiteForms, needs, limit, memoryMaxMib and deadlineMs`);
+  if (unknown) throw new TypeError(`http has no option ${unknown}; it has prefix, name, bodyMaxBytes, timeoutMs, crossSiteForms, userClaim, needs, limit, memoryMaxMib and deadlineMs`);
   const service = { $type: name };
   const description = described("action", service, { memoryMaxMib }, {
     "deadline-ms": deadlineMs,
@@ -48,6 +50,7 @@ export function http(app: App, options: HttpOptions = {}): Registered {
     "body-max-bytes": bodyMaxBytes,
     "timeout-ms": timeoutMs,
     "cross-site-forms": crossSiteForms ? String(crossSiteForms) : undefined,
+    "user-claim": userClaim,
     needs: JSON.stringify(needs),
     limit: JSON.stringify(limit),
   });
