@@ -73,11 +73,15 @@ def test_the_scope_has_the_request_and_the_host_gets_the_options():
         await send({**start(201), "headers": iter([[b"Set-Cookie", b"a=1"], [b"set-cookie", b"b=\xe4"]])})
         await send(piece())
 
-    asgi.serve(app, prefix="/api/", cross_site_forms=True, body_max_bytes=0, needs={"secrets": ["KEY"]})
+    asgi.serve(
+        app, prefix="/api/", cross_site_forms=True, user_claim="id", body_max_bytes=0, needs={"secrets": ["KEY"]}
+    )
     assert {each.name: each.value for each in FUNCTIONS["_2_go.Web"]._declared.settings} == {
         "http-prefix": "/api/",
         "cross-site-forms": "true",
         "body-max-bytes": "0",
+        "user-claim": "id",
+        "memory-max-mib": "256",
         "needs": json.dumps({"secrets": ["KEY"]}),
     }
     response = http_scenario(app).fetch("/api/a%2Fü+%FF?q=%20?", method="PATCH", headers={"Cookie": "c=\xe4"})
@@ -438,3 +442,39 @@ def test_the_warning_about_a_helper_without_await_names_its_caller():
     with pytest.warns(RuntimeWarning, match="save' was never awaited") as seen:
         save()
     assert seen[-1].filename == __file__
+
+
+@pytest.mark.parametrize("pause", [0, 1])
+def test_a_body_beyond_its_length_never_looks_complete(pause):
+    async def handle(receive, send):
+        await send(start(200, 1))
+        await send(piece(b"a", True))
+        await asyncio.sleep(pause)
+        await send(piece(b"b"))
+
+    web = served(handle)
+    with pytest.raises(RuntimeError, match="longer"):
+        web.fetch("/")
+    assert all(more for _, more in pieces(web))
+
+
+def test_deep_json_is_malformed_and_brackets_in_strings_do_not_count():
+    async def handle(receive, send):
+        json.loads((await receive())["body"])
+        await respond(send)
+
+    web = served(handle)
+    for body in ["[" * 512 + "]" * 512, json.dumps(["\\", '"' + "[" * 600, *[{}] * 600])]:
+        assert web.fetch("/", body=body).status == 200
+    for body in ["[" * 513, '["]\\\\",' * 600, '{"":' * 600]:
+        with pytest.raises(json.JSONDecodeError, match="nested"):
+            web.fetch("/", body=body)
+
+
+@pytest.mark.parametrize("nobody", ["", None, False, []])
+def test_a_scenario_refuses_a_subject_that_names_nobody(nobody):
+    async def handle(receive, send):
+        await asgi.context().call_as({"sub": nobody}, store(Note()))
+
+    with pytest.raises(Rejected, match="claim sub"):
+        served(handle).fetch("/")

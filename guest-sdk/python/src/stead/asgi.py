@@ -21,6 +21,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from stead import _tasks, function
+from stead._aio import json_depth
 from stead._aio.exchange import App, Exchange
 from stead._aio.lifespan import Lifespan
 from stead._aio.messages import HandlerRequest, HandlerResponse
@@ -30,6 +31,9 @@ from stead.context import ActionContext, AsyncActionContext
 from stead.service import Service, rpc
 
 __all__ = ["context", "serve", "sync_context"]
+
+#: A framework makes several copies of a body while it parses it, and a body may have 16 MiB.
+_MEMORY_MAX_MIB = 256
 
 NO_REQUEST = (
     "there is no context outside of a request, and top-level code runs during the build: ask for it in an endpoint, a "
@@ -49,6 +53,7 @@ def _mark_coroutine_functions() -> None:
 
 
 _mark_coroutine_functions()
+json_depth.install()
 
 
 class _BlockingContext(ActionContext):
@@ -89,6 +94,7 @@ def serve(
     body_max_bytes: int | None = None,
     timeout_ms: int | None = None,
     cross_site_forms: bool = False,
+    user_claim: str | None = None,
     needs: Mapping[str, object] | None = None,
     limit: Mapping[str, object] | None = None,
     memory_max_mib: int | None = None,
@@ -98,6 +104,7 @@ def serve(
 
     Its routes are relative to `root_path`, which is the prefix by default; give "" if they begin with the prefix. The
     default `name` is `PROJECT.Web`. `needs` and `limit` have the fields of the options `(stead.needs)` and `(stead.limit)`.
+    `user_claim` names the claim that stands for `sub` in `call_as`, such as `user_id`.
     """
     package = re.sub(r"\W|^(?=\d)", "_", function.project or "test", flags=re.ASCII)
     name = name or f"{package}.Web"
@@ -111,9 +118,10 @@ def serve(
         "body-max-bytes": body_max_bytes,
         "timeout-ms": timeout_ms,
         "cross-site-forms": "true" if cross_site_forms is True else cross_site_forms or None,
+        "user-claim": user_claim,
         "needs": None if needs is None else json.dumps(dict(needs)),
         "limit": None if limit is None else json.dumps(dict(limit)),
-        "memory-max-mib": memory_max_mib,
+        "memory-max-mib": _MEMORY_MAX_MIB if memory_max_mib is None else memory_max_mib,
         "deadline-ms": deadline_ms,
     }
     given = [Entry(key, str(value)) for key, value in settings.items() if value is not None]

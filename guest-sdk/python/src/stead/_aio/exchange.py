@@ -51,7 +51,7 @@ class Exchange:
         self._unsent: HandlerResponse | None = None
         #: The bytes that `content-length` still promises.
         self._left: int | None = None
-        self._has_sent_head = self._has_sent_all = self._has_lost_piece = self._is_success = False
+        self._has_sent_head = self._has_body = self._has_lost_piece = self._is_success = False
         #: It is done when the application has sent its last event.
         self._complete: asyncio.Future[None] = self._loop.create_future()
         self._guard: asyncio.Future[None] | asyncio.TimerHandle | None = None
@@ -155,20 +155,25 @@ class Exchange:
             self._end_guard()
         if self._left is not None:
             self._left -= len(body)
-        if self._has_sent_all:
-            if body:
-                raise RuntimeError("the response's body is longer than its content-length")
-        elif self._unsent is not None and self._unsent.status == 500 and not more and _handles_rejection():
-            # A framework sends its error page and then raises the error again. The rejection has the better status.
-            self._unsent.body = body
+            self._loop.before_waiting = None
+        if self._left is not None and self._left < 0 and (more or self._has_body):
+            raise RuntimeError("the response's body is longer than its content-length")
+        self._has_body = self._has_body or bool(body)
+        if self._left == 0 and more and len(body) <= WHOLE_BYTES_MAX:
+            # Middleware sends the end apart from the last bytes. They leave together, unless the application waits.
+            self._unsent = self._unsent or HandlerResponse()
+            self._unsent.body += body
+            self._loop.before_waiting = self._send_held
+        elif self._unsent is not None and self._unsent.status == 500 and not more and _host_has_better_status():
+            # A framework sends its error page and then raises the error again.
+            self._unsent.body += body
         elif self._left is None and self._has_sent_head and not more:
             if body:
                 await self._write(body, more=True)
             # `BaseHTTPMiddleware` ends a stream that has failed, and only then raises the error.
             self._loop.before_waiting = self._end_stream
         elif body or not more:
-            # Middleware sends the end apart from the last bytes, when the client may have closed already.
-            await self._write(body, more and self._left != 0)
+            await self._write(body, more)
         if not more:
             self._complete.set_result(None)
         # Only a stream may be endless. Any other response runs on to its background tasks.
@@ -180,7 +185,8 @@ class Exchange:
 
     async def _write(self, body: bytes, more: bool) -> None:
         piece, self._unsent = self._unsent or HandlerResponse(), None
-        body, self._has_sent_head, self._has_sent_all = piece.body + body, True, not more
+        body = piece.body + body
+        self._has_sent_head = True
         size = WHOLE_BYTES_MAX if len(body) <= WHOLE_BYTES_MAX else PIECE_BYTES
         try:
             for at in range(0, len(body) or 1, size):
@@ -198,8 +204,18 @@ class Exchange:
                 await send(NO_ANSWER, self._ctx)
 
     def _end_stream(self) -> None:
+        self._send_now(HandlerResponse())
+
+    def _send_held(self) -> None:
+        piece = self._unsent or HandlerResponse()
+        piece.more = True
+        self._unsent = None
+        self._has_sent_head = True
+        self._send_now(piece)
+
+    def _send_now(self, piece: HandlerResponse) -> None:
         try:
-            _host.current.send(Reply(encode(HandlerResponse())), self._ctx._take_effects())
+            _host.current.send(Reply(encode(piece)), self._ctx._take_effects())
         except Gone as gone:
             self._gone = gone
 
@@ -214,8 +230,10 @@ class Exchange:
             self._guard = None
 
 
-def _handles_rejection() -> bool:
-    return (error := sys.exception()) is not None and first_rejection(error) is not None
+def _host_has_better_status() -> bool:
+    """Than 500, for the error that the framework handles: a rejection has its own, and a body that fills the memory 413."""
+    error = sys.exception()
+    return isinstance(error, MemoryError) or (error is not None and first_rejection(error) is not None)
 
 
 def _is_disconnect(error: BaseException) -> bool:

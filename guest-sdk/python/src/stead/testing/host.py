@@ -57,6 +57,12 @@ def _parts(parts: Iterable[Any] | AsyncIterable[Any]) -> Iterator[Any]:
     return iter(lambda: awaited(anext(source, None)), None)
 
 
+def _is_name(claim: object) -> bool:
+    if isinstance(claim, list):
+        return len(claim) == 1 and _is_name(claim[0])
+    return bool(claim.strip()) if isinstance(claim, str) else type(claim) in (int, float)
+
+
 class FakeHost:
     def __init__(self) -> None:
         self.fakes = Fakes()
@@ -108,6 +114,9 @@ class FakeHost:
         if (target.service, target.method) == CALL_AS:
             call = decode(UserCall, target.payload)
             self.claims, target = json.loads(call.claims), Target(call.service, call.method, call.payload, [])
+        if self.claims is not None and "sub" in self.claims and not _is_name(self.claims["sub"]):
+            fault = "the claim sub is empty, or is not one text or number; leave it out for a visitor"
+            raise Rejected(Code.INTERNAL, fault)
         fake = self.fakes.find(target)
         if fake is None:
             raise Rejected(Code.UNIMPLEMENTED, f"nothing answers {target.service}/{target.method}")
