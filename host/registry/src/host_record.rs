@@ -16,6 +16,8 @@ pub enum RecordKey<'a> {
     Subscription(&'a str),
     /// The positions of a subscription, by the same name.
     Position(&'a str),
+    /// The brokers from which earlier releases have fed a journal, by its name.
+    OlderFeeds(&'a str),
     /// A consumer group, or the rows of a view.
     Group(&'a str),
 }
@@ -36,6 +38,7 @@ impl RecordKey<'_> {
             Self::RemovedTargets => " removed targets".into(),
             Self::Subscription(group) => format!(" {group}"),
             Self::Position(group) => format!(" position {group}"),
+            Self::OlderFeeds(journal) => format!(" older feeds {journal}"),
             Self::Group(group) => format!(" group {group}"),
         }
     }
@@ -47,6 +50,7 @@ impl RecordKey<'_> {
             Self::RemovedTargets => "stead.RemovedTargets",
             Self::Subscription(_) => "stead.SubscriptionRecord",
             Self::Position(_) => "stead.PositionRecord",
+            Self::OlderFeeds(_) => "stead.OlderFeeds",
             Self::Group(_) => "stead.GroupRecord",
         }
     }

@@ -15,6 +15,9 @@ mod entity_key;
 pub(crate) mod framing;
 mod gate;
 mod handler;
+mod kafka_key;
+#[cfg(test)]
+mod key_tests;
 mod lanes;
 mod message;
 mod operator;
@@ -25,6 +28,7 @@ pub(crate) mod record;
 mod removals;
 pub(crate) mod start;
 mod status;
+mod tombstones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

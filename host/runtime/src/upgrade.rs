@@ -4,6 +4,7 @@
 //! All run in the background. A conversion that other work must wait for is called from a step of that work, and the
 //! others are loops of the driver. Code that only reads an old form stays with its decoder.
 
+pub(crate) mod from_372af5cd;
 pub(crate) mod from_69c1b509;
 pub(crate) mod from_ca77ce74;
 

@@ -85,16 +85,19 @@ async fn keys_prefixes_and_tombstones_of_kafkas_tools_are_understood() {
     ];
     send("notes", &records).await;
     has_texts(&host, "4", &["plain", "first", "nested", "own"]).await;
-    has_texts(&host, r#"{"id":4,"line":1}"#, &["whole"]).await;
     has_texts(&host, "000000000000007f", &["binary"]).await;
 
     host.logs("a subscription begins to read group=\"topic:news/logs\"").await;
     for key in [r#"{"id":7}"#, "7", r#"{"other":7}"#, "Struct{id=7}"] {
-        send("news", &[(key, Some("{}")), (key, Some(r#"{"id": 0}"#)), (key, None)]).await;
+        send("news", &[(key, Some("{}")), (key, Some(r#"{"id": 7}"#)), (key, None)]).await;
     }
-    has_texts(&host, "7", &["touched", "forgotten", "touched", "forgotten"]).await;
-    has_texts(&host, "0", &["touched"; 4]).await;
+    send("news", &[("8", Some(r#"{"id": 0}"#)), ("0", Some("{}"))]).await;
+    let life = ["touched", "touched", "forgotten"];
+    has_texts(&host, "7", &[&life[..], &life[..], &["touched"][..], &life[..]].concat()).await;
+    has_texts(&host, "0", &["touched"]).await;
     becomes("the dead letters", 5, async || dead_letters(&host).await.len()).await;
     let letters = json!(dead_letters(&host).await).to_string();
-    assert!(letters.contains("Avro") && letters.contains("is a tombstone"), "{letters}");
+    for reason in ["Avro", "is a tombstone", "other columns", "would remove"] {
+        assert!(letters.contains(reason), "{reason}: {letters}");
+    }
 }

@@ -14,7 +14,7 @@ use serde::de::IgnoredAny;
 
 use crate::limits;
 use crate::topic::entity_key;
-use crate::topic::framing::{self, KeyReading};
+use crate::topic::framing::{self, KeyForm};
 use stead_codec::json_members::{self, KnownJson};
 use stead_codec::transcode;
 use stead_common::broker::TopicMessage;
@@ -110,7 +110,7 @@ pub fn open_envelope(message: &mut TopicMessage) -> Result<(), String> {
     Ok(())
 }
 
-pub fn request(method: &Method, message: &TopicMessage, keys: KeyReading) -> Result<Bytes, String> {
+pub fn request(method: &Method, message: &TopicMessage, keys: KeyForm) -> Result<Bytes, String> {
     let input = method.descriptor.input();
     let payload = match input.full_name() {
         _ if message.header("ce-type") == Some(TOMBSTONE) => Bytes::new(),
@@ -139,7 +139,7 @@ pub fn request(method: &Method, message: &TopicMessage, keys: KeyReading) -> Res
         _ => as_protobuf(&input, message)?,
     };
     let json = || json_text(&message.data).ok().filter(|_| is_json(message)).map(Cow::into_owned);
-    entity_key::complete(method, message, keys, payload, json)
+    entity_key::complete(method, message, keys, payload, json).map_err(|fault| fault.to_string())
 }
 
 /// Protobuf may begin like JSON, with a line break and a brace. But no field begins with a brace.
@@ -237,14 +237,7 @@ mod tests {
     use stead_registry::{testing, validate};
 
     fn read(headers: &[(&str, &str)], data: &[u8]) -> Result<Vec<u8>, String> {
-        read_with(KeyReading::Decoded, headers, data)
-    }
-
-    fn read_with(
-        keys: KeyReading,
-        headers: &[(&str, &str)],
-        data: &[u8],
-    ) -> Result<Vec<u8>, String> {
+        let keys = KeyForm { reading: framing::KeyReading::Unwrapped, is_hexadecimal: false };
         let source = r#"syntax = "proto3"; import "stead/options.proto";
             message R { string id = 1 [(stead.entity_key) = true]; int64 total_n = 2; } service S { rpc On(R) returns (R); }"#;
         let checked =
@@ -297,17 +290,6 @@ mod tests {
             b"\x10\x07\x0a\x01a"
         );
         assert_eq!(read(&[("ce-subject", "b")], WANTED).unwrap(), WANTED);
-    }
-
-    #[test]
-    fn a_verbatim_key_is_the_id_as_it_stands() {
-        for (key, decoded) in [(r#"{"id":4}"#, "4"), ("a\x01", "6101")] {
-            for (keys, id) in [(KeyReading::Verbatim, key), (KeyReading::Decoded, decoded)] {
-                let text = framing::key_text(key.as_bytes(), keys);
-                let request = read_with(keys, &[("message-key", &text)], b"{}");
-                assert_eq!(request, Ok(id.to_owned().encode_to_vec()));
-            }
-        }
     }
 
     #[test]

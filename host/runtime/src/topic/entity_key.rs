@@ -2,88 +2,200 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind};
 
 use crate::limits::ENTITY_ID_BYTES_MAX;
-use crate::topic::framing::{self, KeyReading};
+use crate::topic::framing::{self, KeyForm, KeyReading};
+use crate::topic::kafka_key::{self, KafkaKeyFault};
 use stead_codec::{json_members, transcode};
 use stead_common::broker::TopicMessage;
 use stead_common::text;
+use stead_registry::wire::{self, WireValue};
 use stead_registry::{KeyError, Method, TOMBSTONE, key};
 
 pub const MESSAGE_KEY: &str = "message-key";
 
+/// Why a message names no entity.
+#[derive(Debug, thiserror::Error)]
+pub enum UnnamedEntity {
+    #[error(transparent)]
+    Request(#[from] KeyError),
+    #[error(
+        "{lack}, and neither a Kafka key nor a ce-subject gives it; an entity key must not be empty or left out"
+    )]
+    NoKey { lack: String },
+    #[error("{lack}, and its key {key:?} {fault}")]
+    Key { lack: String, key: String, fault: KafkaKeyFault },
+    #[error(
+        "it is a tombstone whose ce-subject and Kafka key name two entities; send only one of them"
+    )]
+    TwoNames,
+    #[error("its key {0}")]
+    Value(String),
+}
+
 /// What the message is about. That keeps the order for an action, and names an entity if the data does not.
 pub fn subject(message: &TopicMessage) -> Option<&str> {
-    message.header("ce-subject").or(message.header(MESSAGE_KEY)).filter(|it| !it.is_empty())
+    message.header("ce-subject").or(message.header(MESSAGE_KEY)).filter(|text| !text.is_empty())
+}
+
+pub fn is_tombstone(message: &TopicMessage) -> bool {
+    message.header("ce-type") == Some(TOMBSTONE)
 }
 
 /// Returns a request with a valid entity key, if the method needs one. `json` gives the data's text, if it is JSON.
 pub fn complete(
     method: &Method,
     message: &TopicMessage,
-    keys: KeyReading,
+    form: KeyForm,
     payload: Bytes,
     json: impl FnOnce() -> Option<String>,
-) -> Result<Bytes, String> {
+) -> Result<Bytes, UnnamedEntity> {
     let Some(reader) = &method.key else { return Ok(payload) };
-    let is_tombstone = message.header("ce-type") == Some(TOMBSTONE);
     // A number that is left out reads as 0.
-    let (is_empty, is_zero) = match reader.read(&payload) {
-        Err(KeyError::Empty { .. }) => (true, false),
-        Err(error) => return Err(error.to_string()),
-        Ok(id) if is_tombstone || id.as_str().split('/').any(|it| it == "0") => {
-            (false, id.as_str().split('/').all(|it| it == "0"))
-        }
+    let id_with_zeros = match reader.read(&payload) {
+        _ if is_tombstone(message) => None,
+        Err(KeyError::Empty { .. }) => None,
+        Err(error) => return Err(error.into()),
+        Ok(id) if id.as_str().split('/').any(|part| part == "0") => Some(id),
         Ok(_) => return Ok(payload),
     };
     let input = method.descriptor.input();
-    let (paths, subject) = (key::key_paths(&input), subject(message));
-    let is_text =
-        matches!(&paths[..], [path] if path.last().is_some_and(|it| it.kind() == Kind::String));
-    // Digits with a leading zero are a binary key in hexadecimal.
-    let is_decimal = |text: &str| text.parse::<i128>().is_ok_and(|it| it.to_string() == text);
-    let key = message.header(MESSAGE_KEY).filter(|key| !is_text || subject == Some(*key));
-    // Only JSON tells a 0 from a field that is left out.
-    let is_given = (is_zero && !is_tombstone).then(json).flatten();
-    let is_given = is_given.map(|text| paths.iter().any(|path| has_field(&text, path)));
-    if is_given == Some(true) || is_text && !is_empty && !is_tombstone {
-        return Ok(payload);
+    let paths = key::key_paths(&input);
+    let json = json();
+    let is_missing = |path: &[FieldDescriptor]| !is_given(path, &payload, json.as_deref());
+    let missing: Vec<_> = paths.iter().filter(|path| is_missing(path)).collect();
+    let fields = paths.iter().filter_map(|path| path.last().cloned()).collect();
+    let names = OuterNames { message, form, fields };
+    if let Some(id) = id_with_zeros {
+        let is_confirmed = missing.is_empty()
+            || subject(message) == Some(id.as_str()) && names.columns().is_none();
+        if is_confirmed || names.means_zero(&missing, json.is_some()) {
+            return Ok(payload);
+        }
     }
-    let is_framed = framing::after_schema_id(&message.data).is_some();
-    let is_verbatim = keys == KeyReading::Verbatim;
-    let values = key.filter(|_| !(is_verbatim && is_text)).and_then(|key| columns(&paths, key));
-    // Earlier releases gave this message to the entity 0, which its publisher may mean.
-    if is_verbatim && values.is_none() && !(is_empty || is_tombstone || is_framed) {
-        return Ok(payload);
+    let mut added = DynamicMessage::new(input);
+    for (path, value) in paths.iter().zip(names.values()?) {
+        if missing.contains(&path) {
+            transcode::set_from_text(&mut added, path, &value).map_err(UnnamedEntity::Value)?;
+        }
     }
-    let is_missing = is_empty || is_tombstone || is_given == Some(false) || is_zero && is_framed;
-    let names_another =
-        |key: &str| key.starts_with('{') || is_missing && key.bytes().any(|it| it != b'0');
     // Protobuf merges joined messages, and the later value counts.
-    let parts = match (values, subject) {
-        (Some(values), _) => [encoded(&input, &paths, &values)?, payload],
-        (None, Some(subject))
-            if is_missing && (is_text || paths.len() == 1 && is_decimal(subject)) =>
-        {
-            [payload, encoded(&input, &paths, &[subject.into()])?]
+    let payload = Bytes::from([&payload[..], &added.encode_to_vec()[..]].concat());
+    reader.read(&payload)?;
+    Ok(payload)
+}
+
+/// The subject and the Kafka key of a message, as sources for the key fields of its request.
+struct OuterNames<'a> {
+    message: &'a TopicMessage,
+    form: KeyForm,
+    fields: Vec<FieldDescriptor>,
+}
+
+impl OuterNames<'_> {
+    fn key(&self) -> Option<&str> {
+        self.message.header(MESSAGE_KEY).filter(|key| !key.is_empty())
+    }
+
+    fn columns(&self) -> Option<Vec<String>> {
+        kafka_key::exact_columns(self.key()?, &self.fields)
+    }
+
+    fn is_one_string(&self) -> bool {
+        matches!(&self.fields[..], [field] if field.kind() == Kind::String)
+    }
+
+    /// Whether the numbers that the data leaves out count as 0.
+    fn means_zero(&self, missing: &[&Vec<FieldDescriptor>], is_json: bool) -> bool {
+        let has_a_part = missing.len() < self.fields.len();
+        let cannot_write_zero = !is_json
+            && missing
+                .iter()
+                .filter_map(|path| path.last())
+                .all(|field| !field.supports_presence());
+        let is_framed = framing::after_schema_id(&self.message.data).is_some();
+        let has_object = self.key().is_some_and(|key| key.starts_with('{'));
+        match self.form.reading {
+            KeyReading::Unwrapped => has_a_part && cannot_write_zero && self.of_key().is_err(),
+            // Earlier releases gave these messages to the entity 0, which their publishers may mean.
+            _ if self.columns().is_some() => false,
+            KeyReading::Decoded => has_a_part || cannot_write_zero && !is_framed && !has_object,
+            KeyReading::Verbatim => has_a_part || !is_framed,
         }
-        // Otherwise all rows of a table would go to the entity 0.
-        _ if is_tombstone || is_zero && key.is_some_and(names_another) => {
-            let fields: Vec<_> =
-                paths.iter().filter_map(|path| Some(path.last()?.name())).collect();
-            let what =
-                if is_tombstone { "it is a tombstone" } else { "its data has no entity key" };
-            let key = text::clip(key.unwrap_or_default(), ENTITY_ID_BYTES_MAX / 8);
-            return Err(format!(
-                "{what}, and its key {key:?} is neither a value nor a JSON object for exactly the fields [{}]",
-                fields.join(", ")
-            ));
+    }
+
+    fn values(&self) -> Result<Vec<String>, UnnamedEntity> {
+        let subject = self.message.header("ce-subject").filter(|text| Some(*text) != self.key());
+        let Some(of_subject) = subject.and_then(|text| kafka_key::single(text, &self.fields))
+        else {
+            return self.of_key();
+        };
+        let must_agree = is_tombstone(self.message) && self.form.reading == KeyReading::Unwrapped;
+        if must_agree && self.of_key().is_ok_and(|of_key| of_key != of_subject) {
+            return Err(UnnamedEntity::TwoNames);
         }
-        _ => [payload, Bytes::new()],
-    };
-    let payload = Bytes::from(parts.concat());
-    reader.read(&payload).map(|_| payload).map_err(|error| error.to_string())
+        if self.is_one_string() {
+            return Ok(of_subject);
+        }
+        Ok(self.columns().unwrap_or(of_subject))
+    }
+
+    fn of_key(&self) -> Result<Vec<String>, UnnamedEntity> {
+        let key = self.key().ok_or_else(|| UnnamedEntity::NoKey { lack: self.lack() })?;
+        self.read(key).map_err(|fault| UnnamedEntity::Key {
+            lack: self.lack(),
+            key: text::clip(key, ENTITY_ID_BYTES_MAX / 8).to_owned(),
+            fault,
+        })
+    }
+
+    fn read(&self, key: &str) -> Result<Vec<String>, KafkaKeyFault> {
+        let whole = || vec![key.to_owned()];
+        match self.form.reading {
+            KeyReading::Verbatim if self.is_one_string() => return Ok(whole()),
+            KeyReading::Decoded if self.is_one_string() => {
+                return Ok(self.columns().unwrap_or_else(whole));
+            }
+            KeyReading::Verbatim | KeyReading::Decoded | KeyReading::Unwrapped => {}
+        }
+        if !self.form.is_hexadecimal {
+            return kafka_key::values(key.as_bytes(), &self.fields);
+        }
+        let bytes = hex::decode(key).map_err(|_| KafkaKeyFault::NoValue)?;
+        let values = kafka_key::values(&bytes, &self.fields)?;
+        // Earlier releases took these digits for a decimal number, and have fed that entity.
+        if self.form.reading != KeyReading::Unwrapped && kafka_key::is_decimal(key) {
+            return Err(KafkaKeyFault::TwoReadings(key.to_owned(), values.concat()));
+        }
+        Ok(values)
+    }
+
+    fn lack(&self) -> String {
+        let names: Vec<_> = self.fields.iter().map(FieldDescriptor::name).collect();
+        let lack = if is_tombstone(self.message) {
+            "it is a tombstone, which needs"
+        } else {
+            "its data lacks"
+        };
+        format!("{lack} the entity key [{}]", names.join(", "))
+    }
+}
+
+/// A 0 in JSON does not reach the request's encoding.
+fn is_given(path: &[FieldDescriptor], payload: &[u8], json: Option<&str>) -> bool {
+    let is_text = path.last().is_some_and(|field| field.kind() == Kind::String);
+    is_encoded(path, payload) || !is_text && json.is_some_and(|text| has_field(text, path))
+}
+
+fn is_encoded(path: &[FieldDescriptor], message: &[u8]) -> bool {
+    let Some((field, inner)) = path.split_first() else { return false };
+    if !inner.is_empty() {
+        return wire::parts(message, field.number()).any(|part| is_encoded(inner, part));
+    }
+    let last =
+        wire::fields(message).flatten().filter(|found| found.number == field.number()).last();
+    last.is_some_and(|found| !matches!(found.value, WireValue::Bytes([])))
 }
 
 fn has_field(text: &str, path: &[FieldDescriptor]) -> bool {
@@ -92,37 +204,9 @@ fn has_field(text: &str, path: &[FieldDescriptor]) -> bool {
             json_members::of(text)?
                 .into_iter()
                 .find(|(name, _)| json_members::resembles(field, name))
-                .map(|it| it.1)
+                .map(|(_, value)| value)
         });
-        found.is_some_and(|it| it != "null")
+        found.is_some_and(|value| value != "null")
     };
     has(text) || framing::connect_payload(text).is_some_and(has)
-}
-
-/// Debezium's key is a JSON object with the columns of the primary key. It counts if they are exactly the key fields.
-fn columns(paths: &[Vec<FieldDescriptor>], key: &str) -> Option<Vec<String>> {
-    let members = json_members::of(framing::connect_payload(key).unwrap_or(key))?;
-    let value = |path: &Vec<FieldDescriptor>| {
-        let field = path.last()?;
-        let (_, value) = members.iter().find(|(name, _)| json_members::resembles(field, name))?;
-        match value.as_bytes().first()? {
-            b'"' => serde_json::from_str(value).ok(),
-            b'{' | b'[' | b'n' => None,
-            _ => Some((*value).to_owned()),
-        }
-    };
-    paths.iter().map(value).collect::<Option<Vec<_>>>().filter(|it| it.len() == members.len())
-}
-
-fn encoded(
-    input: &MessageDescriptor,
-    paths: &[Vec<FieldDescriptor>],
-    values: &[String],
-) -> Result<Bytes, String> {
-    let mut request = DynamicMessage::new(input.clone());
-    for (path, value) in paths.iter().zip(values) {
-        transcode::set_from_text(&mut request, path, value)
-            .map_err(|fault| format!("its key {fault}"))?;
-    }
-    Ok(request.encode_to_vec().into())
 }

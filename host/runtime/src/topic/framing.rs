@@ -8,10 +8,21 @@ use stead_codec::json_members;
 /// How a Kafka key becomes an entity's id.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum KeyReading {
-    /// Debezium's objects give their columns, and binary keys are written in hexadecimal.
+    /// The key gives the values that its serializer has written, or else names no entity.
+    Unwrapped,
+    /// Debezium's objects give their columns, and any other key is the id, in hexadecimal if it is binary. Entities that
+    /// 372af5cd has fed have such ids.
     Decoded,
     /// Any key in UTF-8 is the id as it stands. Entities that earlier releases have fed have such ids.
     Verbatim,
+}
+
+/// How to read the text of one message's key.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct KeyForm {
+    pub reading: KeyReading,
+    /// The key is binary. Its text alone could also be a decimal number.
+    pub is_hexadecimal: bool,
 }
 
 /// The prefix is a zero and the four bytes of a schema's id. No protobuf message begins with a zero.
@@ -41,20 +52,21 @@ pub fn connect_payload(text: &str) -> Option<&str> {
     member("schema").and(member("payload"))
 }
 
-/// A key is text if it is UTF-8 without control characters other than white space. Any other is written in hexadecimal.
-pub fn key_text(key: &[u8], keys: KeyReading) -> String {
-    if keys == KeyReading::Verbatim {
-        return std::str::from_utf8(key).map_or_else(|_| hex::encode(key), String::from);
-    }
-    let is_text =
-        |text: &&str| !text.contains(|it: char| it.is_ascii_control() && !it.is_ascii_whitespace());
+/// A key is text if it is UTF-8 without control characters other than white space.
+pub fn as_text(key: &[u8]) -> Option<&str> {
+    let is_control = |sign: char| sign.is_ascii_control() && !sign.is_ascii_whitespace();
     // The last bytes of a 64-bit number may look like braces.
-    let framed = json_after_schema_id(key).filter(|_| key.len() > size_of::<u64>());
-    match framed.or(std::str::from_utf8(key).ok()).filter(is_text) {
-        Some(text) if text.len() > MESSAGE_HEADER_BYTES_MAX => {
-            connect_payload(text).unwrap_or(text).into()
-        }
-        Some(text) => text.into(),
-        None => hex::encode(key),
-    }
+    let framed = if key.len() > size_of::<u64>() { json_after_schema_id(key) } else { None };
+    framed.or(std::str::from_utf8(key).ok()).filter(|text| !text.contains(is_control))
+}
+
+/// The key as a function sees it. A binary one is written in hexadecimal.
+pub fn key_text(key: &[u8], reading: KeyReading) -> (String, KeyForm) {
+    let text = match as_text(key) {
+        _ if reading == KeyReading::Verbatim => std::str::from_utf8(key).ok(),
+        Some(text) if text.len() > MESSAGE_HEADER_BYTES_MAX => connect_payload(text).or(Some(text)),
+        text => text,
+    };
+    let form = KeyForm { reading, is_hexadecimal: text.is_none() };
+    (text.map_or_else(|| hex::encode(key), String::from), form)
 }

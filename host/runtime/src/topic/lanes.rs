@@ -17,6 +17,7 @@ use crate::topic::handler::{MessageHandler, Subscribers};
 use crate::topic::message::ReceivedMessage;
 use crate::topic::progress::ReadingProgress;
 use crate::topic::removals::{UnreadAtRemoval, was_unread};
+use crate::topic::tombstones;
 use stead_common::broker::{Delivery, DeliveryTicket, TopicEvent, TopicLog};
 use stead_common::{Code, Fence, LogThrottle, Status, clock};
 use stead_registry::TOMBSTONE;
@@ -188,7 +189,10 @@ impl<'a> MessageLanes<'a> {
         let read = subscribers.request(&message);
         let request = read.as_ref().ok().and_then(Option::as_ref);
         let lane = request.and_then(|request| match &request.method.key {
-            Some(key) => key.read(&request.payload).ok().map(|id| id.to_string()),
+            Some(key) => key
+                .read(&request.payload)
+                .ok()
+                .map(|id| tombstones::lane(&subscribers, &message, id).to_string()),
             None => message.subject().map(Into::into),
         });
         let bytes = 2 * message.content.size() + request.map_or(0, |it| it.payload.len());
@@ -239,6 +243,44 @@ impl<'a> MessageLanes<'a> {
         queued
     }
 
+    async fn find_row_of_tombstone(&self, queued: &mut QueuedMessage) -> Result<(), Status> {
+        let Ok(Some(request)) = &queued.read.1 else { return Ok(()) };
+        let subscribers = self.subscribers();
+        let misses = tombstones::misses_its_row(
+            &self.handler.journal,
+            &subscribers,
+            &queued.message,
+            request,
+        )
+        .await;
+        if misses.map_err(|error| Status::unavailable(error.to_string()))? {
+            queued.message.keys.reading = KeyReading::Unwrapped;
+            // The generation stays, so that the attempt notices a method that was removed.
+            if queued.read.0 == subscribers.generation {
+                queued.read.1 = subscribers.request(&queued.message);
+            }
+        }
+        Ok(())
+    }
+
+    /// The retry of a dead letter does not come here, so an operator can deliver a row despite its key.
+    async fn call(
+        &self,
+        subscribers: &Subscribers,
+        message: &ReceivedMessage,
+        request: Request,
+    ) -> Result<(), Status> {
+        if let Some(status) = tombstones::mismatch(subscribers, message, &request) {
+            if self.keys == KeyReading::Unwrapped {
+                return Err(status);
+            }
+            if let Some(left_out) = self.warnings.admit(&"key", clock::now()) {
+                tracing::warn!(group = &**self.group, %status, left_out, "a message's key names another entity than its data");
+            }
+        }
+        self.handler.call(self.group, message, request).await
+    }
+
     /// Returns the result for the metrics. `counted` are the attempts that the function itself has failed.
     async fn attempt(
         &self,
@@ -246,6 +288,7 @@ impl<'a> MessageLanes<'a> {
         counted: &mut u32,
     ) -> Result<&'static str, Status> {
         let _permit = self.calls.acquire().await;
+        self.find_row_of_tombstone(queued).await?;
         let dead_letter = || queued.message.dead_letter_id(queued.at_ms);
         // A rejection leaves no receipt, and the same call might succeed now.
         if self.had_dead_letters && self.was_in_log(queued.ticket) {
@@ -267,7 +310,7 @@ impl<'a> MessageLanes<'a> {
             }
         }
         let called = match queued.read.1.clone() {
-            Ok(Some(request)) => self.handler.call(self.group, &queued.message, request).await,
+            Ok(Some(request)) => self.call(&subscribers, &queued.message, request).await,
             Ok(None) => {
                 if let Some(left_out) = self.warnings.admit(&"skipped", clock::now()) {
                     let kind = queued.message.content.header("ce-type");

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::limits::{BODY_BYTES_MAX, MESSAGE_HEADER_BYTES_MAX, MESSAGE_HEADERS_MAX};
 use crate::topic::decode::{self, MESSAGE_TOPIC};
 use crate::topic::entity_key::{self, MESSAGE_KEY};
-use crate::topic::framing::{self, KeyReading};
+use crate::topic::framing::{self, KeyForm, KeyReading};
 use stead_common::broker::{Delivery, TopicMessage};
 use stead_common::{Address, Digest, text};
 use stead_journal::{EffectId, StoredCall};
@@ -22,6 +22,9 @@ const PLACE: &str = "stead-message-place";
 const FAULT: &str = "stead-message-fault";
 /// The dead letters of earlier releases lack it, so they keep their entities.
 const KEY_DECODED: &str = "stead-message-key-decoded";
+/// Its value for [`KeyReading::Unwrapped`].
+const UNWRAPPED: &str = "unwrapped";
+const KEY_HEXADECIMAL: &str = "stead-message-key-hexadecimal";
 
 pub struct ReceivedMessage {
     /// The metadata for the function, and the data.
@@ -29,7 +32,7 @@ pub struct ReceivedMessage {
     pub idempotency_key: IdempotencyKey,
     /// Why no code can take it.
     pub fault: Option<String>,
-    pub keys: KeyReading,
+    pub keys: KeyForm,
     /// The time that is compared with erasures. 0 if it is not known.
     pub origin_ms: u64,
 }
@@ -43,10 +46,11 @@ pub fn request_of_dead_letter(live: &Live, call: &StoredCall) -> Option<Bytes> {
 
 impl ReceivedMessage {
     /// `group` is the subscription's full name.
-    pub fn of(group: &str, keys: KeyReading, delivery: &mut Delivery) -> Self {
+    pub fn of(group: &str, reading: KeyReading, delivery: &mut Delivery) -> Self {
         let is_tombstone = delivery.data.is_none();
+        let (key, keys) = framing::key_text(delivery.key.as_deref().unwrap_or_default(), reading);
         let mut content = TopicMessage {
-            key: delivery.key.as_deref().map(|key| framing::key_text(key, keys)),
+            key: delivery.key.is_some().then_some(key),
             headers: std::mem::take(&mut delivery.headers),
             data: delivery.data.take().unwrap_or_default(),
         };
@@ -93,6 +97,21 @@ impl ReceivedMessage {
         Self { content, idempotency_key, fault, keys, origin_ms: delivery.at_ms }
     }
 
+    /// A tombstone with the same Kafka key, as a new subscription would read it.
+    pub fn tombstone(&self) -> Option<Self> {
+        let headers = vec![
+            (MESSAGE_KEY.to_owned(), self.content.header(MESSAGE_KEY)?.to_owned()),
+            ("ce-type".to_owned(), TOMBSTONE.to_owned()),
+        ];
+        Some(Self {
+            content: TopicMessage { key: None, headers, data: Bytes::new() },
+            idempotency_key: self.idempotency_key.clone(),
+            fault: None,
+            keys: KeyForm { reading: KeyReading::Unwrapped, ..self.keys },
+            origin_ms: self.origin_ms,
+        })
+    }
+
     pub fn subject(&self) -> Option<&str> {
         entity_key::subject(&self.content)
     }
@@ -135,8 +154,13 @@ impl ReceivedMessage {
         metadata.push((IDEMPOTENCY_KEY.into(), self.idempotency_key.to_string()));
         metadata.push((PLACE.into(), place.into()));
         metadata.extend(self.fault.clone().map(|fault| (FAULT.into(), fault)));
-        if self.keys == KeyReading::Decoded {
-            metadata.push((KEY_DECODED.into(), "true".into()));
+        match self.keys.reading {
+            KeyReading::Unwrapped => metadata.push((KEY_DECODED.into(), UNWRAPPED.into())),
+            KeyReading::Decoded => metadata.push((KEY_DECODED.into(), "true".into())),
+            KeyReading::Verbatim => {}
+        }
+        if self.keys.is_hexadecimal {
+            metadata.push((KEY_HEXADECIMAL.into(), "true".into()));
         }
         StoredCall {
             payload: self.content.data.clone(),
@@ -154,7 +178,12 @@ impl ReceivedMessage {
         let (idempotency_key, fault) =
             (take(IDEMPOTENCY_KEY).unwrap_or_default().into(), take(FAULT));
         let place = take(PLACE).unwrap_or_default();
-        let keys = take(KEY_DECODED).map_or(KeyReading::Verbatim, |_| KeyReading::Decoded);
+        let reading = match take(KEY_DECODED).as_deref() {
+            Some(UNWRAPPED) => KeyReading::Unwrapped,
+            Some(_) => KeyReading::Decoded,
+            None => KeyReading::Verbatim,
+        };
+        let keys = KeyForm { reading, is_hexadecimal: take(KEY_HEXADECIMAL).is_some() };
         let content = TopicMessage { key: None, headers, data: call.payload.clone() };
         (Self { content, idempotency_key, fault, keys, origin_ms: call.time_of_origin() }, place)
     }
@@ -211,7 +240,7 @@ mod tests {
         );
         let (again, place) = ReceivedMessage::of_stored(&message.to_stored("here"));
         assert_eq!(place, "here");
-        assert!(again.keys == KeyReading::Decoded);
+        assert!(again.keys.reading == KeyReading::Decoded);
         assert_eq!(
             (again.content, again.idempotency_key),
             (message.content, message.idempotency_key)

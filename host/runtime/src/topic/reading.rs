@@ -22,6 +22,7 @@ use crate::topic::publisher::ungranted;
 use crate::topic::record::{PositionRecord, SubscriptionRecord};
 use crate::topic::removals::{self, UnreadAtRemoval};
 use crate::topic::start::ReadingStart;
+use crate::upgrade::from_372af5cd::OlderFeeds;
 use stead_common::broker::{BrokerTopic, TopicLog, TopicReader, TopicReading};
 use stead_common::telemetry::GroupLabels;
 use stead_common::{Fence, LogThrottle, ServiceName, clock, text};
@@ -225,15 +226,18 @@ impl GroupReading {
         let Self { handler, group: TopicGroup { name, group, .. }, topic, .. } = self;
         let (journal, brokers) = (&handler.journal, &handler.publisher.brokers);
         let of_store = |error: StoreError| error.to_string();
+        let mut siblings = TopicGroup::all(&handler.registry.live());
+        siblings.retain(|_, it| it.target == self.group.target);
+        let siblings = Vec::from_iter(siblings.into_keys());
+        let feeds =
+            OlderFeeds::of(journal, &self.group.target, &siblings).await.map_err(of_store)?;
         let log = brokers.log(topic, group).await.map_err(|it| it.to_string())?;
         let mut record = PositionRecord::read(journal, name).await.map_err(of_store)?;
         let start = self.group.start_in(handler, topic, &log);
         let mut position =
             start.find(&mut record.value).await.map_err(|fault| fault.to_string())?;
-        let mut siblings = TopicGroup::all(&handler.registry.live());
-        siblings.retain(|_, it| it.target == self.group.target);
-        let siblings = Vec::from_iter(siblings.into_keys());
         let keys = start.key_reading(&mut record.value, &siblings).await.map_err(of_store)?;
+        let keys = feeds.key_reading(log.kind, keys);
         if !journal.owned_shards().lease_holds() {
             return Err("the node has no lease".to_owned());
         }
