@@ -84,7 +84,9 @@ pub fn new(
     store.limiter(|data| &mut data.memory);
     store.epoch_deadline_callback(|mut store| {
         store.data_mut().memory.count_copies().map_err(wasmtime::Error::new)?;
-        store.data_mut().clock.tick().map_err(wasmtime::Error::new)
+        let data = store.data_mut();
+        data.clock.body_bytes = data.host_calls.as_ref().map_or(0, |calls| calls.body_bytes());
+        data.clock.tick().map_err(wasmtime::Error::new)
     });
     store.set_max_component_handles(HANDLES);
     store

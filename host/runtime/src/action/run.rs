@@ -208,7 +208,9 @@ impl Inner {
         let Conclusion { answer, effects } = match handled {
             Ok(conclusion) => conclusion,
             Err(failure) => {
-                let status = instance.explain(self.crashed(&request, "", &failure));
+                let status = link
+                    .refusal_of_body(&request, &failure)
+                    .unwrap_or_else(|| instance.explain(self.crashed(&request, "", &failure)));
                 drop(instance);
                 drop(place);
                 if let Some(left) = shared.and_then(|call| call.effects.take_left()) {
