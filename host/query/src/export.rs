@@ -57,9 +57,11 @@ fn field(json: &str, kind: &str) -> String {
 }
 
 fn quoted(text: &str) -> String {
+    // `'=1` gets another apostrophe, or `stead bulk` could not tell it from `=1`.
+    let rest = text.trim_start_matches('\'');
     // Some spreadsheets drop white space and control characters before they look for a formula.
-    let visible = text.trim_start_matches(|it: char| it.is_whitespace() || it.is_control());
-    let is_formula = visible.starts_with(FORMULA_SIGNS) || text.starts_with(['\t', '\r', '\n']);
+    let visible = rest.trim_start_matches(|it: char| it.is_whitespace() || it.is_control());
+    let is_formula = visible.starts_with(FORMULA_SIGNS) || rest.starts_with(['\t', '\r', '\n']);
     format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
 }
 
