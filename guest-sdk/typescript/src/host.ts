@@ -12,6 +12,8 @@ export interface Host {
   context?: object;
   /** The clock of timers, in milliseconds. */
   now(): number;
+  /** How many references an object has, this argument included. Node.js cannot tell. */
+  references?(value: object): number;
   startReceive(): number;
   startSend(response: { answer: Answer; effects: readonly Effect[] }): number;
   startCall(target: Target): number;

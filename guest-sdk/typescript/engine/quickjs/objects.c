@@ -80,6 +80,12 @@ static JSProperty *add_property(JSContext *ctx, JSObject *object, JSAtom name, i
     return added;
 }
 
+// The event loop learns from this that code has dropped a promise.
+int stead_references(JSValueConst value)
+{
+    return JS_IsObject(value) ? JS_REF_COUNT(JS_VALUE_GET_PTR(value)) : 0;
+}
+
 // `JS_DefinePropertyValue` for a new property of an ordinary object, or the next element of an array. Returns 0 in other cases.
 static force_inline int define_new(JSContext *ctx, JSValueConst target, JSAtom name, JSValue value, int flags)
 {

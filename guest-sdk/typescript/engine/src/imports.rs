@@ -57,6 +57,8 @@ pub fn engine() -> Js<Value> {
 
 fn host() -> Js<Value> {
     functions! {
+        // The conversion of the argument has added one.
+        references(value: Value) => (value.references() as u32).saturating_sub(1);
         startReceive() => tasks::start_receive();
         startSend(response: calls::Response) => tasks::start_send(&response);
         startCall(target: calls::Target) => tasks::start_call(&target);

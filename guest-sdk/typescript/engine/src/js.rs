@@ -25,6 +25,8 @@ thread_local! {
 }
 
 unsafe extern "C" {
+    /// In `quickjs/objects.c`.
+    fn stead_references(value: q::JSValue) -> c_int;
     /// In `quickjs/text.c`.
     fn stead_narrow_text(value: q::JSValue, length: &mut usize) -> *mut u8;
 }
@@ -282,6 +284,11 @@ impl Value {
 
     pub fn is_instance_of(&self, class: &Self) -> Js<bool> {
         Ok(status(unsafe { q::JS_IsInstanceOf(context(), self.0, class.0) })? > 0)
+    }
+
+    /// The reference count of an object, and 0 for any other value.
+    pub fn references(&self) -> i32 {
+        unsafe { stead_references(self.0) }
     }
 
     /// As `Object.is`.
