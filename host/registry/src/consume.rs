@@ -220,6 +220,21 @@ mod tests {
     }
 
     #[test]
+    fn an_entitys_method_that_asks_for_events_gets_a_warning() {
+        let source = r#"syntax = "proto3"; import "cloudstate/eventing.proto"; message E {}
+            service S { rpc On(E) returns (E) { option (cloudstate.eventing).in.event_log = "cart"; }
+                        rpc Get(E) returns (E); }"#;
+        let pool = descriptor::read(&testing::compile(source)).expect("valid");
+        let service = pool.services().next().expect("a service");
+        let found: Vec<_> =
+            service.methods().filter_map(|method| ignored_option(&method)).collect();
+        assert!(
+            matches!(&found[..], [only] if only.starts_with("S.On is never called")),
+            "{found:?}"
+        );
+    }
+
+    #[test]
     fn bad_names_are_refused() {
         let source = r#"syntax = "proto3"; import "cloudstate/eventing.proto"; message E {} message R {}
             service S { rpc On(E) returns (R) {

@@ -288,8 +288,7 @@ fn a_replicated_entitys_stream_that_no_method_can_answer_is_a_streamed_command()
           rpc Join(M) returns (stream Other);
         }
     "#;
-    let mut description = crate::testing::describe_as("replicated", source, &[("S", "s")]);
-    description.interfaces.replicated = true;
+    let description = crate::testing::describe_as("replicated", source, &[("S", "s")]);
     let checked = check(&description).unwrap();
     let methods = &checked.entity_types[0].methods;
     assert!(methods["Join"].is_streamed_command());

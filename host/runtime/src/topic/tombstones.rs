@@ -72,3 +72,63 @@ fn entity_of_key(subscribers: &Subscribers, message: &ReceivedMessage) -> Option
     let request = subscribers.request(&message.tombstone()?).ok()??;
     request.method.key.as_ref()?.read(&request.payload).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stead_common::broker::{BrokerTopic, Delivery};
+    use stead_common::telemetry::Metrics;
+    use stead_common::{Address, Fence, Message};
+    use stead_journal::memory::MemoryStore;
+    use stead_journal::{EntityWrite, OwnedShards};
+    use stead_registry::testing::{component, describe};
+    use stead_registry::{DeployRequest, Registry};
+
+    const SERVICE: &str = r#"syntax = "proto3"; import "stead/options.proto";
+        message R { string id = 1 [(stead.entity_key) = true]; }
+        service S { rpc Remove(R) returns (R) { option (stead.subscribe) = {topic: "t", type: "stead.Tombstone"}; } }"#;
+
+    async fn subscribers(journal: &Journal) -> Subscribers {
+        let registry =
+            Registry::open(stead_wasm::fixtures::engine(), journal.clone()).await.unwrap();
+        let module = component(&describe(SERVICE, &[("S", "s")]));
+        let upload = registry.upload("test.wasm", module).await.unwrap();
+        let mut request = DeployRequest {
+            modules: vec![upload.record.digest],
+            plan: false,
+            force: false,
+            note: String::new(),
+            allow: Default::default(),
+            allow_each: Default::default(),
+            allow_breaks: Vec::new(),
+            canary: None,
+        };
+        let topic = BrokerTopic { connection: "default".into(), name: "t".into() };
+        request.allow.topics.insert("t".into(), topic);
+        registry.deploy(request).await.unwrap();
+        Subscribers::of(&registry.live(), "topic:t/S")
+    }
+
+    #[tokio::test]
+    async fn a_tombstone_keeps_its_older_id_only_if_that_entity_is_stored() {
+        let journal =
+            Journal::start(MemoryStore::default(), OwnedShards::alone(), Metrics::default());
+        let subscribers = subscribers(&journal).await;
+        let address = Address::new("s", "\"a\"");
+        let shard = journal.owned_shards().shard_of(&address);
+        let fence = Fence { shard, epoch: journal.owned_shards().served(shard).unwrap() };
+        let mut write = EntityWrite::new(address, fence, Seq::ZERO, 1);
+        write.events.push(Message::new("R", ""));
+        journal.append(write).wait().await.unwrap();
+        for (key, unwrapped, misses) in
+            [("\"a\"", "a", false), ("\"b\"", "b", true), ("c", "c", false)]
+        {
+            let mut delivery = Delivery { key: Some(key.into()), ..Delivery::default() };
+            let message = ReceivedMessage::of("g", KeyReading::Decoded, &mut delivery);
+            let request = subscribers.request(&message).unwrap().unwrap();
+            let found = misses_its_row(&journal, &subscribers, &message, &request).await;
+            assert_eq!(found.unwrap(), misses, "{key}");
+            assert_eq!(lane(&subscribers, &message, key.into()).as_str(), unwrapped);
+        }
+    }
+}
