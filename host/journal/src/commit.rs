@@ -3,32 +3,40 @@
 //! When a commit returns, the next batch takes the writes that were queued meanwhile, up to its limit of size.
 //! So a single write does not wait for others, and many writes share one sync of the disk.
 //!
+//! If the store allows it and many writes wait, a further batch does not wait for that commit. It takes only writes of
+//! other shards.
+//!
 //! A large snapshot is not part of a commit, because it would keep the writes of all entities
 //! waiting. It is stored later, or dropped if others are being stored.
 
 mod backlog;
 mod batch;
+mod flight;
 mod participants;
+mod promise;
 mod snapshots;
 #[cfg(test)]
 mod tests;
 
 use std::ops::Deref;
+use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::{SetOnce, mpsc, oneshot};
 
 use crate::change_watchers::ChangeWatchers;
 use crate::commit::backlog::{Backlog, BatchSize};
-use crate::commit::batch::{Batch, Promise};
+use crate::commit::batch::Batch;
+use crate::commit::flight::{AnsweredBatch, Flights};
+use crate::commit::promise::Promise;
 use crate::commit::snapshots::LargeSnapshots;
 use crate::error::{AppendError, StoreError};
 use crate::feed_notifier::FeedNotifier;
 use crate::limits::{
     BULK_WRITE_BYTES, BULK_WRITE_ROWS, COMMIT_QUEUE_BYTES_MAX, COMMIT_QUEUE_MAX,
-    COMMIT_STALLED_AFTER,
+    COMMIT_STALLED_AFTER, OVERLAP_PASSED_WRITES_MAX, OVERLAP_WRITES_MIN,
 };
 use crate::owned_shards::OwnedShards;
 use crate::pause::WorkPause;
@@ -37,45 +45,7 @@ use stead_common::clock::Instant;
 use stead_common::telemetry::Metrics;
 use stead_common::{JournalName, Shard, clock};
 
-/// A write that was queued. Cheap to clone; several tasks may wait for the same write.
-#[derive(Clone, Debug)]
-pub struct Commit(Arc<CommitState>);
-
-#[derive(Debug, Default)]
-struct CommitState {
-    outcome: SetOnce<Result<(), AppendError>>,
-    /// If this write was refused before its turn: the newest write of its entity that was still
-    /// being committed.
-    older: OnceLock<Commit>,
-}
-
-impl Commit {
-    /// The outcome, if it is known already.
-    pub fn outcome(&self) -> Option<Result<(), AppendError>> {
-        self.0.outcome.get().cloned()
-    }
-
-    /// Returns when the write is durable, or has failed.
-    pub async fn wait(&self) -> Result<(), AppendError> {
-        self.0.outcome.wait().await.clone()
-    }
-
-    /// Whether this write and all earlier writes of its entity have an outcome. A refused write may
-    /// get its outcome before an earlier write does.
-    pub fn has_ended(&self) -> bool {
-        self.0.outcome.initialized() && self.0.older.get().is_none_or(Commit::has_ended)
-    }
-
-    /// Returns when [`has_ended`](Self::has_ended) holds.
-    pub async fn ended(&self) {
-        let mut commit = self;
-        loop {
-            commit.0.outcome.wait().await;
-            let Some(older) = commit.0.older.get() else { return };
-            commit = older;
-        }
-    }
-}
+pub use promise::Commit;
 
 #[expect(
     clippy::large_enum_variant,
@@ -145,6 +115,7 @@ impl Journal {
                 owned_shards: owned_shards.clone(),
                 queue,
                 backlog: Backlog::default(),
+                flights: Flights::default(),
                 batch_size: BatchSize::default(),
                 closing: None,
                 stalled: stalled.clone(),
@@ -217,7 +188,7 @@ impl Journal {
     }
 
     fn queue(&self, job: impl FnOnce(Promise) -> CommitJob) -> Commit {
-        let commit = Commit(Arc::default());
+        let commit = Commit::pending();
         let job = job(Promise(commit.clone()));
         let (bytes, shard) = (job.bytes(), job.shard());
         let queued = self.state.queued_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
@@ -339,6 +310,7 @@ struct Committer {
     owned_shards: OwnedShards,
     queue: mpsc::Receiver<CommitJob>,
     backlog: Backlog,
+    flights: Flights,
     batch_size: BatchSize,
     closing: Option<oneshot::Sender<()>>,
     stalled: Arc<AtomicBool>,
@@ -353,22 +325,12 @@ impl Committer {
         while self.has_work().await {
             // Turns that are ready to run can still add their writes to this batch.
             tokio::task::yield_now().await;
-            let began = clock::now();
-            let (batch, needs_pause) = self.collect(began);
-            if !batch.is_empty() {
-                self.metrics.commit_queue.set(self.backlog.len() as i64);
-                self.state.commits_begun.fetch_add(1, Ordering::SeqCst);
-                let committed = self.commit(batch).await;
-                self.state.commits_ended.fetch_add(1, Ordering::SeqCst);
-                if let Err(reason) = committed {
-                    tracing::error!(%reason, "the journal stopped: restart the node");
-                    self.stop(&reason);
-                    let _ = self.state.failed.set(reason);
-                    break;
-                }
-            }
-            if needs_pause {
-                self.backlog.pause(began.elapsed(), clock::now());
+            self.send_batch();
+            if let Err(reason) = self.finish_commits().await {
+                tracing::error!(%reason, "the journal stopped: restart the node");
+                self.stop(&reason);
+                let _ = self.state.failed.set(reason);
+                break;
             }
             if self.backlog.is_empty()
                 && let Some(done) = self.closing.take()
@@ -402,17 +364,30 @@ impl Committer {
         }
     }
 
-    /// All jobs that are due now, up to the size of a batch, and whether a pause has to follow them.
-    fn collect(&mut self, now: Instant) -> (Batch, bool) {
+    fn accept_queued(&mut self, now: Instant) {
         while self.closing.is_none()
             && let Ok(job) = self.queue.try_recv()
         {
             self.accept(job, now);
         }
-        let (mut batch, mut needs_pause) = (Batch::default(), false);
+    }
+
+    /// Sends the jobs that are due now and whose shards are in no commit, up to the size of a batch.
+    fn send_batch(&mut self) {
+        let now = clock::now();
+        self.accept_queued(now);
+        let busy = self.flights.shards();
+        let mut batch = Batch::default();
+        let mut needs_pause = false;
+        let mut passed = Vec::new();
         while !self.batch_size.is_reached(batch.rows, batch.bytes)
+            && passed.len() < OVERLAP_PASSED_WRITES_MAX
             && let Some(job) = self.backlog.pop_due(now)
         {
+            if busy.contains(&job.shard()) {
+                passed.push(job);
+                continue;
+            }
             self.state.queued_bytes.fetch_sub(job.bytes(), Ordering::Relaxed);
             needs_pause |= self.backlog.delays_others(&job, now);
             match job {
@@ -421,81 +396,154 @@ impl Committer {
                 close @ CommitJob::Close(_) => self.accept(close, now),
             }
         }
-        (batch, needs_pause)
+        self.backlog.put_back(passed);
+        if !batch.is_empty() {
+            self.metrics.commit_queue.set(self.backlog.len() as i64);
+            self.state.commits_begun.fetch_add(1, Ordering::SeqCst);
+            self.flights.send(self.store.clone(), batch, needs_pause);
+        }
+    }
+
+    /// Sends a further batch if enough writes wait for it. Returns how many more must come before it is worth another
+    /// look, or zero if a commit must end first.
+    fn overlap(&mut self) -> usize {
+        if self.flights.len() >= self.store.commits_per_lane() || self.flights.needs_pause() {
+            return 0;
+        }
+        self.accept_queued(clock::now());
+        let mut ready = self.backlog.len();
+        if ready >= OVERLAP_WRITES_MIN {
+            ready = self.backlog.count_outside(&self.flights.shards());
+        }
+        if ready >= OVERLAP_WRITES_MIN {
+            self.send_batch();
+        }
+        OVERLAP_WRITES_MIN.saturating_sub(ready)
     }
 
     fn next_now(&mut self) -> Option<CommitJob> {
         self.backlog.pop().or_else(|| self.queue.try_recv().ok())
     }
 
-    /// Commits a batch without the writes that conflict. An error is the reason for which the
-    /// journal must stop.
-    async fn commit(&mut self, mut batch: Batch) -> Result<(), Arc<str>> {
-        while !batch.is_empty() {
-            let start = clock::now();
-            let result = self.store(&batch).await;
-            let seconds = start.elapsed().as_secs_f64();
-            let Err(error) = result.map(|fenced| batch.fence_out(&fenced, &self.owned_shards))
-            else {
-                self.committed(batch, seconds);
-                return Ok(());
+    /// Returns when no commit is under way. An error is the reason for which the journal must stop.
+    async fn finish_commits(&mut self) -> Result<(), Arc<str>> {
+        while let Some(oldest_sent) = self.flights.oldest_sent() {
+            let answered = if self.owned_shards.is_alone() {
+                self.flights.answered().await
+            } else {
+                self.cluster_response(oldest_sent).await?
             };
-            // These two refusals end a race between writers, and need no operator.
-            if !matches!(error, StoreError::Moved { .. } | StoreError::Outdated { .. }) {
-                self.metrics.commit_failures.inc();
+            let AnsweredBatch { batch, result, sent, needs_pause } = answered;
+            let took = sent.elapsed();
+            let rest = self.settle(batch, result, took.as_secs_f64())?;
+            if !rest.is_empty() {
+                self.flights.send(self.store.clone(), rest, needs_pause);
+                continue;
             }
-            match error {
-                StoreError::Conflict { address, .. } => {
-                    tracing::warn!(%address, "refused a write: another writer has written to the entity");
-                    batch = batch.without_conflict(&address);
-                }
-                StoreError::Moved { group, shard, expected } => {
-                    tracing::warn!(%group, %shard, expected, "refused a step of a group: the group is at another position");
-                    batch = batch.without_moved(&group, shard, expected);
-                }
-                StoreError::Refused { address, after, reason } => {
-                    tracing::error!(%address, %reason, "the store refused a write");
-                    batch = batch.without_refused(&address, after);
-                }
-                StoreError::Outdated { address, after } => {
-                    tracing::debug!(%address, "refused the write of an outdated atomic command");
-                    batch = batch.without_refused(&address, after);
-                }
-                // Nothing was stored. A retry loads the entity from the store first.
-                StoreError::Read { reason } | StoreError::Corrupt { reason } => {
-                    tracing::error!(%reason, writes = batch.len(), "cannot check a commit");
-                    batch.complete(Err(AppendError::Conflict));
-                    return Ok(());
-                }
-                StoreError::Purged { .. } => {
-                    batch.complete(Err(AppendError::Conflict));
-                    return Ok(());
-                }
-                StoreError::Full { reason } => {
-                    tracing::error!(%reason, writes = batch.len(), "no space for a commit");
-                    batch.complete(Err(AppendError::Full));
-                    return Ok(());
-                }
-                StoreError::Unavailable { reason } => {
-                    tracing::warn!(%reason, writes = batch.len(), "the database is not available");
-                    batch.complete(Err(AppendError::Unavailable));
-                    return Ok(());
-                }
-                StoreError::InDoubt { fenced, unknown, reason } => {
-                    let shards = unknown.len();
-                    tracing::warn!(%reason, shards, "the outcome of a commit is unknown");
-                    batch.fence_out(&fenced, &self.owned_shards);
-                    batch.leave_open(&unknown, &reason, &self.owned_shards);
-                    self.committed(batch, seconds);
-                    return Ok(());
-                }
-                StoreError::Poisoned { reason } => {
-                    batch.complete(Err(AppendError::Unknown { reason: reason.clone() }));
-                    return Err(reason);
-                }
+            self.state.commits_ended.fetch_add(1, Ordering::SeqCst);
+            if needs_pause {
+                self.backlog.pause(took, clock::now());
             }
         }
         Ok(())
+    }
+
+    /// Waits for a response of a cluster's database. Meanwhile sends a further batch if enough writes come, or refuses
+    /// them if the database takes too long.
+    async fn cluster_response(&mut self, oldest_sent: Instant) -> Result<AnsweredBatch, Arc<str>> {
+        let mut overdue = pin!(tokio::time::sleep_until(oldest_sent + COMMIT_STALLED_AFTER));
+        let mut missing = self.overlap();
+        loop {
+            let wants_writes = missing > 0 && self.closing.is_none();
+            tokio::select! {
+                biased;
+                answered = self.flights.answered() => {
+                    let other_sent = self.flights.oldest_sent();
+                    if other_sent.is_none_or(|sent| sent.elapsed() < COMMIT_STALLED_AFTER) {
+                        self.stalled.store(false, Ordering::Relaxed);
+                    }
+                    return Ok(answered);
+                }
+                () = &mut overdue => {
+                    self.refuse_waiting()?;
+                    overdue.as_mut().reset(clock::now() + COMMIT_STALLED_AFTER);
+                }
+                Some(job) = self.queue.recv(), if wants_writes => {
+                    self.accept(job, clock::now());
+                    missing -= 1;
+                    if missing == 0 {
+                        missing = self.overlap();
+                    }
+                }
+            }
+        }
+    }
+
+    /// Gives writes their outcomes. If the store has refused the batch for some of them, returns the others.
+    fn settle(
+        &mut self,
+        mut batch: Batch,
+        result: Result<Vec<Fence>, StoreError>,
+        seconds: f64,
+    ) -> Result<Batch, Arc<str>> {
+        let Err(error) = result.map(|fenced| batch.fence_out(&fenced, &self.owned_shards)) else {
+            self.committed(batch, seconds);
+            return Ok(Batch::default());
+        };
+        // These two refusals end a race between writers, and need no operator.
+        if !matches!(error, StoreError::Moved { .. } | StoreError::Outdated { .. }) {
+            self.metrics.commit_failures.inc();
+        }
+        match error {
+            StoreError::Conflict { address, .. } => {
+                tracing::warn!(%address, "refused a write: another writer has written to the entity");
+                Ok(batch.without_conflict(&address))
+            }
+            StoreError::Moved { group, shard, expected } => {
+                tracing::warn!(%group, %shard, expected, "refused a step of a group: the group is at another position");
+                Ok(batch.without_moved(&group, shard, expected))
+            }
+            StoreError::Refused { address, after, reason } => {
+                tracing::error!(%address, %reason, "the store refused a write");
+                Ok(batch.without_refused(&address, after))
+            }
+            StoreError::Outdated { address, after } => {
+                tracing::debug!(%address, "refused the write of an outdated atomic command");
+                Ok(batch.without_refused(&address, after))
+            }
+            // Nothing was stored. A retry loads the entity from the store first.
+            StoreError::Read { reason } | StoreError::Corrupt { reason } => {
+                tracing::error!(%reason, writes = batch.len(), "cannot check a commit");
+                batch.complete(Err(AppendError::Conflict));
+                Ok(Batch::default())
+            }
+            StoreError::Purged { .. } => {
+                batch.complete(Err(AppendError::Conflict));
+                Ok(Batch::default())
+            }
+            StoreError::Full { reason } => {
+                tracing::error!(%reason, writes = batch.len(), "no space for a commit");
+                batch.complete(Err(AppendError::Full));
+                Ok(Batch::default())
+            }
+            StoreError::Unavailable { reason } => {
+                tracing::warn!(%reason, writes = batch.len(), "the database is not available");
+                batch.complete(Err(AppendError::Unavailable));
+                Ok(Batch::default())
+            }
+            StoreError::InDoubt { fenced, unknown, reason } => {
+                let shards = unknown.len();
+                tracing::warn!(%reason, shards, "the outcome of a commit is unknown");
+                batch.fence_out(&fenced, &self.owned_shards);
+                batch.leave_open(&unknown, &reason, &self.owned_shards);
+                self.committed(batch, seconds);
+                Ok(Batch::default())
+            }
+            StoreError::Poisoned { reason } => {
+                batch.complete(Err(AppendError::Unknown { reason: reason.clone() }));
+                Err(reason)
+            }
+        }
     }
 
     fn committed(&mut self, batch: Batch, seconds: f64) {
@@ -514,49 +562,35 @@ impl Committer {
         batch.complete(Ok(()));
     }
 
-    /// Stores a batch. If the database of a cluster takes too long, refuses the writes that queue
-    /// behind the batch.
-    async fn store(&mut self, batch: &Batch) -> Result<Vec<Fence>, StoreError> {
-        let (writes, shard_writes) = (&batch.writes[..], &batch.shard_writes[..]);
-        if self.owned_shards.is_alone() {
-            return self.store.commit(writes, shard_writes).await;
+    /// Refuses the writes that queue behind a commit that takes too long. Fails if the node is stopping.
+    fn refuse_waiting(&mut self) -> Result<(), Arc<str>> {
+        if !self.stalled.swap(true, Ordering::Relaxed) {
+            let after = COMMIT_STALLED_AFTER;
+            tracing::warn!(
+                ?after,
+                "the database does not answer a commit; refusing writes until it does"
+            );
         }
-        let store = self.store.clone();
-        let mut commit = store.commit(writes, shard_writes);
-        loop {
-            let result = tokio::time::timeout(COMMIT_STALLED_AFTER, &mut commit).await;
-            if let Ok(result) = result {
-                self.stalled.store(false, Ordering::Relaxed);
-                return result;
-            }
-            if !self.stalled.swap(true, Ordering::Relaxed) {
-                let after = COMMIT_STALLED_AFTER;
-                tracing::warn!(
-                    ?after,
-                    "the database does not answer a commit; refusing writes until it does"
-                );
-            }
-            let newest = batch.newest();
-            let mut closing = Vec::new();
-            closing.extend(self.closing.take());
-            while let Some(job) = self.next_now() {
-                self.state.queued_bytes.fetch_sub(job.bytes(), Ordering::Relaxed);
-                match job {
-                    CommitJob::Close(done) => closing.push(done),
-                    CommitJob::EntityWrite(write, promise) => {
-                        let older = newest.get(&write.address).cloned();
-                        promise.refuse(AppendError::Unavailable, older);
-                    }
-                    shard_write @ CommitJob::ShardWrite(..) => {
-                        shard_write.refuse(AppendError::Unavailable)
-                    }
+        let waiting: Vec<_> = std::iter::from_fn(|| self.next_now()).collect();
+        let newest = self.flights.newest();
+        for job in waiting {
+            self.state.queued_bytes.fetch_sub(job.bytes(), Ordering::Relaxed);
+            match job {
+                CommitJob::Close(done) => self.closing = Some(done),
+                CommitJob::EntityWrite(write, promise) => {
+                    let older = newest.get(&write.address).cloned();
+                    promise.refuse(AppendError::Unavailable, older);
+                }
+                shard_write @ CommitJob::ShardWrite(..) => {
+                    shard_write.refuse(AppendError::Unavailable)
                 }
             }
-            if !closing.is_empty() {
-                let reason = Arc::from("the database did not answer while the node stopped");
-                return Err(StoreError::Poisoned { reason });
-            }
         }
+        if self.closing.is_some() {
+            self.metrics.commit_failures.inc();
+            return Err(Arc::from("the database did not answer while the node stopped"));
+        }
+        Ok(())
     }
 
     /// Refuses all queued and all later writes.
@@ -564,6 +598,9 @@ impl Committer {
         // An earlier reason stays.
         let _ = self.state.stopped.set(reason.clone());
         self.queue.close();
+        for batch in self.flights.abandon() {
+            batch.complete(Err(AppendError::Unknown { reason: reason.clone() }));
+        }
         while let Some(job) = self.next_now() {
             job.refuse(AppendError::Stopped { reason: reason.clone() });
         }

@@ -21,6 +21,7 @@ macro_rules! gates {
 // A line is `NAME = LEVEL,` with the next level. Levels are stored, so a number is never used again.
 gates! {
     REMOVED_TARGETS = 16,
+    PERIOD_RECEIPTS = 17,
 }
 
 /// A released version of the host, and the level with which its nodes register.

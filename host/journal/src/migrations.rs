@@ -48,6 +48,7 @@ const POSTGRES: &[MigrationSource] = &[
     (17, "atomic", include_str!("../migrations/postgres/0017_atomic.sql")),
     (18, "neighbours", include_str!("../migrations/postgres/0018_neighbours.sql")),
     (19, "receipt events", include_str!("../migrations/postgres/0019_receipt_events.sql")),
+    (20, "period receipts", include_str!("../migrations/postgres/0020_period_receipts.sql")),
 ];
 
 pub fn sqlite() -> Migrator {

@@ -22,6 +22,7 @@ mod fenced;
 mod home;
 mod inner;
 mod known_entities;
+mod known_heads;
 mod lane;
 mod levels;
 mod loss;
@@ -30,6 +31,7 @@ mod open;
 mod outbox;
 mod pool;
 mod query;
+mod receipt_periods;
 mod reconcile;
 mod retention;
 mod secrets;
@@ -65,6 +67,7 @@ use crate::owned_shards::OwnedShards;
 use crate::postgres::activations::ActivationQuery;
 use crate::postgres::inner::Inner;
 use crate::postgres::known_entities::KnownEntities;
+use crate::postgres::known_heads::KnownHeads;
 use crate::postgres::lane::{Lane, lane_count};
 use crate::store::{EntityWrite, Fence, ShardStore, ShardWrite, Snapshot, Store, StoreTables};
 use stead_common::config::Secret;
@@ -93,46 +96,59 @@ impl PgStore {
         Box::pin(async move {
             let database = Database::parse(url)?;
             let processors = std::thread::available_parallelism().map_or(1, usize::from);
-            let mut lanes = vec![Lane::new(&database)];
-            let count = lane_count(&mut lanes[0], processors)
-                .await
-                .map_err(|error| database.failed(error))?;
-            lanes.resize_with(count, || Lane::new(&database));
-            // Behind a pooler, reads could otherwise take the connections that commits need later.
-            for lane in &mut lanes[1..] {
-                let taken = tokio::time::timeout(STORE_COMMIT_CHECKED_WITHIN, lane.take()).await;
-                if let Ok(Ok(connection)) = taken {
-                    lane.put_back(connection);
-                }
-            }
-            let (questions, asked) = mpsc::channel(STORE_FENCES_AT_ONCE_MAX);
-            let (superfluous, pruned) = mpsc::channel(STORE_PRUNE_QUEUE_MAX);
-            let readers = ConnectionPool::new(&database, STORE_READERS);
-            let listers = ConnectionPool::new(&database, STORE_LIST_READERS);
-            let feeders = ConnectionPool::new(&database, STORE_FEED_READERS);
-            stead_common::spawn_supervised("fences", fenced::answer(readers.clone(), asked));
-            stead_common::spawn_supervised(
-                "housekeeping",
-                sweep::keep(listers.clone(), owned_shards.clone(), pruned),
-            );
-            let inner = Arc::new(Inner {
-                database,
-                known_entities: KnownEntities::new(owned_shards.clone(), listers.clone()),
-                owned_shards,
-                metrics,
-                lanes: lanes.into_iter().map(Mutex::new).collect(),
-                activations: ActivationQuery::batched(readers.clone()),
-                readers,
-                listers,
-                feeders,
-                questions,
-                superfluous,
-                closed: AtomicBool::new(false),
-            });
-            stead_common::spawn_supervised("lost events", loss::watch(Arc::downgrade(&inner)));
-            stead_common::spawn(bloat::watch(Arc::downgrade(&inner)));
-            Ok(Self(inner))
+            let mut first = Lane::new(&database);
+            let count =
+                lane_count(&mut first, processors).await.map_err(|error| database.failed(error))?;
+            Ok(Self::with_lanes(database, first, count, owned_shards, metrics).await)
         })
+    }
+
+    async fn with_lanes(
+        database: Database,
+        first: Lane,
+        count: usize,
+        owned_shards: OwnedShards,
+        metrics: Metrics,
+    ) -> Self {
+        let mut lanes = vec![first];
+        lanes.resize_with(count, || Lane::new(&database));
+        let mut passing_lane = (count == 1).then(|| Lane::new(&database));
+        // Behind a pooler, reads could otherwise take the connections that commits need later.
+        for lane in lanes[1..].iter_mut().chain(&mut passing_lane) {
+            let taken = tokio::time::timeout(STORE_COMMIT_CHECKED_WITHIN, lane.take()).await;
+            if let Ok(Ok(connection)) = taken {
+                lane.put_back(connection);
+            }
+        }
+        let (questions, asked) = mpsc::channel(STORE_FENCES_AT_ONCE_MAX);
+        let (superfluous, pruned) = mpsc::channel(STORE_PRUNE_QUEUE_MAX);
+        let readers = ConnectionPool::new(&database, STORE_READERS);
+        let listers = ConnectionPool::new(&database, STORE_LIST_READERS);
+        let feeders = ConnectionPool::new(&database, STORE_FEED_READERS);
+        stead_common::spawn_supervised("fences", fenced::answer(readers.clone(), asked));
+        stead_common::spawn_supervised(
+            "housekeeping",
+            sweep::keep(listers.clone(), owned_shards.clone(), pruned),
+        );
+        let inner = Arc::new(Inner {
+            database,
+            known_entities: KnownEntities::new(owned_shards.clone(), listers.clone()),
+            owned_shards,
+            metrics,
+            lanes: lanes.into_iter().map(Mutex::new).collect(),
+            passing_lane: passing_lane.map(Mutex::new),
+            known_heads: KnownHeads::default(),
+            activations: ActivationQuery::batched(readers.clone()),
+            readers,
+            listers,
+            feeders,
+            questions,
+            superfluous,
+            closed: AtomicBool::new(false),
+        });
+        stead_common::spawn_supervised("lost events", loss::watch(Arc::downgrade(&inner)));
+        stead_common::spawn(bloat::watch(Arc::downgrade(&inner)));
+        Self(inner)
     }
 
     /// A new connection to the same database.
@@ -152,7 +168,7 @@ impl Inner {
             return;
         }
         let close = async {
-            for lane in &self.lanes {
+            for lane in self.lanes.iter().chain(&self.passing_lane) {
                 lane.lock().await.close().await;
             }
             self.readers.close().await;
@@ -172,6 +188,10 @@ impl StoreTables for PgStore {}
 impl Store for PgStore {
     fn lanes(&self) -> usize {
         self.0.lanes.len()
+    }
+
+    fn commits_per_lane(&self) -> usize {
+        1 + usize::from(self.0.passing_lane.is_some())
     }
 
     async fn commit(
@@ -206,6 +226,6 @@ impl ShardStore for PgStore {
     }
 
     async fn require_level(&self, level: NodeLevel) -> Result<Vec<String>, StoreError> {
-        levels::require(self, level).await
+        levels::require(&self.0.listers, level).await
     }
 }

@@ -107,7 +107,7 @@ pub use write::{AtomicId, AtomicRole, EntityWrite};
 ///   the order of their numbers, and MUST NOT show an event below an offset that it has returned as
 ///   `next_offset`.
 /// - Dropping the future of a read leaves the store as it was. `commit` is called by one task for
-///   each lane, one batch at a time, and its future is never dropped before it ends. All writes and
+///   each lane, with one batch at a time for each shard, and its future is never dropped before it ends. All writes and
 ///   shard writes of a batch belong to shards of the same lane: a shard's number modulo
 ///   [`lanes`](Store::lanes).
 /// - Reads of rows with calls or payloads end early when these take more than
@@ -115,8 +115,13 @@ pub use write::{AtomicId, AtomicRole, EntityWrite};
 ///   row if there is one. A caller that pages asks until a page is empty.
 #[async_trait]
 pub trait Store: StoreTables {
-    /// How many batches may be committed at the same time.
+    /// The number of groups of shards whose commits do not wait for each other.
     fn lanes(&self) -> usize {
+        1
+    }
+
+    /// How many batches of one lane may be committed at the same time in a cluster. They have no shard in common.
+    fn commits_per_lane(&self) -> usize {
         1
     }
 

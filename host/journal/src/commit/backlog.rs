@@ -3,13 +3,13 @@
 //! A *bulk write*, such as that of a command with a thousand effects, cannot be divided and keeps the store for long.
 //! While other types write too, a batch with one is followed by a pause in which only small writes are committed.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
 use crate::commit::CommitJob;
 use crate::limits::{
     BULK_WRITE_REST, BULK_WRITE_REST_MAX, COMMIT_BYTES_MAX, COMMIT_ROWS_MAX, COMMIT_ROWS_MIN,
-    COMMIT_TARGET, NEIGHBOUR_WRITES_FOR,
+    COMMIT_TARGET, NEIGHBOUR_WRITES_FOR, OVERLAP_PASSED_WRITES_MAX,
 };
 use stead_common::JournalName;
 use stead_common::clock::Instant;
@@ -45,6 +45,23 @@ impl Backlog {
             Some(queue) => queue.push_back(job),
             None => self.queues.push_back([job].into()),
         }
+    }
+
+    /// Returns writes that were taken in this order to the front of their queues.
+    pub(super) fn put_back(&mut self, mut jobs: Vec<CommitJob>) {
+        while let Some(job) = jobs.pop() {
+            match self.queues.iter_mut().find(|queue| queue[0].journal() == job.journal()) {
+                Some(queue) => queue.push_front(job),
+                None => self.queues.push_front([job].into()),
+            }
+        }
+    }
+
+    /// How many of the first writes of each type belong to none of these shards.
+    pub(super) fn count_outside(&self, shards: &HashSet<u32>) -> usize {
+        let first =
+            self.queues.iter().flat_map(|queue| queue.iter().take(OVERLAP_PASSED_WRITES_MAX));
+        first.filter(|job| !shards.contains(&job.shard())).count()
     }
 
     /// The next write, whatever its size.
@@ -134,7 +151,7 @@ mod tests {
     fn job(journal: &str, after: u64) -> CommitJob {
         let address = Address::new(journal, "a");
         let write = EntityWrite::new(address, Fence::default(), Seq(after), 1);
-        CommitJob::EntityWrite(write, Promise(Commit(Default::default())))
+        CommitJob::EntityWrite(write, Promise(Commit::pending()))
     }
 
     #[test]
@@ -155,7 +172,7 @@ mod tests {
 
     fn bulk() -> CommitJob {
         let write = crate::conformance::write("a", 0, limits::BULK_WRITE_ROWS as _);
-        CommitJob::EntityWrite(write, Promise(Commit(Default::default())))
+        CommitJob::EntityWrite(write, Promise(Commit::pending()))
     }
 
     #[test]

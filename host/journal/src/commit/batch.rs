@@ -3,40 +3,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::commit::Commit;
+use crate::commit::promise::{Commit, Promise};
 use crate::error::AppendError;
 use crate::owned_shards::OwnedShards;
 use crate::store::{EntityWrite, Fence, ShardChange, ShardWrite};
 use stead_common::{Address, Seq, Shard};
-
-/// Sets the outcome of a [`Commit`]. If it is dropped without one, the write fails, so that no task
-/// waits for ever.
-pub struct Promise(pub Commit);
-
-impl Promise {
-    pub fn complete(self, outcome: Result<(), AppendError>) {
-        // Only `drop` follows, which accepts that the outcome is set.
-        let _ = self.0.0.outcome.set(outcome);
-    }
-
-    /// Fails a write while an `older` write of its entity may still be committed.
-    pub fn refuse(self, error: AppendError, older: Option<Commit>) {
-        if let Some(older) = older {
-            // Only this function sets it, and it consumes the promise.
-            let _ = self.0.0.older.set(older);
-        }
-        self.complete(Err(error));
-    }
-}
-
-impl Drop for Promise {
-    fn drop(&mut self) {
-        if !self.0.0.outcome.initialized() {
-            let reason = Arc::from("the task that commits has ended");
-            let _ = self.0.0.outcome.set(Err(AppendError::Unknown { reason }));
-        }
-    }
-}
 
 #[derive(Default)]
 pub struct Batch {

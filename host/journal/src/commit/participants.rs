@@ -1,8 +1,6 @@
 //! Applies the writes of participants, once their atomic command has committed.
 
-use std::sync::Arc;
-
-use crate::commit::batch::Promise;
+use crate::commit::promise::Promise;
 use crate::commit::{Commit, Journal};
 use crate::error::{AppendError, StoreError};
 use crate::limits::{PENDING_LOOK_PAUSE, PENDING_WAIT_MAX, STORE_BACKOFF_MAX, STORE_BACKOFF_MIN};
@@ -14,7 +12,7 @@ impl Journal {
     /// Stores the write of a participant whose command has committed, and retries for as long as the node owns the shard.
     /// After an error the node has lost the shard, and the write is left to the next epoch.
     pub fn apply(&self, command: AtomicId, mut write: EntityWrite) -> Commit {
-        let commit = Commit(Arc::default());
+        let commit = Commit::pending();
         let promise = Promise(commit.clone());
         if self.defers_participants() && write.changes_entity() {
             write.atomic = Some(Box::new(AtomicRole::Participant(command)));

@@ -118,7 +118,7 @@ async fn commits_are_counted() {
 
 #[tokio::test]
 async fn a_write_that_nobody_commits_any_more_fails() {
-    let commit = Commit(Arc::default());
+    let commit = Commit::pending();
     drop(Promise(commit.clone()));
     assert!(matches!(commit.wait().await, Err(AppendError::Unknown { .. })));
 }

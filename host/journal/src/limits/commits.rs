@@ -9,6 +9,11 @@ pub const COMMIT_ROWS_MAX: usize = 4_096;
 pub const COMMIT_TARGET: Duration = Duration::from_millis(5);
 pub const COMMIT_ROWS_MIN: usize = 256;
 pub const COMMIT_BYTES_MAX: usize = 16 * MIB;
+/// A batch is sent beside a running commit once so many writes of other shards wait. A commit's fixed cost is that of
+/// over a dozen writes.
+pub const OVERLAP_WRITES_MIN: usize = 32;
+/// Such a batch overtakes at most so many writes that wait for the running commit.
+pub const OVERLAP_PASSED_WRITES_MAX: usize = 256;
 /// A write of one command with so many rows or bytes is a bulk write.
 pub const BULK_WRITE_ROWS: usize = 64;
 pub const BULK_WRITE_BYTES: usize = 512 * KIB;

@@ -21,6 +21,17 @@ pub const KNOWN_ENTITIES_READ_AFTER: usize = 4;
 /// The rows that are read for each of these look-ups, and at most.
 pub const KNOWN_ENTITIES_READ_PER_LOOKUP: usize = 4;
 pub const KNOWN_ENTITIES_READ_ROWS_MAX: usize = 16_384;
+/// The entities whose newest numbers a node remembers from its commits, at 8 bytes each.
+pub const KNOWN_HEADS_MAX: usize = 65_536;
+/// The receipts that expire within one period share a partition. A day touches three periods, so the fourth partition has
+/// a whole period in which to be emptied. More partitions would free space sooner, but each costs every reader a look-up.
+pub const RECEIPT_PERIOD_MS: u64 = 12 * 60 * 60 * 1_000;
+/// As many as the migration creates.
+pub const RECEIPT_PARTITIONS: u64 = 4;
+/// How long the sweep waits for the lock of a partition. Readers wait behind it.
+pub const RECEIPT_PARTITION_WAIT_MAX: Duration = Duration::from_millis(100);
+/// How often a lane asks again for a partition that it did not get.
+pub const RECEIPT_PARTITION_ASKED_EVERY: Duration = Duration::from_secs(10);
 /// `stead store usage` doubles the shards of a statement while it takes less than this, up to so many.
 pub const USAGE_STATEMENT_QUICK: Duration = Duration::from_millis(500);
 pub const USAGE_SHARDS_AT_ONCE_MAX: i32 = 64;

@@ -15,6 +15,7 @@ use crate::limits::{
 };
 use crate::postgres::pool::ConnectionPool;
 use crate::postgres::query::{get, has_lost_writes, message, rows};
+use crate::postgres::receipt_periods::entity_hash;
 use crate::store::{ActivationRows, LoadedEntity, Snapshot, StoredEvent};
 use stead_common::{Address, Epoch, Message, Seq, Shard};
 
@@ -23,12 +24,14 @@ use stead_common::{Address, Epoch, Message, Seq, Shard};
 const STATEMENT: &str = concat!(
     "\
 SELECT e.place, s.seq, s.type, CASE WHEN octet_length(s.data) <= $5 THEN s.data END, j.*, \
-    ARRAY(SELECT r.key FROM receipt r WHERE r.shard_id = e.shard_id AND r.journal = e.journal AND r.id = e.id \
-        ORDER BY r.key LIMIT $6), ",
+    ARRAY((SELECT r.key FROM receipt r WHERE r.shard_id = e.shard_id AND r.journal = e.journal AND r.id = e.id \
+        ORDER BY r.key LIMIT $6) \
+        UNION ALL SELECT r.key FROM period_receipt r WHERE j.seqs IS NOT NULL AND r.shard_id = e.shard_id \
+            AND r.entity_hash = e.entity_hash AND r.journal = e.journal AND r.id = e.id LIMIT $6), ",
     has_lost_writes!(),
     " \
-FROM unnest($1::int[], $2::bytea[], $3::bytea[], $4::bigint[], $7::bigint[], $8::bigint[]) \
-    WITH ORDINALITY AS e (shard_id, journal, id, events, epoch, stored_end, place) \
+FROM unnest($1::int[], $2::bytea[], $3::bytea[], $4::bigint[], $7::bigint[], $8::bigint[], $9::int[]) \
+    WITH ORDINALITY AS e (shard_id, journal, id, events, epoch, stored_end, entity_hash, place) \
 LEFT JOIN LATERAL (SELECT n.seq, n.type, n.data FROM snapshot n \
     WHERE n.shard_id = e.shard_id AND n.journal = e.journal AND n.id = e.id ORDER BY n.seq DESC LIMIT 1) s ON TRUE, \
 LATERAL (SELECT array_agg(k.seq) AS seqs, array_agg(k.at_ms) AS times, array_agg(k.type) AS types, \
@@ -85,7 +88,8 @@ impl ListQuery for ActivationQuery {
             .bind(ACTIVATION_BYTES_MAX as i64)
             .bind(ACTIVATION_KEYS_MAX as i64 + 1)
             .bind(keys.iter().map(|it| it.epoch.0 as i64).collect::<Vec<_>>())
-            .bind(keys.iter().map(|it| it.stored_end).collect::<Vec<_>>());
+            .bind(keys.iter().map(|it| it.stored_end).collect::<Vec<_>>())
+            .bind(keys.iter().map(|entity| entity_hash(&entity.address)).collect::<Vec<_>>());
         let mut found = vec![Ok(None); keys.len()];
         match rows(&self.readers, query).await {
             Ok(rows) => {

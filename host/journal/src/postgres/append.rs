@@ -10,6 +10,7 @@ use crate::postgres::batch::PgBatch;
 use crate::postgres::database::pause;
 use crate::postgres::fault::{self, PgFault};
 use crate::postgres::inner::Inner;
+use crate::postgres::known_heads::HeadsOfCommit;
 use crate::postgres::lane::Lane;
 use crate::store::atomic::outdated;
 use crate::store::{EntityWrite, Fence, ShardWrite};
@@ -39,41 +40,54 @@ impl Inner {
         let new = batch.heads.iter().filter(|(_, head)| *head == Seq::ZERO);
         let _arriving: Vec<_> =
             new.map(|(it, _)| self.known_entities.add(it.fence.shard, &it.address)).collect();
-        self.send(&batch).await
+        self.refuse_if_closed()?;
+        let Some(first) = batch.parts.first() else { return Ok(Vec::new()) };
+        let mut lane = self.free_lane(first.fence.shard).await;
+        self.send(&mut lane, &batch).await
     }
 
     /// Returns the fences that did not hold.
-    pub async fn send(&self, batch: &PgBatch<'_>) -> Result<Vec<Fence>, StoreError> {
-        self.refuse_if_closed()?;
-        let Some(first) = batch.parts.first() else { return Ok(Vec::new()) };
-        let mut lane = self.lane(first.fence.shard).lock().await;
+    pub async fn send(
+        &self,
+        lane: &mut Lane,
+        batch: &PgBatch<'_>,
+    ) -> Result<Vec<Fence>, StoreError> {
         let mut attempt = 0;
         loop {
             // Nothing was sent yet, so an error is certain.
             let unavailable =
                 |error| StoreError::Unavailable { reason: fault::problem(&error).into() };
             let mut connection = lane.take().await.map_err(unavailable)?;
-            let (deadline, statement) = (
-                clock::now() + STORE_COMMIT_MAX,
-                append(&mut connection, &self.owned_shards, batch),
-            );
+            let has_partition = match batch.period {
+                Some(period) => {
+                    lane.has_partition(&mut connection, period).await.map_err(unavailable)?
+                }
+                None => true,
+            };
+            if lane.take_reconnected() {
+                self.known_heads.forget_all();
+            }
+            let known = self.known_heads.for_commit();
+            let text = batch.rows.statement(has_partition);
+            let deadline = clock::now() + STORE_COMMIT_MAX;
+            let statement = append(&mut connection, text, &self.owned_shards, &known, batch);
             let Some(result) = lane.slot().answered(deadline, statement).await else {
                 drop(connection);
                 let reason = match lane.slot().is_superseded() {
                     true => "another server has become the primary",
                     false => "the database did not answer",
                 };
-                return self.reconcile(&mut lane, batch, reason).await;
+                return self.reconcile(lane, batch, reason).await;
             };
             let error = match result {
-                Ok(reply) => return self.settle(&mut lane, connection, batch, reply).await,
+                Ok(reply) => return self.settle(lane, connection, batch, reply).await,
                 Err(error) => error,
             };
             let reason = fault::reason(&error);
             match fault::of(&error) {
                 PgFault::Unknown => {
                     drop(connection);
-                    return self.reconcile(&mut lane, batch, &reason).await;
+                    return self.reconcile(lane, batch, &reason).await;
                 }
                 PgFault::Retry if attempt < STORE_RETRIES_MAX => {
                     tracing::debug!(reason, "the database ended a commit, sending it again");
@@ -81,7 +95,7 @@ impl Inner {
                     tokio::time::sleep(pause(attempt)).await;
                     attempt += 1;
                 }
-                PgFault::Duplicate => return self.duplicate(&mut lane, connection, batch).await,
+                PgFault::Duplicate => return self.duplicate(lane, connection, batch).await,
                 PgFault::Full => {
                     lane.put_back(connection);
                     return Err(StoreError::Full { reason: reason.into() });
@@ -181,12 +195,20 @@ fn wrong_head(batch: &PgBatch<'_>, head: usize) -> StoreError {
 
 async fn append(
     connection: &mut PgConnection,
+    statement: &'static str,
     owned_shards: &OwnedShards,
+    known: &HeadsOfCommit<'_>,
     batch: &PgBatch<'_>,
 ) -> Result<AppendReply, sqlx::Error> {
     let parts = &batch.parts;
-    let heads = HeadColumns::of(batch);
-    let query = sqlx::query_as::<_, (bool, i64, i64, i64)>(batch.rows.statement())
+    let mut heads = HeadColumns::default();
+    for (index, (write, seq)) in batch.heads.iter().enumerate() {
+        // Without an event, the primary key would not notice another writer.
+        if !known.take(&write.address, write.fence, *seq) || write.events.is_empty() {
+            heads.push(index, write, *seq);
+        }
+    }
+    let query = sqlx::query_as::<_, (bool, i64, i64, i64)>(statement)
         .bind(parts.iter().map(|part| part.fence.shard.0 as i32).collect::<Vec<_>>())
         .bind(parts.iter().map(|part| part.fence.epoch.0 as i64).collect::<Vec<_>>())
         .bind(parts.iter().map(|part| part.events as i64).collect::<Vec<_>>())
@@ -194,10 +216,11 @@ async fn append(
             parts.iter().map(|part| owned_shards.stored_end(part.fence.shard)).collect::<Vec<_>>(),
         )
         .bind(heads.shards)
-        .bind(batch.heads.iter().map(|(w, _)| w.fence.epoch.0 as i64).collect::<Vec<_>>())
+        .bind(heads.epochs)
         .bind(heads.journals)
         .bind(heads.ids)
-        .bind(batch.heads.iter().map(|(_, seq)| seq.0 as i64).collect::<Vec<_>>());
+        .bind(heads.seqs)
+        .bind(heads.places);
     let mut reply = AppendReply::default();
     for (is_stored, number, epoch, next_offset) in
         batch.rows.bind(query).fetch_all(connection).await?
@@ -216,24 +239,34 @@ async fn append(
             reply.wrong_head = Some(place);
         }
     }
+    if reply.stored.len() == parts.len() {
+        for write in batch.writes {
+            known.note(&write.address, write.fence, write.head());
+        }
+    }
     Ok(reply)
 }
 
-/// The entities of a batch.
+/// Entities of a batch, with the numbers at which they must be.
+#[derive(Default)]
 struct HeadColumns<'a> {
     shards: Vec<i32>,
+    epochs: Vec<i64>,
     journals: Vec<&'a [u8]>,
     ids: Vec<&'a [u8]>,
+    seqs: Vec<i64>,
+    /// Among the heads of the batch, from 1.
+    places: Vec<i64>,
 }
 
 impl<'a> HeadColumns<'a> {
-    fn of(batch: &PgBatch<'a>) -> Self {
-        let heads = || batch.heads.iter().map(|(write, _)| *write);
-        Self {
-            shards: heads().map(|write| write.fence.shard.0 as i32).collect(),
-            journals: heads().map(|write| write.address.journal.as_str().as_bytes()).collect(),
-            ids: heads().map(|write| write.address.id.as_str().as_bytes()).collect(),
-        }
+    fn push(&mut self, index: usize, write: &'a EntityWrite, seq: Seq) {
+        self.shards.push(write.fence.shard.0 as i32);
+        self.epochs.push(write.fence.epoch.0 as i64);
+        self.journals.push(write.address.journal.as_str().as_bytes());
+        self.ids.push(write.address.id.as_str().as_bytes());
+        self.seqs.push(seq.0 as i64);
+        self.places.push(index as i64 + 1);
     }
 }
 
@@ -242,7 +275,10 @@ async fn heads(
     connection: &mut PgConnection,
     batch: &PgBatch<'_>,
 ) -> Result<Vec<i64>, sqlx::Error> {
-    let heads = HeadColumns::of(batch);
+    let mut heads = HeadColumns::default();
+    for (index, (write, seq)) in batch.heads.iter().enumerate() {
+        heads.push(index, write, *seq);
+    }
     sqlx::query_scalar(
         "SELECT coalesce((SELECT j.seq FROM journal j \
             WHERE j.shard_id = h.shard_id AND j.journal = h.journal AND j.id = h.id \

@@ -6,8 +6,9 @@ use std::collections::{HashMap, HashSet};
 use crate::changes::Changes;
 use crate::error::{StoreError, conflict};
 use crate::limits::SNAPSHOTS_KEPT;
+use crate::postgres::receipt_periods::{ReceiptPeriod, entity_hash, key_hash};
 use crate::postgres::side_tables::{add_changes, address};
-use crate::postgres::statement::{BatchPart, StatementRows};
+use crate::postgres::statement::{BatchPart, PgValue, StatementRows};
 use crate::store::atomic::linked_writes;
 use crate::store::{
     AtomicRole, EffectId, EntityWrite, Fence, Receipt, Removal, ShardWrite, TimerUpdate,
@@ -98,7 +99,10 @@ pub struct PgBatch<'a> {
     pub parts: Vec<ShardPart<'a>>,
     /// The first write of each entity, and the number at which the entity must be.
     pub heads: Vec<(&'a EntityWrite, Seq)>,
+    pub writes: &'a [EntityWrite],
     pub rows: StatementRows<'a>,
+    /// The period of those receipts that can go to a partition.
+    pub period: Option<ReceiptPeriod>,
     /// Entities with new snapshots.
     pub snapshots: Vec<&'a Address>,
     pub changes: Changes<'a>,
@@ -115,7 +119,8 @@ impl<'a> PgBatch<'a> {
         shard_writes: &'a [ShardWrite],
         is_import: bool,
     ) -> Result<Self, StoreError> {
-        let mut batch = Self::default();
+        let mut batch = Self { writes, ..Self::default() };
+        let mut places = Vec::with_capacity(writes.len());
         let mut parts: HashMap<Fence, usize> = HashMap::new();
         let mut heads: HashMap<&Address, Seq> = HashMap::new();
         for write in writes {
@@ -136,13 +141,14 @@ impl<'a> PgBatch<'a> {
                 batch.rows.push(BatchPart::NewEntities, write.fence, address(&write.address));
             }
             heads.insert(&write.address, write.head());
+            places.push(batch.parts[part].events);
             batch.events(write, part);
             if let Some(role) = &write.atomic {
                 batch.atomic(write, role);
             }
         }
         batch.snapshots(writes);
-        batch.receipts(writes);
+        batch.receipts(writes, &places);
         if Changes::has_any(writes, shard_writes) {
             for shard_write in shard_writes {
                 batch.part(&mut parts, shard_write.fence, Evidence::ShardWrites);
@@ -283,10 +289,10 @@ impl<'a> PgBatch<'a> {
         }
     }
 
-    /// The last receipt of a key counts.
-    fn receipts(&mut self, writes: &'a [EntityWrite]) {
+    /// The last receipt of a key counts. `places` has, for each write, how many events of its shard precede it in the batch.
+    fn receipts(&mut self, writes: &'a [EntityWrite], places: &[u64]) {
         let mut seen = HashSet::new();
-        for write in writes.iter().rev() {
+        for (write, place) in writes.iter().zip(places).rev() {
             let Some(receipt) = &write.receipt else { continue };
             if !seen.insert((&write.address, receipt.key.as_str())) {
                 continue;
@@ -305,7 +311,19 @@ impl<'a> PgBatch<'a> {
                 receipt.last_event.map_or(0, |seq| seq.0 + 1).into(),
                 u64::from(receipt.origin).into(),
             ];
-            self.rows.push(BatchPart::Receipts, write.fence, row);
+            if let Some(period) = ReceiptPeriod::of(write, receipt)
+                && *self.period.get_or_insert(period) == period
+            {
+                let key = [
+                    period.partition().into(),
+                    PgValue::Number(entity_hash(&write.address).into()),
+                    PgValue::Number(key_hash(&receipt.key)),
+                    (*place).into(),
+                ];
+                self.rows.push(BatchPart::PeriodReceipts, write.fence, row.into_iter().chain(key));
+            } else {
+                self.rows.push(BatchPart::Receipts, write.fence, row);
+            }
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Reads of entities.
 
+use std::cmp::Reverse;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use sqlx::postgres::PgRow;
@@ -9,6 +11,7 @@ use crate::limits::SNAPSHOTS_KEPT;
 use crate::postgres::activations::ActivatedEntity;
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::{get, is_deleted, message, rows, slow_rows, text};
+use crate::postgres::receipt_periods::{entity_hash, key_hash};
 use crate::store::{
     ActivationRows, EntityFilter, EntityPage, EntityStore, EntitySummary, EventPage, LoadedEntity,
     Receipt, ReceiptOwner, Snapshot, StoredEvent,
@@ -135,19 +138,28 @@ impl EntityStore for PgStore {
         keys: [&str; 2],
         now_ms: u64,
     ) -> Result<Option<Receipt>, StoreError> {
-        // Two look-ups by the whole primary key. With the expiry or a list of keys in the condition, a plan that was
-        // made for a small table would read other rows too.
-        let statement = "SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, key FROM receipt \
-             WHERE shard_id = $1 AND journal = $2 AND id = $3 AND key = $4 \
-             UNION ALL SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, key FROM receipt \
-             WHERE shard_id = $1 AND journal = $2 AND id = $3 AND key = $5 AND $4 <> $5";
-        let query = self.0.about(address, statement);
-        let query = query.bind(keys[0].as_bytes()).bind(keys[1].as_bytes());
+        // A look-up for each key. With the expiry or a list of keys in the condition, or without `OFFSET`, a plan that
+        // was made for a small table would read other rows too.
+        let statement = "SELECT r.* FROM (SELECT unnest($4::bytea[]), unnest($5::bigint[])) k (key, hash), LATERAL ( \
+             SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, key FROM receipt \
+             WHERE shard_id = $1 AND journal = $2 AND id = $3 AND key = k.key \
+             UNION ALL SELECT request_hash, reply, expires_at_ms, owner, NULL, last_event, origin, key FROM period_receipt \
+             WHERE shard_id = $1 AND entity_hash = $6 AND key_hash = k.hash AND journal = $2 AND id = $3 AND key = k.key \
+             OFFSET 0) r";
+        let distinct = if keys[0] == keys[1] { 1 } else { 2 };
+        let query = self
+            .0
+            .about(address, statement)
+            .bind(&keys.map(str::as_bytes)[..distinct])
+            .bind(&keys.map(key_hash)[..distinct])
+            .bind(entity_hash(address));
         let rows = rows(&self.0.readers, query).await?;
         let found = rows.iter().map(|row| receipt_row(row, text(row, 7)?, address));
         let mut found = found.collect::<Result<Vec<_>, _>>()?;
         found.retain(|receipt| receipt.expires_at_ms > now_ms);
-        Ok(found.into_iter().min_by_key(|receipt| receipt.key != keys[0]))
+        Ok(found
+            .into_iter()
+            .min_by_key(|receipt| (receipt.key != keys[0], Reverse(receipt.expires_at_ms))))
     }
 
     async fn receipt_keys(
@@ -155,9 +167,11 @@ impl EntityStore for PgStore {
         address: &Address,
         limit: usize,
     ) -> Result<Option<Vec<String>>, StoreError> {
-        let statement = "SELECT key FROM receipt WHERE shard_id = $1 AND journal = $2 AND id = $3 \
-            ORDER BY key LIMIT $4";
+        let statement = "(SELECT key FROM receipt WHERE shard_id = $1 AND journal = $2 AND id = $3 ORDER BY key LIMIT $4) \
+            UNION ALL SELECT key FROM period_receipt WHERE shard_id = $1 AND entity_hash = $5 AND journal = $2 AND id = $3 \
+            LIMIT $4";
         let query = self.0.about(address, statement).bind(number(limit as u64 + 1));
+        let query = query.bind(entity_hash(address));
         let rows = rows(&self.0.readers, query).await?;
         let keys = || rows.iter().map(|row| row.guest_text(0)).collect();
         (rows.len() <= limit).then(keys).transpose()
@@ -169,25 +183,19 @@ impl EntityStore for PgStore {
         now_ms: u64,
         limit: usize,
     ) -> Result<Vec<(Address, Receipt)>, StoreError> {
-        let (of, key) = after.unzip();
-        let query = sqlx::query(
-            "SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, journal, id, key FROM receipt \
-             WHERE expires_at_ms > $1 AND ($2 OR (journal, id, key) > ($3, $4, $5)) \
-             ORDER BY journal, id, key LIMIT $6",
-        )
-        .bind(number(now_ms))
-        .bind(after.is_none())
-        .bind(of.map_or("", |of| of.journal.as_str()).as_bytes())
-        .bind(of.map_or("", |of| of.id.as_str()).as_bytes())
-        .bind(key.unwrap_or("").as_bytes())
-        .bind(number(limit as u64));
-        let rows = rows(&self.0.listers, query).await?;
-        let found = |row: &PgRow| {
-            let address = row.address(7)?;
-            let receipt = receipt_row(row, text(row, 9)?, &address)?;
-            Ok((address, receipt))
-        };
-        rows.iter().map(found).collect()
+        let mut page: Vec<(Address, Receipt)> = Vec::new();
+        loop {
+            let last = page.last().map(|(address, receipt)| (address, receipt.key.as_str()));
+            let wanted = limit - page.len();
+            let mut found = receipts_with_replaced(self, last.or(after), now_ms, wanted).await?;
+            let is_end = found.len() < wanted;
+            // With `DISTINCT ON`, the server would sort all rows for each page.
+            found.dedup_by(|(one, older), (other, newer)| one == other && older.key == newer.key);
+            page.append(&mut found);
+            if is_end || page.len() == limit {
+                return Ok(page);
+            }
+        }
     }
 
     async fn entities(&self, filter: &EntityFilter) -> Result<EntityPage, StoreError> {
@@ -257,6 +265,37 @@ impl EntityStore for PgStore {
         let rows = slow_rows(&self.0.listers, query).await?;
         rows.first().map_or(Ok(0), |row| Ok(get::<i64>(row, 0)? as usize))
     }
+}
+
+/// A page of receipts, in which each is followed by those that it has replaced.
+async fn receipts_with_replaced(
+    store: &PgStore,
+    after: Option<(&Address, &str)>,
+    now_ms: u64,
+    limit: usize,
+) -> Result<Vec<(Address, Receipt)>, StoreError> {
+    let (of, key) = after.unzip();
+    let query = sqlx::query(
+        "SELECT * FROM ( \
+            SELECT request_hash, reply, expires_at_ms, owner, repeater, last_event, origin, journal, id, key FROM receipt \
+            UNION ALL SELECT request_hash, reply, expires_at_ms, owner, NULL::bytea, last_event, origin, journal, id, key \
+            FROM period_receipt) r \
+         WHERE expires_at_ms > $1 AND ($2 OR (journal, id, key) > ($3, $4, $5)) \
+         ORDER BY journal, id, key, expires_at_ms DESC LIMIT $6",
+    )
+    .bind(number(now_ms))
+    .bind(after.is_none())
+    .bind(of.map_or("", |of| of.journal.as_str()).as_bytes())
+    .bind(of.map_or("", |of| of.id.as_str()).as_bytes())
+    .bind(key.unwrap_or("").as_bytes())
+    .bind(number(limit as u64));
+    let rows = rows(&store.0.listers, query).await?;
+    let found = |row: &PgRow| {
+        let address = row.address(7)?;
+        let receipt = receipt_row(row, text(row, 9)?, &address)?;
+        Ok((address, receipt))
+    };
+    rows.iter().map(found).collect()
 }
 
 fn receipt_row(row: &PgRow, key: &str, address: &Address) -> Result<Receipt, StoreError> {

@@ -1,4 +1,4 @@
-//! Deletes expired receipts, page by page, so that no statement goes over all that are held.
+//! Deletes expired receipts. The table `receipt` is swept page by page, so that no statement goes over all that are held.
 
 use async_trait::async_trait;
 
@@ -6,6 +6,7 @@ use crate::error::{StoreError, damaged};
 use crate::limits::RECEIPT_SWEEP_ROWS;
 use crate::postgres::inner::PgStore;
 use crate::postgres::query::{get, slow_rows};
+use crate::postgres::receipt_periods::empty_expired;
 use crate::store::{EffectId, ReceiptHold, ReceiptStore};
 use crate::stored_row::number;
 use stead_common::Repeater;
@@ -47,6 +48,7 @@ impl ReceiptStore for PgStore {
                     .await?;
             }
             if page.len() < RECEIPT_SWEEP_ROWS as usize {
+                empty_expired(pool, until_ms).await?;
                 return Ok(count);
             }
             after_ms = last_ms;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, MutexGuard, mpsc};
 
 use crate::batched_read::BatchedRead;
 use crate::error::StoreError;
@@ -13,6 +13,7 @@ use crate::postgres::batch::PgBatch;
 use crate::postgres::database::Database;
 use crate::postgres::fenced::FenceQuestion;
 use crate::postgres::known_entities::KnownEntities;
+use crate::postgres::known_heads::KnownHeads;
 use crate::postgres::lane::Lane;
 use crate::postgres::pool::{ConnectionPool, PgQuery};
 use crate::postgres::sweep::Superfluous;
@@ -28,6 +29,9 @@ pub struct Inner {
     pub owned_shards: OwnedShards,
     pub metrics: Metrics,
     pub lanes: Vec<Mutex<Lane>>,
+    /// A node with a single lane sends a second batch through this connection.
+    pub passing_lane: Option<Mutex<Lane>>,
+    pub known_heads: KnownHeads,
     /// For activations and commands.
     pub readers: ConnectionPool,
     pub activations: BatchedRead<ActivationQuery>,
@@ -42,8 +46,28 @@ pub struct Inner {
 }
 
 impl Inner {
-    /// The lane that writes this shard.
-    pub fn lane(&self, shard: Shard) -> &Mutex<Lane> {
+    /// A lane for a batch with this shard. The committer has no other batch with that shard under way.
+    pub async fn free_lane(&self, shard: Shard) -> MutexGuard<'_, Lane> {
+        let lane = self.lane(shard);
+        if let Ok(free) = lane.try_lock() {
+            return free;
+        }
+        self.passing_lane.as_ref().unwrap_or(lane).lock().await
+    }
+
+    /// The shard's lane and the passing lane. While both are held, no commit of the shard is under way.
+    pub async fn exclusive_lane(
+        &self,
+        shard: Shard,
+    ) -> (MutexGuard<'_, Lane>, Option<MutexGuard<'_, Lane>>) {
+        let lane = self.lane(shard).lock().await;
+        match &self.passing_lane {
+            Some(passing) => (lane, Some(passing.lock().await)),
+            None => (lane, None),
+        }
+    }
+
+    fn lane(&self, shard: Shard) -> &Mutex<Lane> {
         &self.lanes[shard.0 as usize % self.lanes.len()]
     }
 

@@ -5,12 +5,15 @@
 //!
 //! A shard is read when look-ups have found nothing, and only as far as those would have paid for. So a store without
 //! new entities never reads one, and a filter that removed entities have filled up is replaced.
+//!
+//! Ids are spread evenly. So once one shard was small enough, the node reads its other shards as far, without waiting for
+//! their own look-ups.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
 use crate::error::StoreError;
@@ -39,7 +42,8 @@ macro_rules! entities_in {
     };
 }
 
-/// Covers the tables that an activation reads. NULL stands for writes that the database has lost.
+/// Covers the tables that an activation reads; an entity in `period_receipt` has events too.
+/// NULL stands for writes that the database has lost.
 const STATEMENT: &str = concat!(
     "WITH RECURSIVE ",
     entities_in!("journal"),
@@ -148,11 +152,7 @@ impl KnownEntities {
 
     /// Counts a look-up that has found nothing, and now and then has the shard read in the background.
     pub fn looked_in_vain(self: &Arc<Self>, shard: Shard) {
-        let Some(epoch) = self.owned_shards.epoch(shard) else { return };
-        let mut known = self.shards[shard.0 as usize].lock();
-        if known.epoch != epoch {
-            *known = ShardEntities { epoch, ..ShardEntities::default() };
-        }
+        let Some(mut known) = self.of_present_epoch(shard) else { return };
         known.in_vain += 1;
         if known.in_vain < KNOWN_ENTITIES_READ_AFTER * known.tried_at.max(1)
             || self.arriving[shard.0 as usize].load(SeqCst) > 0
@@ -160,18 +160,48 @@ impl KnownEntities {
             return;
         }
         let Ok(turn) = self.reading.clone().try_acquire_owned() else { return };
-        known.tried_at = known.in_vain;
-        let bytes = KNOWN_ENTITIES_BYTES_MAX / self.shards.len();
-        known.written = Some(AddressFilter::new(bytes.min(KNOWN_ENTITIES_PER_SHARD_BYTES_MAX)));
-        let rows_max = known.in_vain * KNOWN_ENTITIES_READ_PER_LOOKUP;
+        let lookups = known.in_vain;
+        let fence = self.begin_read(shard, &mut known, lookups);
         let this = self.clone();
         stead_common::spawn(async move {
-            this.learn(Fence { shard, epoch }, rows_max.min(KNOWN_ENTITIES_READ_ROWS_MAX)).await;
+            if this.learn(fence, lookups).await {
+                for other in 0..this.owned_shards.shards() {
+                    if let Some(fence) = this.begin_first_read(Shard(other), lookups) {
+                        this.learn(fence, lookups).await;
+                    }
+                }
+            }
             drop(turn);
         });
     }
 
-    async fn learn(&self, fence: Fence, rows_max: usize) {
+    fn of_present_epoch(&self, shard: Shard) -> Option<MutexGuard<'_, ShardEntities>> {
+        let epoch = self.owned_shards.epoch(shard)?;
+        let mut known = self.shards[shard.0 as usize].lock();
+        if known.epoch != epoch {
+            *known = ShardEntities { epoch, ..ShardEntities::default() };
+        }
+        Some(known)
+    }
+
+    /// Begins to read a shard that has no filter, unless a read of about this length has failed.
+    fn begin_first_read(&self, shard: Shard, lookups: usize) -> Option<Fence> {
+        let mut known = self.of_present_epoch(shard)?;
+        let is_due = known.all.is_none() && lookups >= KNOWN_ENTITIES_READ_AFTER * known.tried_at;
+        let is_quiet = self.arriving[shard.0 as usize].load(SeqCst) == 0;
+        (is_due && is_quiet).then(|| self.begin_read(shard, &mut known, lookups))
+    }
+
+    fn begin_read(&self, shard: Shard, known: &mut ShardEntities, lookups: usize) -> Fence {
+        known.tried_at = lookups;
+        let bytes = KNOWN_ENTITIES_BYTES_MAX / self.shards.len();
+        known.written = Some(AddressFilter::new(bytes.min(KNOWN_ENTITIES_PER_SHARD_BYTES_MAX)));
+        Fence { shard, epoch: known.epoch }
+    }
+
+    /// Reads as far as so many look-ups have paid for, and returns whether the shard has got a filter.
+    async fn learn(&self, fence: Fence, lookups: usize) -> bool {
+        let rows_max = (lookups * KNOWN_ENTITIES_READ_PER_LOOKUP).min(KNOWN_ENTITIES_READ_ROWS_MAX);
         let stored = self.read(fence, rows_max).await.unwrap_or_else(|error| {
             tracing::debug!(%error, shard = %fence.shard, "cannot read the entities of a shard");
             None
@@ -181,7 +211,9 @@ impl KnownEntities {
         if let (Some(mut all), Some(stored)) = (known.written.take(), stored) {
             stored.into_iter().for_each(|hash| all.add(hash));
             *known = ShardEntities { epoch: fence.epoch, all: Some(all), ..Default::default() };
+            return true;
         }
+        false
     }
 
     /// The hashes of a shard's entities, unless some may be missing.

@@ -2,7 +2,7 @@
 
 use crate::error::StoreError;
 use crate::level::NodeLevel;
-use crate::postgres::inner::PgStore;
+use crate::postgres::pool::{ConnectionPool, PgQuery};
 use crate::postgres::query::{get, rows};
 
 /// While one node is behind, the update is not over, and others like it may come back.
@@ -13,7 +13,15 @@ SELECT peer_addr FROM behind ORDER BY peer_addr";
 
 /// The addresses of the members below `level`. If there are none, the database refuses such nodes from now on. Fails if
 /// one registers at the same moment.
-pub(super) async fn require(store: &PgStore, level: NodeLevel) -> Result<Vec<String>, StoreError> {
-    let behind = rows(&store.0.listers, sqlx::query(REQUIRE).bind(i64::from(level))).await?;
+pub(super) async fn require(
+    pool: &ConnectionPool,
+    level: NodeLevel,
+) -> Result<Vec<String>, StoreError> {
+    let behind = rows(pool, requirement(level)).await?;
     behind.iter().map(|row| get::<String>(row, 0)).collect()
+}
+
+/// The statement of [`require`].
+pub(super) fn requirement(level: NodeLevel) -> PgQuery<'static> {
+    sqlx::query(REQUIRE).bind(i64::from(level))
 }

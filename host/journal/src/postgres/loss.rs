@@ -50,7 +50,7 @@ impl Inner {
         let behind = sqlx::query(BEHIND).bind(shards).bind(offsets);
         for row in self.listers.fetch(behind, STORE_COMMIT_MAX).await? {
             let shard = Shard(row.try_get::<i32, _>(0)? as u32);
-            let mut lane = self.lane(shard).lock().await;
+            let (mut lane, _passing) = self.exclusive_lane(shard).await;
             let mut connection = lane.take().await?;
             self.halt_if_behind(&mut connection, &[shard]).await?;
             lane.put_back(connection);

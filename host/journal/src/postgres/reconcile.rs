@@ -45,7 +45,7 @@ enum PartOutcome {
 
 impl Inner {
     /// Tries until it succeeds. Until then no caller may get an answer about the batch, and the
-    /// lane writes nothing else.
+    /// lane writes nothing else to its shards.
     pub async fn reconcile(
         &self,
         lane: &mut Lane,

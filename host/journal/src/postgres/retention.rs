@@ -12,9 +12,10 @@ use crate::postgres::batch::PgBatch;
 use crate::postgres::inner::{Inner, PgStore};
 use crate::postgres::pool::PgQuery;
 use crate::postgres::query::{changed, get, message, rows, shard_numbers, slow_rows};
+use crate::postgres::receipt_periods::{ReceiptPeriod, entity_hash};
 use crate::store::{
-    Beginning, Erasure, Fork, Remains, Removal, RetentionStore, RetentionTask, StoredEvent,
-    TaskKey, TaskKind, TaskOutcome, TaskUpdate,
+    Beginning, EntityStore, Erasure, Fork, Remains, Removal, RetentionStore, RetentionTask,
+    StoredEvent, TaskKey, TaskKind, TaskOutcome, TaskUpdate,
 };
 use crate::stored_row::{StoredRow, erasure, fork, number, task};
 use stead_common::{Address, JournalName, Seq, Shard};
@@ -46,6 +47,14 @@ macro_rules! forgotten {
             ", LATERAL (SELECT before FROM forgotten o \
              WHERE o.shard_id = e.shard_id AND o.journal = e.journal AND o.id = e.id LIMIT 1) f"
         )
+    };
+}
+
+/// Blanks the receipts of an entity that expire by `$6`, except the one with the key `$4` and the expiry `$7`.
+macro_rules! blank {
+    () => {
+        "SET request_hash = $5, reply = '', owner = NULL WHERE shard_id = $1 AND journal = $2 AND id = $3 \
+         AND (key <> $4 OR expires_at_ms + 0 < $7) AND (request_hash <> $5 OR reply <> '') AND expires_at_ms + 0 <= $6"
     };
 }
 
@@ -257,15 +266,21 @@ impl RetentionStore for PgStore {
              (SELECT count(*) FROM (SELECT 1 FROM retention r \
                WHERE r.journal = e.journal AND r.id = e.id AND r.seq > 0 LIMIT $4) n), \
              (SELECT r.seq FROM retention r WHERE r.journal = e.journal AND r.id = e.id AND r.kind = 4 \
-               ORDER BY r.seq LIMIT 1) IS NOT NULL FROM ",
+               ORDER BY r.seq LIMIT 1) IS NOT NULL, \
+             (SELECT max(r.expires_at_ms) FROM period_receipt r WHERE r.shard_id = e.shard_id \
+               AND r.entity_hash = ($5::int[])[e.place] AND r.journal = e.journal AND r.id = e.id) FROM ",
             listed!()
         );
         let mut remains = vec![Remains::default(); addresses.len()];
         let query = self.0.about_all(addresses, statement).bind(Remains::TASKS_COUNTED as i64);
+        let query = query.bind(column(addresses, entity_hash));
         for row in rows(&self.0.listers, query).await? {
+            let expiry_ms: Option<i64> = get(&row, 9)?;
+            let period_end_ms =
+                expiry_ms.map_or(0, |at_ms| ReceiptPeriod::at(at_ms as u64).until_ms());
             *place(&mut remains, &row)? = Remains {
                 first: Seq(get::<i64>(&row, 1)? as u64),
-                receipts_until_ms: get::<i64>(&row, 2)? as u64,
+                receipts_until_ms: period_end_ms.max(get::<i64>(&row, 2)? as u64),
                 has_effects: get(&row, 3)?,
                 has_timers: get(&row, 4)?,
                 has_forks: get(&row, 5)?,
@@ -323,11 +338,20 @@ impl RetentionStore for PgStore {
     }
 
     async fn remove(&self, removals: &[Removal]) -> Result<(), StoreError> {
+        self.0.refuse_if_closed()?;
         let lanes = self.0.lanes.len();
-        for lane in 0..lanes {
-            let of_lane = removals.iter().filter(|it| it.fence.shard.0 as usize % lanes == lane);
-            let batch = PgBatch::removing(of_lane);
-            self.0.send(&batch).await?;
+        for index in 0..lanes {
+            let of_lane: Vec<&Removal> = removals
+                .iter()
+                .filter(|removal| removal.fence.shard.0 as usize % lanes == index)
+                .collect();
+            let Some(first) = of_lane.first() else { continue };
+            let (mut lane, _passing) = self.0.exclusive_lane(first.fence.shard).await;
+            for removal in &of_lane {
+                self.0.known_heads.forget(&removal.address);
+            }
+            let batch = PgBatch::removing(of_lane.into_iter());
+            self.0.send(&mut lane, &batch).await?;
         }
         Ok(())
     }
@@ -338,12 +362,20 @@ impl RetentionStore for PgStore {
         kept: &str,
         until_ms: u64,
     ) -> Result<u64, StoreError> {
-        let statement = "WITH errors AS (UPDATE laggard SET error = '' WHERE shard_id = $1 AND journal = $2 AND id = $3), \
-            blanked AS (UPDATE receipt SET request_hash = $5, reply = '', owner = NULL \
-              WHERE shard_id = $1 AND journal = $2 AND id = $3 AND key <> $4 AND (request_hash <> $5 OR reply <> '') \
-              AND expires_at_ms + 0 <= $6 RETURNING 1) SELECT count(*) FROM blanked";
+        // The kept receipt may have replaced others with its key, which are still stored.
+        let kept_ms =
+            self.receipt(address, [kept; 2], 0).await?.map_or(0, |receipt| receipt.expires_at_ms);
+        let statement = concat!(
+            "WITH errors AS (UPDATE laggard SET error = '' WHERE shard_id = $1 AND journal = $2 AND id = $3), \
+             plain AS (UPDATE receipt ",
+            blank!(),
+            " RETURNING 1), partitioned AS (UPDATE period_receipt ",
+            blank!(),
+            " AND entity_hash = $8 RETURNING 1) SELECT (SELECT count(*) FROM plain) + (SELECT count(*) FROM partitioned)"
+        );
         let query = self.0.about(address, statement).bind(kept.as_bytes()).bind(&[0u8; 32][..]);
-        self.0.count(query.bind(number(until_ms))).await
+        let query = query.bind(number(until_ms)).bind(number(kept_ms)).bind(entity_hash(address));
+        self.0.count(query).await
     }
 
     async fn overwrite_deleted(&self) -> Result<Vec<String>, StoreError> {

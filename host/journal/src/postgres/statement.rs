@@ -2,7 +2,8 @@
 //!
 //! It has a part for each kind of row. The rows of a part come as arrays, one for each column.
 //! Parts belong to sections, and a section without rows is left out of the text, so that a batch
-//! pays only for what it stores.
+//! pays only for what it stores. The arrays are unnested in a select list, because in `FROM` the server would
+//! first copy each into a temporary store.
 //!
 //! The server plans a statement once, perhaps while its tables are so small that all plans cost the
 //! same. So here and in the other statements of the store, only the right plan avoids a sort and a
@@ -38,18 +39,17 @@ use crate::stored_row::number;
 ///
 /// `wrong` has the entities that are not at the number that the batch expects. If there is one,
 /// nothing is stored. Without its lower bound, the look-up would go through all of the entity's
-/// events on the last page of the index.
+/// events on the last page of the index. `head` lacks the entities whose numbers the node knows from its own commits.
 ///
 /// The server may have analysed `shard` while no node ran, and then expects no row with an owner.
 /// In a join it would go through all entities for each shard. So `wrong` has none, and `fence` hides
 /// its conditions from the statistics in functions.
 const COMMIT: &str = "\
-WITH want AS (
-    SELECT * FROM unnest($1::int[], $2::bigint[], $3::bigint[], $4::bigint[])
-        AS t (shard_id, epoch, events, known)
-), head AS (
-    SELECT * FROM unnest($5::int[], $6::bigint[], $7::bytea[], $8::bytea[], $9::bigint[])
-        WITH ORDINALITY AS t (shard_id, epoch, journal, id, seq, place)
+WITH want (shard_id, epoch, events, known) AS (
+    SELECT unnest($1::int[]), unnest($2::bigint[]), unnest($3::bigint[]), unnest($4::bigint[])
+), head (shard_id, epoch, journal, id, seq, place) AS (
+    SELECT unnest($5::int[]), unnest($6::bigint[]), unnest($7::bytea[]), unnest($8::bytea[]), unnest($9::bigint[]),
+        unnest($10::bigint[])
 ), wrong AS (
     SELECT h.place FROM head h
     WHERE CASE WHEN h.seq <> coalesce((
@@ -68,7 +68,7 @@ SELECT TRUE, f.shard_id::bigint, f.epoch, f.next_off FROM fence f
 UNION ALL SELECT FALSE, w.place, 0, 0 FROM wrong w{FAILURES}";
 
 /// The parameters of [`COMMIT`] without its parts.
-const COMMIT_PARAMETERS: usize = 9;
+const COMMIT_PARAMETERS: usize = 10;
 
 /// The steps of groups that are at another position than the batch expects. As `wrong`, they keep
 /// it from being stored.
@@ -138,6 +138,8 @@ pub enum BatchPart {
     NewEntities,
     Snapshots,
     Receipts,
+    /// Receipts for a partition. Their columns begin with those of `Receipts`, whose text can store them too.
+    PeriodReceipts,
     Effects,
     EffectsChanged,
     EffectsDone,
@@ -188,14 +190,19 @@ const WORKFLOWS: usize = 64;
 const ATOMIC: usize = 128;
 const NEW_ENTITIES: usize = 256;
 const SNAPSHOTS: usize = 512;
-const SECTION_COMBINATIONS: usize = 1_024;
+const RECEIPTS: usize = 1_024;
+const PERIOD_RECEIPTS: usize = 2_048;
+/// Has no rows of its own, but sends those of `PERIOD_RECEIPTS` to the table `receipt`.
+const WITHOUT_PARTITION: usize = 4_096;
+const SECTION_COMBINATIONS: usize = 8_192;
 
 impl BatchPart {
-    const ALL: [Self; 29] = [
+    const ALL: [Self; 30] = [
         Self::Events,
         Self::NewEntities,
         Self::Snapshots,
         Self::Receipts,
+        Self::PeriodReceipts,
         Self::Effects,
         Self::EffectsChanged,
         Self::EffectsDone,
@@ -248,7 +255,7 @@ impl BatchPart {
                     DO UPDATE SET type = excluded.type, data = excluded.data",
             ),
             Self::Receipts => (
-                ENTITIES,
+                RECEIPTS,
                 "bytea journal, bytea id, bytea key, bytea request_hash, bytea reply, bigint expires_at_ms, \
                  bytea owner, bytea repeater, bigint next_event, bigint origin",
                 "INSERT INTO receipt (shard_id, journal, id, key, request_hash, reply, expires_at_ms, owner, repeater, \
@@ -259,6 +266,17 @@ impl BatchPart {
                  ON CONFLICT (shard_id, journal, id, key) DO UPDATE SET request_hash = excluded.request_hash, \
                     reply = excluded.reply, expires_at_ms = excluded.expires_at_ms, owner = excluded.owner, \
                     repeater = excluded.repeater, last_event = excluded.last_event, origin = excluded.origin",
+            ),
+            Self::PeriodReceipts => (
+                PERIOD_RECEIPTS,
+                "bytea journal, bytea id, bytea key, bytea request_hash, bytea reply, bigint expires_at_ms, \
+                 bytea owner, bytea repeater, bigint next_event, bigint origin, \
+                 bigint part, bigint entity_hash, bigint key_hash, bigint place",
+                "INSERT INTO period_receipt (part, shard_id, entity_hash, key_hash, off, journal, id, key, request_hash, \
+                    reply, expires_at_ms, owner, last_event, origin) \
+                 SELECT e.part, e.shard_id, e.entity_hash, e.key_hash, f.base + e.place, e.journal, e.id, e.key, \
+                    e.request_hash, e.reply, e.expires_at_ms, nullif(e.owner, ''), e.next_event - 1, nullif(e.origin, 0) \
+                 FROM {ROWS}",
             ),
             Self::Effects => (
                 EFFECTS,
@@ -450,9 +468,12 @@ fn statement(sections: usize) -> &'static str {
             }
         }
         for part in BatchPart::ALL {
-            let PartText { section, columns, text } = part.text();
+            let PartText { section, columns, mut text } = part.text();
             if !is_included(section, sections) {
                 continue;
+            }
+            if part == BatchPart::PeriodReceipts && is_included(WITHOUT_PARTITION, sections) {
+                text = BatchPart::Receipts.text().text;
             }
             let columns = format!("{FENCE_COLUMNS}, {columns}");
             let (mut arrays, mut names) = (Vec::new(), Vec::new());
@@ -461,14 +482,16 @@ fn statement(sections: usize) -> &'static str {
                 arrays.push(format!("${parameter}::{kind}[]"));
                 names.push(name);
             }
-            let (arrays, names) = (arrays.join(", "), names.join(", "));
+            let unnested = arrays.join("), unnest(");
+            let arrays = arrays.join(", ");
+            let names = names.join(", ");
             let all = format!("unnest({arrays}) WITH ORDINALITY AS e ({names}, place)");
             checks = checks.replace(&format!("{{{part:?}}}"), &all);
             if text.is_empty() {
                 continue;
             }
             let rows = format!(
-                "unnest({arrays}) AS e ({names}) \
+                "(SELECT unnest({unnested})) AS e ({names}) \
                  JOIN fence f ON f.shard_id = e.shard_id AND f.epoch = e.epoch"
             );
             let text = text.replace("{ROWS}", &rows).replace("{TIMER}", TIMER);
@@ -543,12 +566,20 @@ pub struct StatementRows<'a>([PartRows<'a>; BatchPart::ALL.len()]);
 
 impl<'a> StatementRows<'a> {
     /// Adds a row that is stored if the fence holds.
-    pub fn push<const N: usize>(&mut self, part: BatchPart, fence: Fence, row: [PgValue<'a>; N]) {
+    pub fn push(
+        &mut self,
+        part: BatchPart,
+        fence: Fence,
+        row: impl IntoIterator<Item = PgValue<'a>>,
+    ) {
         let rows = &mut self.0[part as usize];
         rows.shards.push(fence.shard.0 as i32);
         rows.epochs.push(fence.epoch.0 as i64);
-        rows.columns.resize_with(N, Column::default);
-        for (column, value) in rows.columns.iter_mut().zip(row) {
+        for (place, value) in row.into_iter().enumerate() {
+            if place == rows.columns.len() {
+                rows.columns.push(Column::default());
+            }
+            let column = &mut rows.columns[place];
             match value {
                 PgValue::Number(number) => column.numbers.push(number),
                 PgValue::Bytes(bytes) => column.bytes.push(bytes),
@@ -563,8 +594,8 @@ impl<'a> StatementRows<'a> {
         with_rows.fold(0, |sections, (part, _)| sections | part.text().section)
     }
 
-    pub fn statement(&self) -> &'static str {
-        statement(self.sections())
+    pub fn statement(&self, has_partition: bool) -> &'static str {
+        statement(self.sections() | if has_partition { 0 } else { WITHOUT_PARTITION })
     }
 
     /// Adds the parameters of the parts, in the order of the statement.

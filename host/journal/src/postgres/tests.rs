@@ -4,10 +4,13 @@ mod atomic;
 mod fences;
 mod functions;
 mod known_entities;
+mod known_heads;
 mod levels;
 mod lost;
 mod older_members;
+mod overlap;
 mod plans;
+mod receipt_periods;
 
 use std::time::Duration;
 

@@ -32,6 +32,8 @@ const OF_SHARDS: &str = concat!(
     " UNION ALL ",
     sums!(2, "octet_length(key) + 32 + octet_length(reply)", "receipt"),
     " UNION ALL ",
+    sums!(2, "octet_length(key) + 32 + octet_length(reply)", "period_receipt"),
+    " UNION ALL ",
     sums!(3, "octet_length(call) + octet_length(error)", "outbox"),
     " UNION ALL ",
     sums!(4, "octet_length(name) + octet_length(payload)", "timer"),
@@ -67,7 +69,7 @@ const VIEWS: &str = "SELECT view, count(*), sum(octet_length(key) + octet_length
 const TABLES: &str = "SELECT (SELECT sum(pg_total_relation_size(name::regclass))::bigint FROM unnest(ARRAY[\
     'journal', 'entity', 'snapshot', 'receipt', 'module', 'deployment', 'outbox', 'timer', 'forgotten', 'consumed', \
     'laggard', 'view_row', 'view_value', 'retention', 'base', 'fork', 'erasure', 'shard', 'progress', \
-    'pending', 'atomic_change']) AS name), \
+    'pending', 'atomic_change', 'period_receipt_0', 'period_receipt_1', 'period_receipt_2', 'period_receipt_3']) AS name), \
     (SELECT coalesce(sum(bytes), 0)::bigint FROM module)";
 
 #[async_trait]

@@ -18,6 +18,7 @@ pub struct Receipt {
     pub owner: Option<ReceiptOwner>,
     pub repeater: Option<Repeater>,
     /// The number of the command's last event, or zero if it had none. Releases up to 0.2.0 did not store it.
+    /// A receipt that names an event MUST be replaced only by one that expires later.
     pub last_event: Option<Seq>,
     /// If an action has chosen the key: a hash of the method with which the chain of calls began. Otherwise zero.
     pub origin: u32,
@@ -77,7 +78,8 @@ pub type ReceiptHold<'a> = &'a (dyn Fn(Repeater, u64) -> bool + Sync);
 #[async_trait]
 pub trait ReceiptStore {
     /// Deletes the receipts that expire after `after_ms` and until `until_ms`, in small transactions, and returns how many
-    /// of them are held instead. A store may round both times down by up to 20 minutes.
+    /// of them are held instead. A store may round both times down by up to 20 minutes. It may delete a receipt
+    /// without a repeater in any call from its expiry on.
     async fn forget_receipts(
         &self,
         after_ms: u64,

@@ -114,7 +114,7 @@ pub struct Beginning {
 pub struct Remains {
     /// As in [`Beginning`].
     pub first: Seq,
-    /// When its last receipt expires; 0 if it has none.
+    /// From when the sweep can delete its last receipt; 0 if it has none.
     pub receipts_until_ms: u64,
     pub has_effects: bool,
     pub has_timers: bool,

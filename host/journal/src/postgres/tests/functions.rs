@@ -168,12 +168,12 @@ fn only_a_timer_that_is_still_set_after_the_batch_is_evidence() {
 #[test]
 fn a_plain_batch_takes_the_statement_without_any_section() {
     let batch = [conformance::write("a", 0, 3)];
-    let plain = PgBatch::new(&batch, &[], false).unwrap().rows.statement();
+    let plain = PgBatch::new(&batch, &[], false).unwrap().rows.statement(true);
     for table in ["outbox", "timer", "forgotten", "consumed", "laggard", "view_", "{"] {
         assert!(!plain.contains(table), "{table}");
     }
     let batch = [EntityWrite { effects: vec![effect(1)], ..conformance::write("a", 0, 3) }];
-    let statement = PgBatch::new(&batch, &[], false).unwrap().rows.statement();
+    let statement = PgBatch::new(&batch, &[], false).unwrap().rows.statement(true);
     assert!(statement.contains("outbox") && !statement.contains("timer"));
 }
 

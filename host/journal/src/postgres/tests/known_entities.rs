@@ -138,3 +138,15 @@ async fn an_entity_that_the_database_has_lost_is_not_taken_for_new() {
     opened.store.0.known_entities.settled().await;
     assert!(matches!(opened.activated("a").await, Err(StoreError::Unavailable { .. })));
 }
+
+#[tokio::test]
+async fn the_look_ups_in_one_small_shard_give_the_others_their_filters() {
+    let opened = open(4).await;
+    opened.owned_shards.extend_lease(clock::boot_time() + 100 * PATIENCE);
+    let writes = [0, 1, 2, 3].map(|shard| write_to(&opened.owned_shards, shard, EPOCH, 0, 1));
+    opened.store.commit(&writes[..2], &[]).await.unwrap();
+    opened.look_in_vain(KNOWN_ENTITIES_READ_AFTER).await;
+    let known = &opened.store.0.known_entities;
+    let are_new = writes.map(|write| known.lacks(write.fence.shard, &write.address));
+    assert_eq!(are_new, [false, false, true, true]);
+}

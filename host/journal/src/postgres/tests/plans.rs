@@ -35,6 +35,7 @@ fn fill(from: u32, to: u32) -> String {
         "entity SELECT 'carts', id, 0",
         "snapshot SELECT 0, 'carts', id, 1, '', ''",
         "receipt SELECT 0, 'carts', id, 'k', '', repeat('-', 400)::bytea, 4000000000000 + n",
+        "period_receipt SELECT 0, n, n, n, n, 1, 0, n % 4, 'carts', id, 'k', '', ''",
         "outbox SELECT 0, '\\xff'::bytea || id, 'carts', id, '', 0, 0, '', FALSE",
         "timer SELECT 0, 'carts', id, 't', 4000000000000, NULL, '', '', '', 0, ''",
         "retention SELECT 0, 'carts', id, 3, 5, 4000000000000, 0, '', 0, ''",
@@ -346,6 +347,6 @@ async fn the_usage_of_small_shards_takes_few_statements_and_counts_each_once() {
         usage.journals.values().map(|it| it.event_bytes).sum::<u64>(),
         5 * u64::from(SHARDS)
     );
-    let statements = server.log().matches("octet_length(reply)").count();
+    let statements = server.log().matches("octet_length(call)").count();
     assert!((1..SHARDS as usize / 4).contains(&statements), "{statements}");
 }
