@@ -59,7 +59,16 @@ impl CartLoad {
     }
 
     pub async fn run(&self, address: &str, time: Duration) -> anyhow::Result<Measured> {
-        mixed(&[address], &[(1, self.clone())], Until::Elapsed(time)).await
+        self.run_with(CONNECTIONS, address, time).await
+    }
+
+    pub async fn run_with(
+        &self,
+        callers: usize,
+        address: &str,
+        time: Duration,
+    ) -> anyhow::Result<Measured> {
+        load::run(&[address], requests(&[(1, self.clone())]), callers, Until::Elapsed(time)).await
     }
 
     /// Sends one request to each of the first carts.
@@ -119,6 +128,10 @@ pub async fn mixed(
     kinds: &[(usize, CartLoad)],
     until: Until,
 ) -> anyhow::Result<Measured> {
+    load::run(addresses, requests(kinds), CONNECTIONS, until).await
+}
+
+fn requests(kinds: &[(usize, CartLoad)]) -> Requests {
     let kinds: Vec<CartLoad> =
         kinds.iter().flat_map(|(weight, kind)| vec![kind.clone(); *weight]).collect();
     let make = move |out: &mut Vec<u8>| {
@@ -133,5 +146,5 @@ pub async fn mixed(
         };
         kind.write(cart, &mut random, out);
     };
-    load::run(addresses, Requests::Made(Arc::new(make)), CONNECTIONS, until).await
+    Requests::Made(Arc::new(make))
 }

@@ -43,6 +43,12 @@ pub fn server_with(settings: &[&str]) -> Server {
     Server::start(&[&["shared_buffers=512MB", "max_wal_size=4GB"], settings].concat())
 }
 
+/// The id of the process whose children are the server's other processes.
+pub fn postmaster(server: &Server) -> anyhow::Result<u32> {
+    let query = "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)";
+    Ok(server.sql("postgres", query).parse()?)
+}
+
 pub fn options(url: &str) -> Options {
     Options::default()
         .env("STEAD_STORE", url)

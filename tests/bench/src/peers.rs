@@ -2,14 +2,17 @@
 
 mod contestant;
 mod peer;
+mod writes;
 
 use std::fmt::Write as _;
 
 use anyhow::Context;
 use stead_tests::cart;
+use stead_tests::postgres::Server;
 
 use crate::peers::contestant::{Contestant, LOADS};
 pub use crate::peers::peer::Peer;
+use crate::peers::writes::WRITE_LOADS;
 use crate::report::{Result, thousands};
 use crate::{Settings, cluster};
 
@@ -51,7 +54,6 @@ pub async fn table(settings: &Settings) -> anyhow::Result<String> {
     }
     for (at, contestant) in all.iter_mut().enumerate() {
         let seconds = if at == PEKKO { settings.jvm_warm_up_s } else { settings.warm_up_s };
-        eprintln!("  {} warms up for {seconds} s", contestant.name);
         contestant.warm_up(seconds).await.with_context(|| contestant.name.clone())?;
     }
     for round in 0..settings.rounds {
@@ -60,8 +62,55 @@ pub async fn table(settings: &Settings) -> anyhow::Result<String> {
             all[at].round(settings.time * 2 / 3).await.with_context(|| all[at].name.clone())?;
         }
     }
+    let writers = all.get_disjoint_mut([NODE, TYPESCRIPT, PEKKO])?;
+    let writes = compare_writes(writers, &server, settings).await?;
     let rows: Vec<_> = all.iter().map(|it| (it.name.as_str(), &it.rates[..])).collect();
-    let tables = markdown("requests", &LOADS, &rows, &COMPARED)? + "\n" + &costs(&all)?;
+    let tables =
+        markdown("requests", &LOADS, &rows, &COMPARED)? + "\n" + &writes + "\n" + &costs(&all)?;
+    check_stored(all, tables).await
+}
+
+/// Only the tables of writes on PostgreSQL.
+pub async fn write_tables(settings: &Settings) -> anyhow::Result<String> {
+    let server = cluster::server_with(&["max_connections=200"]);
+    let host = cluster::single_node(Some(&server), |options| options).await?;
+    host.deploy("shopping-cart-ts").await;
+    let mut stead = Contestant::stead("Stead, TypeScript, PostgreSQL", host, settings)?;
+    let mut node = Contestant::peer(Peer::start("pg", Some(&server))?, settings)?;
+    let mut pekko = Contestant::peer(Peer::start("pekko", Some(&server))?, settings)?;
+    pekko.warm_up(settings.jvm_warm_up_s).await?;
+    node.warm_up(settings.warm_up_s).await?;
+    stead.warm_up(settings.warm_up_s).await?;
+    let tables = compare_writes([&mut node, &mut stead, &mut pekko], &server, settings).await?;
+    check_stored(vec![node, stead, pekko], tables).await
+}
+
+/// The contestants are Node.js, Stead and Pekko, in this order.
+async fn compare_writes(
+    mut contestants: [&mut Contestant; 3],
+    server: &Server,
+    settings: &Settings,
+) -> anyhow::Result<String> {
+    let all = writes::measure(&mut contestants, server, settings).await?;
+    let mut rates = Vec::new();
+    let mut times = Vec::new();
+    for (contestant, figures) in contestants.iter().zip(&all) {
+        rates.push((contestant.name.as_str(), &figures.rates[..]));
+        times.push((contestant.name.as_str(), &figures.database_us[..]));
+    }
+    let compared = [(1, 0, "Stead ÷ Node.js with `pg`"), (1, 2, "Stead ÷ Pekko")];
+    let rates = markdown("writes", &WRITE_LOADS, &rates, &compared)?;
+    let times = comparison(
+        "PostgreSQL's processor time for a write, in µs",
+        &WRITE_LOADS,
+        &times,
+        &compared,
+    )?;
+    Ok(format!("{rates}\n{times}"))
+}
+
+/// Returns the tables if all contestants have stored what they acknowledged.
+async fn check_stored(all: Vec<Contestant>, tables: String) -> anyhow::Result<String> {
     eprintln!("  checking what they have stored");
     for contestant in all {
         let name = contestant.name.clone();
@@ -92,11 +141,17 @@ pub fn markdown(
     rows: &[(&str, &[Result])],
     compared: &[(usize, usize, &str)],
 ) -> anyhow::Result<String> {
-    let mut table = format!(
-        "| {what} a second | {} |\n|---|{}\n",
-        loads.join(" | "),
-        "---:|".repeat(loads.len())
-    );
+    comparison(&format!("{what} a second"), loads, rows, compared)
+}
+
+fn comparison(
+    title: &str,
+    loads: &[&str],
+    rows: &[(&str, &[Result])],
+    compared: &[(usize, usize, &str)],
+) -> anyhow::Result<String> {
+    let mut table =
+        format!("| {title} | {} |\n|---|{}\n", loads.join(" | "), "---:|".repeat(loads.len()));
     for (name, rates) in rows {
         let rates: Vec<_> = rates.iter().map(|it| thousands(it.median())).collect();
         writeln!(table, "| {name} | {} |", rates.join(" | "))?;

@@ -53,8 +53,7 @@ async fn measure(
     let address = host.services.address();
     load.once_each(address, carts).await?;
 
-    let postmaster = "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)";
-    let pids = [host.pid(), server.sql(&url, postmaster).parse()?];
+    let pids = [host.pid(), cluster::postmaster(&server)?];
     let totals = || {
         let sizes = server.sql(&url, WAL_AND_STORED_BYTES);
         let (wal, stored) = sizes.split_once('|').context("no sizes")?;

@@ -8,7 +8,7 @@ use serde_json::Value;
 use stead_tests::{Client, Host, cart};
 
 use crate::carts::{self, CartId, CartIds, CartLoad, ITEM};
-use crate::load::Until;
+use crate::load::{Measured, Until};
 use crate::peers::Peer;
 use crate::report::{Result, Unit, median};
 use crate::{Settings, process};
@@ -84,6 +84,7 @@ impl Contestant {
 
     /// Sends it its first load, which has all kinds of requests, and fills the carts with many items.
     pub async fn warm_up(&mut self, seconds: usize) -> anyhow::Result<()> {
+        eprintln!("  {} warms up for {seconds} s", self.name);
         let [read, _, write, keyed, _, new] = self.loads();
         let (kinds, mut rates) = ([(8, read), (3, write), (4, keyed), (1, new)], Vec::new());
         let (address, second) = (self.client.address(), Until::Elapsed(Duration::from_secs(1)));
@@ -112,13 +113,37 @@ impl Contestant {
         Ok(())
     }
 
-    pub async fn round(&mut self, time: Duration) -> anyhow::Result<()> {
-        let (loads, address) = (self.loads(), self.client.address());
-        // Its carts may have left the memory while the others had their turns.
-        let [_, read_full, write, ..] = &loads;
-        read_full.once_each(address, FULL_CARTS).await?;
+    /// Its carts may have left the memory while the others had their turns.
+    pub async fn load_carts(&mut self, time: Duration) -> anyhow::Result<()> {
+        let [_, _, write, ..] = self.loads();
+        let address = self.client.address();
         self.kettles += write.once_each(address, self.carts).await?.calls as i64;
-        self.kettles += write.run(address, time / 4).await?.calls as i64;
+        self.kettles += write.run(address, time).await?.calls as i64;
+        Ok(())
+    }
+
+    pub async fn write_with_keys(
+        &mut self,
+        callers: usize,
+        time: Duration,
+    ) -> anyhow::Result<Measured> {
+        let [_, _, _, keyed, ..] = self.loads();
+        let measured = keyed.run_with(callers, self.client.address(), time).await?;
+        self.kettles += measured.calls as i64;
+        Ok(measured)
+    }
+
+    pub async fn write_new_carts(&self, time: Duration) -> anyhow::Result<Measured> {
+        let [.., new] = self.loads();
+        new.run(self.client.address(), time).await
+    }
+
+    pub async fn round(&mut self, time: Duration) -> anyhow::Result<()> {
+        let loads = self.loads();
+        let [_, read_full, ..] = &loads;
+        read_full.once_each(self.client.address(), FULL_CARTS).await?;
+        self.load_carts(time / 4).await?;
+        let address = self.client.address();
         let mut generator_load = 0.0_f64;
         for ((name, load), rate) in LOADS.into_iter().zip(&loads).zip(&mut self.rates) {
             let before = process::own_time(std::process::id())?;
