@@ -28,6 +28,10 @@ const SECRET: &str = "5f1d7c0b9e3a48d2a6c4e8f0b1d3579bc2e4a6f8091b3d5f7e9c0a2b4d
 const ISSUER: &str = "https://id.test";
 const AUDIENCE: &str = "shop";
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
+/// The release's schema lacks the partitions, so this asks the catalogue.
+const FILLED_PARTITIONS: &str = "SELECT count(*) FROM pg_class WHERE relname LIKE 'period_receipt__' AND pg_relation_size(oid) > 0";
+const USERS_IN_PARTITIONS: &str =
+    "SELECT count(DISTINCT id) FROM period_receipt WHERE id LIKE 'user-%'";
 
 /// A client with a token that was issued just now, as after a refresh.
 fn as_user(services: &Client, user: &str) -> Client {
@@ -150,6 +154,7 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
     for node in [0, 0, 1, 2] {
         carts.progress(100, PATIENCE).await;
         functions.progress(20, PATIENCE).await;
+        assert_eq!(cluster.number(FILLED_PARTITIONS), 0, "a node of the release cannot read them");
         cluster.terminate(node, PATIENCE).await;
         move_to(&places, clients(&cluster));
         retried.step(&cluster).await;
@@ -165,6 +170,17 @@ async fn a_rolling_update_from_the_newest_release_loses_nothing() {
     }
     carts.progress(100, PATIENCE).await;
     functions.progress(20, PATIENCE).await;
+    // Keys from both sides of the switch to partitions hold, also for the next owners of their entities.
+    let start = Instant::now();
+    while cluster.number(USERS_IN_PARTITIONS) < USERS as i64 {
+        assert!(start.elapsed() < PATIENCE, "not all nodes write receipts to partitions");
+        retried.step(&cluster).await;
+    }
+    cluster.terminate(1, PATIENCE).await;
+    move_to(&places, clients(&cluster));
+    retried.step(&cluster).await;
+    cluster.restart(1).await;
+    takes_part(&cluster, 1).await;
     cluster.all_owned(PATIENCE).await;
     let carts = carts.stop().await;
     functions.stop_and_check(cluster.host(0)).await;
