@@ -464,7 +464,7 @@ mod verify;
 mod workflows;
 
 pub use access::AccessArgs;
-pub use bulk::{BulkArgs, DateOrder, DecimalMark, SpellingArgs};
+pub use bulk::{BulkArgs, DateOrder, DecimalMark, ExactFormat, SpellingArgs};
 pub use deploy::{DeployArgs, DeployTerms, RevisionsArgs, RollbackArgs, ShadowLength};
 pub use entity::{
     EndWorkflowArgs, EntityArgs, EntityBisectArgs, EntityCommand, EntityDeleteArgs, EntityDiffArgs,

@@ -7,10 +7,16 @@
 //! batches of calls, and keeps their receipts while the run is open.
 
 mod cells;
+mod column;
+mod column_names;
 mod csv;
+mod database;
 mod dates;
+mod dialect;
 mod files;
 mod form;
+mod formula_errors;
+mod header;
 mod input;
 mod json_line;
 mod numbers;
@@ -18,7 +24,10 @@ mod progress;
 mod queue;
 mod sender;
 mod sheet;
+#[cfg(test)]
+mod tests;
 mod text_lines;
+mod totals;
 
 use anyhow::Context as _;
 use serde_json::{Value, json};
@@ -248,20 +257,21 @@ impl BulkCommand<'_> {
     /// The host does not recognise a file that was mended and saved under another name, and does not know a run's query.
     async fn check_neighbours(&mut self, known: &api::BulkRun) -> Result<(), Failed> {
         for path in self.files.neighbours() {
-            // Another command may be using it.
-            let Ok(mut other) = ProgressFile::open(&path).await else { continue };
-            let name = shell_word(&other.name).to_string();
-            let advice = match other.saved().await?.filter(|it| !it.has_ended && it.store == known.store) {
-                Some(run) if run.definition.ends_with(A_FILE) != self.args.file.is_some() => None,
-                Some(_) if self.args.file.is_some() => self.progress.repeats(&mut other).await?.then(|| {
+            let Some((run, sent)) = ProgressFile::unfinished(&path).await else { continue };
+            let is_file = self.args.file.is_some();
+            if run.store != known.store || run.definition.ends_with(A_FILE) != is_file {
+                continue;
+            }
+            let name = shell_word(&path.to_string_lossy()).to_string();
+            let advice = if is_file {
+                self.progress.repeats(&sent).await?.then(|| {
                     format!("an unfinished run has sent lines of this file; continue it with --progress {name}")
-                }),
-                Some(SavedRun { definition, .. }) if known.rival.is_some() => {
-                    Some(format!("{name} has an unfinished run of {definition}; continue that one"))
-                }
-                _ => None,
+                })
+            } else {
+                known.rival.is_some().then(|| {
+                    format!("{name} has an unfinished run of {}; continue that one", run.definition)
+                })
             };
-            other.close().await;
             if let Some(advice) = advice {
                 return Err(Failed::refused(format!(
                     "{advice}, or pass --again to make every call anyway"

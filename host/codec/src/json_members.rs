@@ -15,6 +15,11 @@ pub fn of(text: &str) -> Option<Vec<(String, &str)>> {
     })
 }
 
+/// The texts of an array's items. None if the text is no JSON array.
+pub fn items(text: &str) -> Option<Vec<&str>> {
+    separated(text, ['[', ']'], value)
+}
+
 /// Whether the name is one of the field's two, apart from case.
 pub fn resembles(field: &FieldDescriptor, name: &str) -> bool {
     name.eq_ignore_ascii_case(field.name()) || name.eq_ignore_ascii_case(field.json_name())
@@ -122,7 +127,7 @@ impl KnownJson {
                 self.message(&inner, entry, depth);
             }
             self.text.push('}');
-        } else if let Some(items) = separated(text, ['[', ']'], value).filter(|_| field.is_list()) {
+        } else if let Some(items) = items(text).filter(|_| field.is_list()) {
             self.text.push('[');
             for item in items {
                 self.comma();

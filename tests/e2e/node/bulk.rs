@@ -1,5 +1,6 @@
 //! `stead bulk` and `stead call --as-operator`.
 
+mod exports;
 mod inputs;
 mod interruptions;
 

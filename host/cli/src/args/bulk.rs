@@ -88,7 +88,7 @@ pub struct BulkArgs {
     pub set: Vec<(String, String)>,
 
     /// Put a column into a field with another name; repeatable.
-    #[arg(long, value_name = "COLUMN=FIELD", value_parser = pair, help_heading = "Fields")]
+    #[arg(long, value_name = "COLUMN=FIELD", value_parser = column_and_field, help_heading = "Fields")]
     pub column: Vec<(String, String)>,
 
     /// Leave a column out; repeatable.
@@ -110,6 +110,14 @@ const AMBIGUOUS: &str = "If a file is ambiguous";
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct SpellingArgs {
+    /// The file comes from a program, so it gets none of the checks and repairs for spreadsheets.
+    #[arg(long, value_name = "FORMAT", require_equals = true, help_heading = AMBIGUOUS)]
+    pub exact: Option<Option<ExactFormat>>,
+
+    /// The file's mark for null, such as `\N` or `NULL`; repeatable.
+    #[arg(long, value_name = "MARK", allow_negative_numbers = true, help_heading = AMBIGUOUS)]
+    pub null: Vec<String>,
+
     /// The decimal mark.
     #[arg(long, value_name = "MARK", help_heading = AMBIGUOUS)]
     pub decimal: Option<DecimalMark>,
@@ -126,9 +134,17 @@ pub struct SpellingArgs {
     #[arg(long, help_heading = AMBIGUOUS)]
     pub allow_exponents: bool,
 
-    /// Take a row that begins with a cell such as `Total` as data.
+    /// Take a row as data although it has a label such as `Total`, or the sums of the rows above it.
     #[arg(long, help_heading = AMBIGUOUS)]
     pub allow_totals: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ExactFormat {
+    /// A backslash is an ordinary character.
+    Csv,
+    /// A backslash escapes, as in the text format of PostgreSQL and in MySQL's exports.
+    Text,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -166,6 +182,12 @@ fn timeout(text: &str) -> Result<Duration, String> {
 fn pair(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("it has no =")?;
     Ok((name.into(), value.into()))
+}
+
+/// Only the name of the column can contain a =.
+fn column_and_field(text: &str) -> Result<(String, String), &'static str> {
+    let (column, field) = text.rsplit_once('=').ok_or("it has no =")?;
+    Ok((column.into(), field.into()))
 }
 
 fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {

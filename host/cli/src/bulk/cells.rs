@@ -8,12 +8,14 @@ use jiff::Timestamp;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind};
 
 use crate::args::{DateOrder, DecimalMark, SpellingArgs};
-use crate::bulk::{dates, numbers};
+use crate::bulk::column_names::loose;
+use crate::bulk::{database, dates, formula_errors, numbers};
+use stead_common::text::clip;
 
-const FORMULA_ERRORS: [&str; 9] =
-    ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NV", "#BEZUG!", "#WERT!"];
-const TRUE: [&str; 9] = ["true", "t", "yes", "y", "1", "wahr", "vrai", "verdadero", "vero"];
-const FALSE: [&str; 8] = ["false", "f", "no", "n", "0", "falsch", "faux", "falso"];
+const TRUE: &str = "true t yes y 1 wahr vrai verdadero verdadeiro vero waar sant sann sand tosi prawda pravda igaz doğru истина";
+const FALSE: &str = "false f no n 0 falsch faux falso onwaar falskt usann falsk epätosi fałsz nepravda hamis yanliş ложь";
+/// The calendar repeats after so many years.
+const CALENDAR_CYCLE_YEARS: i16 = 400;
 
 /// Each has the rest of a sentence that begins with the cell.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,6 +26,34 @@ pub enum CellFault {
     Ambiguous(String),
 }
 
+impl CellFault {
+    /// Puts words before the sentence.
+    pub fn after(self, words: &str) -> Self {
+        match self {
+            Self::Invalid(what) => Self::Invalid(format!("{words} {what}")),
+            Self::Ambiguous(what) => Self::Ambiguous(format!("{words} {what}")),
+        }
+    }
+
+    /// Begins the sentence with its cell.
+    pub fn about(self, cell: &str) -> Self {
+        self.after(&format!("{:?}", clip(cell, 60)))
+    }
+}
+
+/// The maker of a cell, as far as it is known.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum CellOrigin {
+    /// It may be a spreadsheet, so the cell is checked for the damage that those do.
+    Unknown,
+    /// The user has passed `--exact`.
+    Program,
+    /// `stead sql` has written the cell as CSV.
+    Export,
+    /// The cell is a JSON string.
+    Json,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub enum CellType {
     Text,
@@ -32,6 +62,8 @@ pub enum CellType {
     Bool,
     Enum(EnumDescriptor),
     Time,
+    Duration,
+    Bytes,
     /// The cell has protobuf's JSON form.
     Other,
 }
@@ -47,7 +79,11 @@ impl CellType {
             Kind::Message(it) if it.parent_file().name() == "google/protobuf/wrappers.proto" => {
                 it.get_field(1).map_or(Self::Other, |value| Self::of(&value))
             }
-            Kind::Message(_) | Kind::Bytes => Self::Other,
+            Kind::Message(message) if message.full_name() == "google.protobuf.Duration" => {
+                Self::Duration
+            }
+            Kind::Message(_) => Self::Other,
+            Kind::Bytes => Self::Bytes,
             _ => Self::Integer,
         }
     }
@@ -57,14 +93,21 @@ pub struct ColumnReader {
     pub of: CellType,
     /// Whether a cell had only the first reading (decimal point, day first), and whether one had only the second.
     pub shown: [bool; 2],
-    /// Whether 1.234 is a fraction if the field can have one.
+    /// Whether 1.234 is a fraction if the field can have one, or a program has written it.
     pub prefers_point: bool,
-    spelling: SpellingArgs,
+    pub origin: CellOrigin,
+    pub spelling: SpellingArgs,
 }
 
 impl ColumnReader {
     pub fn new(of: CellType, spelling: &SpellingArgs) -> Self {
-        Self { of, shown: [false; 2], prefers_point: false, spelling: spelling.clone() }
+        Self {
+            of,
+            shown: [false; 2],
+            prefers_point: false,
+            origin: CellOrigin::Unknown,
+            spelling: spelling.clone(),
+        }
     }
 
     pub fn is_number(&self) -> bool {
@@ -94,16 +137,13 @@ impl ColumnReader {
     /// The value as it would stand in a URL.
     pub fn read<'a>(&self, cell: &'a str) -> Result<Cow<'a, str>, CellFault> {
         let text = cell.trim();
-        if text.starts_with('#') && FORMULA_ERRORS.contains(&text) {
-            return Err(CellFault::Invalid("is the error of a formula".into()));
+        if self.origin == CellOrigin::Unknown {
+            self.check_for_damage(text)?;
         }
-        let has_digits = matches!(self.of, CellType::Text | CellType::Integer);
-        if has_digits && !self.spelling.allow_exponents && numbers::is_shortened(text) {
-            return Err(CellFault::Ambiguous(
-                "looks like a long number that a spreadsheet has rounded; save the column with all digits, or pass --allow-exponents".into(),
-            ));
-        }
-        let is_among = |words: &[&str]| words.iter().any(|it| it.eq_ignore_ascii_case(text));
+        let is_among = |words: &str| {
+            let text = text.to_lowercase();
+            words.split(' ').any(|word| word == text)
+        };
         Ok(match &self.of {
             CellType::Text => cell.into(),
             _ if self.is_number() && numbers::is_digits(text) && !text.starts_with('0') => {
@@ -113,19 +153,52 @@ impl ColumnReader {
                 let integer = numbers::integer(&self.number(text)?);
                 integer.ok_or_else(|| invalid("an integer"))?.to_string().into()
             }
+            CellType::Float if matches!(text, "NaN" | "Infinity" | "-Infinity") => text.into(),
             CellType::Float => self.number(text)?.into(),
-            CellType::Bool if is_among(&TRUE) => "true".into(),
-            CellType::Bool if is_among(&FALSE) => "false".into(),
+            CellType::Bool if is_among(TRUE) => "true".into(),
+            CellType::Bool if is_among(FALSE) => "false".into(),
             // Protobuf would keep it, but in a sheet it is a mistake.
             CellType::Enum(values)
-                if text.parse().is_ok_and(|it| values.get_value(it).is_none()) =>
+                if self.origin != CellOrigin::Export
+                    && text.parse().is_ok_and(|number| values.get_value(number).is_none()) =>
             {
                 return Err(invalid(&format!("a value of {}", values.full_name())));
             }
             CellType::Enum(values) => enum_name(values, text).map_or(text.into(), Cow::Owned),
-            CellType::Time => self.time(text)?.to_string().into(),
+            CellType::Time => self.time(text)?.into(),
+            CellType::Duration => database::duration(text).map_or(text.into(), Cow::Owned),
+            CellType::Bytes => self.bytes(text)?.into(),
             CellType::Bool | CellType::Other => text.into(),
         })
+    }
+
+    fn check_for_damage(&self, text: &str) -> Result<(), CellFault> {
+        if formula_errors::is_error(text) {
+            let cure =
+                if self.of == CellType::Text { "; pass --exact if it is a text" } else { "" };
+            return Err(CellFault::Invalid(format!("is the error of a formula{cure}")));
+        }
+        let has_digits = matches!(self.of, CellType::Text | CellType::Integer);
+        if has_digits && !self.spelling.allow_exponents && numbers::is_shortened(text) {
+            return Err(CellFault::Ambiguous(
+                "looks like a long number that a spreadsheet has rounded; save the column with all digits, or pass --allow-exponents".into(),
+            ));
+        }
+        Ok(())
+    }
+
+    /// PostgreSQL writes `\x00ff`, and MySQL's client `0x00FF`. Both break base64 into lines.
+    fn bytes(&self, text: &str) -> Result<String, CellFault> {
+        if let Some(digits) = text.strip_prefix(r"\x") {
+            return database::base64_of_hex(digits).ok_or_else(|| invalid("hexadecimal"));
+        }
+        match (text.strip_prefix("0x").and_then(database::base64_of_hex), self.origin) {
+            (Some(bytes), CellOrigin::Program) => Ok(bytes),
+            (Some(_), CellOrigin::Unknown) => Err(CellFault::Invalid(
+                "can be base64 or hexadecimal; pass --exact if it is hexadecimal".into(),
+            )),
+            _ => Ok(text.replace('\n', "")),
+        }
     }
 
     fn numbers(&self, text: &str) -> [Option<String>; 2] {
@@ -139,23 +212,33 @@ impl ColumnReader {
     }
 
     fn number(&self, text: &str) -> Result<String, CellFault> {
+        let may_have_fraction = self.of == CellType::Float || self.origin != CellOrigin::Unknown;
         match self.numbers(text) {
-            [Some(number), _]
-                if self.prefers_point && self.of == CellType::Float && text.contains('.') =>
-            {
+            [Some(number), _] if self.prefers_point && may_have_fraction && text.contains('.') => {
                 Ok(number)
             }
             readings => self.choose(readings, "a number", "--decimal point or --decimal comma"),
         }
     }
 
-    fn time(&self, text: &str) -> Result<Timestamp, CellFault> {
+    fn time(&self, text: &str) -> Result<String, CellFault> {
         let (date, time) = dates::split(text);
         if dates::lacks_its_year(date) {
             let what = "is not a date with a day, a month and a year of four digits; save the column like 2024-01-31";
             return Err(CellFault::Ambiguous(what.into()));
         }
         let date = self.choose(self.dates(date), "a date", "--dates dmy or --dates mdy")?;
+        if date.year() < jiff::civil::Date::MAX.year() {
+            return Ok(self.instant(date, time)?.to_string());
+        }
+        // Databases write 9999-12-31 for "never", and jiff's instants end a day before that.
+        let earlier = date.saturating_sub(jiff::Span::new().years(CALENDAR_CYCLE_YEARS));
+        let utc = jiff::tz::Offset::UTC.to_datetime(self.instant(earlier, time)?);
+        let utc = utc.with().year(utc.year() + CALENDAR_CYCLE_YEARS).build();
+        Ok(format!("{}Z", utc.map_err(|_| invalid("before the year 10000"))?))
+    }
+
+    fn instant(&self, date: jiff::civil::Date, time: &str) -> Result<Timestamp, CellFault> {
         let wrong = || invalid("a time such as 2024-01-31 14:30:00+01:00");
         let (time, offset) = dates::time(time).ok_or_else(wrong)?;
         if !offset.is_empty() {
@@ -201,11 +284,6 @@ fn enum_name(values: &EnumDescriptor, text: &str) -> Option<String> {
     // The sign of `A-` is no decoration.
     let is_word = text.starts_with(char::is_alphabetic) && text.ends_with(char::is_alphanumeric);
     found.next().filter(|_| is_word && found.next().is_none()).map(|it| it.name().into())
-}
-
-/// The same for `user_id`, `userId` and `User ID`.
-pub fn loose(name: &str) -> String {
-    name.chars().filter(|it| it.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 #[cfg(test)]

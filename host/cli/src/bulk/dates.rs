@@ -12,7 +12,7 @@ const MONTHS: &str =
 pub fn split(text: &str) -> (&str, &str) {
     let Some((before, _)) = text.split_once(':') else { return (text, "") };
     let date = before.trim_end_matches(|it: char| it.is_ascii_digit());
-    (date.trim_end_matches([' ', 'T', ',']), &text[date.len()..])
+    (date.trim_end_matches([' ', 'T', 't', ',']), &text[date.len()..])
 }
 
 fn parts(date: &str) -> Vec<&str> {

@@ -3,7 +3,7 @@
 //! A rejected line is in one file, which is never overwritten: somebody may be mending it, or have fed it in.
 //!
 //! A cell that a spreadsheet would take for a formula or a number is written with an apostrophe before it. That
-//! apostrophe is removed from any CSV input.
+//! apostrophe is removed when the file is fed in.
 
 use std::path::{Path, PathBuf};
 

@@ -1,17 +1,20 @@
 //! The request of the method: which field a column fills, and what becomes of a line.
+//!
+//! Lines of CSV, JSON lines and the rows of a query all pass through here, so each option and check holds for all.
 
+use std::collections::{HashMap, HashSet};
+
+use anyhow::{anyhow, bail};
 use prost::Message as _;
-use prost_reflect::{
-    DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _,
-};
-use serde_json::{Value, json};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::args::{BulkArgs, SpellingArgs};
-use crate::bulk::cells::{CellFault, CellType, ColumnReader, loose};
+use crate::bulk::cells::{CellFault, CellOrigin, CellType};
+use crate::bulk::column::{CellValue, FieldColumn};
+use crate::bulk::column_names::{self, field_path};
 use crate::failed::Failed;
-use crate::limits::{BULK_BATCH_BYTES_MAX, FIELD_PATH_DEPTH_MAX, KIB};
-use stead_codec::transcode;
+use crate::limits::{BULK_BATCH_BYTES_MAX, KIB};
 use stead_common::names;
 use stead_common::text::{clip, shell_word};
 use stead_registry::key::key_paths;
@@ -38,18 +41,19 @@ pub struct RequestForm {
     schema: Option<MessageSchema>,
     /// None for an action.
     key: Option<KeyReader>,
+    key_paths: Vec<Vec<FieldDescriptor>>,
     renamed: Vec<(String, Vec<FieldDescriptor>)>,
     ignored: Vec<String>,
     fixed: Vec<(FieldColumn, String)>,
 }
 
-/// A column that fills a field.
-pub struct FieldColumn {
-    pub name: String,
-    pub path: Vec<FieldDescriptor>,
-    pub reader: ColumnReader,
-    is_list: bool,
-    is_object: bool,
+/// The columns of an input, in its order.
+#[derive(Default)]
+pub struct MatchedColumns {
+    /// None for a column that fills no field.
+    pub fields: Vec<Option<FieldColumn>>,
+    /// The names that neither a field nor an option has.
+    unknown: HashSet<String>,
 }
 
 impl RequestForm {
@@ -58,28 +62,35 @@ impl RequestForm {
         has_entities: bool,
         args: &BulkArgs,
     ) -> Result<Self, Failed> {
+        let key = if has_entities { KeyReader::new(&message).ok() } else { None };
         let mut form = Self {
             schema: MessageSchemas::of([message.clone()]).schema(&message),
-            key: KeyReader::new(&message).ok().filter(|_| has_entities),
+            key_paths: if key.is_some() { key_paths(&message) } else { Vec::new() },
+            key,
             spelling: args.spelling.clone(),
             renamed: Vec::new(),
-            ignored: args.ignore.iter().map(|it| loose(it)).collect(),
+            ignored: args.ignore.clone(),
             fixed: Vec::new(),
             message: message.clone(),
         };
         let field = |flag: &str, name: &str| {
-            find(&message, name)
-                .ok_or_else(|| Failed::usage(format!("{flag}: {}", no_field(&message, name))))
+            let column = field_path(&message, name)
+                .and_then(|path| FieldColumn::new(name, path, &args.spelling));
+            column.ok_or_else(|| Failed::usage(format!("{flag}: {}", no_field(&message, name))))
         };
         for (column, name) in &args.column {
-            form.renamed.push((loose(column), field("--column COLUMN=FIELD", name)?));
+            form.renamed.push((column.clone(), field("--column COLUMN=FIELD", name)?.path));
         }
         for (name, value) in &args.set {
-            let mut column =
-                FieldColumn::new(name, field("--set FIELD=VALUE", name)?, &args.spelling);
+            let mut column = field("--set FIELD=VALUE", name)?;
             column.reader.prefers_point = true;
-            if let Err(CellFault::Invalid(what) | CellFault::Ambiguous(what)) =
-                column.fill(&mut DynamicMessage::new(message.clone()), value)
+            if column.reader.of == CellType::Text {
+                column.reader.origin = CellOrigin::Program;
+            } else if value.is_empty() && column.reader.of != CellType::Bytes {
+                return Err(Failed::usage(format!("--set {name} has no value")));
+            }
+            if let Err(CellFault::Invalid(what) | CellFault::Ambiguous(what)) = column
+                .fill(&mut DynamicMessage::new(message.clone()), &CellValue::Text(value.into()))
             {
                 return Err(Failed::usage(format!("--set {what}")));
             }
@@ -88,143 +99,191 @@ impl RequestForm {
         Ok(form)
     }
 
-    /// Whether the options change what the name of a column means.
-    pub fn has_column_options(&self) -> bool {
-        !self.renamed.is_empty() || !self.ignored.is_empty()
+    pub fn ignores_nameless(&self) -> bool {
+        self.ignored.iter().any(String::is_empty)
     }
 
-    pub fn ignores(&self, column: &str) -> bool {
-        ADDED_COLUMNS.contains(&column) || self.ignored.contains(&loose(column))
-    }
-
+    /// The field that `--column` names for a column, if the input has no similar one.
     pub fn renamed(&self, column: &str) -> Option<Vec<FieldDescriptor>> {
-        self.renamed.iter().find(|(name, _)| *name == loose(column)).map(|it| it.1.clone())
+        let is_meant = |typed: &str| matches!(column_names::column(typed, &[column]), Ok(Some(_)));
+        self.renamed.iter().find(|(typed, _)| is_meant(typed)).map(|(_, path)| path.clone())
     }
 
-    pub fn field(&self, column: &str) -> Option<Vec<FieldDescriptor>> {
-        let path = self.renamed(column).or_else(|| find(&self.message, column));
-        path.filter(|_| !self.ignores(column))
+    /// For the search for a header, in which the other columns are not known yet.
+    pub fn likely_field(&self, column: &str) -> Option<Vec<FieldDescriptor>> {
+        if column.is_empty() {
+            return None;
+        }
+        self.renamed(column).or_else(|| field_path(&self.message, column))
     }
 
     pub fn is_key(&self, path: &[FieldDescriptor]) -> bool {
-        self.key.is_some() && key_paths(&self.message).iter().any(|key| key.starts_with(path))
+        self.key_paths.iter().any(|key| key.starts_with(path))
     }
 
-    /// The field of each column. An unknown column may be a misspelt one, unless every field has its value.
-    pub fn columns(
+    /// Applies the options to all names that the input has.
+    pub fn columns(&self, names: &[String]) -> anyhow::Result<MatchedColumns> {
+        let renamed = self.renamed.iter().map(|(typed, path)| (typed, Some(path)));
+        let options: Vec<_> =
+            self.ignored.iter().map(|typed| (typed, None)).chain(renamed).collect();
+        let mut chosen = HashMap::new();
+        for (typed, path) in &options {
+            let is_taken = |name: &str| {
+                ADDED_COLUMNS.contains(&name) || options.iter().any(|(other, _)| *other == name)
+            };
+            let free: Vec<_> = names
+                .iter()
+                .map(String::as_str)
+                .filter(|name| name == typed || !is_taken(name))
+                .collect();
+            if let Some(name) = column_names::column(typed, &free)?
+                && chosen.insert(name, *path).is_some_and(|earlier| earlier != *path)
+            {
+                bail!("two options name the column {name:?}; remove one");
+            }
+        }
+        let mut columns = MatchedColumns::default();
+        for name in names {
+            let path = match chosen.get(name.as_str()) {
+                Some(path) => path.cloned(),
+                None if ADDED_COLUMNS.contains(&name.as_str()) => None,
+                None => field_path(&self.message, name).or_else(|| {
+                    columns.unknown.insert(name.clone());
+                    None
+                }),
+            };
+            columns.fields.push(path.and_then(|path| FieldColumn::new(name, path, &self.spelling)));
+        }
+        Ok(columns)
+    }
+
+    /// For an input whose lines all have the same columns. The caller checks that those without a name are empty.
+    pub fn checked_columns(
         &self,
         names: &[String],
         warnings: &mut Vec<String>,
-    ) -> Result<Vec<Option<FieldColumn>>, String> {
-        let column =
-            |name: &String| Some(FieldColumn::new(name, self.field(name)?, &self.spelling));
-        let columns: Vec<_> = names.iter().map(column).collect();
-        let mut given: Vec<&FieldColumn> = self.fixed.iter().map(|it| &it.0).collect();
-        for column in columns.iter().flatten() {
-            if let Some(other) = given.iter().find(|it| it.path == column.path) {
-                let flag = if self.fixed.iter().any(|it| it.0.path == column.path) {
-                    "--set "
-                } else {
-                    ""
-                };
-                let (one, other) = (&other.name, &column.name);
-                return Err(format!("{flag}{one:?} and {other:?} fill the same field; remove one"));
+    ) -> anyhow::Result<Vec<Option<FieldColumn>>> {
+        let columns = self.columns(names)?;
+        let present = names.iter().map(String::as_str).enumerate();
+        let named = present.filter(|(at, name)| !name.is_empty() || columns.fields[*at].is_some());
+        self.check(&columns, &named.collect::<Vec<_>>(), warnings)?;
+        Ok(columns.fields)
+    }
+
+    /// Checks the columns that a line has, each with its place and name. An unknown column may be a misspelt one,
+    /// unless every field has its value.
+    pub fn check(
+        &self,
+        columns: &MatchedColumns,
+        present: &[(usize, &str)],
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<()> {
+        let mut given: Vec<&FieldColumn> = self.fixed.iter().map(|(column, _)| column).collect();
+        for column in present.iter().filter_map(|(at, _)| columns.fields[*at].as_ref()) {
+            if let Some(at) = given.iter().position(|other| other.path == column.path) {
+                let flag = if at < self.fixed.len() { "--set " } else { "" };
+                bail!(
+                    "{flag}{:?} and {:?} fill the same field; remove one, or name it in --ignore or --column",
+                    given[at].name,
+                    column.name
+                );
             }
             given.push(column);
         }
-        let is_given = |path: &[FieldDescriptor]| given.iter().any(|it| path.starts_with(&it.path));
-        let is_complete =
-            fill_all(&self.message, &Vec::from_iter(given.iter().map(|it| &it.path[..])));
-        for (name, _) in names.iter().zip(&columns).filter(|it| it.1.is_none()) {
-            match name.is_empty() || self.ignores(name) {
-                true => {}
-                false if is_complete => warnings.push(format!(
-                    "the column {name:?} is left out, because no field has its name"
-                )),
-                false => return Err(self.unknown(name)),
+        let paths: Vec<_> = given.iter().map(|column| &column.path[..]).collect();
+        for (_, name) in present.iter().filter(|(_, name)| columns.unknown.contains(*name)) {
+            let name = clip(name, 100);
+            if !fill_all(&self.message, &paths) {
+                let word = shell_word(name);
+                bail!(
+                    "{}; pass --column {word}=FIELD or --ignore {word}",
+                    no_field(&self.message, name)
+                );
+            }
+            let warning = format!("the column {name:?} is left out, because no field has its name");
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
             }
         }
-        match key_paths(&self.message).iter().find(|key| self.key.is_some() && !is_given(key)) {
-            Some(key) => {
-                let key = key.iter().map(FieldDescriptor::name).collect::<Vec<_>>().join(".");
-                Err(format!(
-                    "no column has the entity's key; add {key}, or pass --column COLUMN={key}"
-                ))
+        for key in &self.key_paths {
+            if !paths.iter().any(|path| key.starts_with(path)) {
+                let key = dotted(key);
+                bail!("no column has the entity's key; add {key}, or pass --column COLUMN={key}");
             }
-            None => Ok(columns),
         }
+        Ok(())
     }
 
-    pub fn unknown(&self, column: &str) -> String {
-        let column = clip(column, 100);
-        let (what, word) = (no_field(&self.message, column), shell_word(column));
-        format!("{what}; pass --column {word}=FIELD or --ignore {word}")
+    /// The request of a line, as yet without the values of `--set`.
+    pub fn read(
+        &self,
+        values: &[(&FieldColumn, CellValue<'_>)],
+    ) -> Result<DynamicMessage, CellFault> {
+        let mut message = DynamicMessage::new(self.message.clone());
+        for (column, value) in values {
+            column.fill(&mut message, value)?;
+        }
+        for key in &self.key_paths {
+            let is_fixed = self
+                .fixed
+                .iter()
+                .any(|(column, text)| column.gives(key, &CellValue::Text(text.into())));
+            let is_text = key.last().is_some_and(|field| field.kind() == Kind::String);
+            let rule = match values.iter().find(|(column, value)| column.gives(key, value)) {
+                None if !is_fixed => "must not be empty or null",
+                // 12.0 can be the entity "12" or "12.0".
+                Some((column, CellValue::Json(json)))
+                    if is_text && column.path == *key && json.parse::<i128>().is_err() =>
+                {
+                    "must be a string or an integer"
+                }
+                _ => continue,
+            };
+            return Err(CellFault::Invalid(format!(
+                "{} is the entity's key and {rule}",
+                dotted(key)
+            )));
+        }
+        Ok(message)
     }
 
+    /// Fails if the line is ambiguous, so that none may be sent.
     pub fn line(
         &self,
         number: i64,
         text: String,
-        message: Result<DynamicMessage, String>,
-    ) -> InputLine {
-        let (entity, request) = match message.and_then(|it| self.request(it)) {
+        message: Result<DynamicMessage, CellFault>,
+    ) -> anyhow::Result<InputLine> {
+        let (entity, request) = match message.and_then(|message| self.request(message)) {
             Ok((entity, request)) => (entity, Ok(request)),
-            Err(reason) => (None, Err(clip(&reason, KIB).to_owned())),
+            Err(CellFault::Invalid(reason)) => (None, Err(clip(&reason, KIB).to_owned())),
+            Err(CellFault::Ambiguous(reason)) => return Err(anyhow!(reason)),
         };
-        let meaning = request.as_ref().ok().and_then(|it| self.schema.as_ref()?.canonical(it));
+        let meaning =
+            request.as_ref().ok().and_then(|request| self.schema.as_ref()?.canonical(request));
         let digest = xxh3_128(meaning.as_deref().unwrap_or(text.as_bytes()));
-        InputLine { number, text, digest, entity: entity.unwrap_or(number), request }
+        Ok(InputLine { number, text, digest, entity: entity.unwrap_or(number), request })
     }
 
-    fn request(&self, mut message: DynamicMessage) -> Result<(Option<i64>, Vec<u8>), String> {
+    fn request(&self, mut message: DynamicMessage) -> Result<(Option<i64>, Vec<u8>), CellFault> {
         for (column, value) in &self.fixed {
-            let filled = column.fill(&mut message, value);
-            filled.map_err(|(CellFault::Invalid(what) | CellFault::Ambiguous(what))| what)?;
+            column.fill(&mut message, &CellValue::Text(value.into()))?;
         }
         let mut request = Vec::new();
         message.encode_raw(&mut request);
         if request.len() > BULK_BATCH_BYTES_MAX {
-            return Err(format!(
+            return Err(CellFault::Invalid(format!(
                 "the request is larger than the limit of {BULK_BATCH_BYTES_MAX} bytes"
-            ));
+            )));
         }
         let id = self.key.as_ref().map(|key| key.read(&request)).transpose();
-        let id = id.map_err(|error| error.to_string())?;
+        let id = id.map_err(|error| CellFault::Invalid(error.to_string()))?;
         Ok((id.map(|id| (xxh3_64(id.as_str().as_bytes()) >> 1) as i64), request))
     }
 }
 
-impl FieldColumn {
-    fn new(name: &str, path: Vec<FieldDescriptor>, spelling: &SpellingArgs) -> Self {
-        let field = path.last();
-        Self {
-            name: name.into(),
-            reader: ColumnReader::new(field.map_or(CellType::Other, CellType::of), spelling),
-            is_list: field.is_some_and(FieldDescriptor::is_list),
-            is_object: matches!(field.map(FieldDescriptor::kind), Some(Kind::Message(it)) if !transcode::is_text_type(&it)),
-            path,
-        }
-    }
-
-    /// A fault is a sentence that begins with the name of the column.
-    pub fn fill(&self, message: &mut DynamicMessage, cell: &str) -> Result<(), CellFault> {
-        let told = |what: &str| format!("{}: {:?} {what}", self.name, clip(cell, 60));
-        let filled = if self.is_object || self.is_list && cell.contains(['[', ',', ';', '|', '\n'])
-        {
-            let example = if self.is_list { r#"["a", "b"]"# } else { r#"{"a": 1}"# };
-            let value = serde_json::from_str(cell);
-            let value = value
-                .map_err(|_| CellFault::Invalid(told(&format!("is not JSON such as {example}"))))?;
-            merge(message, &self.path, value)
-        } else {
-            let text = self.reader.read(cell).map_err(|fault| match fault {
-                CellFault::Invalid(what) => CellFault::Invalid(told(&what)),
-                CellFault::Ambiguous(what) => CellFault::Ambiguous(told(&what)),
-            })?;
-            transcode::set_from_text(message, &self.path, &text)
-        };
-        filled.map_err(|what| CellFault::Invalid(format!("{}: {what}", self.name)))
-    }
+fn dotted(path: &[FieldDescriptor]) -> String {
+    path.iter().map(FieldDescriptor::name).collect::<Vec<_>>().join(".")
 }
 
 /// Whether the paths lead to every field of a message, or to all fields of that field.
@@ -235,36 +294,6 @@ fn fill_all(message: &MessageDescriptor, paths: &[&[FieldDescriptor]]) -> bool {
         paths.contains(&own)
             || !inner.is_empty() && field.kind().as_message().is_some_and(|it| fill_all(it, &inner))
     })
-}
-
-fn merge(
-    message: &mut DynamicMessage,
-    path: &[FieldDescriptor],
-    value: Value,
-) -> Result<(), String> {
-    let nested = path.iter().rev().fold(value, |inner, field| json!({ field.name(): inner }));
-    let part = transcode::to_proto(&message.descriptor(), nested.to_string().as_bytes());
-    message.merge(part.map_err(|status| status.message)?).map_err(|error| error.to_string())
-}
-
-/// `address.city` is a field of a field.
-fn find(message: &MessageDescriptor, name: &str) -> Option<Vec<FieldDescriptor>> {
-    let own = |name: &str| {
-        message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name)).or_else(
-            || {
-                let name = loose(name);
-                let mut alike = message.fields().filter(|it| loose(it.name()) == name);
-                alike.next().filter(|_| alike.next().is_none())
-            },
-        )
-    };
-    let nested = name.split_once('.').filter(|_| name.matches('.').count() < FIELD_PATH_DEPTH_MAX);
-    let nested = nested.and_then(|(outer, rest)| {
-        let outer = own(outer).filter(|it| !it.is_list() && !it.is_map())?;
-        let rest = find(outer.kind().as_message()?, rest)?;
-        Some([vec![outer], rest].concat())
-    });
-    nested.or_else(|| Some(vec![own(name)?]))
 }
 
 fn no_field(message: &MessageDescriptor, name: &str) -> String {

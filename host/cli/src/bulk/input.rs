@@ -2,24 +2,26 @@
 
 use std::path::Path;
 
-use prost_reflect::{FieldDescriptor, Kind};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind};
 use serde_json::{Value, json};
 use stead_proto::admin::v1 as api;
 
 use crate::admin::{AdminApi, AdminConnection};
 use crate::args::BulkArgs;
-use crate::bulk::cells::CellType;
-use crate::bulk::form::{FieldColumn, InputLine, RequestForm};
-use crate::bulk::json_line;
+use crate::bulk::cells::{CellFault, CellOrigin};
+use crate::bulk::column::{self, FieldColumn};
+use crate::bulk::form::{InputLine, RequestForm};
+use crate::bulk::json_line::{self, JsonLinesFile};
 use crate::bulk::sheet::Sheet;
 use crate::bulk::text_lines::TextLines;
 use crate::failed::Failed;
 use crate::limits::{BULK_BATCH_BYTES_MAX, LIST_PAGE_MAX};
+use stead_codec::json_members;
 use stead_registry::key::key_paths;
 
 pub enum BulkInput {
     Csv(Box<Sheet>),
-    JsonLines(TextLines),
+    JsonLines(Box<JsonLinesFile>),
     Query(String, HostRows),
     Entities(String, HostRows),
 }
@@ -52,7 +54,9 @@ impl BulkInput {
             _ if first.starts_with("```") => {
                 "this is a code fence; delete it, and the one at the end"
             }
-            _ if is_json => return lines.rewind().map(|()| Self::JsonLines(lines)),
+            _ if is_json => {
+                return Ok(Self::JsonLines(Box::new(JsonLinesFile::open(lines, form)?)));
+            }
             _ => return Ok(Self::Csv(Box::new(Sheet::open(lines, form)?))),
         };
         Err(lines.fault(lines.number, fault))
@@ -61,7 +65,7 @@ impl BulkInput {
     pub fn warnings(&self) -> &[String] {
         match self {
             Self::Csv(sheet) => &sheet.lines.warnings,
-            Self::JsonLines(lines) => &lines.warnings,
+            Self::JsonLines(file) => &file.lines.warnings,
             Self::Query(_, rows) | Self::Entities(_, rows) => &rows.warnings,
         }
     }
@@ -78,10 +82,7 @@ impl BulkInput {
                 Self::Query(query, rows) => return rows.of_query(query, form, admin).await,
                 Self::Entities(of, rows) => return rows.of_entities(of, form, admin).await,
                 Self::Csv(sheet) => sheet.next(form)?,
-                Self::JsonLines(lines) => match lines.next()? {
-                    Some(text) if text.trim().is_empty() => continue,
-                    text => text.map(|text| json_line::read(lines.number, &text, form)),
-                },
+                Self::JsonLines(file) => file.next(form)?,
             };
             let Some(line) = line else { break };
             bytes += line.text.len();
@@ -111,12 +112,14 @@ impl HostRows {
             (self.has_ended, self.token) = (page.next_page_token.is_empty(), page.next_page_token);
             let names: Vec<_> = page.columns.into_iter().map(|it| it.name).collect();
             let mut warnings = page.warnings;
-            let columns = form.columns(&names, &mut warnings).map_err(Failed::usage)?;
+            let columns = form.checked_columns(&names, &mut warnings);
+            let mut columns = columns.map_err(|what| Failed::usage(what.to_string()))?;
+            column::settle(&mut columns, CellOrigin::Json, true);
             warnings.retain(|warning| !self.warnings.contains(warning));
             self.warnings.extend(warnings);
-            let columns: Vec<_> =
-                columns.into_iter().flatten().map(|it| (form.is_key(&it.path), it)).collect();
-            lines.extend(page.text.lines().map(|row| self.line(of_row(row, &columns), row, form)));
+            for row in page.text.lines() {
+                lines.push(self.line(row.into(), of_row(row, &columns, form), form)?);
+            }
         }
         Ok(lines)
     }
@@ -147,46 +150,53 @@ impl HostRows {
             (self.has_ended, self.token) = (page.next_page_token.is_empty(), page.next_page_token);
             // An id that somebody has only read is in memory too, and a call would create its entity.
             let stored = page.entities.iter().filter(|it| it.seq > 0);
-            lines.extend(stored.map(|it| self.line(of_id(&it.id, &keys), &it.id, form)));
+            for entity in stored {
+                let request = of_id(&entity.id, &keys);
+                let text = request.as_ref().map_or_else(|_| entity.id.clone(), Value::to_string);
+                let message = request.and_then(|_| json_line::strict_message(&text, form));
+                lines.push(self.line(text, message, form)?);
+            }
         }
         Ok(lines)
     }
 
-    fn line(&mut self, request: Result<Value, String>, row: &str, form: &RequestForm) -> InputLine {
+    fn line(
+        &mut self,
+        text: String,
+        message: Result<DynamicMessage, CellFault>,
+        form: &RequestForm,
+    ) -> Result<InputLine, Failed> {
         self.count += 1;
-        let text = request.as_ref().map_or_else(|_| row.into(), Value::to_string);
-        let message = request.and_then(|_| json_line::message(&text, form));
-        form.line(self.count, text, message)
+        let line = form.line(self.count, text, message);
+        line.map_err(|what| Failed::usage(format!("row {}: {what}", self.count)))
     }
 }
 
-/// Each column comes with whether it is part of the key.
-fn of_row(row: &str, columns: &[(bool, FieldColumn)]) -> Result<Value, String> {
-    let row: Value = serde_json::from_str(row).map_err(|error| error.to_string())?;
-    let mut request = json!({});
-    for (is_key, column) in columns {
-        let value = match &row[&column.name] {
-            Value::Null if *is_key => {
-                return Err(format!("{} is the entity's key and must not be null", column.name));
-            }
-            Value::Number(number) if column.reader.of == CellType::Text => {
-                number.to_string().into()
-            }
-            value => value.clone(),
-        };
-        json_line::put(&mut request, &column.path, value)?;
+/// The members of a row have the order of its columns.
+fn of_row(
+    row: &str,
+    columns: &[Option<FieldColumn>],
+    form: &RequestForm,
+) -> Result<DynamicMessage, CellFault> {
+    let Some(members) = json_members::of(row) else {
+        return Err(CellFault::Invalid("the host has sent a malformed row".into()));
+    };
+    let mut values = Vec::new();
+    for (column, (_, json)) in columns.iter().zip(members) {
+        values.extend(column.as_ref().map(|column| (column, column.json_value(json))));
     }
-    Ok(request)
+    form.read(&values)
 }
 
 /// The reverse of [`stead_registry::KeyReader`].
-fn of_id(id: &str, keys: &[Vec<FieldDescriptor>]) -> Result<Value, String> {
+fn of_id(id: &str, keys: &[Vec<FieldDescriptor>]) -> Result<Value, CellFault> {
     let parts: Vec<String> = match keys {
         [_] => vec![id.into()],
         _ => id.split('/').map(|part| part.replace("~1", "/").replace("~0", "~")).collect(),
     };
     if parts.len() != keys.len() {
-        return Err(format!("the id does not have the {} parts of the request's key", keys.len()));
+        let what = format!("the id does not have the {} parts of the request's key", keys.len());
+        return Err(CellFault::Invalid(what));
     }
     let mut request = json!({});
     for (part, path) in parts.into_iter().zip(keys) {
@@ -195,7 +205,7 @@ fn of_id(id: &str, keys: &[Vec<FieldDescriptor>]) -> Result<Value, String> {
             (Some(Kind::Enum(_)), Ok(number)) => number.into(),
             _ => part.into(),
         };
-        json_line::put(&mut request, path, value)?;
+        *path.iter().fold(&mut request, |outer, field| &mut outer[field.name()]) = value;
     }
     Ok(request)
 }

@@ -1,50 +1,157 @@
-//! A line that is a JSON object. Its members are its columns.
+//! A file with a JSON object on each line. The members are the columns, and may differ from line to line.
 
-use prost_reflect::{DynamicMessage, FieldDescriptor};
-use serde_json::{Map, Value, json};
+use std::borrow::Cow;
+use std::collections::HashMap;
 
-use crate::bulk::form::{ADDED_COLUMNS, InputLine, RequestForm};
-use stead_codec::transcode;
+use prost_reflect::DynamicMessage;
+use serde_json::json;
 
-pub fn read(number: i64, text: &str, form: &RequestForm) -> InputLine {
-    let text = without_reason(text.trim());
-    let message = match message(&text, form) {
-        Ok(message) if !form.has_column_options() => Ok(message),
-        direct => match serde_json::from_str::<Map<String, Value>>(&text) {
-            Ok(members) if members.keys().any(|name| is_indirect(name, form)) => {
-                by_columns(members, form)
-            }
-            _ => direct,
-        },
-    };
-    form.line(number, text, message)
+use crate::args::ExactFormat;
+use crate::bulk::cells::{CellFault, CellOrigin, CellType};
+use crate::bulk::column::{self, CellValue};
+use crate::bulk::database;
+use crate::bulk::form::{ADDED_COLUMNS, InputLine, MatchedColumns, RequestForm};
+use crate::bulk::text_lines::TextLines;
+use crate::failed::Failed;
+use crate::limits::BULK_COLUMNS_MAX;
+use stead_codec::json_write::SpecialForm;
+use stead_codec::{json_members, transcode};
+
+pub struct JsonLinesFile {
+    pub lines: TextLines,
+    columns: MatchedColumns,
+    /// The place of each name among the columns.
+    places: HashMap<String, usize>,
+    /// PostgreSQL's COPY doubles the backslashes of JSON too.
+    has_escapes: bool,
 }
 
-pub fn message(text: &str, form: &RequestForm) -> Result<DynamicMessage, String> {
-    transcode::from_json(&form.message, text.as_bytes()).map_err(|status| status.message)
-}
-
-fn is_indirect(name: &str, form: &RequestForm) -> bool {
-    !matches!(form.field(name).as_deref(), Some([field]) if name == field.name() || name == field.json_name())
-}
-
-fn by_columns(members: Map<String, Value>, form: &RequestForm) -> Result<DynamicMessage, String> {
-    let mut request = json!({});
-    for (name, value) in members.into_iter().filter(|(name, _)| !form.ignores(name)) {
-        put(&mut request, &form.field(&name).ok_or_else(|| form.unknown(&name))?, value)?;
-    }
-    message(&request.to_string(), form)
-}
-
-pub fn put(mut request: &mut Value, path: &[FieldDescriptor], value: Value) -> Result<(), String> {
-    let twice = || format!("field {} has two values", path.first().map_or("", |it| it.name()));
-    for field in path {
-        if !request.is_object() && !request.is_null() {
-            return Err(twice());
+impl JsonLinesFile {
+    pub fn open(lines: TextLines, form: &RequestForm) -> Result<Self, Failed> {
+        let has_escapes = form.spelling.exact == Some(Some(ExactFormat::Text));
+        let mut file =
+            Self { lines, columns: MatchedColumns::default(), places: HashMap::new(), has_escapes };
+        if has_columns(form) {
+            let names = file.names()?;
+            let columns = form.columns(&names);
+            file.columns =
+                columns.map_err(|what| Failed::usage(format!("{}: {what}", file.lines.name)))?;
+            file.survey()?;
+            column::settle(&mut file.columns.fields, CellOrigin::Json, true);
         }
-        request = &mut request[field.name()];
+        file.lines.rewind()?;
+        Ok(file)
     }
-    if std::mem::replace(request, value).is_null() { Ok(()) } else { Err(twice()) }
+
+    /// An option must mean the same column in every line, so all names are read first.
+    fn names(&mut self) -> Result<Vec<String>, Failed> {
+        let mut names = Vec::new();
+        self.lines.rewind()?;
+        while let Some(text) = self.next_text()? {
+            let json = self.json(&text);
+            let members = json_members::of(&json);
+            let is_escaped =
+                || database::unescaped(&json).is_some_and(|json| json_members::of(&json).is_some());
+            if members.is_none() && !self.has_escapes && is_escaped() {
+                let what =
+                    "its backslashes are doubled, as by PostgreSQL's COPY; pass --exact=text";
+                return Err(self.lines.fault(self.lines.number, what));
+            }
+            for (name, _) in members.into_iter().flatten() {
+                self.places.entry(name).or_insert_with_key(|name| {
+                    names.push(name.clone());
+                    names.len() - 1
+                });
+            }
+            if names.len() > BULK_COLUMNS_MAX {
+                let what =
+                    format!("the file has more than the limit of {BULK_COLUMNS_MAX} columns");
+                return Err(self.lines.fault(self.lines.number, what));
+            }
+        }
+        Ok(names)
+    }
+
+    /// Learns how the file's strings write numbers and dates.
+    fn survey(&mut self) -> Result<(), Failed> {
+        self.lines.rewind()?;
+        while let Some(text) = self.next_text()? {
+            for (name, json) in json_members::of(&self.json(&text)).into_iter().flatten() {
+                if let Some(at) = self.places.get(&name)
+                    && let Some(column) = &mut self.columns.fields[*at]
+                    && column.reader.of != CellType::Text
+                    && let CellValue::Text(text) = column.json_value(json)
+                {
+                    column.survey(&text);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn next_text(&mut self) -> Result<Option<String>, Failed> {
+        while let Some(text) = self.lines.next()? {
+            if !text.trim().is_empty() {
+                return Ok(Some(without_reason(text.trim())));
+            }
+        }
+        Ok(None)
+    }
+
+    fn json<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        let unescaped = if self.has_escapes { database::unescaped(text) } else { None };
+        unescaped.map_or(text.into(), Cow::Owned)
+    }
+
+    pub fn next(&mut self, form: &RequestForm) -> Result<Option<InputLine>, Failed> {
+        let Some(text) = self.next_text()? else { return Ok(None) };
+        let number = self.lines.number;
+        let message = self.message(&self.json(&text), form);
+        form.line(number, text, message).map(Some).map_err(|what| self.lines.fault(number, what))
+    }
+
+    fn message(&mut self, json: &str, form: &RequestForm) -> Result<DynamicMessage, CellFault> {
+        if !has_columns(form) {
+            return strict_message(json, form);
+        }
+        let Some(members) = json_members::of(json) else {
+            // The strict reader says where the fault is.
+            strict_message(json, form)?;
+            return Err(CellFault::Invalid("the line is no JSON object".into()));
+        };
+        let mut present = Vec::new();
+        let mut values = Vec::new();
+        let mut extensions = Vec::new();
+        for (name, json) in &members {
+            if form.message.get_extension_by_json_name(name).is_some() {
+                extensions.push(format!("{}:{json}", json!(name)));
+            } else if let Some(at) = self.places.get(name) {
+                present.push((*at, name.as_str()));
+                let column = self.columns.fields[*at].as_ref();
+                values.extend(column.map(|column| (column, column.json_value(json))));
+            }
+        }
+        let checked = form.check(&self.columns, &present, &mut self.lines.warnings);
+        checked.map_err(|what| CellFault::Invalid(what.to_string()))?;
+        let mut message = form.read(&values)?;
+        if !extensions.is_empty() {
+            column::merge(
+                &mut message,
+                strict_message(&format!("{{{}}}", extensions.join(",")), form)?,
+            )?;
+        }
+        Ok(message)
+    }
+}
+
+/// The members of a request such as `google.protobuf.Struct` are not its fields.
+fn has_columns(form: &RequestForm) -> bool {
+    SpecialForm::of(&form.message).is_none()
+}
+
+pub fn strict_message(json: &str, form: &RequestForm) -> Result<DynamicMessage, CellFault> {
+    transcode::from_json(&form.message, json.as_bytes())
+        .map_err(|status| CellFault::Invalid(status.message))
 }
 
 /// The rest stays as it was typed, even if it is malformed.

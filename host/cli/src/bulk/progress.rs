@@ -68,6 +68,9 @@ pub struct SavedRun {
     pub has_ended: bool,
 }
 
+/// The digests of some lines, as a JSON array.
+pub struct SentDigests(String);
+
 pub struct OpenLine {
     pub number: i64,
     pub id: i64,
@@ -119,7 +122,7 @@ impl ProgressFile {
         let options = SqliteConnectOptions::new().filename(path).disable_statement_logging();
         let db = options.connect().await.map_err(|it| failed(&name, it))?;
         let mut file = Self { name, db };
-        file.run("PRAGMA busy_timeout = 1000; PRAGMA locking_mode = EXCLUSIVE").await?;
+        file.run("PRAGMA busy_timeout = 3000; PRAGMA locking_mode = EXCLUSIVE").await?;
         let is_ours = "SELECT application_id = ? OR NOT EXISTS (SELECT 1 FROM sqlite_schema) FROM pragma_application_id";
         let is_ours = sqlx::query_scalar::<_, bool>(is_ours)
             .bind(APPLICATION_ID)
@@ -211,17 +214,38 @@ impl ProgressFile {
         self.checked(gone)
     }
 
-    /// Whether this run has most of the first lines that another one has sent.
-    pub async fn repeats(&mut self, other: &mut Self) -> Result<bool, Failed> {
+    /// The unfinished run in another progress file, with the first lines that it has sent. None if the file is in use.
+    ///
+    /// That run's own command may begin at any moment. So this writes nothing, and gives way sooner than [`open`](Self::open).
+    pub async fn unfinished(path: &Path) -> Option<(SavedRun, SentDigests)> {
+        if path.metadata().ok()?.len() == 0 {
+            return None;
+        }
+        let options = SqliteConnectOptions::new().filename(path.canonicalize().ok()?);
+        let db = options.disable_statement_logging().connect().await.ok()?;
+        let mut file = Self { name: path.display().to_string(), db };
+        let found = file.read_unfinished().await;
+        file.close().await;
+        found
+    }
+
+    async fn read_unfinished(&mut self) -> Option<(SavedRun, SentDigests)> {
+        self.run("PRAGMA busy_timeout = 100; PRAGMA locking_mode = EXCLUSIVE").await.ok()?;
+        let run = self.saved().await.ok()?.filter(|run| !run.has_ended)?;
         let sent = sqlx::query_scalar::<_, String>(
             "SELECT json_group_array(it) FROM (SELECT DISTINCT hex(digest) AS it FROM line JOIN outcome USING (id)
              WHERE state NOT IN ('waiting', 'rejected') LIMIT ?)",
         );
-        let sent = sent.bind(BULK_CALLS_PER_BATCH_MAX as i64).fetch_one(&mut other.db).await;
+        let sent = sent.bind(BULK_CALLS_PER_BATCH_MAX as i64).fetch_one(&mut self.db).await;
+        Some((run, SentDigests(sent.ok()?)))
+    }
+
+    /// Whether this run has most of these lines.
+    pub async fn repeats(&mut self, sent: &SentDigests) -> Result<bool, Failed> {
         let repeats = sqlx::query_scalar(
             "SELECT 2 * count(DISTINCT digest) > json_array_length(?1) FROM line WHERE hex(digest) IN (SELECT value FROM json_each(?1))",
         );
-        let repeats = repeats.bind(other.checked(sent)?).fetch_one(&mut self.db).await;
+        let repeats = repeats.bind(&sent.0).fetch_one(&mut self.db).await;
         self.checked(repeats)
     }
 

@@ -1,43 +1,33 @@
-//! A CSV file as a spreadsheet saves it. The names of the request's fields show its separator and its header.
+//! The rows of a CSV file.
 //!
-//! Empty rows, the lines above the header and spaces outside of quotes are left out. A second header with other
-//! columns, or with another order, is refused.
+//! Only titles, empty rows and repetitions of the header are left out. A line above the header that could be data is
+//! refused, and so are a row of totals and a second header with other columns.
+
+use std::collections::HashSet;
 
 use prost_reflect::DynamicMessage;
 
 use crate::args::DecimalMark;
-use crate::bulk::cells::{CellFault, CellType};
-use crate::bulk::csv::{self, CsvRecord};
-use crate::bulk::form::{ADDED_COLUMNS, FieldColumn, InputLine, RequestForm};
+use crate::bulk::cells::{CellFault, CellOrigin};
+use crate::bulk::column::{self, CellValue, FieldColumn};
+use crate::bulk::column_names::loose;
+use crate::bulk::csv::{self, CsvCell, CsvRecord};
+use crate::bulk::dialect::CsvDialect;
+use crate::bulk::form::{ADDED_COLUMNS, InputLine, RequestForm};
+use crate::bulk::header::{self, ANOTHER_HEADER};
 use crate::bulk::numbers;
 use crate::bulk::text_lines::TextLines;
+use crate::bulk::totals::{self, RowRole, RunningTotals};
 use crate::failed::Failed;
-use crate::limits::BULK_TITLE_ROWS_MAX;
-use stead_common::names;
 use stead_common::text::clip;
-
-const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
-const TOTALS: [&str; 12] = [
-    "total",
-    "totals",
-    "subtotal",
-    "grandtotal",
-    "sum",
-    "summe",
-    "zwischensumme",
-    "gesamt",
-    "gesamtsumme",
-    "ergebnis",
-    "gesamtergebnis",
-    "totale",
-];
 
 pub struct Sheet {
     pub lines: TextLines,
-    separator: char,
-    /// That of the file of rejected lines, where a comma would imply decimal points.
+    /// That of the file of rejected lines, where a comma implies decimal points, and a tab possible escapes.
     pub written_separator: &'static str,
+    dialect: CsvDialect,
     header: CsvRecord,
+    names: Vec<String>,
     columns: Vec<Option<FieldColumn>>,
     keys: Vec<usize>,
     /// Up to the last column that has a name.
@@ -47,213 +37,274 @@ pub struct Sheet {
 
 impl Sheet {
     pub fn open(mut lines: TextLines, form: &RequestForm) -> Result<Self, Failed> {
-        let (separator, header) = header(&mut lines, form)?;
-        let columns = form.columns(&header.cells, &mut lines.warnings);
+        let export = header::of_export(&mut lines)?;
+        let is_export = export.is_some();
+        let (separator, header) = match export {
+            Some(header) => (',', header),
+            None => header::find(&mut lines, form)?,
+        };
+        let dialect = CsvDialect::new(separator, &header, is_export, &form.spelling);
+        let name = |cell: &CsvCell| {
+            let text = dialect.text(cell);
+            if cell.is_quoted { text.to_owned() } else { text.trim().to_owned() }
+        };
+        let names: Vec<String> = header.cells.iter().map(name).collect();
+        let columns = form.checked_columns(&names, &mut lines.warnings);
         let columns = columns.map_err(|what| lines.fault(header.line, what))?;
-        if header.line > 1 {
-            let line = header.line;
-            lines
-                .warnings
-                .push(format!("line {line} is the header, and the lines above it are left out"));
-        }
-        let is_key = |at: &usize| columns[*at].as_ref().is_some_and(|it| form.is_key(&it.path));
+        let is_key =
+            |at: &usize| columns[*at].as_ref().is_some_and(|column| form.is_key(&column.path));
         let keys = (0..columns.len()).filter(is_key).collect();
-        let width = header.cells.iter().rposition(|it| !it.is_empty()).map_or(0, |it| it + 1);
+        let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
         let mut sheet = Self {
             lines,
-            separator,
             written_separator: ";",
+            dialect,
             header,
+            names,
             columns,
             keys,
             width,
             has_short_rows: false,
         };
+        sheet.check_titles(form)?;
         sheet.survey(form)?;
+        sheet.settle(form);
         sheet.rewind()?;
         Ok(sheet)
+    }
+
+    fn is_exact(&self) -> bool {
+        self.dialect.origin != CellOrigin::Unknown
+    }
+
+    /// Sorting a sheet can move its header among the rows.
+    fn check_titles(&mut self, form: &RequestForm) -> Result<(), Failed> {
+        let line = self.header.line;
+        self.lines.rewind()?;
+        while self.lines.number + 1 < line {
+            // A title need not follow the rules for quotes.
+            let Ok(row) = csv::record(&mut self.lines, self.dialect.syntax) else { continue };
+            let Some(row) = row else { break };
+            if !row.is_empty() && (self.is_exact() || self.could_be_data(&row, form)) {
+                let what = format!(
+                    "this could be data, but the header is line {line}; delete it, or move it below the header"
+                );
+                return Err(self.lines.fault(row.line, what));
+            }
+        }
+        if line > 1 {
+            self.lines
+                .warnings
+                .push(format!("line {line} is the header, and the lines above it are left out"));
+        }
+        Ok(())
+    }
+
+    fn could_be_data(&self, row: &CsvRecord, form: &RequestForm) -> bool {
+        let cells = row.trimmed();
+        let filled = cells.iter().filter(|cell| !cell.is_empty()).count();
+        let is_request = !matches!(self.message(&row.cells, form), Err(CellFault::Invalid(_)));
+        !header::is_remark(&cells) && (2 * filled > self.width || filled > 1 && is_request)
     }
 
     fn rewind(&mut self) -> Result<(), Failed> {
         self.lines.rewind()?;
         while self.lines.number + 1 < self.header.line && self.lines.next()?.is_some() {}
-        Ok(())
+        csv::record(&mut self.lines, self.dialect.syntax).map(drop)
     }
 
-    /// Files that were joined have the header several times.
     fn row(&mut self) -> Result<Option<CsvRecord>, Failed> {
-        loop {
-            match csv::record(&mut self.lines, self.separator)? {
-                Some(row) if row.line == self.header.line => {}
-                Some(row) if self.width > 1 && row.cells == self.header.cells => {}
-                row => return Ok(row),
+        while let Some(row) = csv::record(&mut self.lines, self.dialect.syntax)? {
+            // A program writes empty cells for a row of nulls.
+            let is_blank =
+                row.is_empty() && (!self.is_exact() || row.cells.len() == 1 && self.width > 1);
+            if !is_blank && !self.repeats_header(&row) {
+                return Ok(Some(row));
             }
         }
+        Ok(None)
     }
 
-    /// Learns how the file writes numbers and dates.
+    /// Files that were joined have the header several times. In Stead's exports, each has a byte order mark.
+    fn repeats_header(&self, row: &CsvRecord) -> bool {
+        let may_be_header =
+            row.has_mark || self.width > 1 && self.dialect.origin != CellOrigin::Export;
+        let names = self.header.cells.iter().map(CsvCell::trimmed);
+        may_be_header && row.cells.iter().map(CsvCell::trimmed).eq(names)
+    }
+
+    /// Learns how the file writes its values, and refuses rows that are no data.
     fn survey(&mut self, form: &RequestForm) -> Result<(), Failed> {
         self.rewind()?;
-        let mut is_first = true;
+        let mut known: HashSet<String> = self.names.iter().map(|name| loose(name)).collect();
+        known.extend(form.message.fields().map(|field| loose(field.name())));
+        known.retain(|name| name.contains(char::is_alphabetic));
+        let may_have_totals =
+            !self.is_exact() && !self.dialect.has_rejected_lines && !form.spelling.allow_totals;
+        let mut sums = RunningTotals::new(self.width, self.keys.clone());
+        let mut suspect = None;
         while let Some(row) = self.row()? {
             for (column, cell) in self.columns.iter_mut().zip(&row.cells) {
-                if let Some(column) = column {
-                    column.reader.survey(cell);
+                self.dialect.survey(cell);
+                if let Some(column) = column
+                    && let Ok(CellValue::Text(text)) = self.dialect.value(cell, &column.reader.of)
+                {
+                    column.survey(&text);
                 }
             }
-            if !std::mem::take(&mut is_first) {
-                self.check_is_data(&row.cells, form)
-                    .map_err(|what| self.lines.fault(row.line, what))?;
+            self.check_is_no_header(&row, &known)?;
+            if !may_have_totals {
+                continue;
+            }
+            let cells = row.trimmed();
+            match sums.add(&cells) {
+                RowRole::Totals => return Err(self.totals_fault(&row)),
+                RowRole::TotalsIfLast => suspect = Some(self.totals_fault(&row)),
+                // A note may follow the totals.
+                RowRole::Data
+                    if self.width > 1 && cells[1..].iter().all(|cell| cell.is_empty()) => {}
+                RowRole::Data => suspect = None,
             }
         }
-        let readers = self.columns.iter_mut().flatten().map(|it| &mut it.reader);
-        let readers: Vec<_> = readers.filter(|it| it.is_number()).collect();
-        let in_file = [0, 1].map(|mark| readers.iter().any(|it| it.shown[mark]));
-        // Where commas are decimal marks, spreadsheets separate with semicolons.
-        let has_points = self.separator == ','
-            && !in_file[1]
-            && form.spelling.decimal != Some(DecimalMark::Comma);
-        for reader in readers {
-            reader.prefers_point = has_points && self.width > 1;
-            if reader.of == CellType::Integer {
-                reader.shown = in_file;
-            }
-        }
-        if has_points {
-            self.written_separator = ",";
-        }
-        Ok(())
+        suspect.map_or(Ok(()), Err)
     }
 
-    fn check_is_data(&self, cells: &[String], form: &RequestForm) -> Result<(), String> {
-        // A spreadsheet calls the subtotal of a group `East Total`.
-        if let Some(label) = cells.iter().find(|it| !it.is_empty())
-            && let Some(word) =
-                label.trim_matches(|it: char| !it.is_alphanumeric()).rsplit(' ').next()
-            && TOTALS.iter().any(|it| it.eq_ignore_ascii_case(word))
-            && !form.spelling.allow_totals
+    fn settle(&mut self, form: &RequestForm) {
+        let separator = self.dialect.syntax.separator;
+        // Where commas are decimal marks, spreadsheets separate with semicolons.
+        let expects_points = (self.is_exact() || separator == ',' && self.width > 1)
+            && form.spelling.decimal != Some(DecimalMark::Comma);
+        let has_points = column::settle(&mut self.columns, self.dialect.origin, expects_points);
+        if separator == '\t' && self.dialect.has_backslashes {
+            self.written_separator = "\t";
+        } else if has_points {
+            self.written_separator = ",";
+        }
+    }
+
+    fn totals_fault(&self, row: &CsvRecord) -> Failed {
+        let label = clip(totals::label(&row.trimmed()), 60);
+        let what = format!(
+            "{label:?} looks like a row of totals; delete it, or pass --allow-totals if it is data, or --exact if a program wrote the file"
+        );
+        self.lines.fault(row.line, what)
+    }
+
+    /// `known` has the loose names of the columns and fields.
+    fn check_is_no_header(&self, row: &CsvRecord, known: &HashSet<String>) -> Result<(), Failed> {
+        if self.dialect.origin == CellOrigin::Export || self.dialect.has_rejected_lines {
+            return if row.has_mark {
+                Err(self.lines.fault(row.line, ANOTHER_HEADER))
+            } else {
+                Ok(())
+            };
+        }
+        let cells = match &row.cells[..] {
+            [only] if !only.is_quoted => only.text.split(csv::SEPARATORS).collect(),
+            _ => row.trimmed(),
+        };
+        let named: HashSet<_> = cells.iter().filter_map(|cell| known.get(&loose(cell))).collect();
+        let filled = cells.iter().filter(|cell| !cell.is_empty()).count();
+        let used = self.columns.iter().flatten().count();
+        let names_keys = || self.keys.iter().any(|at| named.contains(&loose(&self.names[*at])));
+        let is_mostly_names = 2 * named.len() > filled.min(used);
+        if named.len() > 1
+            && is_mostly_names
+            && (named.len() == filled || names_keys() || !self.is_exact())
         {
-            let label = clip(label, 60);
-            return Err(format!(
-                "{label:?} looks like a row of totals; delete it, or pass --allow-totals if it is data"
-            ));
+            return Err(self.lines.fault(row.line, ANOTHER_HEADER));
         }
-        let columns = self.columns.iter().flatten();
-        let named = columns
-            .clone()
-            .filter(|it| cells.iter().any(|cell| cell.eq_ignore_ascii_case(&it.name)));
-        match named.count() > (columns.count() / 2).max(1) {
-            true => {
-                Err("this is another header than the first; move its rows to a file of their own"
-                    .into())
-            }
-            false => Ok(()),
+        let has_own_name =
+            |at: &usize| row.cells.get(*at).is_some_and(|cell| cell.trimmed() == self.names[*at]);
+        if !self.is_exact() && self.keys.iter().any(has_own_name) {
+            let what = "this looks like another header; move its rows to a file of their own, or pass --exact if it is data";
+            return Err(self.lines.fault(row.line, what));
         }
+        Ok(())
     }
 
     pub fn next(&mut self, form: &RequestForm) -> Result<Option<InputLine>, Failed> {
-        let Some(CsvRecord { line, mut cells }) = self.row()? else { return Ok(None) };
-        if cells.len() < self.width && self.may_end_early(&cells) {
-            cells.resize(self.width, String::new());
+        let Some(mut row) = self.row()? else { return Ok(None) };
+        let line = row.line;
+        if row.cells.len() < self.width && self.may_end_early(&row) {
+            row.cells.resize(self.width, CsvCell::default());
             if !std::mem::replace(&mut self.has_short_rows, true) {
                 self.lines.warnings.push(format!("some lines, first line {line}, are shorter than the header; their last cells count as empty"));
             }
         }
-        let message = match self.message(&cells, form) {
-            Ok(message) => Ok(message),
-            Err(CellFault::Invalid(what)) => Err(what),
-            Err(CellFault::Ambiguous(what)) => return Err(self.lines.fault(line, what)),
-        };
-        Ok(Some(form.line(line, self.written(&cells), message)))
+        let message = self
+            .dialect
+            .check_bounds(&row, &self.header)
+            .and_then(|()| self.message(&row.cells, form));
+        let read = form.line(line, self.written(&row.cells), message);
+        read.map(Some).map_err(|what| self.lines.fault(line, what))
     }
 
     /// Excel can leave out empty cells at the end. But a single cell may be a note, and a line without its end was cut off.
     /// Only such lines are short in a file of rejected ones.
-    fn may_end_early(&self, cells: &[String]) -> bool {
-        self.columns[cells.len()..].iter().all(Option::is_none)
-            || cells.len() > 1 && self.lines.had_end && self.header.cells[0] != ADDED_COLUMNS[0]
+    fn may_end_early(&self, row: &CsvRecord) -> bool {
+        let lacks_no_field = self.columns[row.cells.len()..].iter().all(Option::is_none);
+        let is_whole =
+            row.cells.len() > 1 && !row.end.is_empty() && !self.dialect.has_rejected_lines;
+        !self.is_exact() && (lacks_no_field || is_whole)
     }
 
-    fn message(&self, cells: &[String], form: &RequestForm) -> Result<DynamicMessage, CellFault> {
+    fn message(&self, cells: &[CsvCell], form: &RequestForm) -> Result<DynamicMessage, CellFault> {
+        let mut surplus = cells.iter().skip(self.columns.len());
         if cells.len() < self.width
-            || cells.iter().skip(self.columns.len()).any(|it| !it.is_empty())
+            || surplus.any(|cell| self.is_exact() || !cell.trimmed().is_empty())
         {
-            let (own, header) = (cells.len(), self.width);
-            return Err(CellFault::Invalid(format!(
-                "the header has {header} cells, and this line {own}"
-            )));
+            let what =
+                format!("the header has {} cells, and this line {}", self.width, cells.len());
+            return Err(CellFault::Invalid(what));
         }
-        let mut message = DynamicMessage::new(form.message.clone());
+        let mut values = Vec::with_capacity(cells.len());
         for (at, (column, cell)) in self.columns.iter().zip(cells).enumerate() {
-            match column {
-                Some(column) if !cell.is_empty() => column.fill(&mut message, cell)?,
-                // An empty number would be the entity 0.
-                Some(column) if self.keys.contains(&at) => {
-                    let what = format!("{} is the entity's key and must not be empty", column.name);
-                    return Err(CellFault::Invalid(what));
-                }
-                None if self.header.cells[at].is_empty()
-                    && !cell.is_empty()
-                    && !form.ignores("") =>
-                {
-                    let what = format!(
-                        "column {} has a value but no name; name it, or pass --ignore ''",
-                        at + 1
-                    );
-                    return Err(CellFault::Ambiguous(what));
-                }
-                _ => {}
-            }
-        }
-        Ok(message)
-    }
-
-    pub fn written_header(&self) -> String {
-        self.written(&self.header.cells)
-    }
-
-    fn written(&self, cells: &[String]) -> String {
-        let is_own =
-            |at: usize| self.header.cells.get(at).is_none_or(|it| !ADDED_COLUMNS.contains(&&**it));
-        let written = cells.iter().enumerate().filter(|it| is_own(it.0)).map(|(at, cell)| {
-            let is_number = matches!(self.columns.get(at), Some(Some(it)) if it.reader.is_number());
-            let digits = cell.strip_prefix('-').unwrap_or(cell);
-            match is_number
-                && digits.len() < numbers::SHORTENED_FROM_DIGITS
-                && numbers::is_digits(digits)
+            if let Some(column) = column {
+                let told =
+                    |fault: CellFault| fault.about(&cell.text).after(&format!("{}:", column.name));
+                values.push((column, self.dialect.value(cell, &column.reader.of).map_err(told)?));
+            } else if self.names[at].is_empty()
+                && !cell.trimmed().is_empty()
+                && !form.ignores_nameless()
             {
-                true => cell.clone(),
-                false => csv::text_cell(cell),
-            }
-        });
-        written.collect::<Vec<_>>().join(self.written_separator)
-    }
-}
-
-/// The first row that names the most fields.
-fn header(lines: &mut TextLines, form: &RequestForm) -> Result<(char, CsvRecord), Failed> {
-    let (mut best, mut most) = (None, 0);
-    for separator in SEPARATORS {
-        lines.rewind()?;
-        for _ in 0..BULK_TITLE_ROWS_MAX {
-            // With the wrong separator, quotes are in the wrong places.
-            let Ok(row) = csv::record(lines, separator) else { continue };
-            let Some(row) = row else { break };
-            let is_one = |cell: &&String| row.cells.len() > 1 || !cell.contains(SEPARATORS);
-            let named =
-                row.cells.iter().filter(is_one).filter(|it| form.field(it).is_some()).count();
-            if named > most {
-                (best, most) = (Some((separator, row)), named);
+                let what = format!(
+                    "column {} has a value but no name; name it, or pass --ignore ''",
+                    at + 1
+                );
+                return Err(CellFault::Ambiguous(what));
             }
         }
+        form.read(&values)
     }
-    best.ok_or_else(|| {
-        let fields: Vec<_> = form.message.fields().collect();
-        Failed::usage(format!(
-            "{} has no header that names a field of {} ({}); add one, or pass --column COLUMN=FIELD",
-            lines.name,
-            form.message.name(),
-            names::listed(fields.iter().map(|it| it.name()))
-        ))
-    })
+
+    /// Quotes around the names show that those around an empty cell mean nothing.
+    pub fn written_header(&self) -> String {
+        let write = if self.dialect.has_empty_texts { csv::bare_cell } else { csv::text_cell };
+        let names = self.names.iter().filter(|name| !ADDED_COLUMNS.contains(&name.as_str()));
+        names.map(|name| write(name)).collect::<Vec<_>>().join(self.written_separator)
+    }
+
+    fn written(&self, cells: &[CsvCell]) -> String {
+        let mut written = Vec::with_capacity(cells.len());
+        for (at, cell) in cells.iter().enumerate() {
+            if self.names.get(at).is_some_and(|name| ADDED_COLUMNS.contains(&name.as_str())) {
+                continue;
+            }
+            let text = self.dialect.text(cell);
+            let digits = text.strip_prefix('-').unwrap_or(text);
+            let is_number =
+                matches!(self.columns.get(at), Some(Some(column)) if column.reader.is_number());
+            let is_short =
+                digits.len() < numbers::SHORTENED_FROM_DIGITS && numbers::is_digits(digits);
+            written.push(if is_number && is_short {
+                text.into()
+            } else if self.dialect.must_stay_bare(cell) {
+                csv::bare_cell(text)
+            } else {
+                csv::text_cell(text)
+            });
+        }
+        written.join(self.written_separator)
+    }
 }

@@ -18,7 +18,10 @@ pub struct TextLines {
     pub name: String,
     /// Of the line that was read last.
     pub number: i64,
-    pub had_end: bool,
+    /// The end of that line, which is empty at the end of the file.
+    pub end: &'static str,
+    /// Whether that line began with a byte order mark.
+    pub had_mark: bool,
     pub warnings: Vec<String>,
     /// A copy in UTF-8, so that each pass reads the same.
     text: BufReader<File>,
@@ -35,7 +38,8 @@ impl TextLines {
         let mut lines = Self {
             name: name.clone(),
             number: 0,
-            had_end: false,
+            end: "",
+            had_mark: false,
             warnings: Vec::new(),
             text: copy,
         };
@@ -82,10 +86,27 @@ impl TextLines {
 
     /// Without its end, which is LF, CR or both.
     pub fn next(&mut self) -> Result<Option<String>, Failed> {
+        let Some(mut line) = self.next_with_mark()? else { return Ok(None) };
+        // Files that were joined have a mark at the beginning of each.
+        self.had_mark = line.starts_with('\u{feff}');
+        if self.had_mark {
+            line = line.trim_start_matches('\u{feff}').into();
+        }
+        Ok(Some(line))
+    }
+
+    /// Continues a cell with the last line's end and the next line, both unchanged. False at the end of the file.
+    pub fn append_next(&mut self, text: &mut String) -> Result<bool, Failed> {
+        let end = self.end;
+        let Some(line) = self.next_with_mark()? else { return Ok(false) };
+        text.extend([end, &line]);
+        Ok(true)
+    }
+
+    fn next_with_mark(&mut self) -> Result<Option<String>, Failed> {
         let line = self.read().map_err(|error| self.fault(self.number + 1, error))?;
         self.number += i64::from(line.is_some());
-        // Files that were joined have a mark at the beginning of each.
-        Ok(line.map(|it| String::from_utf8_lossy(&it).trim_start_matches('\u{feff}').into()))
+        Ok(line.map(|bytes| String::from_utf8_lossy(&bytes).into()))
     }
 
     fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
@@ -98,7 +119,11 @@ impl TextLines {
             let length =
                 bytes.iter().position(|it| matches!(it, b'\n' | b'\r')).unwrap_or(bytes.len());
             let end = bytes.get(length).copied();
-            self.had_end = end.is_some();
+            self.end = match end {
+                Some(b'\r') => "\r",
+                Some(_) => "\n",
+                None => "",
+            };
             line.extend_from_slice(&bytes[..length]);
             self.text.consume(length + usize::from(end.is_some()));
             if line.len() > BULK_LINE_BYTES_MAX {
@@ -107,6 +132,7 @@ impl TextLines {
             }
             if end == Some(b'\r') && self.text.fill_buf()?.starts_with(b"\n") {
                 self.text.consume(1);
+                self.end = "\r\n";
             }
             if end.is_some() {
                 return Ok(Some(line));
@@ -152,7 +178,8 @@ fn decoded(
     encoding: &'static Encoding,
 ) -> io::Result<(BufReader<File>, bool)> {
     saved.rewind()?;
-    let (mut copy, mut decoder) = (tempfile::tempfile()?, encoding.new_decoder_with_bom_removal());
+    let (mut copy, mut decoder) =
+        (tempfile::tempfile()?, encoding.new_decoder_without_bom_handling());
     let mut text = vec![0; 32 * KIB];
     let is_whole = loop {
         let bytes = saved.fill_buf()?;

@@ -14,7 +14,7 @@ async fn a_file_is_read_as_it_was_saved_or_nothing_is_called() {
     let saved: [(&[u8], &str); 5] = [
         ("\u{feff}Stock;;;\r\n;;;\r\nQUANTITY;NAME;USER_ID;PRODUCT_ID;\r\n\r\n1.200,00;Zoë, 5\" tall;ada;007;\r\n;;;".as_bytes(), ""),
         (&tabs.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(), ""),
-        (b"userId, productId, name, quantity, note\rada, '007, \"Zo\xeb, 5\"\" tall\", 1.2E+3, x", ""),
+        (b"userId, productId, name, quantity, note\rada, 007, \"Zo\xeb, 5\"\" tall\", 1.2E+3, x", ""),
         (b"Kunde;name;quantity\nada;Zo\x91, 5\" tall;1.200", "--encoding macintosh --decimal comma --column kunde=user_id --set product_id=007"),
         (r#"{"User ID":"ada","productId":"007","name":"Zoë, 5\" tall","quantity":1200,"x":1}"#.as_bytes(), "--ignore x"),
     ];

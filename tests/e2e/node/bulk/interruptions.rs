@@ -121,3 +121,18 @@ async fn a_call_whose_response_was_lost_is_not_repeated_days_later() {
         assert_eq!(state(&host, "a").await, "paid");
     }
 }
+
+#[tokio::test]
+async fn runs_of_different_files_in_one_folder_do_not_lock_each_other() {
+    let host = Host::with_guest(GUEST).await;
+    let run = async |id: usize| {
+        write(&host, &format!("{id}.csv"), format!("id,steps\n{id},emit:x\n"));
+        bulk(&host, &format!("Ledgers/Run {id}.csv")).await.ok();
+    };
+    // This run has made its file and not yet locked it. Any write there would need the lock, and a journal.
+    write(&host, PROGRESS, "");
+    let journal = format!("{PROGRESS}-journal");
+    write(&host, &journal, "");
+    futures_util::future::join_all((0..8).map(run)).await;
+    assert!(host.dir().join(journal).exists());
+}

@@ -1,0 +1,142 @@
+//! Input with more than one reading.
+
+use serde_json::json;
+
+use super::{items, read};
+
+#[test]
+fn an_option_names_one_column() {
+    for file in ["ID,Price,Price %\na,12.5,5\n", r#"{"ID":"a","Price":12.5,"Price %":5}"#] {
+        items(file, &["--ignore", "Price %"]).has(&[json!({"id": "a", "price": 12.5})]);
+        items(file, &["--ignore", "price"]).has(&[json!({"id": "a", "price": 5})]);
+        items(file, &["--column", "price%=count"])
+            .has(&[json!({"id": "a", "price": 12.5, "count": 5})]);
+        items(file, &["--column", "Price=count", "--ignore", "Price"]).is_refused("two options");
+    }
+    items("id,Price\na,1\n", &["--ignore", "Price %"]).has(&[json!({"id": "a", "price": 1})]);
+    items("id,Price $,Price €\na,1,2\n", &["--ignore", "price"])
+        .is_refused("write its name exactly");
+    items("id,#\na,1\n", &["--ignore", ""]).is_refused("no field");
+}
+
+#[test]
+fn no_missing_key_becomes_the_entity_0() {
+    for file in [
+        "{}",
+        r#"{"account":{"name":"a"}}"#,
+        r#"{"account":{"number":null}}"#,
+        r#"{"account":{"number":"-"}}"#,
+        r#"{"account.number":null}"#,
+        r#"{"account.number":""}"#,
+        "account\n{}\n",
+        "account.number,account.name\n-,a\n",
+        "account.number,account.name\n,\n",
+    ] {
+        read("Opening", file, &["--exact", "--null", "-"]).rejects("the entity's key");
+    }
+    for file in [r#"{"account":{"number":0}}"#, "account.number\n0\n"] {
+        read("Opening", file, &[]).has(&[json!({"account": {}})]);
+    }
+}
+
+#[test]
+fn json_lines_have_the_options_and_checks_of_csv() {
+    let file = r#"{"id":123456789012345678901,"price":"1.234","sold":1,"buyer":{"since":"1/2/2024 14:30"}}"#;
+    let buyer = json!({"since": "2024-02-01T13:30:00Z"});
+    items(file, &["--decimal=comma", "--dates=dmy", "--time-zone=Europe/Berlin"]).has(&[
+        json!({"id": "123456789012345678901", "price": 1234, "sold": true, "buyer": buyer}),
+    ]);
+    items(file, &["--dates=dmy"]).is_refused("--time-zone");
+    items(r#"{"id":"a","price":1.234}"#, &["--decimal=comma"])
+        .has(&[json!({"id": "a", "price": 1.234})]);
+    items(r#"{"id":"a","count":1}"#, &["--set", "count=2"]).rejects("the same field");
+    for (file, words) in [
+        (r#"{"id":"a","count":0,"count":1}"#, "the same field"),
+        (r#"{"id":12.0}"#, "a string or an integer"),
+        (r#"{"id":1.2e21}"#, "--allow-exponents"),
+        (r#"{"id":"a","buyer":{"name":"x"},"buyer.name":"y"}"#, "two values"),
+        ("id,buyer,seller\na,{},{}\n", "one of its fields"),
+    ] {
+        items(file, &[]).rejects(words);
+    }
+}
+
+#[test]
+fn a_cell_with_two_readings_is_rejected_until_its_option_is_passed() {
+    for (cell, words, option, name) in [
+        (r"\N", "--null", r"--null=\N", json!(null)),
+        ("NULL", "--null", "--null=NULL", json!(null)),
+        ("NULL", "--null", "--null=", json!("NULL")),
+        ("'98", "--exact", "--exact", json!("'98")),
+        (" x", "--exact", "--exact", json!(" x")),
+        ("#N/A", "--exact", "--exact", json!("#N/A")),
+        (r"C:\new", "--exact=csv", "--exact=csv", json!(r"C:\new")),
+        (r"a\nb", "--exact=text", "--exact=text", json!("a\nb")),
+    ] {
+        let file = format!("id\tname\na\t{cell}\n");
+        let first = items(&file, &[]);
+        first.rejects(words);
+        for file in [file, first.rejected] {
+            items(&file, &[option]).has(&[json!({"id": "a", "name": name})]);
+        }
+    }
+    items("id,data\na,0x00FF10\n", &[]).rejects("--exact");
+    items("id,tags\na,{x}\nb,y\n", &[]).rejects("--exact");
+    for cell in ["x\\\ny\t1", "x\ry\t1", "\"x\""] {
+        items(&format!("id\tname\na\t{cell}\n"), &[]).is_refused("--exact=text");
+    }
+}
+
+#[test]
+fn errors_of_formulas_are_known_by_their_shape() {
+    let named = |name| items(&format!("id,name\na,{name}\n"), &[]);
+    for error in
+        "#SPILL!|#ÜBERLAUF!|#¿NOMBRE?|#DIV/0 !|#Н/Д|#スピル!|#NV|#####|Err:502|Err :522".split('|')
+    {
+        named(error).rejects("the error of a formula");
+    }
+    for name in ["#1", "#FF00AA", "#SALE", "#wow!", "#", "Room:502"] {
+        named(name).has(&[json!({"id": "a", "name": name})]);
+    }
+}
+
+#[test]
+fn totals_are_known_by_their_label_or_their_sums() {
+    let sheet = |rows: &str| format!("id;name;price\n{}\n", rows.replace('|', "\n"));
+    for rows in [
+        "a;A;3|b;B;4|Total (2 items);x;9",
+        "Итого:;;7|a;A;3|b;B;4",
+        "A;A;3|Total général;x;3|B;B;4",
+        "A;A;3|B;B;4|Jumla;;7|Printed today",
+        "P1;A;3|P2;B;4|Jumla;x;7",
+        "A;A;3,15|B;B;4,2|Jumla;x;7,35",
+        "A;A;3,15|B;B;4,2|Jumla;;7,35|C;C;1",
+    ] {
+        items(&sheet(rows), &[]).is_refused("--allow-totals");
+        assert!(items(&sheet(rows), &["--allow-totals"]).lines.is_ok());
+    }
+    for rows in
+        ["a;A;100|b;B;200|c;C;300", "a;A;1|b;B;1|c;;2|d;D;1", "Up;A;3|Total Recall;B;4|Soma;C;5"]
+    {
+        assert!(items(&sheet(rows), &[]).lines.is_ok(), "{rows}");
+    }
+}
+
+#[test]
+fn no_row_is_taken_for_a_title_and_no_header_for_a_row() {
+    for (file, words) in [
+        ("id,name\na,A\nid,name,price\nb,B,3\n", "line 3: this is another header"),
+        ("id;name\na;A\nid,name\nb,B\n", "another header"),
+        ("id,name\nID,Price\nb,3\n", "another header"),
+        ("id,name\na,A\nid,colour\nb,red\n", "another header"),
+        ("id\na\nid\nb\n", "another header"),
+        ("a,A\nid,name\nz,Z\n", "line 1: this could be data"),
+        ("a\nid\nz\n", "line 1: this could be data"),
+    ] {
+        items(file, &[]).is_refused(words);
+    }
+    let titled = "Stock,\nName:,Ada\n\nid,name\na,\"x\r\ny\"\n";
+    items(titled, &[]).has(&[json!({"id": "a", "name": "x\r\ny"})]);
+    items(titled, &["--exact"]).is_refused("could be data");
+    items("id,name,price\na,A\n", &["--exact"]).rejects("3 cells");
+}
