@@ -18,6 +18,9 @@ pub struct BenchArgs {
     /// Compare with Node and PostgreSQL, Apache Pekko, workerd and Restate instead; needs Java and Maven
     #[arg(long, group = "part")]
     peers: bool,
+    /// With --peers, compare only the writes on PostgreSQL; write no report
+    #[arg(long, requires = "peers")]
+    writes: bool,
     /// Compare code that computes in TypeScript and Python with Node and CPython instead
     #[arg(long, group = "part")]
     compute: bool,
@@ -181,6 +184,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<()> {
         for (flag, is_given) in [
             ("--quick", args.quick),
             ("--peers", args.peers),
+            ("--writes", args.writes),
             ("--compute", args.compute),
             ("--sizing", args.sizing),
             ("--atomic", args.atomic),

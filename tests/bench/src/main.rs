@@ -49,6 +49,9 @@ struct Arguments {
     /// Compare with other systems instead
     #[arg(long)]
     peers: bool,
+    /// With --peers, compare only the writes on PostgreSQL; write no report
+    #[arg(long, requires = "peers")]
+    writes: bool,
     /// Compare code that computes with Node.js and CPython instead
     #[arg(long)]
     compute: bool,
@@ -247,6 +250,10 @@ async fn measure(
     }
     if arguments.instructions {
         print!("\n{}", instructions::table(&instructions::count().await?));
+        return Ok(None);
+    }
+    if arguments.writes {
+        print!("\n{}", peers::write_tables(settings).await?);
         return Ok(None);
     }
     let own_table = match arguments {
