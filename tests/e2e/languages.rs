@@ -1,5 +1,6 @@
 //! The same entities, served by one language after the other.
 
+mod awaited;
 mod callers;
 mod full;
 mod growth;
