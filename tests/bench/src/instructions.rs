@@ -16,16 +16,22 @@ use stead_tests::{Host, cart};
 
 use crate::functions::{ACTION, MODEL, post};
 use crate::instructions::callgrind::{LAYERS, Profile};
-use crate::load::Until;
+use crate::load::{self, Until};
 use crate::measures::{EVENTS_PER_REPLAYED_CART, add, add_product, call, get, get_json};
 use crate::report::thousands;
+use crate::web;
 
 /// The instructions of the development build on x86-64, in the order of [`count_rust`].
 const BUDGETS: [f64; 8] =
     [200_000.0, 200_000.0, 385_000.0, 280_000.0, 2_100_000.0, 27_300.0, 530_000.0, 810_000.0];
 /// The same for [`count_typescript`]: all instructions, and those of the guest alone. The host of the development build
 /// is so slow that it would hide a slower guest.
-const TYPESCRIPT_BUDGETS: [[f64; 2]; 2] = [[1_240_000.0, 447_000.0], [465_000.0, 77_000.0]];
+const TYPESCRIPT_BUDGETS: [[f64; 2]; 4] = [
+    [1_240_000.0, 447_000.0],
+    [465_000.0, 77_000.0],
+    [900_000.0, 420_000.0],
+    [1_400_000.0, 800_000.0],
+];
 /// The share by which a count may be above its budget.
 const SPARE: f64 = 0.05;
 
@@ -33,6 +39,7 @@ const SPARE: f64 = 0.05;
 const ROUNDS: usize = 4;
 const CALLS: usize = 40;
 const FULL_CART_READS: usize = 10;
+const AWAITED_READS: usize = 10;
 const REPLAYED_CARTS: usize = 8;
 const ACTIVATED_CARTS: usize = 10;
 
@@ -63,6 +70,7 @@ async fn count_rust() -> anyhow::Result<Vec<Counted>> {
     let events = cold_carts().flat_map(|user| vec![add(&user, 1); EVENTS_PER_REPLAYED_CART]);
     let events: Vec<_> = events.chain(short_carts().map(|user| add(&user, 1))).collect();
     let host = start(&[cart::GUEST, "tck-every-kind"], &events, 64).await?;
+    let host = under_callgrind(host).await?;
     let emit = json!({"emit": {"value": "x"}});
     let effect = |n| {
         let effect = json!({"id": format!("t{n}"), "actions": [emit], "synchronous": true});
@@ -97,17 +105,26 @@ async fn count_rust() -> anyhow::Result<Vec<Counted>> {
 }
 
 /// It has a host of its own, because both carts have the same service.
-async fn count_typescript() -> anyhow::Result<[Counted; 2]> {
+async fn count_typescript() -> anyhow::Result<[Counted; 4]> {
     let items: Vec<_> =
         (0..50).map(|n| add_product("full", &format!("kettle-{n:02}"), 1)).collect();
     // One connection keeps the order of the items, on which the instructions of the cart's sort depend.
     let host = start(&["shopping-cart-ts"], &items, 1).await?;
+    web::deploy_reader(&host).await?;
+    let host = under_callgrind(host).await?;
     let (reads, writes) = (vec![get_json("full"); FULL_CART_READS], vec![add("cart", 1); CALLS]);
-    call(host.services.address(), &[reads[0].clone(), writes[0].clone()], 1, Until::Sent).await?;
+    let awaited =
+        |path: &str| vec![load::request("GET", path, "application/json", b""); AWAITED_READS];
+    let actions = awaited("/action/cart");
+    let handled = awaited("/handler/cart");
+    let firsts = [&reads, &writes, &actions, &handled].map(|requests| requests[0].clone());
+    call(host.services.address(), &firsts, 1, Until::Sent).await?;
     callgrind::tell(&host, "instrumentation on")?;
     Ok([
         lowest(&host, "TypeScript, read of 50", [&reads[..]; ROUNDS], reads.len()).await?,
         lowest(&host, "TypeScript, command", [&writes[..]; ROUNDS], writes.len()).await?,
+        lowest(&host, "action with a call", [&actions[..]; ROUNDS], AWAITED_READS).await?,
+        lowest(&host, "handler with a call", [&handled[..]; ROUNDS], AWAITED_READS).await?,
     ])
 }
 
@@ -125,7 +142,7 @@ fn cold_carts() -> impl Iterator<Item = String> {
     (0..ROUNDS * REPLAYED_CARTS).map(|n| format!("cold-{n}"))
 }
 
-/// Compiles the guests and fills journals at full speed, and starts the host again under callgrind.
+/// Compiles the guests and fills journals at full speed.
 async fn start(guests: &[&str], commands: &[Bytes], connections: usize) -> anyhow::Result<Host> {
     // Valgrind has under 128 GiB of address space, and runs one thread at a time.
     let options = Options::default().env("STEAD_HOT_ENTITIES", "100");
@@ -134,6 +151,10 @@ async fn start(guests: &[&str], commands: &[Bytes], connections: usize) -> anyho
         host.deploy(guest).await;
     }
     call(host.services.address(), commands, connections, Until::Sent).await?;
+    Ok(host)
+}
+
+async fn under_callgrind(host: Host) -> anyhow::Result<Host> {
     let clock = build_clock(host.dir())?;
     let mut stopped = host.terminate(PATIENCE).await;
     stopped.options = stopped.options.under(&callgrind::COMMAND).env("LD_PRELOAD", &clock);
