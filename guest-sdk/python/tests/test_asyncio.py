@@ -11,6 +11,7 @@ from datetime import timedelta
 
 import pytest
 from stead import Action, Call, Code, EventSourced, HttpResponse, Message, Rejected
+from stead._aio.loop import Loop
 from stead.function import FUNCTIONS
 from stead.message import field
 from stead.service import Service, rpc
@@ -435,3 +436,45 @@ def test_tls_in_memory_asks_for_https():
         return tls.read()
 
     assert run(code, lambda request: HttpResponse(200, request.url))[0].endswith(b"\r\n\r\nhttps://shop.test/")
+
+
+def test_a_method_that_has_the_loop_to_itself_takes_one_turn(monkeypatch):
+    turns = []
+    monkeypatch.setattr(Loop, "waits_in_place", True)
+    monkeypatch.setattr(Loop, "_process_events", lambda *_: turns.append(1))
+
+    async def code(ctx):
+        with pytest.raises(Rejected):
+            await ctx.call(echo(-1))
+        return (await ctx.call(echo(2))).text
+
+    assert run(code) == ("2", 3)
+    assert len(turns) == 1
+
+
+def test_a_wait_in_place_delays_no_task_timer_or_cancellation(monkeypatch):
+    monkeypatch.setattr(Loop, "waits_in_place", True)
+
+    async def beside_a_task(ctx):
+        async def two_calls():
+            await ctx.call(echo(2))
+            await ctx.call(echo(2))
+
+        task = asyncio.create_task(two_calls())
+        await ctx.call(echo(1))
+        await ctx.call(echo(5))
+        return task.done()
+
+    async def with_a_timeout(ctx):
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(1):
+                await ctx.call(echo(5))
+
+    async def cancelled(ctx):
+        asyncio.current_task().cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await ctx.call(echo(5))
+
+    assert run(beside_a_task) == (True, 6)
+    assert run(with_a_timeout) == (None, 1)
+    assert run(cancelled) == (None, 0)

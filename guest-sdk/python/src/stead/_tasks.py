@@ -166,7 +166,9 @@ async def outcome(start: Callable[[HostTasks], int]) -> Any:
     """Starts a task and awaits its result."""
     loop, pending = _loop(), Pending(start(host()))
     try:
-        await pending.future(loop)
+        loop.wait_if_idle()
+        if not pending.is_done:
+            await pending.future(loop)
     finally:
         pending.cancel()
     return pending.result()

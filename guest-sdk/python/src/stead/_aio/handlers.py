@@ -20,8 +20,7 @@ def run(method: Method, ctx: AnyContext, reply: Any) -> Answer:
     global _loop
     if _loop is None or _loop.is_closed():
         _loop = Loop()
-    answer: Answer = _loop.run_until_complete(_answer(method, ctx, reply))
-    return answer
+    return _loop.run_method(_answer(method, ctx, reply))
 
 
 async def _answer(method: Method, ctx: AnyContext, reply: Any) -> Answer:

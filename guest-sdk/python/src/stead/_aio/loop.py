@@ -2,6 +2,9 @@
 
 A task that is cancelled at the end of a method has 5 s to finish, and the instance is discarded afterwards. An
 exception that nobody retrieves, and a coroutine that nobody awaits, are logged.
+
+A turn of the loop takes longer than a call of a loaded entity. So a method that has the loop to itself waits for the
+host where it awaits, and ends in the turn in which it began.
 """
 
 from __future__ import annotations
@@ -12,7 +15,7 @@ import socket
 import sys
 import warnings
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
@@ -44,8 +47,13 @@ else:
 
 
 class Loop(Base):  # type: ignore[misc]
+    #: A test's stand-ins run during a wait, and must not run within the method's task.
+    waits_in_place = sys.platform == "wasi"
+
     def __init__(self) -> None:
         super().__init__()
+        #: The task of the action's method.
+        self._main: asyncio.Task[Any] | None = None
         self._clock_resolution = CLOCK_RESOLUTION
         self._selector = self
         self._made: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()
@@ -71,6 +79,39 @@ class Loop(Base):  # type: ignore[misc]
             super().run_forever()
         finally:
             _tasks.running = outer
+
+    def run_method(self, method: Coroutine[Any, Any, T]) -> T:
+        """As `run_until_complete`, which always takes a further turn to stop."""
+        # Nobody else has to retrieve its exception, so it is not among the tasks that the call has made.
+        task: asyncio.Task[T] = super().create_task(self._stop_after(method))
+        task._log_destroy_pending = False  # type: ignore[attr-defined]
+        self._main = task
+        try:
+            self.run_forever()
+            if self._ready or self._scheduled or _tasks.unfinished:
+                self.stop()
+                self.run_forever()
+        finally:
+            self._main = None
+        if not task.done():
+            raise RuntimeError("the event loop was stopped before the method had ended")
+        return task.result()
+
+    async def _stop_after(self, method: Coroutine[Any, Any, T]) -> T:
+        try:
+            return await method
+        finally:
+            if self._main is not None:
+                self.stop()
+
+    def wait_if_idle(self) -> None:
+        """Waits for the next task of the host, if the loop would do nothing else once the running code awaits."""
+        if self._ready or self._scheduled or self._stopping or not self.waits_in_place:
+            return
+        main = self._main
+        # Any other task may be eager, and then its creator goes on at its first await.
+        if main is not None and asyncio.current_task(self) is main and not main.cancelling():
+            self.select(None)
 
     def select(self, timeout: float | None) -> None:
         self.idle_turns += timeout != 0
@@ -187,6 +228,8 @@ class Loop(Base):  # type: ignore[misc]
 
     def _report_failures(self) -> None:
         """asyncio does so only when it frees a task, which may be in a later call, or never."""
+        if not self._made:
+            return
         for task in list(self._made):
             if task.done() and task._log_traceback:
                 context = {"message": "Task exception was never retrieved", "exception": task.exception()}
